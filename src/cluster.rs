@@ -8,6 +8,9 @@
 //! importing shard, or may only be created there. The lease that got this answer goes there, and all
 //! others stay with the owner. When the topology changes or the owner does not answer `ASK` any more, it
 //! goes back.
+//!
+//! A key that the importing shard has set counts only if the owner still answers `ASK` afterwards. While
+//! the `SET` was on its way, the owner may have cancelled the move and granted the lock itself.
 
 use std::sync::Arc;
 
@@ -70,7 +73,7 @@ impl Task {
     /// The owner of a slot has answered `ASK` to a lease. Returns whether the lease goes to that shard.
     pub(crate) fn redirect(&mut self, id: LeaseId, shard: usize) -> bool {
         let Some(cluster) = &mut self.cluster else { return false };
-        let can_follow = self.leases.redirect(id, shard, self.now);
+        let can_follow = self.leases.redirect(id, shard);
         if can_follow {
             cluster.redirected.push((id, shard));
         }

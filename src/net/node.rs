@@ -38,6 +38,8 @@ pub(crate) enum Request {
     Asking,
     /// See [`Node::check_import`].
     CheckImport(LeaseId),
+    /// See [`Node::confirm_import`].
+    ConfirmImport(LeaseId),
     /// `CLIENT KILL` of an earlier connection.
     Kill,
     /// `SCRIPT LOAD` of the extend script, after the server has lost it.
@@ -282,6 +284,16 @@ impl Node {
         }
     }
 
+    /// Asks the owner of a slot about a key that the importing shard has just set. The reply decides
+    /// whether that `SET` counts. The question is a release: every user may run it, and it changes nothing
+    /// with a token that no lease has.
+    pub(crate) fn confirm_import(&mut self, id: LeaseId, name: &str) {
+        let capabilities = self.capabilities.clone();
+        self.send(Request::ConfirmImport(id), |out| {
+            resp::release(out, &capabilities, &Key::one(name), &Token::default(), false);
+        });
+    }
+
     /// Returns the answer to the command before [`Request::Counter`].
     pub(crate) fn counter_answer(&mut self, is_updated: bool) -> Option<Answer> {
         self.worst_answer.take().map(|answer| answer.with_counter(is_updated))
@@ -365,22 +377,25 @@ impl Node {
         }
     }
 
-    /// Aborts a failed connection. Returns the lease commands that were never sent; all other
-    /// unanswered commands may have run or may still run.
+    /// Aborts a failed connection. Returns the answers to lease commands that were never sent or
+    /// cannot be confirmed now; all other unanswered commands may have run or may still run.
     pub(crate) fn disconnected(
         &mut self,
         error: NodeError,
         now: Micros,
-    ) -> Vec<(LeaseId, Command)> {
+    ) -> Vec<(LeaseId, Command, Answer)> {
         let written = self.connection.written();
-        let mut unsent = Vec::new();
+        let mut answers = Vec::new();
         let mut may_run = false;
         for SentRequest { offset, request, .. } in self.unanswered.drain(..) {
             match request {
                 Request::Lease(id, command) | Request::Counter(id, command)
                     if offset >= written =>
                 {
-                    unsent.push((id, command));
+                    answers.push((id, command, Answer::NotSent));
+                }
+                Request::ConfirmImport(id) => {
+                    answers.push((id, Command::Set, Answer::granted_by_importer(false)));
                 }
                 Request::Lease(_, Command::Set | Command::Extend) | Request::Counter(..) => {
                     may_run = true;
@@ -412,7 +427,7 @@ impl Node {
             *count += 1;
         }
         self.error = Some(error);
-        unsent
+        answers
     }
 
     /// Sends `CLIENT KILL` for each failed connection that may still execute commands. Must be the

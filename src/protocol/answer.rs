@@ -40,9 +40,9 @@ pub enum Answer {
     NotSent,
     /// The connection failed after the command was sent. It may have run, or may still run.
     Unknown,
-    /// The command ran and succeeded, but it does not count: too few replicas confirmed it in time,
-    /// so that a failover may undo it, or the node's counter for [fencing tokens](crate::fencing)
-    /// was not updated.
+    /// The node may store the token, but the command does not count. For instance, too few replicas
+    /// confirmed it in time, so that a failover may undo it, or the node's counter for
+    /// [fencing tokens](crate::fencing) was not updated.
     Unconfirmed,
 }
 
@@ -68,6 +68,12 @@ impl Answer {
     pub fn from_importer(self, command: Command) -> Answer {
         let is_unproved = (command, self) == (Command::Extend, Answer::Missing);
         if is_unproved { Answer::Refused } else { self }
+    }
+
+    /// The answer to a `SET` that the importing server has granted. It counts only if the owner of the
+    /// slot refers to that server afterwards, because then it has not granted the lock itself.
+    pub fn granted_by_importer(owner_agrees: bool) -> Answer {
+        if owner_agrees { Answer::Done } else { Answer::Unconfirmed }
     }
 
     /// Whether the command ran and succeeded, even if it does not count.

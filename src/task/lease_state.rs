@@ -62,13 +62,13 @@ impl LeaseState {
         }
     }
 
-    /// The owner of the slot has replied that another shard imports it. Returns whether the lease can go
-    /// there. One with a fencing token can only be released there, because its counter may still be at the
-    /// owner.
-    pub(crate) fn redirect(&mut self, shard: usize, now: Micros) -> bool {
+    /// Sends the next attempt to another shard, because the slot is moving. Returns whether the lease can
+    /// go there. One with a fencing token can only be released there, because its counter may still be at
+    /// the owner.
+    pub(crate) fn redirect(&mut self, shard: usize) -> bool {
         let can_follow = self.counter.is_none() || self.machine.phase().sends_releases();
         if let Some(waiter) = self.waiter.as_mut().filter(|_| can_follow) {
-            waiter.redirection = Some((shard, now));
+            waiter.redirection = Some(shard);
         }
         can_follow
     }

@@ -219,8 +219,8 @@ impl LeaseTable {
     }
 
     /// See [`LeaseState::redirect`].
-    pub(crate) fn redirect(&mut self, id: LeaseId, shard: usize, now: Micros) -> bool {
-        self.leases.get_mut(&id).is_some_and(|lease| lease.redirect(shard, now))
+    pub(crate) fn redirect(&mut self, id: LeaseId, shard: usize) -> bool {
+        self.leases.get_mut(&id).is_some_and(|lease| lease.redirect(shard))
     }
 
     /// The token of a lease; the default value if there is no such lease any more.

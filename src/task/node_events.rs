@@ -106,13 +106,13 @@ impl Task {
         let is_new = was_up || !failed.error.as_ref().is_some_and(is_known);
         self.reporter.node_down(&failed.name, failed.connection.server(), &error, is_new);
         let now = self.now;
-        let unsent = failed.disconnected(error, now);
+        let answers = failed.disconnected(error, now);
         if !was_up {
             return;
         }
         self.reporter.recorder.node_down(node, now);
-        for (id, command) in unsent {
-            self.lease_answered(at, id, command, Answer::NotSent);
+        for (id, command, answer) in answers {
+            self.lease_answered(at, id, command, answer);
         }
         self.step_each(self.leases_at(at), Input::Reset { node });
     }
@@ -144,6 +144,10 @@ impl Task {
             Some(Request::Asking) => true,
             Some(Request::CheckImport(id)) => {
                 self.import_checked(at, id, reply);
+                true
+            }
+            Some(Request::ConfirmImport(id)) => {
+                self.confirmation_reply(at, id, reply);
                 true
             }
             Some(Request::Kill) => self.kill_reply(at, reply),
@@ -218,6 +222,41 @@ impl Task {
         }
     }
 
+    /// Holds back the answer to a `SET` that the importing shard has granted, and asks the owner.
+    fn request_confirmation(&mut self, owner: usize, id: LeaseId) {
+        let owner = self.nodes.get_mut(owner).filter(|owner| owner.connection.is_up());
+        // One key is enough: a shard sets several only once it owns their slot.
+        match (owner, self.leases.key(id).and_then(|key| key.names().next())) {
+            (Some(owner), Some(name)) => owner.confirm_import(id, name),
+            _ => self.import_answered(id, false),
+        }
+    }
+
+    /// Handles the reply to [`Node::confirm_import`](crate::net::node::Node::confirm_import).
+    fn confirmation_reply(&mut self, at: usize, id: LeaseId, reply: &Value) {
+        let redirection = self.nodes[at].connection.handle_redirection(reply);
+        let owner_agrees = match redirection {
+            Some(Redirection::Ask(shard)) => self.leases.first_node(id) == Some(shard),
+            Some(Redirection::Reconnect) => false,
+            // `MOVED`, if the move has just ended.
+            None if matches!(reply, Value::ServerError(_)) => self.owner_elsewhere(id).is_none(),
+            None => {
+                // The owner serves the key again, so even a single attempt is repeated there.
+                self.leases.redirect(id, at);
+                false
+            }
+        };
+        self.import_answered(id, owner_agrees);
+        if redirection == Some(Redirection::Reconnect) {
+            self.node_down(at, NodeError::Replica, true);
+        }
+    }
+
+    fn import_answered(&mut self, id: LeaseId, owner_agrees: bool) {
+        let answer = Answer::granted_by_importer(owner_agrees);
+        self.step(id, Input::Answer { node: 0, command: Command::Set, answer });
+    }
+
     /// Reports why a server may have lost a key. It still counts until the next connection: a restart
     /// guard that started now could also end leases whose keys the server has kept.
     fn info_reply(&mut self, at: usize, reply: &Value) {
@@ -241,6 +280,11 @@ impl Task {
     }
 
     fn lease_answered(&mut self, at: usize, id: LeaseId, command: Command, answer: Answer) {
+        if (command, answer) == (Command::Set, Answer::Done)
+            && let Some(owner) = self.owner_elsewhere(id)
+        {
+            return self.request_confirmation(owner, id);
+        }
         let node = self.node_number(at);
         let has_lost_key = command == Command::Extend
             && answer.denies()

@@ -31,8 +31,8 @@ pub(crate) struct Waiter {
     pub(crate) attempts: Attempts<Micros>,
     /// As in `LeaseState`, when the last attempt started; in a cluster, always the owner of the slot.
     pub(crate) first_node: usize,
-    /// The shard to which `ASK` has sent the next attempt, and when.
-    pub(crate) redirection: Option<(usize, Micros)>,
+    /// The shard for the next attempt, while the slot is moving.
+    pub(crate) redirection: Option<usize>,
     pub(crate) handle: Publisher,
 }
 

@@ -4,7 +4,7 @@ use std::task::Context;
 
 use crate::key::Key;
 use crate::net::listener::retry_time;
-use crate::protocol::{Input, Instant, Micros, Span};
+use crate::protocol::{Input, Instant, Span};
 use crate::task::Task;
 use crate::task::lease_table::{Failure, LeaseEnd, LeaseId};
 use crate::task::wait_queue::{JoinResult, RequestId, Waiter};
@@ -15,10 +15,6 @@ const MOVED_DELAY: Span = 10_000;
 
 /// A request that allows fewer attempts makes up to this many if its slot moves.
 const MOVED_ATTEMPTS: u32 = 5;
-
-/// An attempt that starts later after `ASK` goes to the owner of the slot again. If the owner has cancelled
-/// the move, it may have granted the lock.
-const ASK_VALID_FOR: Span = 100_000;
 
 impl Task {
     /// Starts an attempt for every waiter that has become first in its queue or whose retry is due.
@@ -63,10 +59,9 @@ impl Task {
         };
         let (key, request) = (waiter.key.clone(), (waiter.request, waiter.retry));
         waiter.first_node = self.first_node(&key);
-        let is_recent = |(_, at): &(usize, Micros)| self.now.since(*at) < ASK_VALID_FOR;
-        let redirection = waiter.redirection.take().filter(is_recent);
+        let redirection = waiter.redirection.take();
         let id = self.leases.insert(waiter);
-        if let Some((shard, _)) = redirection {
+        if let Some(shard) = redirection {
             self.move_lease(id, shard);
         }
         self.queues.activate(&key, request, id, self.now);

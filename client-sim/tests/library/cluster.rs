@@ -427,6 +427,64 @@ async fn a_late_attempt_does_not_follow_an_old_redirection() {
     assert!(attempt.await.unwrap().unwrap_err().is_taken());
 }
 
+/// The `SET` is on its way to the importing shard while the move is cancelled and started again.
+#[tokio::test(start_paused = true)]
+async fn an_importing_shard_cannot_grant_a_lock_that_the_owner_has_granted() {
+    let nodes = Nodes::start(3);
+    nodes.form_cluster();
+    let hosts = [1, 2].map(|seed| nodes.host(seed, 0));
+    let connect = |host: &Host| Client::builder().node(host.endpoint(URL).unwrap()).connect();
+    let (client, other) = (connect(&hosts[0]).await.unwrap(), connect(&hosts[1]).await.unwrap());
+    nodes.open_slot("foo", 1);
+    nodes.set_delay(|message| if message.node == 1 { ms(50) } else { ms(0) });
+    let (attempt, _guard) = tokio::join!(client.try_acquire("foo"), async {
+        sleep(ms(30)).await;
+        nodes.move_slot("foo", 2);
+        let guard = other.try_acquire("foo").await.unwrap();
+        nodes.open_slot("foo", 1);
+        guard
+    });
+    assert!(attempt.unwrap_err().is_taken());
+    sleep(ms(200)).await;
+    assert_eq!(get(&nodes, 1, "foo"), None);
+}
+
+/// The old owner confirms the lock with `MOVED` instead of `ASK`.
+#[tokio::test(start_paused = true)]
+async fn a_move_may_end_while_the_importing_shard_grants_a_lock() {
+    let nodes = Nodes::start(3);
+    nodes.form_cluster();
+    let client = builder(&nodes).connect().await.unwrap();
+    nodes.open_slot("foo", 1);
+    nodes.set_delay(|message| if message.node == 1 { ms(50) } else { ms(0) });
+    let (attempt, ()) = tokio::join!(client.acquire_within("foo", ms(150)), async {
+        sleep(ms(30)).await;
+        nodes.move_slot("foo", 1);
+    });
+    assert!(attempt.unwrap().is_held());
+}
+
+/// The connection to the owner fails before or after the client has asked for the confirmation.
+#[tokio::test(start_paused = true)]
+async fn an_importing_shard_cannot_grant_a_lock_without_the_owner() {
+    for fail in [Nodes::stop, Nodes::isolate] {
+        let nodes = Nodes::start(3);
+        nodes.form_cluster();
+        let client = builder(&nodes).connect().await.unwrap();
+        nodes.open_slot("foo", 1);
+        nodes.set_delay(|message| if message.node == 1 { ms(50) } else { ms(0) });
+        let (attempt, ()) = tokio::join!(client.try_acquire("foo"), async {
+            sleep(ms(30)).await;
+            fail(&nodes, 2);
+        });
+        let error = attempt.unwrap_err();
+        assert!(matches!(error, AcquireError::Unavailable { .. }), "{error}");
+        sleep(ms(2_000)).await;
+        assert_eq!(get(&nodes, 1, "foo"), None);
+        assert_eq!(Nodes::unfinished_requests(&client), 0);
+    }
+}
+
 /// The counter may still be at the old shard.
 #[tokio::test(start_paused = true)]
 async fn a_lock_with_a_fencing_token_waits_until_its_slot_has_moved() {
