@@ -12,8 +12,8 @@ pub enum Program {
     /// `valkey-server`, from the path in `VALKEY_SERVER`, from `target/servers` (version 8.0), or from
     /// `PATH`.
     Valkey,
-    /// Redis 8.2, from `target/servers` like the others below.
-    Redis8_2,
+    /// Redis 8.0, from `target/servers` like the others below.
+    Redis8_0,
     /// Redis 8.6, with `DELEX`.
     Redis8_6,
     /// Valkey 9.1, with `DELIFEQ`.
@@ -26,13 +26,13 @@ const SERVERS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../target/servers");
 impl Program {
     /// All of them.
     pub const ALL: [Program; 5] =
-        [Program::Redis, Program::Valkey, Program::Redis8_2, Program::Redis8_6, Program::Valkey9_1];
+        [Program::Redis, Program::Valkey, Program::Redis8_0, Program::Redis8_6, Program::Valkey9_1];
 
     /// The name of the executable.
     pub fn name(self) -> &'static str {
         match self {
             Program::Redis => "redis-server",
-            Program::Redis8_2 => "redis-8.2",
+            Program::Redis8_0 => "redis-8.0",
             Program::Redis8_6 => "redis-8.6",
             Program::Valkey => "valkey-server",
             Program::Valkey9_1 => "valkey-9.1",
@@ -43,7 +43,7 @@ impl Program {
     pub fn advice(self) -> &'static str {
         match self {
             Program::Redis => "apt-get install redis-server",
-            Program::Redis8_2 | Program::Redis8_6 | Program::Valkey | Program::Valkey9_1 => {
+            Program::Redis8_0 | Program::Redis8_6 | Program::Valkey | Program::Valkey9_1 => {
                 "tests/get_servers.sh"
             }
         }
@@ -56,7 +56,7 @@ impl Program {
         let configured = match self {
             Program::Redis => std::env::var_os("LEASEHOLD_REDIS_SERVER"),
             Program::Valkey => std::env::var_os("VALKEY_SERVER"),
-            Program::Redis8_2 | Program::Redis8_6 | Program::Valkey9_1 => None,
+            Program::Redis8_0 | Program::Redis8_6 | Program::Valkey9_1 => None,
         };
         let candidates = || {
             let downloaded = Path::new(SERVERS).join(self.name());

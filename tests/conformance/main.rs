@@ -17,8 +17,8 @@ macro_rules! test_on_each_server {
             }
 
             #[test]
-            fn redis_8_2() {
-                $test(Program::Redis8_2);
+            fn redis_8_0() {
+                $test(Program::Redis8_0);
             }
 
             #[test]

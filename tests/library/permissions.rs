@@ -23,7 +23,7 @@ fn delete_command(program: Program) -> Option<&'static str> {
     match program {
         Program::Redis8_6 => Some("delex"),
         Program::Valkey9_1 => Some("delifeq"),
-        Program::Redis | Program::Redis8_2 | Program::Valkey => None,
+        Program::Redis | Program::Redis8_0 | Program::Valkey => None,
     }
 }
 
