@@ -43,7 +43,7 @@ use tokio::runtime::Runtime;
 pub const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Polls `holds` until it returns true. Returns false after [`TIMEOUT`].
-pub fn eventually(holds: impl Fn() -> bool) -> bool {
+pub fn eventually(mut holds: impl FnMut() -> bool) -> bool {
     let started = now();
     while started.elapsed() < TIMEOUT {
         if holds() {

@@ -1,5 +1,6 @@
 //! A Redis server that can be paused, killed and restarted.
 
+use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
@@ -10,7 +11,7 @@ use rustix::process::Signal;
 use tempfile::TempDir;
 
 use crate::processes::{Process, killed_with_parent, spawn};
-use crate::{Clock, Program, RigError, TIMEOUT, eventually, now};
+use crate::{Clock, Connection, Program, RigError, TIMEOUT, eventually, now};
 
 /// A server on a unix socket in its own directory. Dropping it kills the server and removes the
 /// directory. The server also dies if this process is killed.
@@ -40,6 +41,21 @@ impl Server {
     /// If the program is missing or does not start, or on a platform without controlled clocks.
     pub fn start_with_clock(program: Program, settings: &[&str]) -> Result<Server, RigError> {
         Server::launch(program, settings, |directory| Clock::create(directory).map(Some))
+    }
+
+    /// Starts Redis with a free TCP port as the value of `option`, such as `--port`. Also returns the port.
+    ///
+    /// # Errors
+    /// If the program is missing or does not start.
+    pub fn start_on_free_port(option: &str, settings: &[&str]) -> Result<(Server, u16), RigError> {
+        let start = || {
+            let address = TcpListener::bind("127.0.0.1:0").and_then(|it| it.local_addr());
+            let port = address.map_err(RigError::system("finding a free port"))?.port();
+            let number = port.to_string();
+            Ok((Server::start(Program::Redis, &[&[option, &number], settings].concat())?, port))
+        };
+        // Another process may have taken the port, or that of the cluster bus, which is 10000 higher.
+        (1..20).find_map(|_| start().ok()).map_or_else(start, Ok)
     }
 
     fn launch(
@@ -111,18 +127,11 @@ impl Server {
     /// # Errors
     /// If the server replies with an error or not at all.
     pub fn query<T: redis::FromRedisValue>(&self, command: &[&str]) -> Result<T, RigError> {
-        let query = || -> redis::RedisResult<T> {
-            let mut connection = redis::Client::open(self.url())?.get_connection()?;
-            connection.set_read_timeout(Some(TIMEOUT))?;
-            let (name, arguments) = command.split_first().unwrap_or((&"", &[]));
-            redis::cmd(name).arg(arguments).query(&mut connection)
-        };
-        // A signal ends a read with a time limit (EINTR), also if this process was only paused.
-        let is_interrupted = |error: &redis::RedisError| {
-            error.is_io_error() && error.to_string().contains("Interrupted system call")
-        };
-        let first = query();
-        let result = if first.as_ref().is_err_and(is_interrupted) { query() } else { first };
+        // A connection of the redis crate fails if a signal, such as SIGCHLD, interrupts a read.
+        let mut connection = Connection::open(self)?;
+        connection.send(&redis::Cmd::new().arg(command).get_packed_command())?;
+        let reply = connection.reply()?.extract_error();
+        let result = reply.and_then(|reply| Ok(redis::from_redis_value(reply)?));
         result.map_err(|error| RigError::Query { command: command.join(" "), error })
     }
 

@@ -452,7 +452,7 @@ impl<'r> Run<'r> {
                 return Err(format!("connection {index}: {expected:?}, the server: {got:?}"));
             }
             if !is_open {
-                if !matches!(stream.read(&mut [0]), Ok(0)) {
+                if !matches!(stream.read_to_end(&mut Vec::new()), Ok(0)) {
                     return Err(format!("the server has not closed connection {index}"));
                 }
                 self.connections[index] = self.connect(index);

@@ -4,12 +4,11 @@
 //! `./test.sh failover --nocapture` prints the results in `docs/deployments.md`.
 
 use std::collections::BTreeMap;
-use std::net::TcpListener;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use leasehold::{Client, Guard};
-use leasehold_rig::{Program, Server};
+use leasehold_rig::Server;
 use leasehold_tests::{done, eventually, ms, now};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -113,18 +112,9 @@ fn report(text: &str) {
 
 /// Starts a server on a free TCP port, and returns the port.
 fn start(settings: &[&str]) -> (Server, String) {
-    let mut error = None;
-    for _ in 0..20 {
-        let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
-        let port = port.to_string();
-        let common = ["--port", &port, "--bind", "127.0.0.1", "--repl-diskless-sync-delay", "0"];
-        // Another program may have taken the port, or that of the cluster bus, which is 10000 higher.
-        match Server::start(Program::Redis, &[common.as_slice(), settings].concat()) {
-            Ok(server) => return (server, port),
-            Err(failure) => error = Some(failure),
-        }
-    }
-    panic!("{}", error.unwrap());
+    let common = ["--bind", "127.0.0.1", "--repl-diskless-sync-delay", "0"];
+    let (server, port) = done(Server::start_on_free_port("--port", &[&common, settings].concat()));
+    (server, port.to_string())
 }
 
 fn run(server: &Server, command: &[&str]) {

@@ -1,7 +1,6 @@
 //! Locks on servers with TLS.
 
 use std::fs;
-use std::net::TcpListener;
 use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Arc;
@@ -37,10 +36,9 @@ impl TlsServer {
             fs::write(&path, text).unwrap();
             path.to_str().unwrap().to_owned()
         };
-        let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
-        let server = Server::start_with(
+        let (server, port) = Server::start_on_free_port(
+            "--tls-port",
             &[
-                ("--tls-port", port.to_string()),
                 ("--tls-cert-file", file("server.pem", certificate.pem())),
                 ("--tls-key-file", file("server.key", key.serialize_pem())),
                 ("--tls-ca-cert-file", file("authority.pem", authority.pem())),

@@ -63,6 +63,12 @@ impl Server {
         Server(done(leasehold_rig::Server::start(Program::Redis, settings)))
     }
 
+    /// See [`leasehold_rig::Server::start_on_free_port`].
+    pub fn start_on_free_port(option: &str, settings: &[&str]) -> (Server, u16) {
+        let (server, port) = done(leasehold_rig::Server::start_on_free_port(option, settings));
+        (Server(server), port)
+    }
+
     /// Starts another server program.
     pub fn start_program(program: Program) -> Server {
         Server(done(leasehold_rig::Server::start(program, &[])))

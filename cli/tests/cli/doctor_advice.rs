@@ -2,7 +2,6 @@
 //! `doctor` says, and runs it again. `docs/doctor.md` lists the problems and recommendations.
 
 use std::collections::BTreeMap;
-use std::net::TcpListener;
 use std::process::Command;
 use std::thread;
 
@@ -58,11 +57,8 @@ fn run_commands(server: &Server, advice: &str, count: usize) {
 
 /// Starts a server on a TCP port of this machine. Returns also its address.
 fn start_on_port(settings: &[&str]) -> (Server, String) {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = listener.local_addr().unwrap();
-    drop(listener);
-    let port = address.port().to_string();
-    (Server::start_with(&[&["--port", port.as_str()], settings].concat()), address.to_string())
+    let (server, port) = Server::start_on_free_port("--port", settings);
+    (server, format!("127.0.0.1:{port}"))
 }
 
 #[test]

@@ -1,11 +1,11 @@
 //! `leasehold proxy` in front of a real Redis server.
 
-use std::io::{BufRead, BufReader, Read};
+use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
+use std::net::TcpStream;
 use std::process::{Child, ChildStderr, Command, Stdio};
 use std::thread;
 
 use leasehold_tests::{Server, binary, eventually, ms, signal};
-use redis::{ErrorKind, RedisResult};
 use serde_json::{Value, json};
 
 /// A running `leasehold proxy`.
@@ -29,8 +29,8 @@ impl Proxy {
         Proxy { child, stderr, url }
     }
 
-    fn client(&self) -> redis::Connection {
-        let client = redis::Client::open(self.url.as_str()).unwrap().get_connection().unwrap();
+    fn client(&self) -> TcpStream {
+        let client = TcpStream::connect(self.url.trim_start_matches("redis://")).unwrap();
         client.set_read_timeout(Some(ms(1_000))).unwrap();
         client
     }
@@ -46,8 +46,12 @@ impl Proxy {
     }
 }
 
-fn incr(client: &mut redis::Connection) -> RedisResult<i64> {
-    redis::cmd("INCR").arg("n").query(client)
+/// Returns the reply. Unlike the redis crate, `read_line` continues after the SIGCHLD of another test.
+fn incr(client: &mut TcpStream) -> Result<String, ErrorKind> {
+    client.write_all(&redis::cmd("INCR").arg("n").get_packed_command()).unwrap();
+    let mut reply = String::new();
+    BufReader::new(client).read_line(&mut reply).map_err(|error| error.kind())?;
+    Ok(reply)
 }
 
 #[test]
@@ -56,9 +60,8 @@ fn faults_are_logged_and_counted() {
     let options = ["--seed", "7", "--fault", "delay 1ms incr #1", "--fault", "drop-reply INCR #2"];
     let proxy = Proxy::start(&server.url(), &options);
     let mut client = proxy.client();
-    assert_eq!(incr(&mut client), Ok(1));
-    let unanswered = incr(&mut client).unwrap_err();
-    assert!(unanswered.is_timeout(), "{unanswered}");
+    assert_eq!(incr(&mut client).unwrap(), ":1\r\n");
+    assert_eq!(incr(&mut client), Err(ErrorKind::WouldBlock));
     assert!(eventually(|| server.get("n").as_deref() == Some("2")));
 
     let (stdout, stderr) = proxy.end("INT");
@@ -80,8 +83,7 @@ fn sigterm_ends_the_proxy_and_the_counts_can_be_json() {
     let server = Server::start();
     let options = ["--seed", "7", "--json", "--quiet", "--fault", "reset INCR"];
     let proxy = Proxy::start(&server.url(), &options);
-    let error = incr(&mut proxy.client()).unwrap_err();
-    assert_eq!(error.kind(), ErrorKind::Io, "{error}");
+    assert_eq!(incr(&mut proxy.client()), Err(ErrorKind::ConnectionReset));
     let (stdout, stderr) = proxy.end("TERM");
     assert_eq!(stderr, "");
     let report: Value = serde_json::from_str(&stdout).unwrap();

@@ -58,10 +58,10 @@ impl Client {
             Ok(0) => Received::End,
             Ok(length) => Received::Bytes(String::from_utf8(chunk[..length].to_vec()).unwrap()),
             Err(error) if error.kind() == ErrorKind::ConnectionReset => Received::Reset,
-            Err(error) => {
-                assert!(matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut));
-                Received::Nothing
-            }
+            Err(error) if error.kind() == ErrorKind::WouldBlock => Received::Nothing,
+            // The servers of other tests cause SIGCHLD, and a read with a timeout is never restarted.
+            Err(error) if error.kind() == ErrorKind::Interrupted => self.receive_within(time),
+            Err(error) => panic!("{error}"),
         }
     }
 
@@ -394,8 +394,13 @@ fn dropping_the_proxy_closes_its_connections_and_frees_its_address() {
     assert!(taken.to_string().contains("choose another address"), "{taken}");
     drop(proxy);
     assert!(matches!(client.receive(), Received::End | Received::Reset));
-    let again = Proxy::listen(at, &server, Vec::new(), 0).unwrap();
-    assert_eq!(Client::connect(&again).query("PING"), bytes("+PONG\r\n"));
+    // A process that another test is starting has a copy of the socket until it calls `exec`.
+    let mut again = None;
+    assert!(eventually(|| {
+        again = Proxy::listen(at, &server, Vec::new(), 0).ok();
+        again.is_some()
+    }));
+    assert_eq!(Client::connect(&again.unwrap()).query("PING"), bytes("+PONG\r\n"));
 }
 
 #[test]
