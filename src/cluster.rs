@@ -9,7 +9,7 @@
 //! others stay with the owner. When the topology changes or the owner does not answer `ASK` any more, it
 //! goes back.
 //!
-//! A key that the importing shard has set counts only if the owner still answers `ASK` afterwards. While
+//! A key that the importing shard has set counts only if the owner refers to it again afterwards. While
 //! the `SET` was on its way, the owner may have cancelled the move and granted the lock itself.
 
 use std::sync::Arc;
@@ -81,7 +81,7 @@ impl Task {
     }
 
     /// Moves a lease to another shard. Returns false if it is there, or has ended.
-    pub(crate) fn move_lease(&mut self, id: LeaseId, shard: usize) -> bool {
+    fn move_lease(&mut self, id: LeaseId, shard: usize) -> bool {
         let Some(node) = self.nodes.get_mut(shard) else { return false };
         // The shard may have no slots yet.
         node.connection.is_needed = true;

@@ -294,6 +294,13 @@ impl Node {
         });
     }
 
+    /// The leases that wait for this node's reply to [`confirm_import`](Self::confirm_import).
+    pub(crate) fn unconfirmed_imports(&self) -> impl Iterator<Item = LeaseId> {
+        self.unanswered.iter().filter_map(|sent| {
+            if let Request::ConfirmImport(id) = sent.request { Some(id) } else { None }
+        })
+    }
+
     /// Returns the answer to the command before [`Request::Counter`].
     pub(crate) fn counter_answer(&mut self, is_updated: bool) -> Option<Answer> {
         self.worst_answer.take().map(|answer| answer.with_counter(is_updated))
@@ -382,11 +389,13 @@ impl Node {
     pub(crate) fn disconnected(
         &mut self,
         error: NodeError,
+        has_unconfirmed_set: bool,
         now: Micros,
     ) -> Vec<(LeaseId, Command, Answer)> {
         let written = self.connection.written();
         let mut answers = Vec::new();
-        let mut may_run = false;
+        // To its lease, a `SET` that another shard has yet to confirm is unanswered.
+        let mut may_run = has_unconfirmed_set;
         for SentRequest { offset, request, .. } in self.unanswered.drain(..) {
             match request {
                 Request::Lease(id, command) | Request::Counter(id, command)

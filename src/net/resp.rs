@@ -294,6 +294,11 @@ pub(crate) fn is_ask(reply: &Value) -> bool {
     }
 }
 
+/// Whether another server owns the slot.
+pub(crate) fn is_moved(reply: &Value) -> bool {
+    matches!(reply, Value::ServerError(error) if error.code() == "MOVED")
+}
+
 /// Whether the server refuses to store anything because its memory is full.
 pub(crate) fn is_out_of_memory(reply: &Value) -> bool {
     match reply {

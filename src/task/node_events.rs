@@ -9,7 +9,7 @@ use crate::connect_error::NodeError;
 use crate::events::Risk;
 use crate::net::connection::Redirection;
 use crate::net::handshake::ServerInfo;
-use crate::net::node::Request;
+use crate::net::node::{Node, Request};
 use crate::net::resp;
 use crate::protocol::process::{Change, DataLoss};
 use crate::protocol::{Answer, Command, Input, Instant, Micros};
@@ -19,6 +19,9 @@ use crate::task::lease_table::LeaseId;
 /// The delay before releases that a server refused are sent again.
 const RELEASE_RETRY_DELAY: Duration = Duration::from_secs(1);
 
+/// Why a lock from an importing shard does not count, if the owner has replied without an error.
+const OWNER_SERVES_KEY: &str = "the owner of the hash slot serves the key again";
+
 impl Task {
     pub(crate) fn node_up(&mut self, at: usize, server: &ServerInfo) {
         let (node, now) = (self.node_number(at), self.now);
@@ -26,7 +29,7 @@ impl Task {
             let name = &self.nodes[at].name;
             tracing::error!(node = name, first, "same server as another node; not used");
             // No lease command was sent on this connection, so there are no unsent ones.
-            let _ = self.nodes[at].disconnected(NodeError::Duplicate(first), now);
+            let _ = self.nodes[at].disconnected(NodeError::Duplicate(first), false, now);
             return;
         }
         let is_anonymous = server.run_id.is_none();
@@ -100,13 +103,16 @@ impl Task {
 
     pub(crate) fn node_down(&mut self, at: usize, error: NodeError, was_up: bool) {
         let node = self.node_number(at);
+        let is_here = |id| self.leases.first_node(id) == Some(at);
+        let has_unconfirmed_set =
+            self.nodes.iter().flat_map(Node::unconfirmed_imports).any(is_here);
         let failed = &mut self.nodes[at];
         // While a node is down, every attempt to connect fails. Only a new reason is reported.
         let is_known = |last: &NodeError| last.has_same_cause_as(&error);
         let is_new = was_up || !failed.error.as_ref().is_some_and(is_known);
         self.reporter.node_down(&failed.name, failed.connection.server(), &error, is_new);
         let now = self.now;
-        let answers = failed.disconnected(error, now);
+        let answers = failed.disconnected(error, has_unconfirmed_set, now);
         if !was_up {
             return;
         }
@@ -210,7 +216,7 @@ impl Task {
         true
     }
 
-    /// Handles the reply to [`Node::check_import`](crate::net::node::Node::check_import).
+    /// Handles the reply to [`Node::check_import`].
     fn import_checked(&mut self, at: usize, id: LeaseId, reply: &Value) {
         if resp::is_ask(reply) {
             return;
@@ -232,20 +238,20 @@ impl Task {
         }
     }
 
-    /// Handles the reply to [`Node::confirm_import`](crate::net::node::Node::confirm_import).
+    /// Handles the reply to [`Node::confirm_import`].
     fn confirmation_reply(&mut self, at: usize, id: LeaseId, reply: &Value) {
         let redirection = self.nodes[at].connection.handle_redirection(reply);
         let owner_agrees = match redirection {
             Some(Redirection::Ask(shard)) => self.leases.first_node(id) == Some(shard),
             Some(Redirection::Reconnect) => false,
-            // `MOVED`, if the move has just ended.
-            None if matches!(reply, Value::ServerError(_)) => self.owner_elsewhere(id).is_none(),
-            None => {
-                // The owner serves the key again, so even a single attempt is repeated there.
-                self.leases.redirect(id, at);
-                false
-            }
+            // The move may just have ended.
+            None => resp::is_moved(reply) && self.owner_elsewhere(id).is_none(),
         };
+        if !owner_agrees && let Some(importer) = self.leases.first_node(id) {
+            let reason = Some(resp::text(reply)).filter(|error| !error.is_empty());
+            let reason = reason.unwrap_or_else(|| OWNER_SERVES_KEY.to_owned());
+            self.nodes[importer].record_refusal(reason, self.now);
+        }
         self.import_answered(id, owner_agrees);
         if redirection == Some(Redirection::Reconnect) {
             self.node_down(at, NodeError::Replica, true);

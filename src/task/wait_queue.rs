@@ -29,14 +29,19 @@ pub(crate) struct Waiter {
     /// How long the caller waits at most.
     pub(crate) time_limit: Option<Span>,
     pub(crate) attempts: Attempts<Micros>,
-    /// As in `LeaseState`, when the last attempt started; in a cluster, always the owner of the slot.
+    /// As in `LeaseState`, when the last attempt started.
     pub(crate) first_node: usize,
-    /// The shard for the next attempt, while the slot is moving.
+    /// The shard to which `ASK` has sent the next attempt.
     pub(crate) redirection: Option<usize>,
     pub(crate) handle: Publisher,
 }
 
 impl Waiter {
+    /// Whether the last attempt has found that someone else holds the lock.
+    pub(crate) fn found_lock_taken(&self) -> bool {
+        self.handle.read(|snapshot| snapshot.votes.as_ref().is_some_and(|votes| votes.is_taken()))
+    }
+
     /// Whether the caller does not want to wait for the lock.
     fn has_one_attempt(&self) -> bool {
         self.retry.attempts.is_some_and(|most| most <= 1)

@@ -59,11 +59,14 @@ impl Task {
         };
         let (key, request) = (waiter.key.clone(), (waiter.request, waiter.retry));
         waiter.first_node = self.first_node(&key);
-        let redirection = waiter.redirection.take();
-        let id = self.leases.insert(waiter);
-        if let Some(shard) = redirection {
-            self.move_lease(id, shard);
+        if let Some(shard) = waiter.redirection.take()
+            && let Some(importer) = self.nodes.get_mut(shard)
+        {
+            // The shard may have no slots yet.
+            importer.connection.is_needed = true;
+            waiter.first_node = shard;
         }
+        let id = self.leases.insert(waiter);
         self.queues.activate(&key, request, id, self.now);
         self.step(id, Input::Start(token));
     }
@@ -96,8 +99,10 @@ impl Task {
             LeaseEnd::Releasing | LeaseEnd::Over => self.queues.advance(key, now),
             LeaseEnd::Denied { waiter, delay } => {
                 self.queues.denied(key, now);
-                let has_moved = self.first_node(key) != waiter.first_node;
-                let is_repeated = has_moved && waiter.attempts.count() < MOVED_ATTEMPTS;
+                let was_at_owner = self.first_node(key) == waiter.first_node;
+                let is_repeated = !was_at_owner
+                    && !waiter.found_lock_taken()
+                    && waiter.attempts.count() < MOVED_ATTEMPTS;
                 let delay = match waiter.redirection {
                     Some(_) => Some(MOVED_DELAY),
                     None => delay.or(is_repeated.then_some(MOVED_DELAY)),

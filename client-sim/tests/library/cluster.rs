@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use leasehold::testing::server::{Options, Server, User, Version};
 use leasehold::testing::{Direction, Host, Nodes};
-use leasehold::{AcquireError, Builder, Client, Event};
+use leasehold::{AcquireError, Builder, Client, Event, Guard};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::{get, ms, settle, take};
@@ -427,62 +427,101 @@ async fn a_late_attempt_does_not_follow_an_old_redirection() {
     assert!(attempt.await.unwrap().unwrap_err().is_taken());
 }
 
-/// The `SET` is on its way to the importing shard while the move is cancelled and started again.
-#[tokio::test(start_paused = true)]
-async fn an_importing_shard_cannot_grant_a_lock_that_the_owner_has_granted() {
+/// The slot of "foo" is moving from node 2 to node 1, which is 50 ms away. An attempt gets `ASK` at once,
+/// and its second `SET` runs at node 1 after 60 ms.
+async fn with_distant_importer() -> (Nodes, Client) {
     let nodes = Nodes::start(3);
     nodes.form_cluster();
-    let hosts = [1, 2].map(|seed| nodes.host(seed, 0));
-    let connect = |host: &Host| Client::builder().node(host.endpoint(URL).unwrap()).connect();
-    let (client, other) = (connect(&hosts[0]).await.unwrap(), connect(&hosts[1]).await.unwrap());
+    let endpoint = nodes.host(1, 0).endpoint(URL).unwrap();
+    let client = Client::builder().node(endpoint).connect().await.unwrap();
     nodes.open_slot("foo", 1);
     nodes.set_delay(|message| if message.node == 1 { ms(50) } else { ms(0) });
-    let (attempt, _guard) = tokio::join!(client.try_acquire("foo"), async {
+    (nodes, client)
+}
+
+/// Tries to lock "foo", and runs `change` while the `SET` is on its way to the importing shard.
+async fn attempt_during(
+    client: &Client,
+    change: impl AsyncFnOnce(),
+) -> Result<Guard, AcquireError> {
+    let change = async {
         sleep(ms(30)).await;
+        change().await;
+    };
+    tokio::join!(client.try_acquire("foo"), change).0
+}
+
+/// The move is cancelled and started again.
+#[tokio::test(start_paused = true)]
+async fn an_importing_shard_cannot_grant_a_lock_that_the_owner_has_granted() {
+    let (nodes, client) = with_distant_importer().await;
+    let other = builder(&nodes).connect().await.unwrap();
+    let mut guard = None;
+    let attempt = attempt_during(&client, async || {
         nodes.move_slot("foo", 2);
-        let guard = other.try_acquire("foo").await.unwrap();
+        guard = Some(other.try_acquire("foo").await.unwrap());
         nodes.open_slot("foo", 1);
-        guard
     });
-    assert!(attempt.unwrap_err().is_taken());
+    assert!(attempt.await.unwrap_err().is_taken());
     sleep(ms(200)).await;
     assert_eq!(get(&nodes, 1, "foo"), None);
 }
 
-/// The old owner confirms the lock with `MOVED` instead of `ASK`.
 #[tokio::test(start_paused = true)]
-async fn a_move_may_end_while_the_importing_shard_grants_a_lock() {
-    let nodes = Nodes::start(3);
-    nodes.form_cluster();
-    let client = builder(&nodes).connect().await.unwrap();
-    nodes.open_slot("foo", 1);
-    nodes.set_delay(|message| if message.node == 1 { ms(50) } else { ms(0) });
-    let (attempt, ()) = tokio::join!(client.acquire_within("foo", ms(150)), async {
-        sleep(ms(30)).await;
-        nodes.move_slot("foo", 1);
-    });
-    assert!(attempt.unwrap().is_held());
+async fn a_move_may_be_finished_or_cancelled_during_an_attempt() {
+    for owner in [1, 2] {
+        let (nodes, client) = with_distant_importer().await;
+        let guard = attempt_during(&client, async || nodes.move_slot("foo", owner)).await.unwrap();
+        assert!(guard.is_held() && get(&nodes, owner, "foo").is_some());
+    }
 }
 
 /// The connection to the owner fails before or after the client has asked for the confirmation.
 #[tokio::test(start_paused = true)]
 async fn an_importing_shard_cannot_grant_a_lock_without_the_owner() {
     for fail in [Nodes::stop, Nodes::isolate] {
-        let nodes = Nodes::start(3);
-        nodes.form_cluster();
-        let client = builder(&nodes).connect().await.unwrap();
-        nodes.open_slot("foo", 1);
-        nodes.set_delay(|message| if message.node == 1 { ms(50) } else { ms(0) });
-        let (attempt, ()) = tokio::join!(client.try_acquire("foo"), async {
-            sleep(ms(30)).await;
-            fail(&nodes, 2);
-        });
-        let error = attempt.unwrap_err();
+        let (nodes, client) = with_distant_importer().await;
+        let error = attempt_during(&client, async || fail(&nodes, 2)).await.unwrap_err();
         assert!(matches!(error, AcquireError::Unavailable { .. }), "{error}");
         sleep(ms(2_000)).await;
         assert_eq!(get(&nodes, 1, "foo"), None);
+        nodes.reconnect(2);
+        sleep(ms(10_000)).await;
         assert_eq!(Nodes::unfinished_requests(&client), 0);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_error_says_why_the_owner_has_not_confirmed_a_lock() {
+    let nodes = cluster();
+    let client = builder(&nodes).connect().await.unwrap();
+    refuse(&nodes, 2, "foo", "ASK 12182 node-1:6379");
+    let elsewhere = Some("-ASK 12182 node-0:6379\r\n");
+    nodes.server(2, |server, _| server.answer(&["DELIFEQ", "foo"], elsewhere));
+    let error = client.try_acquire("foo").await.unwrap_err().to_string();
+    assert!(error.contains("ASK 12182 node-0"), "{error}");
+}
+
+/// To the lease, its `SET` is still unanswered. Without a `CLIENT KILL`, the shard would count as one whose
+/// connections cannot be killed.
+#[tokio::test(start_paused = true)]
+async fn a_connection_that_fails_during_a_confirmation_is_killed() {
+    let (nodes, client) = with_distant_importer().await;
+    let kills = || nodes.server(1, |server, _| server.calls("client|kill"));
+    let before = kills();
+    // The handshake has a `CLIENT KILL` of its own.
+    nodes.reset_connections(1);
+    sleep(ms(2_000)).await;
+    let in_handshake = kills() - before;
+    let attempt = attempt_during(&client, async || {
+        nodes.set_delay(|_| ms(0));
+        nodes.silence_connections(2);
+        sleep(ms(50)).await;
+        nodes.reset_connections(1);
+    });
+    let _ = attempt.await;
+    sleep(ms(1_000)).await;
+    assert_eq!(kills() - before, 2 * in_handshake + 1);
 }
 
 /// The counter may still be at the old shard.
