@@ -197,7 +197,8 @@ impl Builder {
     ///
     /// Without it, a lease does not survive a rolling restart of servers that lose their data: a
     /// node that has lost the key never stores it again for that lease. A key that was set again
-    /// counts from the next renewal on.
+    /// counts from the next renewal on. A node that has lost only some of several keys can only be
+    /// repaired if the user may run scripts.
     ///
     /// This is off by default: the model checker found no violation with any single fault, but some
     /// pairs of faults are too many states for a complete search.

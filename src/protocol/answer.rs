@@ -62,6 +62,13 @@ impl Answer {
         if self == Answer::Done && !is_updated { Answer::Unconfirmed } else { self }
     }
 
+    /// This answer to a `SET` that repairs several keys. If it fails, the node may still have some of
+    /// them, so it needs a release.
+    #[must_use]
+    pub fn for_partial_repair(self) -> Answer {
+        if matches!(self, Answer::Foreign | Answer::Refused) { Answer::Unconfirmed } else { self }
+    }
+
     /// This answer to `command`, if the node is a cluster that is moving the key's hash slot, and the
     /// importing server has answered. A missing key may be back at the other server, so it proves nothing.
     #[must_use]

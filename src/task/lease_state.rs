@@ -9,8 +9,8 @@ use tokio::sync::oneshot;
 use crate::error::Loss;
 use crate::key::Key;
 use crate::protocol::{
-    Commands, Config, Event, Fencing, Input, Instant, Lease, Micros, Moment, NodeSet, Output,
-    Phase, Schedule,
+    Command, Commands, Config, Event, Fencing, Input, Instant, Lease, Micros, Moment, NodeSet,
+    Output, Phase, Schedule,
 };
 use crate::report::Reporter;
 use crate::task::lease_table::{
@@ -37,6 +37,8 @@ pub(crate) struct LeaseState {
     pub(crate) stored_deadline: Option<Micros>,
     /// `None` after a denied attempt: the waiter then goes on to another attempt.
     waiter: Option<Box<Waiter>>,
+    /// For a lease on several keys, the nodes that were sent a `SET` to repair them.
+    repaired: NodeSet,
     /// Requests for a renewal that has not started.
     queued_extends: Vec<oneshot::Sender<RenewalResult>>,
     /// Requests for the current renewal.
@@ -57,14 +59,15 @@ impl LeaseState {
             request: waiter.request,
             stored_deadline: None,
             waiter: Some(waiter),
+            repaired: NodeSet::EMPTY,
             queued_extends: Vec::new(),
             running_extends: Vec::new(),
         }
     }
 
-    /// Sends the next attempt to another shard, because the slot is moving. Returns whether the lease can
-    /// go there. One with a fencing token can only be released there, because its counter may still be at
-    /// the owner.
+    /// The owner of the slot has replied that another shard imports it. Returns whether the lease can go
+    /// there. One with a fencing token can only be released there, because its counter may still be at the
+    /// owner.
     pub(crate) fn redirect(&mut self, shard: usize) -> bool {
         let can_follow = self.counter.is_none() || self.machine.phase().sends_releases();
         if let Some(waiter) = self.waiter.as_mut().filter(|_| can_follow) {
@@ -118,7 +121,7 @@ impl LeaseState {
     /// Runs one step of the state machine and publishes its result.
     pub(crate) fn step(
         &mut self,
-        input: Input<Token>,
+        mut input: Input<Token>,
         context: &StepContext<'_>,
         random: &mut Random,
         reporter: &Reporter,
@@ -127,7 +130,15 @@ impl LeaseState {
         if input == Input::Renew {
             self.running_extends.append(&mut self.queued_extends);
         }
+        if let Input::Answer { node, command: Command::Set, answer } = &mut input
+            && self.repaired.contains(*node)
+        {
+            *answer = answer.for_partial_repair();
+        }
         let Output { mut commands, mut event } = self.handle(context.moment, input, reporter);
+        if matches!(self.key, Key::Several(_)) && self.machine.phase() == Phase::Held {
+            self.repaired = self.repaired.or(commands.set);
+        }
         self.schedule.note(&self.config, &self.machine, now, event, random.next());
         if self.counter.is_some() {
             event = event.and_then(|event| {

@@ -122,3 +122,33 @@ async fn several_keys_are_locked_together() {
         assert_eq!(nodes.holding("b"), 0, "{version}");
     }
 }
+
+/// `MSETEX NX` cannot repair a node that still has one of the keys.
+#[tokio::test(start_paused = true)]
+async fn the_remaining_keys_are_released_after_a_failed_repair() {
+    for version in VERSIONS {
+        let nodes = nodes(version, "+@all -@scripting");
+        let client = Client::builder().nodes(&nodes).repair(true).connect().await.unwrap();
+        let guard = client.lock_all(["a", "b"]).acquire().await.unwrap();
+        settle().await;
+        nodes.command(0, &["DEL", "a"]);
+        guard.extend().await.unwrap();
+        settle().await;
+        guard.release().await.unwrap();
+        settle().await;
+        assert_eq!(nodes.holding("b"), 0, "{version}");
+    }
+}
+
+/// The last refusal comes after the attempt has failed. It is not that of a repair.
+#[tokio::test(start_paused = true)]
+async fn forbidden_keys_need_no_release() {
+    let nodes = nodes(Version::VALKEY_9_1, "+@all -@scripting");
+    let client = Client::builder().nodes(&nodes).repair(true).connect().await.unwrap();
+    for (node, command) in (0..3).flat_map(|node| [(node, "MSETEX"), (node, "DELIFEQ")]) {
+        let error = Some("-NOPERM No permissions to access a key\r\n");
+        nodes.server(node, |server, _| server.answer(&[command], error));
+    }
+    let _ = client.lock_all(["a", "b"]).try_acquire().await.unwrap_err();
+    assert!(client.shutdown().await.unwrap().unsettled.is_empty());
+}

@@ -206,7 +206,7 @@ impl<'a, const N: usize> Path<'a, N> {
             return Ok(Some(Step::Reply { client: 0, node, index }));
         }
         if !self.set_key_for(usize::from(node), command, answer) {
-            return Err(Stop::NotModelled("a command that was not replicated"));
+            return Err(Stop::NotModelled("a command that was not confirmed"));
         }
         let executed = self.apply_step(Step::Run { client: 0, node, index })?.executed;
         let matches = executed.is_some_and(|executed| executed.answer == answer);
