@@ -8,6 +8,9 @@ use crate::protocol::{self, Config, Drift, Settings};
 
 /// How often a denied attempt to acquire a lock is repeated, and after which random delays.
 ///
+/// If the lock is still taken after five attempts, the delays come from the shorter half of the range. So a
+/// request that has waited long has a better chance than a new one.
+///
 /// ```
 /// # use std::time::Duration;
 /// use leasehold::Retry;

@@ -425,9 +425,10 @@ impl Bench {
         });
         let pair = [ours, theirs];
         self.row("N=3 8 processes: p50 / rslock", P50_MS, pair, Target::Any);
-        self.row("N=3 8 processes: p99 / rslock", P99_MS, pair, Target::Any);
+        self.row("N=3 8 processes: p99 / rslock", P99_MS, pair, Target::AtMost(1.0));
         self.row("N=3 8 processes: CPU / rslock", CPU, pair, Target::Any);
         self.row("N=3 8 processes: locks/s / rslock", RATE, pair, Target::Any);
+        self.row("N=3 8 processes: share / rslock", SHARE, pair, Target::AtLeast(1.0));
         self.absolute_row("N=3 8 processes: share", SHARE, ours, Target::Any);
     }
 

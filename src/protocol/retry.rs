@@ -37,6 +37,10 @@ impl Retry {
 /// repeat attempts in a busy loop while no node is connected, because such attempts fail at once.
 const DELAY_MIN: Span = 1_000;
 
+/// After this many attempts, a request for a lock that is taken uses the shorter half of its delays.
+/// Otherwise it would never have a better chance than a new request, however long it has waited.
+const PRIORITY_AFTER: u32 = 5;
+
 /// If a majority of the nodes refuses every attempt for this long, in microseconds, for instance because
 /// it is out of memory or read-only, the request fails instead of trying forever. A failover is usually
 /// faster.
@@ -85,6 +89,8 @@ impl<I: Instant> Attempts<I> {
             return None;
         }
         let after_split = delay_after_split_vote(self.split_votes, now.since(round.t0), jitter);
+        let has_priority = self.count >= PRIORITY_AFTER && !round.tally.foreign.is_empty();
+        let jitter = if has_priority { jitter / 2 } else { jitter };
         let delay = after_split.or_else(|| retry.delay(self.count, jitter))?;
         Some(delay.max(DELAY_MIN))
     }
@@ -110,7 +116,7 @@ fn delay_after_split_vote(votes: u32, took: Span, jitter: u32) -> Option<Span> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Micros;
+    use crate::{Answer, Micros, NodeSet};
 
     #[test]
     fn the_delays_after_split_votes_double_and_end() {
@@ -143,6 +149,20 @@ mod tests {
             assert_eq!(denied(now_s, refusal), delay, "after {now_s} s");
         }
         assert_eq!(attempts.count(), 8);
+    }
+
+    #[test]
+    fn a_request_that_has_waited_long_retries_sooner_unless_the_nodes_fail() {
+        let retry = Retry { attempts: None, delay_min: 50_000, delay_max: 250_000 };
+        let longest_delays_ms = |answer| {
+            let mut round = Round::begin(Micros(0), 1, NodeSet::all(1));
+            round.count(0, answer);
+            let mut attempts = Attempts::default();
+            let mut denied = || attempts.denied(&retry, Micros(0), &round, None, u32::MAX);
+            [(); 6].map(|()| denied().unwrap() / 1_000)
+        };
+        assert_eq!(longest_delays_ms(Answer::Foreign), [250, 250, 250, 250, 150, 150]);
+        assert_eq!(longest_delays_ms(Answer::Unknown), [250; 6]);
     }
 
     #[test]
