@@ -9,7 +9,7 @@
 //! others stay with the owner. When the topology changes or the owner does not answer `ASK` any more, it
 //! goes back.
 //!
-//! A key that the importing shard has set counts only if the owner refers to it again afterwards. While
+//! A `SET` at the importing shard counts only if the owner still redirects there afterwards. While
 //! the `SET` was on its way, the owner may have cancelled the move and granted the lock itself.
 
 use std::sync::Arc;

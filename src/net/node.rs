@@ -285,8 +285,8 @@ impl Node {
     }
 
     /// Asks the owner of a slot about a key that the importing shard has just set. The reply decides
-    /// whether that `SET` counts. The question is a release: every user may run it, and it changes nothing
-    /// with a token that no lease has.
+    /// whether that `SET` counts. The probe is a release with an unused token, which changes nothing and
+    /// needs no extra permission.
     pub(crate) fn confirm_import(&mut self, id: LeaseId, name: &str) {
         let capabilities = self.capabilities.clone();
         self.send(Request::ConfirmImport(id), |out| {

@@ -278,33 +278,28 @@ pub(crate) fn confirmed_replicas(reply: &Value) -> Option<u64> {
     }
 }
 
+fn has_error_code(reply: &Value, code: &str) -> bool {
+    matches!(reply, Value::ServerError(error) if error.code() == code)
+}
+
 /// Whether the server does not have the script in its cache.
 pub(crate) fn is_noscript(reply: &Value) -> bool {
-    match reply {
-        Value::ServerError(error) => error.code() == "NOSCRIPT",
-        _ => false,
-    }
+    has_error_code(reply, "NOSCRIPT")
 }
 
 /// Whether another shard imports the slot, and has the key if there is one.
 pub(crate) fn is_ask(reply: &Value) -> bool {
-    match reply {
-        Value::ServerError(error) => error.code() == "ASK",
-        _ => false,
-    }
+    has_error_code(reply, "ASK")
 }
 
 /// Whether another server owns the slot.
 pub(crate) fn is_moved(reply: &Value) -> bool {
-    matches!(reply, Value::ServerError(error) if error.code() == "MOVED")
+    has_error_code(reply, "MOVED")
 }
 
 /// Whether the server refuses to store anything because its memory is full.
 pub(crate) fn is_out_of_memory(reply: &Value) -> bool {
-    match reply {
-        Value::ServerError(error) => error.code() == "OOM",
-        _ => false,
-    }
+    has_error_code(reply, "OOM")
 }
 
 /// Whether the user may not run the command, or the server does not have it. Managed servers say the

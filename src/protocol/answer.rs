@@ -78,12 +78,12 @@ impl Answer {
     }
 
     /// The answer to a `SET` that the importing server has granted. It counts only if the owner of the
-    /// slot refers to that server afterwards, because then it has not granted the lock itself.
+    /// slot redirects to that server afterwards, because then it has not granted the lock itself.
     pub fn granted_by_importer(owner_agrees: bool) -> Answer {
         if owner_agrees { Answer::Done } else { Answer::Unconfirmed }
     }
 
-    /// Whether the command ran and succeeded, even if it does not count.
+    /// Whether the reply is `Done` or `Unconfirmed`: after a `SET`, the node may store the token.
     pub fn succeeded(self) -> bool {
         matches!(self, Answer::Done | Answer::Unconfirmed)
     }

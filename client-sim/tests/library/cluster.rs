@@ -411,7 +411,7 @@ async fn a_moving_lock_stays_where_it_is_when_the_client_reconnects() {
 
 /// The process is suspended right after `ASK`. Meanwhile, the move is cancelled.
 #[tokio::test(start_paused = true)]
-async fn a_late_attempt_does_not_follow_an_old_redirection() {
+async fn a_stale_redirection_does_not_give_a_lock_two_holders() {
     let nodes = cluster();
     let hosts = [1, 2].map(|seed| nodes.host(seed, 0));
     let connect = |host: &Host| Client::builder().node(host.endpoint(URL).unwrap()).connect();

@@ -140,7 +140,7 @@ async fn the_remaining_keys_are_released_after_a_failed_repair() {
     }
 }
 
-/// The last refusal comes after the attempt has failed. It is not that of a repair.
+/// The last refusal comes after the attempt has failed. It must not be mistaken for a failed repair.
 #[tokio::test(start_paused = true)]
 async fn forbidden_keys_need_no_release() {
     let nodes = nodes(Version::VALKEY_9_1, "+@all -@scripting");
