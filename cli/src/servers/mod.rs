@@ -1,11 +1,13 @@
 //! Commands for real Redis servers, behind the cargo feature `servers`: the other commands compile in
 //! half the time without them.
 
+mod connection;
 mod doctor;
 mod fake;
 mod proxy;
 mod run;
 mod soak;
+mod status;
 mod validate;
 mod worker;
 
@@ -30,6 +32,8 @@ pub(crate) enum Command {
     Proxy(Box<proxy::ProxyArgs>),
     /// Acquire a lock on Redis servers, run a command while renewing it, and release it
     Run(Box<run::RunArgs>),
+    /// Tell whether a key is locked and for how long, without taking it
+    Status(status::StatusArgs),
     /// Run many clients on real servers under random faults and check that no lock has two holders
     Soak(soak::SoakArgs),
     /// Run a worker process of another command
@@ -50,6 +54,7 @@ pub(crate) fn run(command: Command) -> ExitCode {
         Command::Fake(args) => exit::code(fake::run(&args)),
         Command::Proxy(args) => exit::code(proxy::run(&args)),
         Command::Run(args) => run::run(*args),
+        Command::Status(args) => status::run(&args),
         Command::Soak(args) => exit::code(soak::run(&args)),
         Command::Worker(args) => exit::code(worker::run(&args)),
         Command::RunChild(args) => run::become_command(&args),

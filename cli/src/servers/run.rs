@@ -8,7 +8,6 @@ mod process;
 mod signals;
 mod supervisor;
 mod suspend;
-mod tls;
 mod tree;
 
 use std::ffi::OsString;
@@ -18,7 +17,8 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use leasehold::{
-    AcquireError, Builder, Client, ConnectError, Endpoint, Event, Events, Guard, ReleaseError,
+    AcquireError, Builder, Client, ConnectError, Endpoint, Event, Events, Guard, KeyState,
+    ReleaseError,
 };
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
@@ -26,15 +26,15 @@ use tracing_subscriber::filter::LevelFilter;
 pub(crate) use child::{ChildArgs, become_command};
 pub(crate) use suspend::{WakerArgs, wake_parent};
 
-use failure::{Cause, Failure, Stop, exit_code, with_shell_remedy};
+use failure::{Cause, Failure, Stop, exit_code};
 use nesting::LockName;
 use process::Job;
 use signals::{SUSPENDING, Signals};
 use supervisor::Supervisor;
-use tls::TlsArgs;
 
 use crate::check::now;
 use crate::duration::{parse_duration, positive_duration};
+use crate::servers::connection::{ConnectionArgs, with_shell_remedy};
 use crate::servers::endpoints;
 
 /// `run` does not say why it waits for a lock if it acquires it within this time.
@@ -72,7 +72,8 @@ the client does.
 A LOCK CANNOT STOP LATE WRITES. While `run` or the whole machine is paused or suspended, the lock
 expires and another holder may start; CMD keeps running until `run` continues and stops it. A write
 that CMD has already sent may also arrive late. If that matters, use --fenced: CMD sends its fencing
-token with each read and write, and the storage rejects a smaller token than it has seen.")]
+token with each read and write, and the storage rejects a smaller token than it has seen, and an
+equal one from another holder.")]
 pub(crate) struct RunArgs {
     /// A Redis server, redis://host:port or unix:///path; repeat for each server, usually 3 or 5.
     /// Set the password in the variable REDISCLI_AUTH: other users can see the arguments of a
@@ -101,7 +102,7 @@ pub(crate) struct RunArgs {
     /// Wait for the lock without a time limit; this is the default
     #[arg(long, conflicts_with_all = ["timeout", "no_wait"])]
     wait: bool,
-    /// Wait for the lock for at most this time, which includes connecting
+    /// Wait for the lock for at most this time, which includes repeated attempts to connect
     #[arg(long, value_name = "TIME", value_parser = parse_duration, conflicts_with = "no_wait")]
     timeout: Option<Duration>,
     /// Do not wait if another client holds the lock
@@ -111,31 +112,32 @@ pub(crate) struct RunArgs {
     /// the TTL or of --max-hold, at most 2s]
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     grace: Option<Duration>,
-    /// Set the variable FENCING_TOKEN for CMD: a number greater than that of every earlier holder
+    /// Set the variable FENCING_TOKEN for CMD: a number that grows from holder to holder. After a
+    /// failover or a loss of data it can repeat or be smaller; docs/fencing.md says when
     #[arg(long)]
     fenced: bool,
+    /// The counter of --fenced is the key <PREFIX>fencing. Another prefix starts a new counter, so
+    /// all clients must use the same [default: leasehold:]
+    #[arg(long, value_name = "PREFIX")]
+    internal_prefix: Option<String>,
+    /// Keep the key locked for at least this time from the start of CMD; `run` still exits when CMD
+    /// does. With --no-wait, hosts that start a little later skip the job
+    #[arg(long, value_name = "TIME", value_parser = positive_duration)]
+    min_hold: Option<Duration>,
     /// Hold the lock for at most this time; CMD receives SIGTERM at --grace before that
     #[arg(long, value_name = "TIME", value_parser = positive_duration)]
     max_hold: Option<Duration>,
     /// When CMD ends by itself, stop the processes that it leaves behind before releasing the lock
     #[arg(long)]
     stop_leftovers: bool,
-    /// How long an attempt or a renewal waits for a server [default: a twentieth of the TTL, from
-    /// 50ms to 500ms]
-    #[arg(long, value_name = "TIME", value_parser = positive_duration)]
-    node_timeout: Option<Duration>,
-    /// How long to wait for connections to a majority of the servers; with --timeout, `run` then
-    /// tries again
-    #[arg(long, value_name = "TIME", default_value = "3s", value_parser = positive_duration)]
-    connect_timeout: Duration,
     #[command(flatten)]
-    tls: TlsArgs,
+    connection: ConnectionArgs,
     /// The command and its arguments
     #[arg(last = true, required = true, value_name = "CMD")]
     command: Vec<OsString>,
 }
 
-fn parse_key(key: &str) -> Result<String, &'static str> {
+pub(super) fn parse_key(key: &str) -> Result<String, &'static str> {
     if key.is_empty() {
         return Err("the key must not be empty; if it comes from a variable, check that it is set");
     }
@@ -165,16 +167,14 @@ impl RunArgs {
     }
 
     fn builder(&self, nodes: &[Endpoint]) -> Result<Builder, Failure> {
-        let builder = Client::builder().nodes(nodes.to_vec()).ttl(self.ttl).max_ttl(self.max_ttl);
+        let builder = self.connection.builder(nodes).map_err(Failure::Argument)?;
+        let builder = builder.ttl(self.ttl).max_ttl(self.max_ttl);
         let mut builder = builder.replicas(self.replicas).fresh_servers(self.fresh_servers);
+        if let Some(prefix) = &self.internal_prefix {
+            builder = builder.internal_prefix(prefix);
+        }
         if self.restart_guard {
             builder = builder.restart_guard(true);
-        }
-        if let Some(timeout) = self.node_timeout {
-            builder = builder.node_timeout(timeout);
-        }
-        if let Some(config) = self.tls.config(nodes).map_err(Failure::Argument)? {
-            builder = builder.tls(config);
         }
         Ok(builder)
     }
@@ -188,7 +188,7 @@ impl RunArgs {
     /// Why a lease that lasts for `duration` in total is about to end.
     fn cause_of_expiry(&self, duration: Duration) -> Cause {
         // The maximum hold time began with the attempt, a little before the command.
-        let attempt = self.node_timeout.unwrap_or(Duration::from_millis(500));
+        let attempt = self.connection.node_timeout.unwrap_or(Duration::from_millis(500));
         let reached = self.max_hold.filter(|max_hold| duration + attempt >= *max_hold);
         reached.map_or(Cause::Expiring, Cause::MaxHold)
     }
@@ -252,7 +252,8 @@ async fn hold_and_run(args: &RunArgs) -> Result<u8, Failure> {
 async fn connect(args: &RunArgs, nodes: &[Endpoint], started: Instant) -> Result<Client, Failure> {
     let mut previous_error = None;
     loop {
-        let limit = args.connect_timeout.min(args.time_left(started).unwrap_or(Duration::MAX));
+        let time_left = args.time_left(started).unwrap_or(Duration::MAX);
+        let limit = args.connection.connect_timeout().min(time_left);
         let builder = args.builder(nodes)?.connect_timeout(limit);
         let attempt = now();
         let error = match builder.connect().await {
@@ -284,6 +285,7 @@ async fn acquire(
     let lock = client.lock(&args.key);
     let lock = if args.fenced { lock.fenced() } else { lock };
     let lock = if let Some(time) = args.max_hold { lock.max_hold(time) } else { lock };
+    let lock = if let Some(time) = args.min_hold { lock.min_hold(time) } else { lock };
     let acquiring = async {
         let mut acquired = match args.time_left(started).or(args.timeout) {
             _ if args.no_wait => lock.try_acquire().await,
@@ -297,36 +299,35 @@ async fn acquire(
         }
         acquired
     };
-    tokio::pin!(acquiring);
-    let mut events = Some(client.events());
-    loop {
-        tokio::select! {
-            acquired = &mut acquiring => return acquired.map_err(Failure::Acquire),
-            received = signals.next() => return Err(Failure::Interrupted(received.signal.as_raw())),
-            event = next(&mut events) => {
-                let Event::Denied { votes, .. } = event else { continue };
-                let is_guarded = votes.guarded_for().is_some();
-                // Reported once, and at once if it will take long.
-                if is_guarded || started.elapsed() >= SILENT_WAIT {
-                    let hint = "; if the servers are new, use --fresh-servers";
-                    let hint = if is_guarded { hint } else { "" };
-                    print_error(format_args!("waiting: {votes}{hint}"));
-                    events = None;
-                }
-            }
-        }
+    let events = client.events();
+    let explaining = async {
+        explain_wait(client, events, &args.key, started).await;
+        std::future::pending().await
+    };
+    tokio::select! {
+        acquired = acquiring => acquired.map_err(Failure::Acquire),
+        received = signals.next() => Err(Failure::Interrupted(received.signal.as_raw())),
+        never = explaining => never,
     }
 }
 
-/// The next event. Waits forever if there are no more.
-async fn next(events: &mut Option<Events>) -> Event {
-    if let Some(stream) = events
-        && let Some(event) = stream.next().await
-    {
-        return event;
+/// Says once why the lock is denied: after [`SILENT_WAIT`], or at once if it will take long.
+async fn explain_wait(client: &Client, mut events: Events, key: &str, started: Instant) {
+    while let Some(event) = events.next().await {
+        let Event::Denied { votes, .. } = event else { continue };
+        let hint = if votes.guarded_for().is_some() {
+            "; if the servers are new, use --fresh-servers".to_owned()
+        } else if started.elapsed() < SILENT_WAIT {
+            continue;
+        } else if votes.is_taken()
+            && let state @ KeyState::Locked { .. } = client.status(key).await.state
+        {
+            format!("; {state}")
+        } else {
+            String::new()
+        };
+        return print_error(format_args!("waiting: {votes}{hint}"));
     }
-    *events = None;
-    std::future::pending().await
 }
 
 async fn run_holding(
@@ -337,7 +338,9 @@ async fn run_holding(
 ) -> Result<u8, Failure> {
     let started = now();
     signals.add(&SUSPENDING).map_err(Failure::System)?;
-    let job = Job::start(&args.command, name, args.fenced.then(|| guard.fencing_token()))?;
+    let job = Job::start(&args.command, name, args.fenced.then(|| guard.fencing_token()));
+    // Another host may be able to run the command.
+    let job = job.inspect_err(|_| guard.cancel_min_hold())?;
     let mut supervisor = Supervisor { job, guard: &guard, signals, grace: args.grace() };
     let mut outcome = supervisor.watch().await;
     if matches!(outcome, Err(Cause::Expiring)) {
@@ -363,6 +366,10 @@ async fn run_holding(
              them, or pass --stop-leftovers",
             supervisor.process_names()
         ));
+    }
+    if matches!(status.code(), Some(126 | 127)) {
+        // The command could not be executed.
+        guard.cancel_min_hold();
     }
     drop(supervisor);
     match guard.release().await {

@@ -11,6 +11,7 @@ use leasehold::{AcquireError, ConnectError, Loss, Votes};
 use rustix::process::Pid;
 
 use super::nesting::VARIABLE;
+use crate::servers::connection::with_shell_remedy;
 
 /// Why the command did not run, or was stopped.
 #[derive(Debug)]
@@ -73,6 +74,7 @@ impl Failure {
         match self {
             Failure::Connect(ConnectError::Unreachable { .. }) => 69,
             Failure::Connect(_) | Failure::Grace { .. } | Failure::Argument(_) => 2,
+            Failure::Acquire(AcquireError::Settings(_)) => 2,
             Failure::Nested { .. } => 73,
             Failure::Acquire(error) if error.is_taken() => 73,
             Failure::Acquire(_) | Failure::System(_) => 69,
@@ -140,23 +142,6 @@ impl fmt::Display for Failure {
             Failure::System(error) => write!(f, "system error: {error}"),
         }
     }
-}
-
-/// The library's message, with remedies for a shell instead of those for Rust code.
-pub(super) fn with_shell_remedy(error: &ConnectError) -> String {
-    let text = error.to_string().replace("Builder::tls", "--tls-ca");
-    let has = |part| text.contains(part);
-    let was_closed = has("closed the connection") || has("reset by peer") || has("Broken pipe");
-    let remedy = if has("NOAUTH") {
-        "; set the password in the variable REDISCLI_AUTH"
-    } else if was_closed && !has("rediss") && !has("unix://") {
-        if has("TLS") { "" } else { "; if the port is for TLS, write rediss://" }
-    } else if has("fatal alert") || (was_closed && has("rediss")) {
-        "; if the server wants a client certificate, pass --tls-cert and --tls-key"
-    } else {
-        ""
-    };
-    text + remedy
 }
 
 /// The exit code of `run` for a command that ended with `status`.
