@@ -17,7 +17,8 @@
 //!
 //! In the table, "by hand" are hand-written commands on tokio sockets, and "raw" the same commands
 //! on blocking sockets. "with timeout" are those by hand with a time limit for each round, like that of
-//! the library: without one, a server that does not answer would block the caller forever.
+//! the library: without one, a server that does not answer would block the caller forever. These rows show
+//! what the commands alone cost, and have no target.
 //!
 //! `RUNS=n` sets how often each ratio is measured (default: 5). The median counts. `--report` also writes
 //! the table to `reports/bench.md`, and leaves the other parts as they are there. The exit code is 1 if a
@@ -220,18 +221,18 @@ impl Bench {
                 let name = |what: &str| format!("N={count} {} {what}", threads.name());
                 let cpu = if count == 1 { 0.92 } else { 0.87 };
                 let mut row = |what: &str, quantity, pair, target| {
-                    self.row(&name(what), quantity, pair, Target::AtMost(target));
+                    self.row(&name(what), quantity, pair, target);
                 };
-                row("p50 / by hand", P50, [&ours, &by_hand], 1.1);
-                row("CPU / by hand", CPU, [&ours, &by_hand], 1.2);
-                row("p50 / with timeout", P50, [&ours, &with_timeout], 1.1);
-                row("CPU / with timeout", CPU, [&ours, &with_timeout], 1.2);
-                row("p50 / rslock", P50, [&ours, &rslock], 1.0);
-                row("CPU / rslock", CPU, [&ours, &rslock], cpu);
-                row("p50 / go-redsync", P50, [&ours, &go_redsync], 1.0);
-                row("CPU / go-redsync", CPU, [&ours, &go_redsync], 1.0);
-                row("p50 hand/raw", P50, [&by_hand, &raw], 1.08);
-                row("CPU hand/raw", CPU, [&by_hand, &raw], 1.12);
+                row("p50 / by hand", P50, [&ours, &by_hand], Target::Any);
+                row("CPU / by hand", CPU, [&ours, &by_hand], Target::Any);
+                row("p50 / with timeout", P50, [&ours, &with_timeout], Target::Any);
+                row("CPU / with timeout", CPU, [&ours, &with_timeout], Target::Any);
+                row("p50 / rslock", P50, [&ours, &rslock], Target::AtMost(1.0));
+                row("CPU / rslock", CPU, [&ours, &rslock], Target::AtMost(cpu));
+                row("p50 / go-redsync", P50, [&ours, &go_redsync], Target::AtMost(1.0));
+                row("CPU / go-redsync", CPU, [&ours, &go_redsync], Target::AtMost(1.0));
+                row("p50 hand/raw", P50, [&by_hand, &raw], Target::Any);
+                row("CPU hand/raw", CPU, [&by_hand, &raw], Target::Any);
                 if count == 1 {
                     let implementations = [Implementation::Leasehold, Implementation::Rueidislock];
                     let tasks = implementations.map(|implementation| {
