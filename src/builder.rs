@@ -11,7 +11,7 @@ use crate::client::{Client, Shared};
 use crate::clock::{Clock, duration_of, span_of};
 use crate::cluster::Cluster;
 use crate::connect_error::{BadUrl, ConnectError, UrlProblem};
-use crate::endpoint::{CredentialsProvider, Endpoint, IntoEndpoint};
+use crate::endpoint::{AddressMap, CredentialsProvider, Discovery, Endpoint, IntoEndpoint};
 use crate::events::EventSender;
 use crate::metrics;
 use crate::net::connection::Connection;
@@ -35,6 +35,7 @@ const ATTEMPT_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 #[must_use = "a builder does nothing until connect is called"]
 pub struct Builder {
     nodes: Vec<Result<Endpoint, BadUrl>>,
+    mapped_addresses: Vec<(String, String)>,
     credentials: Option<CredentialsProvider>,
     #[cfg(feature = "tls")]
     tls: Option<crate::net::tls::TlsConfig>,
@@ -62,6 +63,7 @@ impl Default for Builder {
     fn default() -> Builder {
         Builder {
             nodes: Vec::new(),
+            mapped_addresses: Vec::new(),
             credentials: None,
             #[cfg(feature = "tls")]
             tls: None,
@@ -92,6 +94,27 @@ impl Builder {
     /// Adds several nodes. See [`node`](Self::node).
     pub fn nodes<E: IntoEndpoint>(mut self, nodes: impl IntoIterator<Item = E>) -> Builder {
         self.nodes.extend(nodes.into_iter().map(IntoEndpoint::into_endpoint));
+        self
+    }
+
+    /// Connects to `reachable` wherever Sentinels or a cluster announce `announced`. Use it for
+    /// servers behind NAT, in containers or behind a tunnel, once for each server and replica.
+    ///
+    /// Each address is `host:port` or a host alone. As `announced`, a host stands for all its ports
+    /// that have no mapping of their own; as `reachable`, it keeps the port. The addresses in URLs
+    /// are not mapped. With TLS, the certificate must be valid for the reachable host.
+    ///
+    /// [`connect`](Self::connect) fails if an address is malformed or has two mappings, or if no
+    /// node announces addresses.
+    ///
+    /// ```
+    /// let builder = leasehold::Client::builder()
+    ///     .node("redis+sentinel://localhost/mymaster")
+    ///     .map_address("172.18.0.2:6379", "localhost:7001")
+    ///     .map_address("172.18.0.3:6379", "localhost:7002");
+    /// ```
+    pub fn map_address(mut self, announced: &str, reachable: &str) -> Builder {
+        self.mapped_addresses.push((announced.to_owned(), reachable.to_owned()));
         self
     }
 
@@ -403,9 +426,11 @@ impl Builder {
         if self.nodes.is_empty() {
             return Err(ConnectError::NoNode);
         }
+        let address_map = AddressMap::parse(&self.mapped_addresses)?;
         let mut endpoints: Vec<Endpoint> = Vec::new();
         for node in &self.nodes {
             let mut endpoint = node.clone()?;
+            endpoint.address_map.clone_from(&address_map);
             endpoint.forget_shards();
             endpoint.credentials.clone_from(&self.credentials);
             if let Some(first) = endpoints.iter().find(|first| first.name() == endpoint.name()) {
@@ -413,6 +438,13 @@ impl Builder {
                 return Err(ConnectError::DuplicateNode { first, second });
             }
             endpoints.push(endpoint);
+        }
+        if let Some((announced, _)) = self.mapped_addresses.first()
+            && endpoints.iter().all(|it| matches!(it.discovery, Discovery::Address))
+        {
+            return Err(
+                BadUrl { url: announced.clone(), problem: UrlProblem::NeverAnnounced }.into()
+            );
         }
         if let [_, _, ..] = endpoints.as_slice()
             && let Some(cluster) = endpoints.iter().find(|endpoint| endpoint.topology().is_some())

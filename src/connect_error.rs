@@ -163,6 +163,17 @@ pub(crate) enum UrlProblem {
          trusts the server with Builder::tls"
     )]
     Insecure,
+    #[error(
+        "not an address that can be mapped; write host:port, [IPv6 address]:port or a host alone"
+    )]
+    MappedAddress,
+    #[error("this address is mapped to two others; remove one of the mappings")]
+    MappedTwice,
+    #[error(
+        "mapping this address would have no effect, because only Sentinels and clusters announce \
+         addresses; remove the mapping, and write the reachable address in the URL"
+    )]
+    NeverAnnounced,
 }
 
 /// Why a node cannot be used. The message says what to do about it.
@@ -220,13 +231,29 @@ pub enum NodeError {
     Replaced(String),
 }
 
+/// Why the client cannot connect to a server that Sentinels or a cluster have announced.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum AnnouncedError {
+    #[error("cannot reach the announced address {0}: {1}")]
+    Unreachable(String, io::Error),
+    #[error("the cluster announces \"?\" as the host of a primary")]
+    UnknownHost,
+}
+
 fn io_remedy(error: &io::Error) -> &'static str {
     // This is how rustls reports a certificate that it does not trust.
     if error.kind() == io::ErrorKind::InvalidData {
         "trust the server's certificate authority with Builder::tls, and use the host name in its \
          certificate"
     } else {
-        "check that the server is running, and its address"
+        match error.get_ref().and_then(|cause| cause.downcast_ref()) {
+            Some(AnnouncedError::Unreachable(..)) => {
+                "check that the server is running; behind NAT, map the address to a reachable one \
+                 with Builder::map_address"
+            }
+            Some(AnnouncedError::UnknownHost) => "set cluster-announce-hostname on every server",
+            None => "check that the server is running, and its address",
+        }
     }
 }
 

@@ -1,6 +1,7 @@
 //! The address and login of a node, from a URL or from a type of the redis crate.
 
 mod address;
+mod announced;
 mod redact;
 #[cfg(test)]
 mod tests;
@@ -17,7 +18,8 @@ use crate::clock::Clock;
 use crate::connect_error::{BadUrl, NodeError, UrlProblem};
 use crate::net::topology::Topology;
 use crate::token::Random;
-pub(crate) use address::{display_address, host_port, with_host};
+pub(crate) use address::{display_address, host_port};
+pub(crate) use announced::{AddressMap, UNKNOWN_HOST};
 
 /// The address of a node, and the login.
 ///
@@ -38,6 +40,8 @@ pub struct Endpoint {
     pub(crate) discovery: Discovery,
     /// The login for the Sentinels, if they have their own.
     pub(crate) sentinel_login: Option<RedisConnectionInfo>,
+    /// Set by the builder.
+    pub(crate) address_map: AddressMap,
     /// Set by the builder. Replaces the user and password in `info`.
     pub(crate) credentials: Option<CredentialsProvider>,
     /// Set by the builder for nodes over TLS.
@@ -111,6 +115,7 @@ impl Endpoint {
             info: info.set_redis_settings(complete_login(login)),
             sentinel_login: None,
             discovery: Discovery::Address,
+            address_map: AddressMap::default(),
             credentials: None,
             #[cfg(feature = "tls")]
             tls: None,
@@ -183,7 +188,7 @@ impl Endpoint {
     /// Forgets what other clients have found out about a cluster, because each follows the changes by itself.
     pub(crate) fn forget_shards(&mut self) {
         if let Discovery::Cluster { topology, .. } = &mut self.discovery {
-            *topology = Arc::new(topology.without_shards());
+            *topology = Arc::new(topology.without_shards(self.address_map.clone()));
         }
     }
 

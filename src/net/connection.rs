@@ -173,12 +173,18 @@ impl Connection {
 
     /// Why a connection without an error is not up after this time.
     pub(crate) fn no_answer(&self, waited: Duration) -> NodeError {
+        if !matches!(self.state, State::Opening(_)) {
+            return NodeError::Silent(waited);
+        }
+        let announced = match &self.endpoint.discovery {
+            Discovery::Cluster { topology, shard } => shard.and_then(|it| topology.primary(it)),
+            Discovery::Address | Discovery::Sentinel { .. } => self.announced.clone(),
+        };
         // Everything else that opens a connection has a shorter time limit.
-        let needs_credentials = self.endpoint.credentials.is_some();
-        if needs_credentials && matches!(self.state, State::Opening(_)) {
+        if self.endpoint.credentials.is_some() {
             NodeError::Credentials(format!("no answer from the function within {waited:?}").into())
         } else {
-            NodeError::Silent(waited)
+            discovery::no_answer(&self.endpoint, announced.as_ref(), waited)
         }
     }
 

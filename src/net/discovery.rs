@@ -11,8 +11,8 @@ use std::time::Duration;
 use redis::{ConnectionAddr, RedisConnectionInfo, Value};
 use tokio::time::timeout;
 
-use crate::connect_error::NodeError;
-use crate::endpoint::{Discovery, Endpoint, display_address, with_host};
+use crate::connect_error::{AnnouncedError, NodeError};
+use crate::endpoint::{Discovery, Endpoint, UNKNOWN_HOST, display_address, host_port};
 use crate::net::connection::BufferedStream;
 use crate::net::handshake::auth;
 use crate::net::resp;
@@ -22,8 +22,10 @@ use crate::net::topology::Topology;
 /// Limit for the function that provides the credentials, which may have to ask another service.
 const CREDENTIALS_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// If a server has not answered in this time, the next one is asked as well.
+/// If a server has not answered in this time, the next one is asked as well. The time is halved
+/// with each silent server, so that many of them do not use up the time limit.
 const HEAD_START: Duration = Duration::from_millis(200);
+const HEAD_START_MIN: Duration = Duration::from_millis(20);
 
 /// A new connection to the server that stores the keys of a node.
 pub(crate) struct Opened {
@@ -44,21 +46,51 @@ pub(crate) async fn open(
     limit: Duration,
 ) -> Result<Opened, NodeError> {
     let login = login(&endpoint).await?;
-    let opening = async {
-        if let Discovery::Address = endpoint.discovery {
-            let address = endpoint.connection_info().addr();
-            let stream = Stream::open(&endpoint, address).await.map_err(NodeError::Io)?;
-            return Ok((stream, None));
-        }
-        let address = match announced {
-            Some(address) => address,
-            None => find(&endpoint, &login, attempt).await?,
-        };
-        Ok((connect(&endpoint, &address).await?, Some(display_address(&address))))
+    if let Discovery::Address = endpoint.discovery {
+        let opening = timeout(limit, Stream::open(&endpoint, endpoint.connection_info().addr()));
+        let stream = opening.await.map_err(|_| NodeError::Silent(limit))?.map_err(NodeError::Io)?;
+        return Ok(Opened { stream, login, server: None });
+    }
+    let address = match announced {
+        Some(address) => address,
+        None => timeout(limit, find(&endpoint, &login, attempt))
+            .await
+            .map_err(|_| no_answer(&endpoint, None, limit))??,
     };
-    let (stream, server) =
-        timeout(limit, opening).await.map_err(|_| NodeError::Silent(limit))??;
-    Ok(Opened { stream, login, server })
+    if host_port(&address).is_some_and(|(host, _)| host == UNKNOWN_HOST) {
+        return Err(NodeError::Io(io::Error::other(AnnouncedError::UnknownHost)));
+    }
+    let stream = timeout(limit, Stream::open(&endpoint, &address))
+        .await
+        .map_err(|_| no_answer(&endpoint, Some(&address), limit))?
+        .map_err(|error| unreachable(&endpoint, &address, error))?;
+    Ok(Opened { stream, login, server: Some(display_address(&address)) })
+}
+
+/// The error for a socket that is not open after `waited`. `announced` is the primary, if known.
+pub(super) fn no_answer(
+    endpoint: &Endpoint,
+    announced: Option<&ConnectionAddr>,
+    waited: Duration,
+) -> NodeError {
+    let error = io::Error::new(io::ErrorKind::TimedOut, format!("no answer within {waited:?}"));
+    match (announced, &endpoint.discovery) {
+        (Some(address), _) => unreachable(endpoint, address, error),
+        (None, Discovery::Sentinel { primary, .. }) => {
+            let text = format!("no Sentinel has named the primary {primary:?}: {error}");
+            NodeError::Io(io::Error::new(error.kind(), text))
+        }
+        (None, Discovery::Address | Discovery::Cluster { .. }) => NodeError::Silent(waited),
+    }
+}
+
+fn unreachable(endpoint: &Endpoint, announced: &ConnectionAddr, error: io::Error) -> NodeError {
+    let address = endpoint.address_map.describe(announced);
+    NodeError::Io(io::Error::new(error.kind(), AnnouncedError::Unreachable(address, error)))
+}
+
+fn no_sentinel(error: &io::Error) -> NodeError {
+    NodeError::Io(io::Error::new(error.kind(), format!("no Sentinel can be reached: {error}")))
 }
 
 async fn login(endpoint: &Endpoint) -> Result<RedisConnectionInfo, NodeError> {
@@ -93,6 +125,7 @@ pub(super) fn primary_question(primary: &str) -> redis::Cmd {
 
 /// Reads the reply to [`primary_question`].
 pub(super) fn primary_address(
+    endpoint: &Endpoint,
     sentinel: &ConnectionAddr,
     primary: &str,
     reply: &Value,
@@ -100,8 +133,9 @@ pub(super) fn primary_address(
     if *accepted(reply)? == Value::Nil {
         return Err(NodeError::UnknownPrimary(primary.to_owned()));
     }
-    let (host, port) = redis::from_redis_value_ref(reply).map_err(|_| NodeError::Protocol)?;
-    Ok(with_host(sentinel, host, port))
+    let (host, port): (String, u16) =
+        redis::from_redis_value_ref(reply).map_err(|_| NodeError::Protocol)?;
+    Ok(endpoint.address_map.resolve(sentinel, &host, port))
 }
 
 /// Returns the address of the server that stores the keys of the node now.
@@ -139,9 +173,13 @@ impl Asker<'_> {
         sentinels: &[ConnectionAddr],
         primary: &str,
     ) -> Result<ConnectionAddr, NodeError> {
-        let parse =
-            |sentinel: &ConnectionAddr, reply: &Value| primary_address(sentinel, primary, reply);
-        self.ask(sentinels, &primary_question(primary), parse).await
+        let parse = |sentinel: &ConnectionAddr, reply: &Value| {
+            primary_address(self.endpoint, sentinel, primary, reply)
+        };
+        match self.ask(sentinels, &primary_question(primary), parse).await {
+            Err(NodeError::Io(error)) => Err(no_sentinel(&error)),
+            result => result,
+        }
     }
 
     async fn find_shard(
@@ -163,7 +201,8 @@ impl Asker<'_> {
     }
 
     /// Asks one server after the other, without waiting long for a silent one.
-    /// Returns the first useful answer, or the last error.
+    /// Returns the first useful answer. Otherwise, what a server has replied says more than a
+    /// failed connection.
     async fn ask<T>(
         &self,
         servers: &[ConnectionAddr],
@@ -183,41 +222,54 @@ impl Asker<'_> {
             .collect::<VecDeque<_>>();
         let mut running = Vec::new();
         let mut failure = NodeError::Hangup;
+        let mut head_start = HEAD_START;
         loop {
             running.extend(remaining.pop_front());
             if running.is_empty() {
                 return Err(failure);
             }
-            let Ok(reply) = timeout(HEAD_START, first_of(&mut running)).await else { continue };
+            let Ok(reply) = timeout(head_start, first_of(&mut running)).await else {
+                head_start = (head_start / 2).max(HEAD_START_MIN);
+                continue;
+            };
             match reply.and_then(|(server, reply)| parse(server, accepted(&reply)?)) {
                 Ok(answer) => return Ok(answer),
-                Err(error) => failure = error,
+                Err(error) if matches!(failure, NodeError::Io(_) | NodeError::Hangup) => {
+                    failure = error
+                }
+                Err(_) => {}
             }
         }
     }
 
-    /// Runs the first command on a connection. Sentinels with a login of their own get it at
-    /// once. That of the primary is sent only on demand: most Sentinels have no password, and refuse
-    /// `AUTH`.
+    /// Runs the first command on a connection, after the login. Only Sentinels without a login of their
+    /// own are asked first: most have no password, and would refuse that of the primary.
     async fn ask_server(
         &self,
         stream: &mut BufferedStream,
         question: &redis::Cmd,
     ) -> Result<Value, NodeError> {
-        if let Some(login) = &self.endpoint.sentinel_login {
-            if let Some(auth) = auth(login)
-                && let refusal @ Value::ServerError(_) = exchange(stream, &auth).await?
-            {
-                let command = "the login with sentinel_username and sentinel_password";
-                let reply = resp::text_without_arguments(&refusal);
-                return Err(NodeError::Refused { command, reply });
+        let (login, command) = if let Some(login) = &self.endpoint.sentinel_login {
+            (login, "the login with sentinel_username and sentinel_password")
+        } else if self.endpoint.topology().is_some() {
+            (self.login, "AUTH")
+        } else {
+            let reply = exchange(stream, question).await?;
+            // `NOPERM`: the default user needs no password, but may not ask.
+            let needs_login = matches!(&reply, Value::ServerError(it) if matches!(it.code(), "NOAUTH" | "NOPERM"));
+            if !needs_login || self.login.password().is_none() {
+                return Ok(reply);
             }
-            return exchange(stream, question).await;
+            (self.login, "the primary's login at a Sentinel (the URL has no sentinel_password)")
+        };
+        if let Some(auth) = auth(login)
+            && let refusal @ Value::ServerError(_) = exchange(stream, &auth).await?
+        {
+            return Err(NodeError::Refused {
+                command,
+                reply: resp::text_without_arguments(&refusal),
+            });
         }
-        let reply = exchange(stream, question).await?;
-        let needs_login = matches!(&reply, Value::ServerError(error) if error.code() == "NOAUTH");
-        let Some(auth) = auth(self.login).filter(|_| needs_login) else { return Ok(reply) };
-        accepted(&exchange(stream, &auth).await?)?;
         exchange(stream, question).await
     }
 }

@@ -165,7 +165,12 @@ impl Watcher {
                 _ => replies.push(reply),
             }
         }
-        let address = primary_address(&self.address, &self.primary, &replies[CHANNELS.len() + 1])?;
+        let address = primary_address(
+            &self.endpoint,
+            &self.address,
+            &self.primary,
+            &replies[CHANNELS.len() + 1],
+        )?;
         let epoch = config_epoch(&replies[CHANNELS.len()]).unwrap_or(0);
         let _ = self.news.send((self.number, Some((address, epoch))));
         self.is_failing = false;

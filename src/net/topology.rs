@@ -9,11 +9,12 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use redis::{ConnectionAddr, Value};
 
-use crate::endpoint::{host_port, with_host};
+use crate::endpoint::{AddressMap, UNKNOWN_HOST, host_port};
 use crate::key::SLOTS;
 
 /// Shared by the connections of a client to all shards of a cluster.
 pub(crate) struct Topology {
+    address_map: AddressMap,
     state: Mutex<State>,
 }
 
@@ -22,6 +23,8 @@ struct State {
     seeds: Vec<ConnectionAddr>,
     /// The primary of each shard.
     primaries: Vec<ConnectionAddr>,
+    /// The replicas of all shards. After a failover, they may be the only servers left to ask.
+    replicas: Vec<ConnectionAddr>,
     /// The shard of each slot; `None` if no server owns it.
     owners: Vec<Option<usize>>,
     /// Changes whenever leases may have to go to another shard.
@@ -31,7 +34,9 @@ struct State {
 impl Topology {
     pub(crate) fn new(seeds: Vec<ConnectionAddr>) -> Topology {
         let owners = vec![None; SLOTS.into()];
-        Topology { state: Mutex::new(State { seeds, primaries: Vec::new(), owners, version: 0 }) }
+        let state =
+            State { seeds, primaries: Vec::new(), replicas: Vec::new(), owners, version: 0 };
+        Topology { address_map: AddressMap::default(), state: Mutex::new(state) }
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -39,8 +44,8 @@ impl Topology {
     }
 
     /// What a client knows before it connects.
-    pub(crate) fn without_shards(&self) -> Topology {
-        Topology::new(self.lock().seeds.clone())
+    pub(crate) fn without_shards(&self, address_map: AddressMap) -> Topology {
+        Topology { address_map, ..Topology::new(self.lock().seeds.clone()) }
     }
 
     /// The servers to ask for the topology. Those that have left the cluster may be gone, so that each would
@@ -49,7 +54,12 @@ impl Topology {
         let state = self.lock();
         let primaries = state.primaries.iter().enumerate();
         let present = primaries.filter(|&(shard, _)| state.has_slots(shard)).map(|(_, it)| it);
-        present.chain(&state.seeds).cloned().collect()
+        present
+            .chain(&state.seeds)
+            .chain(&state.replicas)
+            .filter(|it| is_known(it))
+            .cloned()
+            .collect()
     }
 
     /// The number of shards.
@@ -80,20 +90,49 @@ impl Topology {
     /// Handles the reply of `server` to `CLUSTER SLOTS`. Returns false if it is malformed or empty.
     pub(crate) fn update(&self, reply: &Value, server: &ConnectionAddr) -> bool {
         let Value::Array(ranges) = reply else { return false };
-        let parsed = ranges.iter().map(|range| parse_range(range, server));
+        let mut owners = Vec::new();
+        let mut replicas = Vec::new();
+        for range in ranges {
+            let Some((slots, [primary, others @ ..])) = parse_range(range) else { return false };
+            let Some(primary) = self.parse_server(primary, server) else { return false };
+            owners.push((slots, primary));
+            for replica in others.iter().filter_map(|it| self.parse_server(it, server)) {
+                if !replicas.contains(&replica) {
+                    replicas.push(replica);
+                }
+            }
+        }
         // A server that has left the cluster, or that has lost its configuration, reports no slots.
-        let ranges = parsed.collect::<Option<Vec<_>>>().filter(|ranges| !ranges.is_empty());
-        let Some(ranges) = ranges else { return false };
-        self.lock().update(&ranges);
+        if owners.is_empty() {
+            return false;
+        }
+        let mut state = self.lock();
+        state.replicas = replicas;
+        state.update(&owners);
         true
+    }
+
+    /// Parses a server in the reply of `sender` to `CLUSTER SLOTS`. A null host is like an empty one.
+    fn parse_server(&self, server: &Value, sender: &ConnectionAddr) -> Option<ConnectionAddr> {
+        let [host, port, ..] = server.as_sequence()? else { return None };
+        let host: Option<String> = redis::from_redis_value_ref(host).ok()?;
+        Some(self.address_map.resolve(sender, &host.unwrap_or_default(), parse_number(port)?))
+    }
+
+    /// Parses the text of a `MOVED` or `ASK` error from `shard`: the slot, and where it is.
+    fn parse_redirection(&self, shard: usize, error: &str) -> Option<(usize, ConnectionAddr)> {
+        let (slot, address) = error.split_once(' ')?;
+        let (host, port) = address.rsplit_once(':')?;
+        let address = self.address_map.resolve(&self.primary(shard)?, host, port.parse().ok()?);
+        Some((slot.parse().ok()?, address))
     }
 
     /// Handles the text of a `MOVED` error from `shard`, such as `3999 10.0.0.5:6379`. Returns whether
     /// the slot has moved to another shard. Otherwise this shard has a new primary.
     pub(crate) fn slot_moved(&self, shard: usize, error: &str) -> bool {
-        let Some((slot, host, port)) = parse_redirection(error) else { return false };
+        let Some((slot, address)) = self.parse_redirection(shard, error) else { return false };
         let mut state = self.lock();
-        let owner = state.shard_at(host, port).filter(|&owner| owner != shard);
+        let owner = state.shard_at(&address).filter(|&owner| owner != shard);
         if let (Some(_), Some(entry)) = (owner, state.owners.get_mut(slot)) {
             *entry = owner;
             // Even if the owner was known: the lease may have followed `ASK` to a shard that has given up the
@@ -106,14 +145,13 @@ impl Topology {
     /// Handles the text of an `ASK` error from `shard`, which is like that of `MOVED`. Returns the shard
     /// that imports the slot.
     pub(crate) fn slot_is_moving(&self, shard: usize, error: &str) -> Option<usize> {
-        let (_, host, port) = parse_redirection(error).filter(|(_, host, _)| !host.is_empty())?;
+        let (_, address) = self.parse_redirection(shard, error).filter(|(_, it)| is_known(it))?;
         let mut state = self.lock();
-        if let Some(importer) = state.shard_at(host, port) {
+        if let Some(importer) = state.shard_at(&address) {
             return Some(importer).filter(|&importer| importer != shard);
         }
         // It has no slots yet.
-        let importer = with_host(state.primaries.get(shard)?, host.to_owned(), port);
-        state.primaries.push(importer);
+        state.primaries.push(address);
         state.version += 1;
         Some(state.primaries.len() - 1)
     }
@@ -125,8 +163,8 @@ impl State {
     }
 
     /// The shard with this primary.
-    fn shard_at(&self, host: &str, port: u16) -> Option<usize> {
-        self.primaries.iter().position(|primary| host_port(primary) == Some((host, port)))
+    fn shard_at(&self, address: &ConnectionAddr) -> Option<usize> {
+        self.primaries.iter().position(|primary| primary == address)
     }
 
     fn update(&mut self, ranges: &[(RangeInclusive<u16>, ConnectionAddr)]) {
@@ -179,30 +217,18 @@ impl State {
 }
 
 /// Parses one element of the reply to `CLUSTER SLOTS`: first slot, last slot, primary, replicas.
-fn parse_range(
-    range: &Value,
-    server: &ConnectionAddr,
-) -> Option<(RangeInclusive<u16>, ConnectionAddr)> {
-    let number = |value: &Value| redis::from_redis_value_ref::<u16>(value).ok();
-    let Value::Array(parts) = range else { return None };
-    let [first, last, Value::Array(primary), ..] = parts.as_slice() else { return None };
-    let [host, port, ..] = primary.as_slice() else { return None };
-    let host: Option<String> = redis::from_redis_value_ref(host).ok()?;
-    let host = match host {
-        // The server does not know the address of the primary.
-        Some(host) if host == "?" => return None,
-        Some(host) if !host.is_empty() => host,
-        // The server is the primary, and does not know its own address.
-        Some(_) | None => host_port(server)?.0.to_owned(),
-    };
-    Some((number(first)?..=number(last)?, with_host(server, host, number(port)?)))
+fn parse_range(range: &Value) -> Option<(RangeInclusive<u16>, &[Value])> {
+    let [first, last, servers @ ..] = range.as_sequence()? else { return None };
+    Some((parse_number(first)?..=parse_number(last)?, servers))
 }
 
-/// Parses the text of a `MOVED` or `ASK` error: slot, host and port.
-fn parse_redirection(error: &str) -> Option<(usize, &str, u16)> {
-    let (slot, address) = error.split_once(' ')?;
-    let (host, port) = address.rsplit_once(':')?;
-    Some((slot.parse().ok()?, host, port.parse().ok()?))
+fn parse_number(value: &Value) -> Option<u16> {
+    redis::from_redis_value_ref(value).ok()
+}
+
+/// A primary with an unknown host is a shard that cannot be reached. The others can still be used.
+fn is_known(address: &ConnectionAddr) -> bool {
+    host_port(address).is_some_and(|(host, _)| host != UNKNOWN_HOST)
 }
 
 #[cfg(test)]
@@ -285,6 +311,19 @@ mod tests {
         assert!(topology.update(&slots(&[(0, "a"), (5_000, "b2"), (10_000, "c")]), &server("c")));
         assert_eq!(owners(&topology), [0, 1, 1, 2]);
         assert_eq!(topology.primary(1), Some(server("b2")));
+    }
+
+    #[test]
+    fn redirections_have_every_form_of_address() {
+        for (announced, host) in [("", "a"), ("::1", "::1"), ("[::1]", "::1"), ("B.test", "b.test")]
+        {
+            let topology = topology();
+            let error = format!("0 {announced}:8");
+            assert_eq!(topology.slot_is_moving(0, &error), Some(3), "{error}");
+            assert_eq!(topology.primary(3), Some(ConnectionAddr::Tcp(host.to_owned(), 8)));
+            assert!(topology.slot_moved(0, &error), "{error}");
+        }
+        assert_eq!(topology().slot_is_moving(0, "0 ?:8"), None);
     }
 
     #[test]

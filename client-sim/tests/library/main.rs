@@ -7,6 +7,7 @@ mod cancellation;
 mod cluster;
 mod compatible_servers;
 mod deployments;
+mod discovery;
 mod faults;
 mod fencing;
 mod holders;
