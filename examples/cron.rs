@@ -3,8 +3,8 @@
 //! `cargo run --example cron -- redis://10.0.0.1 redis://10.0.0.2 redis://10.0.0.3`
 //!
 //! The hosts do not start at exactly the same moment. If a job took one second, a host that starts
-//! two seconds later would run it again. So the lock is held for at least as long as the start
-//! times may differ, even if the work is done earlier.
+//! two seconds later would run it again. So the lock stays taken for as long as the start
+//! times may differ, even if this process has exited by then.
 #![allow(clippy::print_stdout, reason = "an example prints what it does")]
 
 use std::time::Duration;
@@ -12,12 +12,13 @@ use std::time::Duration;
 use leasehold::Client;
 
 /// The maximum difference between the start times of two hosts.
-const MAX_START_DIFFERENCE: Duration = Duration::from_secs(5);
+const MAX_START_DIFFERENCE: Duration = Duration::from_secs(60);
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let client = Client::connect(std::env::args().skip(1)).await?;
-    let guard = match client.try_acquire("cron:nightly-report").await {
+    let lock = client.lock("cron:nightly-report").min_hold(MAX_START_DIFFERENCE);
+    let guard = match lock.try_acquire().await {
         Ok(guard) => guard,
         Err(error) if error.is_taken() => {
             println!("skipped on this host: {error}");
@@ -25,12 +26,10 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         }
         Err(error) => return Err(error.into()),
     };
-    let all_hosts_started = tokio::time::sleep(MAX_START_DIFFERENCE);
     tokio::select! {
         () = write_report() => {}
         loss = guard.lost() => return Err(loss.into()),
     }
-    all_hosts_started.await;
     guard.release().await?;
     // Sends everything that is still queued. Without this, it is lost when the runtime ends.
     client.shutdown().await?;

@@ -19,7 +19,8 @@ use crate::net::listener::Listener;
 use crate::net::node::Node;
 use crate::net::replicas::Replicas;
 use crate::options::{Options, Retry};
-use crate::protocol::Drift;
+use crate::prefix::Prefix;
+use crate::protocol::{Drift, Fencing};
 use crate::recording::ClientRecorder;
 use crate::report::Reporter;
 use crate::task::Task;
@@ -39,11 +40,13 @@ pub struct Builder {
     credentials: Option<CredentialsProvider>,
     #[cfg(feature = "tls")]
     tls: Option<crate::net::tls::TlsConfig>,
-    options: Options,
+    pub(crate) options: Options,
     connect_timeout: Duration,
     retry: Retry,
     wake_up: bool,
+    pub(crate) prefix: Prefix,
     fresh_servers: bool,
+    ordered_commands: bool,
     replicas: u8,
     recording_folder: Option<std::path::PathBuf>,
     recorder: ClientRecorder,
@@ -71,7 +74,9 @@ impl Default for Builder {
             connect_timeout: Duration::from_secs(3),
             retry: Retry::default(),
             wake_up: false,
+            prefix: Prefix::default(),
             fresh_servers: false,
+            ordered_commands: false,
             replicas: 0,
             recording_folder: None,
             recorder: ClientRecorder::default(),
@@ -265,6 +270,17 @@ impl Builder {
         self
     }
 
+    /// Declares that each node runs the commands of a connection in order, also those on different
+    /// keys. That saves a round trip for each [fenced](crate::Lock::fenced) lock. Default: no.
+    ///
+    /// It is true of Redis and Valkey themselves. It is wrong for a proxy or service that hides several
+    /// shards behind one address, where a later holder could then get a smaller token. A cluster always
+    /// saves the round trip, because a lock and its counter are in the same hash slot.
+    pub fn ordered_commands(mut self, ordered: bool) -> Builder {
+        self.ordered_commands = ordered;
+        self
+    }
+
     /// Sets how many replicas of a node must store a lock or its renewal before the node's answer
     /// counts. Default: 0, for nodes without replicas.
     ///
@@ -292,6 +308,20 @@ impl Builder {
     /// scripts publish nothing.
     pub fn wake_up(mut self, on: bool) -> Builder {
         self.wake_up = on;
+        self
+    }
+
+    /// Sets how the names of the library's own keys and channels start, for a Redis user that may only
+    /// access certain names: the counter `<prefix>fencing` and the channels `<prefix>released:<key>`.
+    /// The keys of locks stay as they are. Default: `leasehold:`.
+    ///
+    /// **Another prefix starts a new counter.** Clients with different prefixes exclude each other, but
+    /// their fencing tokens are not ordered, and they do not [wake](Self::wake_up) each other. So all
+    /// clients that share locks must use the same one; `docs/fencing.md` says how to change it.
+    ///
+    /// It must not be empty. In a cluster it must not contain `{`, because the client adds a hash tag.
+    pub fn internal_prefix(mut self, prefix: &str) -> Builder {
+        self.prefix = Prefix(prefix.into());
         self
     }
 
@@ -345,6 +375,7 @@ impl Builder {
         reply: oneshot::Sender<Result<(), ConnectError>>,
     ) -> Result<Shared, ConnectError> {
         let config = Arc::new(self.options.config(endpoints.len())?);
+        self.prefix.check(endpoints.iter().any(|endpoint| endpoint.topology().is_some()))?;
         let runtime = tokio::runtime::Handle::try_current().map_err(|_| ConnectError::NoRuntime)?;
         let (clock, random) = match endpoints.first().and_then(Endpoint::simulation) {
             Some(simulation) => simulation,
@@ -352,7 +383,7 @@ impl Builder {
         };
         let node_names: Arc<[String]> =
             endpoints.iter().map(|node| node.name().to_string()).collect();
-        let timeout = self.connect_timeout.min(ATTEMPT_TIMEOUT_MIN.max(self.connect_timeout / 3));
+        let timeout = self.attempt_timeout();
         let startup = Startup::new(self.connect_timeout, clock.now(), reply);
         let guard = (config.max_ttl(), self.fresh_servers.then(|| startup.deadline()));
         let silence_timeout = duration_of(config.settings().node_timeout);
@@ -363,16 +394,21 @@ impl Builder {
         let listener = self.wake_up.then(|| {
             // A cluster forwards the notifications to all its servers.
             let endpoints = endpoints.iter().map(|endpoint| endpoint.clone().with_shard(None));
-            Listener::new(endpoints.map(&new_connection).collect(), silence_timeout)
+            Listener::new(
+                endpoints.map(&new_connection).collect(),
+                silence_timeout,
+                self.prefix.channels(),
+            )
         });
         let new_node = {
             let (clock, replicas) = (clock.clone(), self.replicas);
+            let ttl = self.options.ttl;
             let replica_timeout = duration_of(config.replica_timeout());
             move |endpoint: Endpoint| {
                 let name = endpoint.name().to_string();
                 let replicas = Replicas::new(replicas, replica_timeout);
                 let connection = new_connection(endpoint).with_sentinels();
-                Node::new(name, connection, guard, silence_timeout, replicas, clock.clone())
+                Node::new(name, connection, guard, (silence_timeout, ttl), replicas, clock.clone())
             }
         };
         let cluster = endpoints.first().and_then(|endpoint| {
@@ -396,7 +432,9 @@ impl Builder {
         let events = Arc::new(EventSender::default());
         let reporter =
             Reporter { events: Arc::clone(&events), node_names: Arc::clone(&node_names), recorder };
-        let leases = LeaseTable::new(random, reporter.clone());
+        let is_ordered = is_cluster || self.ordered_commands;
+        let fencing = if is_ordered { Fencing::default() } else { Fencing::with_recount() };
+        let leases = LeaseTable::new(random, reporter.clone(), fencing);
         let release_within = config.settings().release_within;
         let mut task =
             Task::new(clock.clone(), nodes, leases, reporter, release_within, startup, receiver);
@@ -419,7 +457,13 @@ impl Builder {
             messages: sender,
             next_request: AtomicU64::new(0),
             is_cluster,
+            prefix: self.prefix,
         })
+    }
+
+    /// The time limit for opening one connection, and for its handshake.
+    pub(crate) fn attempt_timeout(&self) -> Duration {
+        self.connect_timeout.min(ATTEMPT_TIMEOUT_MIN.max(self.connect_timeout / 3))
     }
 
     pub(crate) fn endpoints(&self) -> Result<Vec<Endpoint>, ConnectError> {
@@ -431,6 +475,7 @@ impl Builder {
         for node in &self.nodes {
             let mut endpoint = node.clone()?;
             endpoint.address_map.clone_from(&address_map);
+            endpoint.prefix.clone_from(&self.prefix);
             endpoint.forget_shards();
             endpoint.credentials.clone_from(&self.credentials);
             if let Some(first) = endpoints.iter().find(|first| first.name() == endpoint.name()) {

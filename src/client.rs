@@ -18,9 +18,10 @@ use crate::guard::Guard;
 use crate::key::Key;
 use crate::lease::Lease;
 use crate::lock::Lock;
-use crate::metrics;
 use crate::options::{Options, Retry};
+use crate::prefix::Prefix;
 use crate::protocol::{Attempts, Config};
+use crate::status::KeyStatus;
 use crate::task::Message;
 use crate::task::publisher::Publisher;
 use crate::task::wait_queue::{RequestId, Waiter};
@@ -37,6 +38,7 @@ pub(crate) struct Shared {
     pub(crate) messages: mpsc::UnboundedSender<Message>,
     pub(crate) next_request: AtomicU64,
     pub(crate) is_cluster: bool,
+    pub(crate) prefix: Prefix,
 }
 
 /// How to acquire a lock.
@@ -86,18 +88,11 @@ impl Shared {
             redirection: None,
             handle,
         })));
-        let acquired = guard.lease_mut().acquired().instrument(span);
+        let lease = guard.lease_mut();
         let result = match timeout {
-            None => acquired.await,
-            Some(timeout) => match tokio::time::timeout(timeout, acquired).await {
-                Ok(result) => result,
-                Err(_) => {
-                    if !guard.lease().was_not_acquired() {
-                        metrics::not_acquired();
-                    }
-                    return Err(guard.lease().timeout_error(timeout));
-                }
-            },
+            None => lease.acquired().instrument(span).await,
+            // Boxed, or its timers would enlarge the future of every acquisition.
+            Some(timeout) => Box::pin(lease.acquired_within(timeout)).instrument(span).await,
         };
         if guard.lease().was_not_acquired() {
             guard.disarm();
@@ -265,6 +260,27 @@ impl Client {
         W: Future,
     {
         self.lock(key).run(work).await
+    }
+
+    /// Asks the nodes whether `key` is locked and for how long, without taking it. Waits for all of
+    /// them, at most for [`Builder::node_timeout`].
+    ///
+    /// This is for display and monitoring: the answer may be out of date when it arrives. To act under
+    /// the lock, use [`try_acquire`](Self::try_acquire). If too few nodes answer, or the client is closed,
+    /// the state is [`Unknown`](crate::KeyState::Unknown).
+    ///
+    /// Cancel safe: dropping the future has no effect.
+    ///
+    /// ```no_run
+    /// # async fn example(client: &leasehold::Client) {
+    /// let status = client.status("nightly-report").await;
+    /// if let leasehold::KeyState::Locked { expires_in: Some(time), .. } = status.state {
+    ///     println!("try again in {time:?}");
+    /// }
+    /// # }
+    /// ```
+    pub async fn status(&self, key: &str) -> KeyStatus {
+        KeyStatus::ask(&self.shared, key).await
     }
 
     /// The number of requests and leases that the client's task has not finished. Counts only locks

@@ -229,6 +229,12 @@ pub enum NodeError {
     /// The Sentinels name another server as the primary now.
     #[error("the Sentinels have made {0} the primary; the client follows them")]
     Replaced(String),
+    /// The server closed a new connection instead of answering its first commands.
+    #[error(
+        "the server closed the connection during the handshake; a proxy such as twemproxy does that \
+         for commands that it does not know, so behind one, use the address of the server itself"
+    )]
+    HandshakeHangup,
 }
 
 /// Why the client cannot connect to a server that Sentinels or a cluster have announced.
@@ -269,6 +275,18 @@ fn url_for_mode(mode: &str) -> &'static str {
 }
 
 impl NodeError {
+    /// This failure of a socket, if it has ended the handshake.
+    pub(crate) fn in_handshake(self) -> NodeError {
+        // A socket that is closed with unread commands is reset.
+        let is_reset =
+            matches!(&self, NodeError::Io(it) if it.kind() == io::ErrorKind::ConnectionReset);
+        if is_reset || matches!(self, NodeError::Hangup) {
+            NodeError::HandshakeHangup
+        } else {
+            self
+        }
+    }
+
     /// Whether two failures have the same cause, as far as the client can tell.
     pub(crate) fn has_same_cause_as(&self, other: &NodeError) -> bool {
         match (self, other) {
@@ -285,6 +303,7 @@ impl NodeError {
             NodeError::Io(_)
             | NodeError::Silent(_)
             | NodeError::Hangup
+            | NodeError::HandshakeHangup
             | NodeError::Replica
             | NodeError::Replaced(_)
             | NodeError::Protocol
@@ -384,6 +403,12 @@ pub(crate) enum SettingsProblem {
     Rule(ConfigError),
     /// The TTL is longer than [`TTL_MAX`].
     TtlTooLong(Duration),
+    /// The minimum hold is longer than [`TTL_MAX`].
+    MinHoldTooLong(Duration),
+    /// The internal prefix is empty.
+    EmptyPrefix,
+    /// The internal prefix would change the hash slot of the counters in a cluster.
+    HashTagInPrefix,
     /// [`Client::lock_all`](crate::Client::lock_all) was called without keys.
     NoKey,
     /// [`Client::lock_all`](crate::Client::lock_all) was called with keys in different hash slots of
@@ -403,6 +428,25 @@ impl fmt::Display for SettingsProblem {
                     f,
                     "a TTL of {ttl:?} is too long: if the holder crashes, the lock stays held for \
                      that time; choose at most {TTL_MAX:?}, since leases are renewed"
+                );
+            }
+            SettingsProblem::MinHoldTooLong(time) => {
+                return write!(
+                    f,
+                    "a minimum hold of {time:?} is too long: nobody can acquire the lock in that \
+                     time; choose at most {TTL_MAX:?}"
+                );
+            }
+            SettingsProblem::EmptyPrefix => {
+                return f.write_str(
+                    "the internal prefix is empty, so its keys could clash with others; choose one \
+                     such as shop:leasehold:",
+                );
+            }
+            SettingsProblem::HashTagInPrefix => {
+                return f.write_str(
+                    "the internal prefix contains {, but in a cluster each fencing counter needs its \
+                     own hash tag; choose a prefix without braces",
                 );
             }
             SettingsProblem::NoKey => {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crate::connect_error::SettingsError;
 use crate::protocol::{LossCause, NodeSet};
+use crate::status::NO_TTL_REMEDY;
 use crate::votes::{Votes, rounded};
 
 /// Why a lock was not acquired.
@@ -119,11 +120,27 @@ impl AcquireError {
 #[non_exhaustive]
 pub struct Holder {
     /// Identifies the lease: a short hash of its token. The holder logs the same, with the level
-    /// debug, when it acquires the lock.
+    /// debug, when it acquires the lock. Empty if the key is of another type.
     pub lease_id: String,
     /// When the lease ends at the latest, unless the holder renews it. `None` if it never ends,
     /// because someone has set the key without a TTL.
     pub expires_in: Option<Duration>,
+    /// Whether the key is not a string, but a hash, for example: data, or the lock of another library.
+    pub is_other_type: bool,
+}
+
+impl fmt::Display for Holder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.is_other_type {
+            f.write_str("a value whose type is not string")?;
+        } else {
+            write!(f, "lease {}", self.lease_id)?;
+        }
+        match self.expires_in {
+            Some(time) => write!(f, ", ends in {} unless renewed", rounded(time)),
+            None => f.write_str(", never ends: its key has no TTL"),
+        }
+    }
 }
 
 struct HolderOf<'a>(Option<&'a Holder>);
@@ -131,12 +148,10 @@ struct HolderOf<'a>(Option<&'a Holder>);
 impl fmt::Display for HolderOf<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
-            Some(Holder { lease_id, expires_in: Some(time) }) => {
-                write!(f, " (lease {lease_id}, ends in {} unless renewed)", rounded(*time))
+            Some(holder) if holder.expires_in.is_none() => {
+                write!(f, " ({holder}; {NO_TTL_REMEDY})")
             }
-            Some(Holder { lease_id, expires_in: None }) => {
-                write!(f, " (lease {lease_id}, never ends: its key has no TTL)")
-            }
+            Some(holder) => write!(f, " ({holder})"),
             None => Ok(()),
         }
     }

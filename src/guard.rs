@@ -67,12 +67,19 @@ impl Guard {
         &self.lease
     }
 
+    /// Lets the release free the lock at once in spite of [`Lock::min_hold`](crate::Lock::min_hold), for
+    /// example so that another host can repeat a job that has failed. Has no effect after a loss.
+    pub fn cancel_min_hold(&self) {
+        self.lease.set_min_hold(None);
+    }
+
     /// Releases the lock and waits until a majority of the nodes has acknowledged it, at most for
     /// [`Builder::release_within`](crate::Builder::release_within). From then on, another client can
     /// acquire the lock. The release at the other nodes ends in the background; those that do not
     /// acknowledge it in time are reported as [`Event::Unsettled`](crate::Event::Unsettled).
     ///
-    /// The guard counts as released from the first poll on.
+    /// The guard counts as released from the first poll on. Others still have to wait for the end of a
+    /// [minimum hold](crate::Lock::min_hold).
     ///
     /// Cancel safe: if the future is dropped, the release continues in the background.
     ///

@@ -10,7 +10,10 @@ use crate::client::Shared;
 use crate::clock::{duration_of, span_of};
 use crate::error::{AcquireError, ExtendError, Holder, Loss};
 use crate::key::Key;
+use crate::lookup::Lookup;
+use crate::metrics;
 use crate::protocol::{Instant as _, Micros};
+use crate::status::KeyAtNode;
 use crate::task::Message;
 use crate::task::lease_table::{Failure, LeaseStatus, Snapshot};
 use crate::task::publisher::Subscriber;
@@ -241,7 +244,7 @@ impl Lease {
             (Failure::Exhausted, Some(last)) => {
                 let attempts = snapshot.attempts;
                 if last.is_taken() {
-                    let holder = self.holder(&last).await;
+                    let holder = Box::pin(self.holder(&last)).await;
                     AcquireError::Taken { key, holder, attempts, last }
                 } else {
                     AcquireError::Unavailable { key, attempts, last }
@@ -257,23 +260,14 @@ impl Lease {
     /// that is taken counts.
     async fn holder(&self, last: &Votes) -> Option<Box<Holder>> {
         let node = last.iter().position(|(_, vote)| *vote == Vote::Taken)?;
-        let ask = |name: &str| {
-            let (reply, holder) = oneshot::channel();
-            self.shared.send(Message::FindHolder { node, key: name.to_string(), reply });
-            holder
-        };
-        let asked: Vec<_> = self.keys().map(ask).collect();
-        let first = async {
-            for holder in asked {
-                // The task drops `reply` if the key is free.
-                if let Ok(holder) = holder.await {
-                    return Some(Box::new(holder));
-                }
+        let lookups: Vec<_> =
+            self.keys().map(|key| Lookup::start(&self.shared, node, key)).collect();
+        for lookup in lookups {
+            if let KeyAtNode::Taken(holder) = lookup.answer().await {
+                return Some(Box::new(holder));
             }
-            None
-        };
-        let limit = duration_of(self.shared.config.settings().node_timeout);
-        tokio::time::timeout(limit, first).await.ok().flatten()
+        }
+        None
     }
 
     /// Whether the task has given up the request, so that there is nothing to release.
@@ -285,11 +279,44 @@ impl Lease {
         AcquireError::Lost { key: self.key().to_string(), loss }
     }
 
-    /// The error after `waited`, the time limit of an acquisition.
-    pub(crate) fn timeout_error(&self, waited: Duration) -> AcquireError {
-        let snapshot = self.snapshot.read(Snapshot::clone);
-        let (attempts, last) = (snapshot.attempts, snapshot.votes.as_deref().cloned());
-        AcquireError::TimedOut { key: self.key().to_string(), waited, attempts, last }
+    /// Like [`acquired`](Self::acquired), with a time limit.
+    pub(crate) async fn acquired_within(&mut self, limit: Duration) -> Result<(), AcquireError> {
+        let view = self.clone();
+        let mut lacks_ttl = false;
+        // Whether waiting longer could help is found out before the limit, so that the error is on time.
+        let look_up = async {
+            let node_timeout = duration_of(view.shared.config.settings().node_timeout);
+            tokio::time::sleep(limit - node_timeout.min(limit / 2)).await;
+            if let Some(last) = view.last_failure() {
+                lacks_ttl = view.holder(&last).await.is_some_and(|it| it.expires_in.is_none());
+            }
+            std::future::pending().await
+        };
+        tokio::select! {
+            biased;
+            result = self.acquired() => return result,
+            () = tokio::time::sleep(limit) => {}
+            () = look_up => {}
+        }
+        if !self.was_not_acquired() {
+            metrics::not_acquired();
+        }
+        let Snapshot { attempts, votes, .. } = self.snapshot.read(Snapshot::clone);
+        let mut last = votes.as_deref().cloned();
+        if let Some(last) = &mut last {
+            last.lacks_ttl = lacks_ttl;
+        }
+        Err(AcquireError::TimedOut { key: self.key().to_string(), waited: limit, attempts, last })
+    }
+
+    /// Makes the release leave the keys until `time` from now; with `None`, it deletes them.
+    pub(crate) fn set_min_hold(&self, time: Option<Duration>) {
+        let until = time.map(|time| self.shared.clock.now().plus(span_of(time)));
+        self.shared.send(Message::KeepUntil {
+            key: self.key.clone(),
+            request: self.request,
+            until,
+        });
     }
 
     /// Runs `work` until the lease is lost or has only `grace` left. Returns `None` if that happens

@@ -24,7 +24,8 @@
 //!
 //! - [`Client::with_lock`] runs a future under a lock, stops it before the lease ends, and always
 //!   releases the lock.
-//! - [`Client::lock`] sets the TTL, renewal, minimum validity and maximum hold time of one lock.
+//! - [`Client::lock`] sets the TTL, renewal, minimum validity and hold times of one lock.
+//! - [`Client::status`] tells whether a key is locked, without taking it.
 //! - [`Client::events`], `tracing` and the cargo feature `metrics` report what happens. Every error
 //!   says what each node answered: [`Votes`].
 //! - [`blocking`] is the same library for code without async.
@@ -55,11 +56,14 @@ mod guard;
 mod key;
 mod lease;
 mod lock;
+mod lookup;
 mod metrics;
 mod net;
 mod options;
+mod prefix;
 mod recording;
 mod report;
+mod status;
 mod task;
 #[cfg(feature = "testing")]
 pub mod testing;
@@ -78,6 +82,7 @@ pub use guard::Guard;
 pub use lease::Lease;
 pub use lock::Lock;
 pub use options::Retry;
+pub use status::{KeyAtNode, KeyState, KeyStatus};
 pub use votes::{Shortfall, Vote, Votes};
 
 /// The README's example, compiled.

@@ -10,16 +10,13 @@ use crate::client::{AcquireOptions, Shared};
 use crate::connect_error::{SettingsError, SettingsProblem};
 use crate::error::{AcquireError, Loss, WithLockError};
 use crate::guard::Guard;
-use crate::key::{Key, name_in_slot};
+use crate::key::Key;
 use crate::lease::Lease;
-use crate::options::{Options, Retry};
+use crate::options::{Options, Retry, TTL_MAX};
 use crate::protocol::Config;
 
 /// Maximum time before the end of the lease at which [`Lock::run`] stops the work.
 const GRACE_MAX: Duration = Duration::from_millis(500);
-
-/// The key of the counters for fencing tokens.
-const COUNTER: &str = "leasehold:fencing";
 
 /// One or more keys to lock, with options. Returned by [`Client::lock`](crate::Client::lock) and
 /// [`Client::lock_all`](crate::Client::lock_all) with the client's settings. Nothing is locked
@@ -43,6 +40,7 @@ pub struct Lock {
     config: Result<Arc<Config>, SettingsError>,
     /// The key of the counters, if the lock gets a fencing token.
     counter: Option<Arc<str>>,
+    min_hold: Option<Duration>,
 }
 
 impl std::fmt::Debug for Lock {
@@ -56,7 +54,7 @@ impl Lock {
     pub(crate) fn new(shared: Arc<Shared>, key: Key, error: Option<SettingsError>) -> Lock {
         let (options, retry) = (shared.options, shared.retry);
         let config = error.map_or_else(|| Ok(Arc::clone(&shared.config)), Err);
-        Lock { shared, key, options, retry, config, counter: None }
+        Lock { shared, key, options, retry, config, counter: None, min_hold: None }
     }
 
     fn with(mut self, set: impl FnOnce(&mut Options)) -> Lock {
@@ -100,15 +98,34 @@ impl Lock {
         self.with(|options| options.max_hold = Some(time))
     }
 
+    /// Keeps everyone, also this client, from acquiring the lock again until `time` after it was
+    /// acquired, so that a host that starts a little later does not repeat a short job. At most 24
+    /// hours. Default: no minimum.
+    ///
+    /// Nothing waits for that time, and the process may exit: an earlier release lets the keys that still
+    /// have this lease's token expire then, instead of deleting them. So does a dropped guard, a
+    /// shutdown or a loss, unless [`Guard::cancel_min_hold`] was called. An acquisition that returns no
+    /// guard leaves nothing behind. Waiters get the lock at their first [retry](Self::retry) after the
+    /// time, without a notification.
+    ///
+    /// `time` may exceed the TTL and [`max_ttl`](crate::Builder::max_ttl). But if the holder crashes or
+    /// cannot reach the nodes, the keys expire after the TTL as usual, and a node that loses its data
+    /// forgets the minimum hold.
+    pub fn min_hold(mut self, time: Duration) -> Lock {
+        self.min_hold = Some(time);
+        self
+    }
+
     /// Gives each lease a [fencing token](Lease::fencing_token), with which a storage can reject writes
     /// of earlier holders.
     ///
-    /// With several nodes, this takes another round trip. The nodes count tokens in the stream
+    /// This takes another round trip, or two with several nodes; see
+    /// [`Builder::ordered_commands`](crate::Builder::ordered_commands). The nodes count tokens in the stream
     /// `leasehold:fencing`; in a cluster, in one such stream per hash slot.
+    /// [`Builder::internal_prefix`](crate::Builder::internal_prefix) changes the name.
     pub fn fenced(mut self) -> Lock {
         let slot = self.key.slot().filter(|_| self.shared.is_cluster);
-        self.counter =
-            Some(slot.map_or_else(|| COUNTER.into(), |slot| name_in_slot(COUNTER, slot)));
+        self.counter = Some(self.shared.prefix.counter(slot));
         self
     }
 
@@ -172,7 +189,17 @@ impl Lock {
         timeout: Option<Duration>,
     ) -> Result<Guard, AcquireError> {
         let options = AcquireOptions { retry, timeout, counter: self.counter.as_ref() };
-        self.shared.acquire(&self.key, self.config.as_ref(), options).await
+        if let Some(time) = self.min_hold.filter(|time| *time > TTL_MAX) {
+            return Err(SettingsError(SettingsProblem::MinHoldTooLong(time)).into());
+        }
+        let acquired = self.shared.acquire(&self.key, self.config.as_ref(), options).await;
+        // Only now: the task may also acquire a lock for a caller that has just given up.
+        if self.min_hold.is_some()
+            && let Ok(guard) = &acquired
+        {
+            guard.set_min_hold(self.min_hold);
+        }
+        acquired
     }
 
     /// Acquires the lock like [`acquire`](Self::acquire), runs `work`, and releases the lock even

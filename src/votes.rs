@@ -9,6 +9,7 @@ use crate::connect_error::{Explained, NodeError, is_busy, is_permanent};
 use crate::net::node::Node;
 use crate::protocol::restart_guard::quorum_counts_in;
 use crate::protocol::{Config, Instant, Micros, Refusal, Round, Verdict, quorum};
+use crate::status::NO_TTL_REMEDY;
 
 /// Why an attempt or renewal failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -131,6 +132,8 @@ pub struct Votes {
     /// Whether these are the votes of an attempt, and not of a renewal.
     is_attempt: bool,
     pub(crate) refusal: Option<Refusal>,
+    /// Whether a node that denied the lock has shown a key without a TTL.
+    pub(crate) lacks_ttl: bool,
 }
 
 impl Votes {
@@ -201,6 +204,9 @@ impl fmt::Display for Votes {
             if let Some(wait) = self.guarded_for() {
                 write!(f, "; no lock can be acquired for {}", rounded(wait))?;
             }
+        }
+        if self.lacks_ttl {
+            write!(f, "; a node has the key without a TTL, so it never expires; {NO_TTL_REMEDY}")?;
         }
         match self.shortfall {
             Shortfall::NoQuorum => Ok(()),
@@ -292,7 +298,7 @@ impl VotesBuilder<'_> {
             Shortfall::ShortValidity { left: duration_of(left), minimum }
         };
         let node_names = Arc::clone(self.node_names);
-        Votes { node_names, votes, shortfall, is_attempt: false, refusal }
+        Votes { node_names, votes, shortfall, is_attempt: false, refusal, lacks_ttl: false }
     }
 
     fn vote(&self, config: &Config, round: &Round<Micros>, node: &Node, at: u8) -> Vote {
@@ -352,7 +358,7 @@ fn is_permanent_refusal(node: &Node, vote: &Vote, now: Micros) -> bool {
     matches!(vote, Vote::NotSent { .. }) && is_permanent
 }
 
-fn not_sent_reason(node: &Node) -> String {
+pub(crate) fn not_sent_reason(node: &Node) -> String {
     match &node.error {
         _ if node.is_overloaded() => String::from("too many unanswered requests"),
         Some(error) => error.to_string(),
@@ -368,7 +374,7 @@ mod tests {
         let names = ["a", "b", "c", "d", "e"].map(|name| format!("redis://redis-{name}:6379"));
         let node_names = names[..votes.len()].to_vec().into();
         let (votes, shortfall) = (votes.into(), Shortfall::NoQuorum);
-        Votes { node_names, votes, shortfall, is_attempt: true, refusal: None }
+        Votes { node_names, votes, shortfall, is_attempt: true, refusal: None, lacks_ttl: false }
     }
 
     #[test]

@@ -24,7 +24,7 @@ Exit codes:
   3  stopped before the end without a violation; partial results are marked TRUNCATED
   4  a file or the output could not be read or written, or a server could not be started
   5  doctor: the servers are not suitable for locks
-`leasehold run` has its own exit codes; see `leasehold run --help`.";
+`run` and `status` have their own; see `leasehold run --help` and `leasehold status --help`.";
 
 /// The outcome of a command that ran without an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

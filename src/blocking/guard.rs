@@ -43,6 +43,11 @@ impl Guard {
         self.runtime.wait(self.inner.extend())
     }
 
+    /// Lets the release free the lock at once. See [`crate::Guard::cancel_min_hold`].
+    pub fn cancel_min_hold(&self) {
+        self.inner.cancel_min_hold();
+    }
+
     /// Releases the lock and waits for the nodes to acknowledge it. See [`crate::Guard::release`].
     ///
     /// # Errors

@@ -33,8 +33,8 @@ use std::time::Duration;
 pub use guard::Guard;
 
 use crate::{
-    AcquireError, Builder, ConnectError, Events, IntoEndpoint, Lease, ReleaseError, Released,
-    WithLockError,
+    AcquireError, Builder, ConnectError, Events, IntoEndpoint, KeyStatus, Lease, ReleaseError,
+    Released, WithLockError,
 };
 use runtime::Runtime;
 
@@ -115,6 +115,11 @@ impl Client {
         work: impl FnOnce(&Lease) -> T,
     ) -> Result<T, WithLockError> {
         self.lock(key).run(work)
+    }
+
+    /// Asks whether `key` is locked, without taking it. See [`crate::Client::status`].
+    pub fn status(&self, key: &str) -> KeyStatus {
+        self.runtime.wait(self.inner.status(key))
     }
 
     /// The names of the nodes. See [`crate::Client::nodes`].

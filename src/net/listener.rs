@@ -18,7 +18,7 @@ use crate::net::connection::{Connection, ConnectionEvent};
 use crate::net::resp;
 use crate::protocol::{Instant, Micros, Span};
 
-/// The channel for the releases of a key is this prefix and the key.
+/// The default of [`Listener::channel_prefix`].
 pub(crate) const CHANNEL_PREFIX: &str = "leasehold:released:";
 
 /// Longest random delay before a notified waiter retries, so that the waiters of different clients
@@ -29,6 +29,8 @@ const WAKE_JITTER: Span = 4_000;
 const PING_INTERVAL: Span = 1_000_000;
 
 pub(crate) struct Listener {
+    /// The channel for the releases of a key is this prefix and the key.
+    pub(crate) channel_prefix: String,
     /// One per node, of which only `connections[active]` is in use.
     connections: Vec<Connection>,
     active: usize,
@@ -44,15 +46,27 @@ pub(crate) struct Listener {
 }
 
 impl Listener {
-    pub(crate) fn new(connections: Vec<Connection>, silence_timeout: Duration) -> Listener {
+    pub(crate) fn new(
+        connections: Vec<Connection>,
+        silence_timeout: Duration,
+        channel_prefix: String,
+    ) -> Listener {
         let (heard_at, pinged_at, channels) = (Micros::default(), None, BTreeMap::new());
-        Listener { connections, active: 0, heard_at, pinged_at, silence_timeout, channels }
+        Listener {
+            channel_prefix,
+            connections,
+            active: 0,
+            heard_at,
+            pinged_at,
+            silence_timeout,
+            channels,
+        }
     }
 
     /// Subscribes to the releases of `key`.
     pub(crate) fn subscribe(&mut self, key: &Key) {
         for name in key.names() {
-            let channel = format!("{CHANNEL_PREFIX}{name}");
+            let channel = format!("{}{name}", self.channel_prefix);
             let keys = self.channels.entry(channel.clone()).or_default();
             if keys.contains(key) {
                 continue;
@@ -70,7 +84,7 @@ impl Listener {
             return;
         }
         for name in key.names() {
-            let channel = format!("{CHANNEL_PREFIX}{name}");
+            let channel = format!("{}{name}", self.channel_prefix);
             let Some(keys) = self.channels.get_mut(&channel) else { continue };
             keys.retain(|other| other != key);
             if keys.is_empty() {

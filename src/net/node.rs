@@ -5,12 +5,11 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use redis::Value;
-use tokio::sync::oneshot;
 
 use crate::clock::{Clock, span_of};
 use crate::connect_error::NodeError;
-use crate::error::Holder;
 use crate::key::Key;
+use crate::lookup::Query;
 use crate::metrics;
 use crate::net::connection::{Connection, ConnectionEvent};
 use crate::net::handshake::{Capabilities, MissingPermission, ServerInfo};
@@ -20,7 +19,7 @@ use crate::net::scripts;
 use crate::protocol::process::{Change, Process};
 use crate::protocol::{Answer, Command, Count, Instant, Micros, Span};
 use crate::task::lease_table::LeaseId;
-use crate::token::{Token, short_hash};
+use crate::token::Token;
 
 /// A node with this many unanswered requests gets no `SET` of a new lease until it catches up.
 /// Nothing else bounds the queue for a server that is stopped for good.
@@ -56,13 +55,6 @@ pub(crate) enum Request {
     Info,
 }
 
-/// A caller who wants to know who holds a lock.
-struct HolderQuery {
-    reply: oneshot::Sender<Holder>,
-    /// From the first of the two replies.
-    lease_id: Option<String>,
-}
-
 /// How long the server has sent nothing although a reply is due.
 #[derive(Clone, Copy)]
 enum Silence {
@@ -75,9 +67,8 @@ enum Silence {
 /// has not noticed yet. It does so before the next timer fires.
 const LAST_LOOK_AFTER: Span = 1_000;
 
-/// A connection that cannot be killed is kept for at least this long: a late command on it could set a
-/// key that was released.
-const UNKILLABLE_SILENCE_MIN: Duration = Duration::from_secs(10);
+/// The most that a long TTL adds to the wait for a silent connection that cannot be killed.
+const UNKILLABLE_SILENCE_MAX: Duration = Duration::from_secs(10);
 
 /// A server that loses many keys is asked for the reason only once in this time.
 const INFO_INTERVAL: Duration = Duration::from_secs(60);
@@ -110,12 +101,15 @@ pub(crate) struct Node {
     /// Oldest first.
     unanswered: VecDeque<SentRequest>,
     /// Oldest first.
-    holder_queries: VecDeque<HolderQuery>,
+    pub(crate) lookups: VecDeque<Query>,
     /// When the last reply arrived.
     last_answer: Micros,
     silence: Option<Silence>,
     /// A connection that is silent for this long counts as dead.
     silence_timeout: Duration,
+    /// One that cannot be killed is kept for at least this long: a late command on it could set a key
+    /// that was released. A quarter of the TTL leaves time to renew on the next connection.
+    unkillable_silence: Duration,
     loading_script: bool,
     /// When the last connection was ready.
     connected_at: Micros,
@@ -133,7 +127,7 @@ impl Node {
         name: String,
         connection: Connection,
         (max_ttl, fresh_until): (Option<Span>, Option<Micros>),
-        silence_timeout: Duration,
+        (silence_timeout, ttl): (Duration, Duration),
         replicas: Replicas,
         clock: Clock,
     ) -> Node {
@@ -149,10 +143,11 @@ impl Node {
             missing_permissions: Vec::new(),
             worst_answer: None,
             unanswered: VecDeque::new(),
-            holder_queries: VecDeque::new(),
+            lookups: VecDeque::new(),
             last_answer: Micros::default(),
             silence: None,
             silence_timeout,
+            unkillable_silence: UNKILLABLE_SILENCE_MAX.min(ttl / 4),
             loading_script: false,
             connected_at: Micros::default(),
             read_only_connections: Some(0),
@@ -196,7 +191,7 @@ impl Node {
     /// How long the server may send nothing although a reply is due.
     fn silence_timeout(&self) -> Duration {
         let timeout = self.silence_timeout + self.replicas.silence();
-        if self.process.is_killable() { timeout } else { timeout.max(UNKILLABLE_SILENCE_MIN) }
+        if self.process.is_killable() { timeout } else { timeout.max(self.unkillable_silence) }
     }
 
     /// The `run_id` of the connected server process, if known.
@@ -222,7 +217,29 @@ impl Node {
 
     /// Reports and remembers the error reply to a command of a lease.
     pub(crate) fn refused(&mut self, command: Command, reply: &Value) {
-        let text = resp::text(reply);
+        self.report_refusal(command, resp::text(reply));
+    }
+
+    /// Like [`refused`](Self::refused), for the update of `counter`. Servers do not always name the key,
+    /// and the user would think of that of the lock.
+    pub(crate) fn counter_refused(
+        &mut self,
+        command: Command,
+        reply: &Value,
+        counter: Option<&str>,
+    ) {
+        if self.worst_answer == Some(Answer::Refused) {
+            // The refusal of the lock itself says more.
+            return;
+        }
+        let mut text = resp::text_without_arguments(reply);
+        if let Some(counter) = counter {
+            text += &format!(" (XADD on {counter}, the counter for fencing tokens)");
+        }
+        self.report_refusal(command, text);
+    }
+
+    fn report_refusal(&mut self, command: Command, text: String) {
         tracing::warn!(node = self.name, ?command, reply = text, "command refused");
         metrics::node_refused(&self.name);
         self.record_refusal(text, self.clock.now());
@@ -373,6 +390,8 @@ impl Node {
             self.read_only_connections = None;
         }
         self.process.report_requested(self.connection.handshake_started);
+        let features = format!("{:?} {:?}", self.connection.server(), server.process_id);
+        self.process.describe(features, server.lacks_marker);
         self.process.connected(now, server.identity())
     }
 
@@ -442,7 +461,7 @@ impl Node {
         if self.connection.is_up() {
             self.process.disconnected(self.last_answer, may_run);
         }
-        self.holder_queries.clear();
+        self.lookups.clear();
         self.loading_script = false;
         self.worst_answer = None;
         self.retry_releases_at = None;
@@ -514,39 +533,11 @@ impl Node {
         self.loading_script = false;
     }
 
-    /// Asks who has locked `key`. Drops `reply` if the node does not answer, or if the key does not
-    /// exist any more.
-    pub(crate) fn find_holder(&mut self, key: &str, reply: oneshot::Sender<Holder>) {
-        if self.connection.is_up() {
-            self.send(Request::HolderToken, |out| resp::read(out, "GET", key));
-            self.send(Request::HolderTtl, |out| resp::read(out, "PTTL", key));
-            self.holder_queries.push_back(HolderQuery { reply, lease_id: None });
-        }
-    }
-
-    /// Handles the reply to the first of the two commands.
+    /// Handles the reply to the `GET` of a lookup.
     pub(crate) fn holder_token(&mut self, reply: &Value) {
-        if let (Some(query), Value::BulkString(token)) = (self.holder_queries.front_mut(), reply) {
-            query.lease_id = Some(short_hash(token));
+        if let Some(query) = self.lookups.front_mut() {
+            query.value = reply.clone();
         }
-    }
-
-    /// Handles the reply to the second.
-    pub(crate) fn holder_ttl(&mut self, reply: &Value) {
-        let Some(HolderQuery { reply: caller, lease_id: Some(lease_id) }) =
-            self.holder_queries.pop_front()
-        else {
-            return;
-        };
-        let Value::Int(ttl_ms) = *reply else { return };
-        let expires_in = match ttl_ms {
-            // The key has been deleted.
-            ..-1 => return,
-            -1 => None,
-            0.. => Some(Duration::from_millis(ttl_ms.unsigned_abs())),
-        };
-        // The caller may have stopped waiting.
-        let _ = caller.send(Holder { lease_id, expires_in });
     }
 
     /// When to poll again even if the socket has no event.

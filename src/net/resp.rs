@@ -10,6 +10,7 @@ use redis::Value;
 
 use crate::key::Key;
 use crate::net::handshake::{Capabilities, Delete};
+use crate::net::listener::CHANNEL_PREFIX;
 use crate::net::scripts;
 use crate::protocol::{Answer, Command, Count};
 use crate::token::Token;
@@ -49,17 +50,17 @@ fn write_script(
     script: &str,
     key: &Key,
     token: &Token,
-    ttl_ms: Option<u64>,
+    argument: Option<&[u8]>,
 ) {
     let names = key.names();
-    write_length(out, b'*', names.len() + if ttl_ms.is_some() { 5 } else { 4 });
+    write_length(out, b'*', names.len() + if argument.is_some() { 5 } else { 4 });
     write_argument(out, command);
     write_argument(out, script.as_bytes());
     write_argument(out, itoa::Buffer::new().format(names.len()).as_bytes());
     names.for_each(|name| write_argument(out, name.as_bytes()));
     write_argument(out, token.text());
-    if let Some(ttl_ms) = ttl_ms {
-        write_argument(out, itoa::Buffer::new().format(ttl_ms).as_bytes());
+    if let Some(argument) = argument {
+        write_argument(out, argument);
     }
 }
 
@@ -77,7 +78,7 @@ pub(crate) fn set(
     match key {
         Key::One(name) => write_command(out, &[b"SET", name.as_bytes(), value, b"NX", b"PX", ttl]),
         Key::Several(_) if capabilities.scripts => {
-            write_script(out, b"EVAL", scripts::ACQUIRE, key, token, Some(ttl_ms));
+            write_script(out, b"EVAL", scripts::ACQUIRE, key, token, Some(ttl));
         }
         Key::Several(_) => {
             let (names, mut count) = (key.names(), itoa::Buffer::new());
@@ -104,7 +105,14 @@ pub(crate) fn extend(
             Some(sha) => (b"EVALSHA", sha.as_str()),
             None => (b"EVAL", scripts::EXTEND),
         };
-        write_script(out, command, script, key, token, Some(ttl_ms));
+        write_script(
+            out,
+            command,
+            script,
+            key,
+            token,
+            Some(itoa::Buffer::new().format(ttl_ms).as_bytes()),
+        );
         return 1;
     }
     let (token, mut ttl) = (token.text(), itoa::Buffer::new());
@@ -143,6 +151,38 @@ pub(crate) fn release(
         }
     }
     key.names().len()
+}
+
+/// A [`release`] that notifies the clients that wait on channels with this prefix.
+pub(crate) fn release_and_notify(
+    out: &mut Vec<u8>,
+    capabilities: &Capabilities,
+    key: &Key,
+    token: &Token,
+    channel_prefix: &str,
+) -> usize {
+    if channel_prefix == CHANNEL_PREFIX || !capabilities.scripts {
+        return release(out, capabilities, key, token, true);
+    }
+    let prefix = Some(channel_prefix.as_bytes());
+    write_script(out, b"EVAL", scripts::RELEASE_AND_PUBLISH_TO, key, token, prefix);
+    1
+}
+
+/// A [`release`] that lets the keys expire after `ttl_ms`. It needs the permissions of [`extend`].
+pub(crate) fn release_later(
+    out: &mut Vec<u8>,
+    capabilities: &Capabilities,
+    key: &Key,
+    token: &Token,
+    ttl_ms: u64,
+) -> usize {
+    if capabilities.set_ifeq && !capabilities.runs_script_for(key) {
+        return extend(out, capabilities, key, token, ttl_ms);
+    }
+    let ttl = ttl_ms.to_string();
+    write_script(out, b"EVAL", scripts::RELEASE_LATER, key, token, Some(ttl.as_bytes()));
+    1
 }
 
 /// Lets a shard run the next command although it only imports the slot.
@@ -252,7 +292,7 @@ fn compare_answer(reply: &Value, token: &Token) -> Option<Answer> {
 }
 
 /// Whether a command failed because the key does not hold a string, so it has no lease's token.
-fn is_other_type(error: &redis::ServerError) -> bool {
+pub(crate) fn is_other_type(error: &redis::ServerError) -> bool {
     // `DELEX` has an error text of its own.
     let is_text_of_delex = |text: &str| text.starts_with("Key should be of string type");
     error.code() == "WRONGTYPE" || error.details().is_some_and(is_text_of_delex)
@@ -300,9 +340,7 @@ pub(crate) fn is_moved(reply: &Value) -> bool {
 /// Whether the server refuses `SET IFEQ` although it would run the extend script: its memory is full,
 /// or it does not know the option.
 pub(crate) fn refuses_set_ifeq(reply: &Value) -> bool {
-    let is_syntax_error =
-        matches!(reply, Value::ServerError(error) if error.details() == Some("syntax error"));
-    is_syntax_error || has_error_code(reply, "OOM")
+    has_error_code(reply, "ERR") || has_error_code(reply, "OOM")
 }
 
 /// Whether the user may not run the command, or the server does not have it. Managed servers say the

@@ -62,8 +62,12 @@ return 1
 "
 );
 
+/// Runs `$action`, by default `DEL`, and `$then` for each `key` that has this token.
 macro_rules! release {
     ($then:literal) => {
+        release!("  redis.call('DEL', key)\n", $then)
+    };
+    ($action:literal, $then:literal) => {
         concat!(
             "\
 local answer, own = 1, {}
@@ -77,8 +81,8 @@ for _, key in ipairs(KEYS) do
   elseif answer == 1 then answer = -1 end
 end
 for _, key in ipairs(own) do
-  redis.call('DEL', key)
 ",
+            $action,
             $then,
             "\
 end
@@ -102,6 +106,13 @@ return v==ARGV[1] and redis.call('DEL',KEYS[1]) or v and (v.err and v or 0) or -
 /// to publish can still release, hence `pcall`.
 pub(crate) const RELEASE_AND_PUBLISH: &str =
     release!("  redis.pcall('PUBLISH', 'leasehold:released:' .. key, '')\n");
+
+/// [`RELEASE_AND_PUBLISH`] with the prefix of the channels as an argument.
+pub(crate) const RELEASE_AND_PUBLISH_TO: &str =
+    release!("  redis.pcall('PUBLISH', ARGV[2] .. key, '')\n");
+
+/// [`RELEASE`] during a minimum hold. Unlike [`EXTEND`], it also changes the remaining keys if one is lost.
+pub(crate) const RELEASE_LATER: &str = release!("  redis.call('PEXPIRE', key, ARGV[2])\n", "");
 
 /// The text of a [`marker`] before its name.
 pub(crate) const MARKER: &str = "return redis.REDIS_VERSION and '";

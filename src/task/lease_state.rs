@@ -27,6 +27,8 @@ pub(crate) struct LeaseState {
     /// Not used if `counter` is `None`.
     pub(crate) fencing: Fencing,
     counter: Option<Arc<str>>,
+    /// The end of the minimum hold.
+    pub(crate) keep_until: Option<Micros>,
     pub(crate) key: Key,
     /// The position of node 0 of the protocol among the nodes of the client. In a cluster, that is the
     /// shard that owns the key or imports its slot, and there are no other nodes. Otherwise it is 0.
@@ -46,13 +48,14 @@ pub(crate) struct LeaseState {
 }
 
 impl LeaseState {
-    pub(crate) fn new(id: LeaseId, waiter: Box<Waiter>) -> LeaseState {
+    pub(crate) fn new(id: LeaseId, waiter: Box<Waiter>, fencing: Fencing) -> LeaseState {
         LeaseState {
             id,
             machine: Lease::default(),
             schedule: Schedule::default(),
-            fencing: Fencing::default(),
+            fencing,
             counter: waiter.counter.clone(),
+            keep_until: None,
             key: waiter.key.clone(),
             first_node: waiter.first_node,
             config: Arc::clone(&waiter.config),
@@ -78,7 +81,11 @@ impl LeaseState {
 
     pub(crate) fn counter(&self) -> Option<Counter> {
         let key = Arc::clone(self.counter.as_ref()?);
-        Some(Counter { key, to_store: self.fencing.to_store() })
+        Some(Counter {
+            key,
+            to_store: self.fencing.to_store(),
+            is_recounting: self.fencing.is_recounting(),
+        })
     }
 
     pub(crate) fn is_removable(&self, unkillable: NodeSet) -> bool {

@@ -7,7 +7,7 @@ use tokio::sync::oneshot;
 
 use crate::error::Loss;
 use crate::key::Key;
-use crate::protocol::{Commands, Count, Input, Micros, Moment, NodeSet, Span, validity};
+use crate::protocol::{Commands, Count, Fencing, Input, Micros, Moment, NodeSet, Span, validity};
 use crate::report::Reporter;
 use crate::task::lease_state::LeaseState;
 use crate::task::wait_queue::{RequestId, Waiter};
@@ -123,6 +123,8 @@ pub(crate) struct Counter {
     pub(crate) key: Arc<str>,
     /// The count that they must reach after an extend.
     pub(crate) to_store: Option<Count>,
+    /// Whether they must count after an extend instead.
+    pub(crate) is_recounting: bool,
 }
 
 /// The commands to send after a step of a lease, with their arguments.
@@ -136,6 +138,8 @@ pub(crate) struct StepOutput {
     pub(crate) ttl_ms: u64,
     pub(crate) commands: Commands,
     pub(crate) counter: Option<Counter>,
+    /// The end of the minimum hold.
+    pub(crate) keep_until: Option<Micros>,
     /// Set if the wait queue of the key may have to advance.
     pub(crate) end: Option<LeaseEnd>,
 }
@@ -145,6 +149,8 @@ pub(crate) struct LeaseTable {
     leases: BTreeMap<LeaseId, Box<LeaseState>>,
     deadlines: BTreeSet<(Micros, LeaseId)>,
     last_id: u64,
+    /// How each lease starts to get its fencing token.
+    fencing: Fencing,
     pub(crate) random: Random,
     reporter: Reporter,
 }
@@ -158,9 +164,9 @@ pub(crate) struct StepContext<'a> {
 }
 
 impl LeaseTable {
-    pub(crate) fn new(random: Random, reporter: Reporter) -> LeaseTable {
+    pub(crate) fn new(random: Random, reporter: Reporter, fencing: Fencing) -> LeaseTable {
         let (leases, deadlines) = (BTreeMap::new(), BTreeSet::new());
-        LeaseTable { leases, deadlines, last_id: 0, random, reporter }
+        LeaseTable { leases, deadlines, last_id: 0, fencing, random, reporter }
     }
 
     pub(crate) fn insert(&mut self, waiter: Box<Waiter>) -> LeaseId {
@@ -172,7 +178,7 @@ impl LeaseTable {
             snapshot.attempts = waiter.attempts.count().saturating_add(1);
             false
         });
-        self.leases.insert(id, Box::new(LeaseState::new(id, waiter)));
+        self.leases.insert(id, Box::new(LeaseState::new(id, waiter, self.fencing)));
         id
     }
 
@@ -279,6 +285,18 @@ impl LeaseTable {
         }
     }
 
+    /// Sets or removes the end of a lease's minimum hold.
+    pub(crate) fn keep_until(&mut self, id: LeaseId, until: Option<Micros>) {
+        if let Some(lease) = self.leases.get_mut(&id) {
+            lease.keep_until = until;
+        }
+    }
+
+    /// The key of the counters, if the lease has a fencing token.
+    pub(crate) fn counter_key(&self, id: LeaseId) -> Option<Arc<str>> {
+        Some(self.leases.get(&id)?.counter()?.key)
+    }
+
     /// A node has counted after a `SET` of this lease.
     pub(crate) fn counted(&mut self, id: LeaseId, count: Count) {
         if let Some(lease) = self.leases.get_mut(&id) {
@@ -317,6 +335,7 @@ impl LeaseTable {
             ttl_ms: u64::try_from(validity::key_ttl_ms(lease.config.ttl())).unwrap_or(0),
             commands,
             counter: lease.counter(),
+            keep_until: lease.keep_until,
             end,
         });
         if lease.is_removable(context.unkillable) {

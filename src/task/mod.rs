@@ -22,13 +22,13 @@ use tokio::time::Sleep;
 
 use crate::clock::Clock;
 use crate::cluster::Cluster;
-use crate::error::Holder;
 use crate::key::Key;
+use crate::lookup::Query;
 use crate::net::connection::ConnectionEvent;
 use crate::net::listener::Listener;
 use crate::net::node::{Node, Request};
 use crate::net::resp;
-use crate::protocol::{Command, Input, Instant, Micros, Moment, NodeSet, Span};
+use crate::protocol::{Command, Input, Instant, Micros, Moment, NodeSet, Span, validity};
 use crate::report::Reporter;
 use crate::task::lease_table::{LeaseId, LeaseTable, RenewalResult, StepContext, StepOutput};
 use crate::task::startup::Startup;
@@ -44,8 +44,10 @@ pub(crate) enum Message {
     Stop { key: Key, request: RequestId },
     /// Renew the lease now.
     Extend { key: Key, request: RequestId, reply: oneshot::Sender<RenewalResult> },
-    /// Ask the node with this number who has locked a key.
-    FindHolder { node: usize, key: String, reply: oneshot::Sender<Holder> },
+    /// Set or remove the end of the lease's minimum hold.
+    KeepUntil { key: Key, request: RequestId, until: Option<Micros> },
+    /// Ask a node who has locked a key.
+    LookUp(Box<Query>),
     /// End every lease, then the task. The reply contains the nodes that have not acknowledged all
     /// releases.
     Shutdown { reply: oneshot::Sender<NodeSet> },
@@ -186,12 +188,12 @@ impl Task {
                         self.leases.extend(id, self.now, reply);
                     }
                 }
-                Some(Message::FindHolder { node, key, reply }) => {
-                    let first = self.first_node(&Key::one(&key));
-                    if let Some(node) = self.nodes.get_mut(first + node) {
-                        node.find_holder(&key, reply);
+                Some(Message::KeepUntil { key, request, until }) => {
+                    if let Some(id) = self.queues.lease_of(&key, request) {
+                        self.leases.keep_until(id, until);
                     }
                 }
+                Some(Message::LookUp(query)) => self.look_up(*query),
                 Some(Message::Shutdown { reply }) => self.begin_shutdown().replies.push(reply),
                 None => {
                     self.messages = None;
@@ -351,9 +353,18 @@ impl Task {
     /// Sends all commands except KILLs, which are sent once per connection and not per lease:
     /// [`node_up`](Self::node_up) does that.
     pub(crate) fn send(&mut self, output: StepOutput) {
-        let StepOutput { id, request, first_node, key, token, ttl_ms, commands, counter, end } =
-            output;
-        let notify = self.listener.is_some();
+        let StepOutput {
+            id,
+            request,
+            first_node,
+            key,
+            token,
+            ttl_ms,
+            commands,
+            counter,
+            keep_until,
+            end,
+        } = output;
         let owner = self.cluster.as_ref().and_then(|it| it.owner_elsewhere(&key, first_node));
         let ask = |node: &mut Node| {
             if owner.is_some() {
@@ -361,8 +372,10 @@ impl Task {
             }
         };
         let counts = counter.as_ref().map(|counter| (&*counter.key, None));
-        let stores =
-            counter.as_ref().and_then(|counter| Some((&*counter.key, Some(counter.to_store?))));
+        let stores = counter
+            .as_ref()
+            .filter(|it| it.is_recounting || it.to_store.is_some())
+            .map(|it| (&*it.key, it.to_store));
         for at in commands.set {
             let node = &mut self.nodes[first_node + usize::from(at)];
             ask(node);
@@ -384,7 +397,15 @@ impl Task {
             let node = &mut self.nodes[first_node + usize::from(at)];
             ask(node);
             node.send_lease_command(id, Command::Release, None, |out, capabilities| {
-                resp::release(out, capabilities, &key, &token, notify)
+                if let Some(until) = keep_until.filter(|until| *until > self.now) {
+                    // The lease has ended, so exclusion does not depend on when its keys go.
+                    let left_ms = validity::key_ttl_ms(until.since(self.now)).unsigned_abs();
+                    resp::release_later(out, capabilities, &key, &token, left_ms)
+                } else if let Some(Listener { channel_prefix, .. }) = &self.listener {
+                    resp::release_and_notify(out, capabilities, &key, &token, channel_prefix)
+                } else {
+                    resp::release(out, capabilities, &key, &token, false)
+                }
             });
         }
         if let Some(end) = end {

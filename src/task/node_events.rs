@@ -152,7 +152,7 @@ impl Task {
                 true
             }
             Some(Request::HolderTtl) => {
-                answering.holder_ttl(reply);
+                self.lookup_answered(at, reply);
                 true
             }
             // If it is refused, so is the next command.
@@ -320,13 +320,13 @@ impl Task {
         if count.is_none() && !is_error {
             return false;
         }
-        if let (Command::Set, Some(count)) = (command, count) {
+        if let Some(count) = count {
             self.leases.counted(id, count);
         }
         let is_updated = count.is_some() || resp::is_beyond_count(reply);
         let answering = &mut self.nodes[at];
         if !is_updated {
-            answering.refused(command, reply);
+            answering.counter_refused(command, reply, self.leases.counter_key(id).as_deref());
         }
         let answer = answering.counter_answer(is_updated);
         self.answered(at, id, command, answer);
@@ -363,7 +363,8 @@ impl Task {
             if resp::is_noscript(reply) {
                 answering.load_script();
             }
-            if command == Command::Extend && resp::refuses_set_ifeq(reply) {
+            // A release during a minimum hold uses `SET IFEQ`, too.
+            if command != Command::Set && resp::refuses_set_ifeq(reply) {
                 answering.extend_by_script();
             }
             if command == Command::Release && answering.retry_releases_at.is_none() {

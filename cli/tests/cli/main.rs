@@ -12,6 +12,8 @@ mod counterexamples;
 mod doctor;
 #[cfg(feature = "servers")]
 mod doctor_advice;
+#[cfg(feature = "servers")]
+mod doctor_lock;
 mod fake;
 mod input_files;
 mod libraries;
@@ -28,6 +30,7 @@ mod run_options;
 mod shrink;
 mod simulator_within_model;
 mod soak;
+mod status;
 mod validate;
 #[cfg(feature = "servers")]
 mod validate_nodes;

@@ -4,6 +4,7 @@
 #![allow(clippy::disallowed_methods, reason = "the time is virtual")]
 
 mod cancellation;
+mod capabilities;
 mod cluster;
 mod compatible_servers;
 mod deployments;
@@ -15,15 +16,17 @@ mod hopeless;
 mod hosts;
 mod leases;
 mod locks;
+mod min_hold;
 mod outcomes;
 mod planned_failover;
+mod prefix;
 mod refused_settings;
 mod repair;
 mod replicas;
-mod resharding;
 mod restart_guard;
 mod several_keys;
 mod simulated_nodes;
+mod status;
 mod urls;
 mod waiters;
 mod wake_up;

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use super::reply::{Reply, Text};
 use super::scripts::{Script, ScriptContext, ScriptEngine};
 use super::version::Since;
+use crate::net::listener::CHANNEL_PREFIX;
 use crate::net::scripts;
 
 /// Runs the scripts that this library sends, and no others: it does in Rust what they do in Lua.
@@ -20,6 +21,8 @@ enum Action {
     Release,
     ReleaseOne,
     ReleaseAndNotify,
+    ReleaseAndNotifyTo,
+    ReleaseLater,
 }
 
 const UNKNOWN_SCRIPT: Text = Cow::Borrowed(
@@ -33,6 +36,8 @@ const ACTIONS: &[(&str, Action)] = &[
     (scripts::EXTEND, Action::Extend),
     (scripts::ACQUIRE, Action::Acquire),
     (scripts::RELEASE, Action::Release),
+    (scripts::RELEASE_AND_PUBLISH_TO, Action::ReleaseAndNotifyTo),
+    (scripts::RELEASE_LATER, Action::ReleaseLater),
     #[cfg(feature = "__conformance")]
     (scripts::EXTEND_OR_SET, Action::ExtendOrSet),
 ];
@@ -72,9 +77,11 @@ impl ScriptEngine for OwnScripts {
             Action::Extend => run.extend(),
             #[cfg(feature = "__conformance")]
             Action::ExtendOrSet => run.extend_or_set(),
-            Action::Release => run.release(false),
+            Action::Release => run.release(None),
             Action::ReleaseOne => run.release_one(),
-            Action::ReleaseAndNotify => run.release(true),
+            Action::ReleaseAndNotify => run.release(Some(CHANNEL_PREFIX.as_bytes())),
+            Action::ReleaseAndNotifyTo => run.release(Some(argument(1))),
+            Action::ReleaseLater => run.release_later(),
         };
         result.map_or_else(|ended| ended.0, Reply::Integer)
     }
@@ -99,7 +106,7 @@ enum Holder {
     Other,
 }
 
-impl Run<'_, '_> {
+impl<'a> Run<'a, '_> {
     /// `GET` by `redis.pcall`. A key of another type is another's.
     fn holder(&mut self, key: &[u8]) -> Result<Holder, Ended> {
         match self.redis.call(&[b"GET", key]) {
@@ -184,7 +191,8 @@ impl Run<'_, '_> {
         }
     }
 
-    fn release(&mut self, notify: bool) -> Result<i64, Ended> {
+    /// The reply to a release, and the keys that have the token.
+    fn own_keys(&mut self) -> Result<(i64, Vec<&'a [u8]>), Ended> {
         let mut answer = 1;
         let mut own = Vec::with_capacity(self.keys.len());
         for key in self.keys {
@@ -195,10 +203,23 @@ impl Run<'_, '_> {
                 Holder::Nobody => {}
             }
         }
+        Ok((answer, own))
+    }
+
+    fn release_later(&mut self) -> Result<i64, Ended> {
+        let (answer, own) = self.own_keys()?;
+        for key in own {
+            self.call(&[b"PEXPIRE", key, self.ttl_ms])?;
+        }
+        Ok(answer)
+    }
+
+    fn release(&mut self, channel_prefix: Option<&[u8]>) -> Result<i64, Ended> {
+        let (answer, own) = self.own_keys()?;
         for key in own {
             self.call(&[b"DEL", key])?;
-            if notify {
-                let channel = [crate::net::listener::CHANNEL_PREFIX.as_bytes(), key].concat();
+            if let Some(prefix) = channel_prefix {
+                let channel = [prefix, key].concat();
                 self.redis.call(&[b"PUBLISH", &channel, b""]);
             }
         }

@@ -1,0 +1,74 @@
+//! `leasehold status`, and the keys that `run` leaves on real servers.
+
+use std::io::{BufRead, BufReader};
+use std::process::Command;
+
+use leasehold_tests::{Server, binary, programs, servers, urls};
+
+use crate::run::{finish, run};
+
+fn status(urls: &[String], options: &[&str]) -> (i32, String) {
+    let mut command = Command::new(binary());
+    command.args(["status", "--key", "k", "--node-timeout", "2s"]).args(options);
+    let output = command.args(urls.iter().flat_map(|url| ["--node", url])).output().unwrap();
+    assert_eq!(output.stderr.is_empty(), output.status.code() != Some(2), "{output:?}");
+    (output.status.code().unwrap(), String::from_utf8(output.stdout).unwrap())
+}
+
+#[test]
+fn the_answer_comes_first_and_is_the_exit_code() {
+    let mut servers = servers(3);
+    let urls = urls(&servers);
+    let expect = |options: &[&str], expected, start| {
+        let (code, text) = status(&urls, options);
+        assert!(code == expected && text.starts_with(start), "{code} {text}");
+    };
+    expect(&["--max-ttl", "1h"], 69, "unknown");
+    expect(&["--fresh-servers"], 0, "free");
+    expect(&["--node", "nonsense"], 2, "");
+    servers.iter().for_each(|server| server.query(&["HSET", "k", "field", "value"]));
+    expect(&[], 73, "locked forever");
+    servers.truncate(1);
+    expect(&["--connect-timeout", "200ms"], 69, "unknown");
+}
+
+#[test]
+fn a_minimum_hold_outlasts_run_and_status_shows_it() {
+    for program in programs() {
+        let servers = [Server::start_program(program)];
+        let options = ["--no-wait", "--min-hold", "1h"];
+        assert_eq!(finish(run(&servers, &["--min-hold", "25h"], &["true"])).0, 2);
+        assert_eq!(finish(run(&servers, &options, &["/no/such/program"])).0, 127);
+        let folder = tempfile::tempdir().unwrap();
+        let mut first = run(&servers, &options, &["false"]);
+        first.env("LEASEHOLD_RECORD", folder.path());
+        assert_eq!(finish(first), (1, String::new()));
+        assert_eq!(finish(run(&servers, &options, &["true"])).0, 73);
+        let conform = Command::new(binary()).arg("conform").arg(folder.path()).output().unwrap();
+        assert!(conform.status.success(), "{conform:?}");
+
+        let (code, text) = status(&urls(&servers), &["--json"]);
+        let json: serde_json::Value = serde_json::from_str(&text).unwrap();
+        assert!(code == 73 && json["state"] == "locked" && json["lease_id"].is_string(), "{text}");
+        assert!((3_000_000..=3_600_001).contains(&json["expires_in_ms"].as_u64().unwrap()));
+        assert!(!text.contains(&servers[0].get("k").unwrap()), "{text}");
+    }
+}
+
+#[test]
+fn run_says_that_it_waits_for_a_key_without_a_ttl() {
+    let servers = servers(1);
+    servers[0].query::<()>(&["SET", "k", "data"]);
+    let mut waiting = run(&servers, &["--node-timeout", "2s"], &["true"]).spawn().unwrap();
+    let line = BufReader::new(waiting.stderr.take().unwrap()).lines().next().unwrap().unwrap();
+    servers[0].flush();
+    assert!(waiting.wait().unwrap().success() && line.contains("no TTL"), "{line}");
+}
+
+#[test]
+fn the_prefix_names_the_counter() {
+    let servers = servers(1);
+    assert_eq!(finish(run(&servers, &["--fenced", "--internal-prefix", "shop:"], &["true"])).0, 0);
+    assert_eq!(servers[0].query::<Vec<String>>(&["KEYS", "*"]), ["shop:fencing"]);
+    assert_eq!(finish(run(&servers, &["--fenced", "--internal-prefix", ""], &["true"])).0, 2);
+}

@@ -1,0 +1,173 @@
+//! Reads a key at one node with `GET` and `PTTL`. The task sends the commands; the caller keeps the
+//! time limit and follows the redirections of a cluster.
+
+use std::time::Duration;
+
+use redis::Value;
+use tokio::sync::oneshot;
+
+use crate::client::Shared;
+use crate::clock::duration_of;
+use crate::connect_error::{Explained, NodeError};
+use crate::error::Holder;
+use crate::key::Key;
+use crate::net::connection::Redirection;
+use crate::net::node::Request;
+use crate::net::resp;
+use crate::protocol::{Instant, Micros};
+use crate::status::KeyAtNode;
+use crate::task::{Message, Task};
+use crate::token::short_hash;
+use crate::votes::{not_sent_reason, rounded};
+
+/// Two shards may refer to each other for a moment, and a new one must be connected first.
+const REDIRECTION_DELAY: Duration = Duration::from_millis(10);
+
+/// The caller's side of a lookup.
+pub(crate) struct Lookup<'a> {
+    shared: &'a Shared,
+    node: usize,
+    key: &'a str,
+    started: Micros,
+    reply: oneshot::Receiver<Reply>,
+}
+
+/// The task's side of a lookup.
+pub(crate) struct Query {
+    node: usize,
+    key: String,
+    route: Route,
+    /// The reply to `GET`, until that to `PTTL` arrives.
+    pub(crate) value: Value,
+    reply: oneshot::Sender<Reply>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Route {
+    Direct,
+    /// To the owner of the slot, after `MOVED`.
+    NewOwner,
+    /// To this shard, after `ASK`.
+    Importer(usize),
+}
+
+struct Reply {
+    answer: KeyAtNode,
+    /// Where to ask for a better answer.
+    next: Option<Route>,
+}
+
+fn send(shared: &Shared, node: usize, key: &str, route: Route) -> oneshot::Receiver<Reply> {
+    let (reply, receiver) = oneshot::channel();
+    let query = Query { node, key: key.to_owned(), route, value: Value::Nil, reply };
+    shared.send(Message::LookUp(Box::new(query)));
+    receiver
+}
+
+impl<'a> Lookup<'a> {
+    /// Asks at once, so that several lookups run at the same time.
+    pub(crate) fn start(shared: &'a Shared, node: usize, key: &'a str) -> Lookup<'a> {
+        let reply = send(shared, node, key, Route::Direct);
+        Lookup { shared, node, key, started: shared.clock.now(), reply }
+    }
+
+    /// Returns at most one node timeout after the start.
+    pub(crate) async fn answer(self) -> KeyAtNode {
+        let Lookup { shared, node, key, started, mut reply } = self;
+        let limit = shared.config.settings().node_timeout;
+        let mut redirected = None;
+        let follow = async {
+            while let Ok(Reply { answer, next }) = reply.await {
+                let Some(route) = next else { return answer };
+                redirected = Some(answer);
+                tokio::time::sleep(REDIRECTION_DELAY).await;
+                reply = send(shared, node, key, route);
+            }
+            KeyAtNode::unknown(if shared.messages.is_closed() {
+                "the client is closed; connect a new one"
+            } else {
+                "connection failed before the answer"
+            })
+        };
+        let deadline = shared.clock.instant(started.plus(limit));
+        let answer = tokio::time::timeout_at(deadline.into(), follow).await;
+        answer.ok().or(redirected).unwrap_or_else(|| {
+            KeyAtNode::unknown(format!("no answer in {}", rounded(duration_of(limit))))
+        })
+    }
+}
+
+impl Query {
+    fn finish(self, answer: KeyAtNode, next: Option<Route>) {
+        // The caller may have stopped waiting.
+        let _ = self.reply.send(Reply { answer, next });
+    }
+}
+
+impl Task {
+    pub(crate) fn look_up(&mut self, query: Query) {
+        let (at, is_importer) = match query.route {
+            Route::Importer(shard) => (shard, true),
+            Route::Direct | Route::NewOwner => {
+                (self.first_node(&Key::one(&query.key)) + query.node, false)
+            }
+        };
+        let Some(node) = self.nodes.get_mut(at) else { return };
+        // The shard may have no slots yet.
+        node.connection.is_needed |= is_importer;
+        if !node.connection.is_up() || node.is_overloaded() {
+            let next = Some(query.route).filter(|route| *route != Route::Direct);
+            return query.finish(KeyAtNode::unknown(not_sent_reason(node)), next);
+        }
+        for (request, command) in [(Request::HolderToken, "GET"), (Request::HolderTtl, "PTTL")] {
+            if is_importer {
+                node.send(Request::Asking, resp::asking);
+            }
+            node.send(request, |out| resp::read(out, command, &query.key));
+        }
+        node.lookups.push_back(query);
+    }
+
+    /// Handles the reply to `PTTL`, the last of a lookup.
+    pub(crate) fn lookup_answered(&mut self, at: usize, ttl: &Value) {
+        let node = &mut self.nodes[at];
+        let Some(query) = node.lookups.pop_front() else { return };
+        let is_refusal = |reply: &&Value| matches!(reply, Value::ServerError(error) if !resp::is_other_type(error));
+        let Some(refusal) = [&query.value, ttl].into_iter().find(is_refusal) else {
+            let mut answer = decode(&query.value, ttl);
+            if answer == KeyAtNode::Free && node.process.counts_from() > self.now {
+                let wait = rounded(duration_of(node.process.counts_from().since(self.now)));
+                answer = KeyAtNode::unknown(format!(
+                    "may have restarted or failed over and forgotten the key; counts in {wait}"
+                ));
+            }
+            return query.finish(answer, None);
+        };
+        let next = match node.connection.handle_redirection(refusal) {
+            Some(Redirection::Ask(shard)) => Some(Route::Importer(shard)),
+            Some(Redirection::Reconnect) => {
+                self.node_down(at, NodeError::Replica, true);
+                Some(Route::NewOwner)
+            }
+            None => resp::is_moved(refusal).then_some(Route::NewOwner),
+        };
+        let why = format!("refused: {}", Explained(&resp::text(refusal)));
+        query.finish(KeyAtNode::unknown(why), next);
+    }
+}
+
+/// Decodes the replies to `GET` and `PTTL`. The only error left is that for a key of another type.
+fn decode(value: &Value, ttl: &Value) -> KeyAtNode {
+    let (token, ttl_ms) = match (value, ttl) {
+        // If only one of the commands finds the key, it was still free at one moment.
+        (Value::Nil, Value::Int(_)) | (_, Value::Int(-2)) => return KeyAtNode::Free,
+        (Value::BulkString(token), Value::Int(ttl_ms)) => (Some(token), *ttl_ms),
+        (Value::ServerError(_), Value::Int(ttl_ms)) => (None, *ttl_ms),
+        _ => return KeyAtNode::unknown(NodeError::Protocol.to_string()),
+    };
+    KeyAtNode::Taken(Holder {
+        lease_id: token.map(|token| short_hash(token)).unwrap_or_default(),
+        expires_in: u64::try_from(ttl_ms).ok().map(Duration::from_millis),
+        is_other_type: token.is_none(),
+    })
+}

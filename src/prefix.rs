@@ -1,0 +1,45 @@
+//! The names of the keys and channels that the library uses for itself.
+
+use std::sync::Arc;
+
+use crate::connect_error::{SettingsError, SettingsProblem};
+use crate::key::name_in_slot;
+
+/// See [`Builder::internal_prefix`](crate::Builder::internal_prefix).
+#[derive(Clone, Debug)]
+pub(crate) struct Prefix(pub(crate) Arc<str>);
+
+impl Default for Prefix {
+    fn default() -> Prefix {
+        Prefix("leasehold:".into())
+    }
+}
+
+impl Prefix {
+    pub(crate) fn check(&self, is_cluster: bool) -> Result<(), SettingsError> {
+        if self.0.is_empty() {
+            return Err(SettingsProblem::EmptyPrefix.into());
+        }
+        // Only the first brace of a name can start its hash tag.
+        if is_cluster && self.0.contains('{') {
+            return Err(SettingsProblem::HashTagInPrefix.into());
+        }
+        Ok(())
+    }
+
+    /// The key of the counter for fencing tokens; in a cluster, of that for `slot`.
+    pub(crate) fn counter(&self, slot: Option<u16>) -> Arc<str> {
+        let name = [&self.0, "fencing"].concat();
+        slot.map_or_else(|| name.as_str().into(), |slot| name_in_slot(&name, slot))
+    }
+
+    /// The key on which a new connection tries commands. It is never set.
+    pub(crate) fn probe_key(&self) -> String {
+        [&self.0, "handshake"].concat()
+    }
+
+    /// The channel for the releases of a key is this text and the key.
+    pub(crate) fn channels(&self) -> String {
+        [&self.0, "released:"].concat()
+    }
+}
