@@ -1,0 +1,35 @@
+//! A client of the released library, built and driven by `tests/library/rolling_upgrade.rs`.
+//!
+//! The arguments are the URLs of the nodes. It answers each line of its input:
+//! `acquire KEY…` with the fencing token or the error, and `extend` and `release` with `ok`.
+
+use std::error::Error;
+use std::io::{self, Write};
+use std::time::Duration;
+
+use leasehold::blocking::Client;
+
+const TTL: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+fn main() -> Result<(), Box<dyn Error>> {
+    let builder = leasehold::Client::builder().nodes(std::env::args().skip(1)).fresh_servers(true);
+    let builder = builder.ttl(TTL).max_ttl(TTL).connect_timeout(TIMEOUT).node_timeout(TIMEOUT);
+    let client = Client::connect_with(builder.release_within(TIMEOUT))?;
+    let mut held = None;
+    for line in io::stdin().lines() {
+        let line = line?;
+        let mut words = line.split(' ');
+        let answer = match words.next() {
+            Some("acquire") => match client.lock_all(words).with(|it| it.fenced()).try_acquire() {
+                Ok(guard) => held.insert(guard).fencing_token().to_string(),
+                Err(error) => error.to_string(),
+            },
+            Some("extend") => held.as_ref().ok_or("no lock")?.extend().map(|_| "ok".to_owned())?,
+            Some("release") => held.take().ok_or("no lock")?.release().map(|_| "ok".to_owned())?,
+            _ => return Err(format!("unknown command {line:?}").into()),
+        };
+        writeln!(io::stdout(), "{answer}")?;
+    }
+    Ok(())
+}
