@@ -1,34 +1,19 @@
 //! Encodes the library's commands and decodes the replies, for `leasehold doctor` and for tests that
 //! compare the model of a node with real servers. Not part of the public API.
 
-use std::time::Duration;
+mod link;
 
-use redis::{ConnectionInfo, RedisConnectionInfo, Value};
+use redis::{RedisConnectionInfo, Value};
 
-use crate::builder::Builder;
 use crate::connect_error::NodeError;
 pub use crate::connect_error::explain_reply;
-use crate::endpoint::Endpoint;
 use crate::key::Key;
 pub use crate::net::handshake::{Capabilities, Delete, MissingPermission, ServerInfo};
-use crate::net::{discovery, handshake, resp, scripts};
+use crate::net::{handshake, resp, scripts};
+use crate::prefix::Prefix;
 use crate::protocol::{Answer, Command, Extend};
 use crate::token::Token;
-
-/// Returns the address and login of the server that stores the keys of a node now. Of a cluster,
-/// that is the first shard.
-///
-/// # Errors
-/// The reason, if no server knows the address or answers in time.
-pub async fn locate(node: &Endpoint, limit: Duration) -> Result<ConnectionInfo, String> {
-    let endpoints = Builder::default().node(node.clone()).endpoints();
-    let endpoints = endpoints.map_err(|error| error.to_string())?;
-    let info = node.connection_info().clone();
-    let Some(endpoint) = endpoints.first() else { return Ok(info) };
-    let found = discovery::find(endpoint, info.redis_settings(), 0);
-    let found = tokio::time::timeout(limit, found).await.unwrap_or(Err(NodeError::Silent(limit)));
-    Ok(info.set_addr(found.map_err(|error| error.to_string())?))
-}
+pub use link::{Link, Locator, Target};
 
 /// Encodes the commands of one lease.
 #[derive(Clone, Debug)]
@@ -117,21 +102,27 @@ pub fn parse(bytes: &[u8]) -> Result<Option<(Value, usize)>, &'static str> {
 pub struct Handshake(handshake::Handshake);
 
 impl Handshake {
-    /// Writes all commands of the handshake to `out`.
+    /// Writes the first commands of the handshake to `out`.
     pub fn begin(extend: Extend, out: &mut Vec<u8>) -> Handshake {
         Handshake(handshake::Handshake::start(
             &RedisConnectionInfo::default(),
             script(extend),
+            &Prefix::default(),
             None,
             out,
         ))
     }
 
-    /// Handles one reply. Returns the result after the last one.
+    /// Handles one reply. Returns the result after the last one. Until then, the caller must send what
+    /// it writes to `out`.
     ///
     /// # Errors
     /// If the library would not use this node.
-    pub fn take(&mut self, reply: &Value) -> Result<Option<ServerInfo>, NodeError> {
-        self.0.handle_reply(reply)
+    pub fn take(
+        &mut self,
+        reply: &Value,
+        out: &mut Vec<u8>,
+    ) -> Result<Option<ServerInfo>, NodeError> {
+        self.0.handle_reply(reply, out)
     }
 }

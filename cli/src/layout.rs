@@ -8,7 +8,16 @@ pub(crate) const WIDTH: usize = 100;
 /// Wraps `text` at [`WIDTH`] columns and indents every line but the first by `indent` spaces.
 pub(crate) fn wrapped(text: &str, indent: usize) -> String {
     let indent = " ".repeat(indent);
-    textwrap::fill(text, textwrap::Options::new(WIDTH).subsequent_indent(&indent))
+    // An option stays on one line, so that it can be copied.
+    let splitter = textwrap::WordSplitter::Custom(|word| {
+        if word.starts_with("--") {
+            Vec::new()
+        } else {
+            textwrap::WordSplitter::HyphenSplitter.split_points(word)
+        }
+    });
+    let options = textwrap::Options::new(WIDTH).subsequent_indent(&indent).word_splitter(splitter);
+    textwrap::fill(text, options)
 }
 
 /// `text` on one line, with an escape like `\u001b` for each character that would control the

@@ -18,16 +18,27 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 pub(super) struct ConnectionArgs {
     /// How long an attempt or a renewal waits for a server [default: a twentieth of the TTL, from
     /// 50ms to 500ms]
-    #[arg(long, value_name = "TIME", value_parser = positive_duration, requires = "nodes")]
+    #[arg(long, value_name = "TIME", value_parser = positive_duration)]
     pub(super) node_timeout: Option<Duration>,
     /// How long to wait for connections to a majority of the servers [default: 3s]
-    #[arg(long, value_name = "TIME", value_parser = positive_duration, requires = "nodes")]
-    connect_timeout: Option<Duration>,
+    #[arg(long, value_name = "TIME", value_parser = positive_duration)]
+    pub(super) connect_timeout: Option<Duration>,
+    /// Connect to REACHABLE where Sentinels or a cluster announce ANNOUNCED, as behind NAT. Each is
+    /// host:port or a host; repeat for each server
+    #[arg(long = "map-address", value_name = "ANNOUNCED=REACHABLE")]
+    mappings: Vec<String>,
     #[command(flatten)]
     tls: TlsArgs,
 }
 
 impl ConnectionArgs {
+    /// Whether any of the options is on the command line.
+    pub(super) fn is_given(&self) -> bool {
+        self.node_timeout.or(self.connect_timeout).is_some()
+            || !self.mappings.is_empty()
+            || self.tls.is_given()
+    }
+
     pub(super) fn connect_timeout(&self) -> Duration {
         self.connect_timeout.unwrap_or(CONNECT_TIMEOUT)
     }
@@ -42,16 +53,40 @@ impl ConnectionArgs {
         if let Some(config) = self.tls.config(nodes)? {
             builder = builder.tls(config);
         }
+        for (number, mapping) in (1..).zip(&self.mappings) {
+            // The value is not shown, because it may be a URL with a password.
+            let pair = mapping.split_once('=').filter(|_| !mapping.contains(['/', '@', ',', '?']));
+            let (announced, reachable) = pair.ok_or_else(|| {
+                format!(
+                    "value {number} of --map-address is not ANNOUNCED=REACHABLE; write two \
+                     addresses, as in 172.18.0.2:6379=localhost:7001"
+                )
+            })?;
+            builder = builder.map_address(announced, reachable);
+        }
         Ok(builder)
     }
 }
 
+/// Replaces the names of the builder's methods with those of the options.
+pub(super) fn with_option_names(text: &str) -> String {
+    text.replace("Builder::tls", "--tls-ca")
+        .replace("Builder::map_address", "--map-address")
+        .replace("Builder::internal_prefix", "--internal-prefix")
+}
+
 /// The library's message, with remedies for a shell instead of those for Rust code.
 pub(super) fn with_shell_remedy(error: &impl ToString) -> String {
-    let text = error.to_string().replace("Builder::tls", "--tls-ca");
+    let text = with_option_names(&error.to_string());
+    let remedy = shell_remedy(&text);
+    text + remedy
+}
+
+/// What to append to a message that contains the name of the node.
+pub(super) fn shell_remedy(text: &str) -> &'static str {
     let has = |part| text.contains(part);
     let was_closed = has("closed the connection") || has("reset by peer") || has("Broken pipe");
-    let remedy = if has("NOAUTH") {
+    if has("NOAUTH") {
         "; set the password in the variable REDISCLI_AUTH"
     } else if was_closed && !has("rediss") && !has("unix://") {
         if has("TLS") { "" } else { "; if the port is for TLS, write rediss://" }
@@ -59,6 +94,5 @@ pub(super) fn with_shell_remedy(error: &impl ToString) -> String {
         "; if the server wants a client certificate, pass --tls-cert and --tls-key"
     } else {
         ""
-    };
-    text + remedy
+    }
 }

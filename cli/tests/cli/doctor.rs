@@ -65,6 +65,7 @@ fn healthy_servers_are_suitable() {
     let findings = stdout.lines().skip_while(|line| !line.starts_with('└')).skip(1);
     assert!(
         findings.eq([
+            "Acquired, renewed and released a lock. Fencing tokens would work.",
             "In reports/topologies.md: 3 independent servers, without the restart guard.",
             "Two clients can hold a lock after: clock step.",
             "What would help most: let the time service slew the servers' clocks, never step them.",
@@ -75,7 +76,7 @@ fn healthy_servers_are_suitable() {
     for url in urls(&servers) {
         assert!(stdout.contains(&url), "{stdout}");
     }
-    // Nothing is stored on the servers.
+    // No key is left on the servers.
     for server in &servers {
         assert_eq!(server.query::<u32>(&["DBSIZE"]), 0);
     }
@@ -338,8 +339,8 @@ fn a_server_that_stops_answering_is_not_suitable() {
     doctor.args(["doctor", "--for", "60s", "--timeout", "300ms", "--node", &server.url()]);
     let doctor = doctor.stdout(Stdio::piped()).spawn().unwrap();
     let is_sampling = || {
-        let clients: String = server.query(&["CLIENT", "LIST"]);
-        clients.contains("cmd=time")
+        let calls: String = server.query(&["INFO", "commandstats"]);
+        calls.contains("cmdstat_time:") && !calls.contains("cmdstat_time:calls=1,")
     };
     assert!(eventually(is_sampling));
     server.pause();

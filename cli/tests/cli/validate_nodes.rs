@@ -320,7 +320,9 @@ fn the_least_permissions_are_enough() {
         let commands = match program {
             Program::Redis8_6 => "+set +delex",
             Program::Valkey9_1 => "+set +delifeq",
-            Program::Redis | Program::Redis8_0 | Program::Valkey => "+set +get +del +pexpire +eval",
+            Program::Redis | Program::Redis6_2 | Program::Redis8_0 | Program::Valkey => {
+                "+set +get +del +pexpire +eval"
+            }
         };
         run(&server, &format!("ACL SETUSER app on >{SECRET} ~orders:* {commands}"));
         let url = format!("{}?user=app&pass={SECRET}", server.url());
@@ -340,7 +342,7 @@ fn tls_needs_a_trusted_certificate() {
         validate_with(&[&tls.url()], &[("SSL_CERT_FILE", file.to_str().unwrap())])
     };
     assert_says(&trusting(&tls), 0, "PASSED");
-    assert_says(&trusting(&other), 4, "SSL_CERT_FILE");
+    assert_says(&trusting(&other), 4, "--tls-ca");
     assert_used_and_empty(&tls.server);
 }
 

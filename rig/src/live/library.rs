@@ -10,7 +10,7 @@ use tokio::time::sleep;
 
 use super::expiry::shortest_life;
 use super::session::{HOLDER, Session};
-use super::{Check, Group, Options, Problem, TTL, unless_stopped};
+use super::{Check, Group, Options, Problem, TTL, in_parallel, unless_stopped};
 use crate::now;
 
 const CLIENTS: usize = 4;
@@ -41,10 +41,9 @@ const LEFT_OUT: [(&str, &str); 2] = [
 ];
 
 async fn connect(options: &Options) -> Result<Client, ConnectError> {
-    let builder = Client::builder().nodes(options.nodes.iter().cloned()).ttl(TTL).max_ttl(TTL);
-    let builder = builder.node_timeout(options.timeout).release_within(options.timeout);
+    let builder = options.builder.clone().ttl(TTL).max_ttl(TTL).release_within(options.timeout);
     // The keys are new, so no earlier restart can have lost them.
-    builder.connect_timeout(options.timeout * 3).restart_guard(false).connect().await
+    builder.restart_guard(false).connect().await
 }
 
 /// Checks that the library accepts the nodes.
@@ -57,10 +56,11 @@ pub(super) async fn check_nodes(options: &Options) -> Result<(), ConnectError> {
 /// Runs all cases; in a cluster, on the first shard.
 pub(super) async fn check(
     options: &Options,
+    node_count: usize,
     sessions: &mut [Session],
     stop: &AtomicBool,
 ) -> Vec<Check> {
-    let (sessions, other_shards) = sessions.split_at_mut(options.nodes.len());
+    let (sessions, other_shards) = sessions.split_at_mut(node_count);
     let mut results = Vec::new();
     for (name, case) in CASES {
         let mut clients = Vec::new();
@@ -174,9 +174,9 @@ impl Contest<'_> {
         let ttl = Duration::from_millis(500);
         let started = now();
         // A real client would release its keys.
-        for session in sessions {
-            let set = session.run(HOLDER, Command::Set, std::slice::from_ref(&self.key), ttl)?;
-            set.require(Answer::Done)?;
+        let keys = std::slice::from_ref(&self.key);
+        for set in in_parallel(sessions, |session| session.run(HOLDER, Command::Set, keys, ttl)) {
+            set?.require(Answer::Done)?;
         }
         let guard = self.acquire(0).await?;
         let age = started.elapsed();

@@ -23,7 +23,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use leasehold::Endpoint;
+use leasehold::Builder;
+use leasehold::conformance::Locator;
 use leasehold_world::Trace;
 
 use outcome::Problem;
@@ -40,8 +41,8 @@ pub const MAX_TIMEOUT: Duration = Duration::from_secs(10);
 /// What to test.
 #[derive(Debug)]
 pub struct Options {
-    /// The nodes of the lock.
-    pub nodes: Vec<Endpoint>,
+    /// The nodes of the lock, and how to connect to them.
+    pub builder: Builder,
     /// The beginning of every key. A random part follows.
     pub prefix: String,
     /// How long to wait for each reply.
@@ -62,14 +63,15 @@ pub fn validate(options: &Options, stop: &AtomicBool) -> Result<Validation, Live
     let prefix = format!("{}{:016x}:", options.prefix, RandomState::new().hash_one(0));
     let runtime = crate::runtime()?;
     let mut sessions = Vec::new();
-    for node in &options.nodes {
-        sessions.extend(discovery::open_sessions(&runtime, node, &prefix, options.timeout)?);
+    let nodes = Locator::all(&options.builder, options.timeout)?;
+    for node in &nodes {
+        sessions.extend(discovery::open_sessions(node, &prefix)?);
     }
     // The library knows which nodes can form a lock.
     runtime.block_on(library::check_nodes(options))?;
 
     let mut checks = in_parallel(&mut sessions, |it| check_server(it, &plan, stop)).concat();
-    checks.extend(runtime.block_on(library::check(options, &mut sessions, stop)));
+    checks.extend(runtime.block_on(library::check(options, nodes.len(), &mut sessions, stop)));
     // No client may still send a command while the keys are removed.
     drop(runtime);
     let truncated = stop.load(Ordering::Relaxed);

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use leasehold::conformance::{Capabilities, LeaseCommands, load_extend_script};
+use leasehold::conformance::{Capabilities, LeaseCommands, Target, load_extend_script};
 use leasehold_protocol::{Answer, Command, Extend};
 use leasehold_world::narrate::{said, verb};
-use redis::{ConnectionInfo, Value, cmd};
+use redis::{Value, cmd};
 
 use super::link::{Link, describe, is_forbidden};
 use super::{Problem, TTL, TestedServer};
@@ -63,8 +63,7 @@ pub(super) struct Session {
     pub(super) may_pttl: bool,
     /// How commands are encoded.
     pub(super) capabilities: Capabilities,
-    server: ConnectionInfo,
-    timeout: Duration,
+    server: Target,
     version: Option<String>,
     /// Two connections, because one address may hide servers that do not share their keys.
     links: [Link; 2],
@@ -75,13 +74,8 @@ pub(super) struct Session {
 
 impl Session {
     /// Connects, and finds out what the user may do. Stores no key.
-    pub(super) fn open(
-        name: &str,
-        server: ConnectionInfo,
-        prefix: String,
-        timeout: Duration,
-    ) -> Result<Session, Problem> {
-        let mut link = Link::open(&server, timeout)?;
+    pub(super) fn open(name: &str, server: Target, prefix: String) -> Result<Session, Problem> {
+        let mut link = Link::open(&server)?;
         let capabilities = link.greet()?.capabilities;
         let info = redis::from_redis_value(link.ask(cmd("INFO").arg("server"))?).ok();
         let unused = format!("{prefix}unused");
@@ -91,9 +85,8 @@ impl Session {
             may_pttl: !is_forbidden(&link.ask(cmd("PTTL").arg(&unused))?),
             capabilities,
             version: info.as_ref().and_then(version),
-            links: [link, Link::open(&server, timeout)?],
+            links: [link, Link::open(&server)?],
             server,
-            timeout,
             prefix,
             keys: BTreeMap::new(),
         };
@@ -140,7 +133,7 @@ impl Session {
         let count = commands.encode(&mut bytes, command, &self.capabilities, ttl_ms, false);
         let link = &mut self.links[usize::from(lease.client % 2)];
         let sent = now();
-        link.send(&bytes)?;
+        link.queue(&bytes);
         let mut reply = link.reply()?;
         for _ in 1..count {
             // As in the library, the highest answer counts, unless one is not understood.
@@ -165,7 +158,7 @@ impl Session {
         }
         let mut bytes = Vec::new();
         load_extend_script(&mut bytes, extend);
-        self.links[0].send(&bytes)?;
+        self.links[0].queue(&bytes);
         let reply = self.links[0].reply()?;
         let sha = redis::from_redis_value_ref(&reply)
             .map_err(|_| Problem::Failed(format!("SCRIPT LOAD: {}", describe(&reply))))?;
@@ -181,13 +174,13 @@ impl Session {
         let late = self.has_failed().then_some("a command without a reply may still run");
         // The server may have closed the connections while they were idle.
         let removed = self.remove_keys().or_else(|_| {
-            let open = || Link::open(&self.server, self.timeout);
+            let open = || Link::open(&self.server);
             self.links = [open()?, open()?];
             self.remove_keys()
         });
         TestedServer {
             name: self.name.clone(),
-            database: self.server.redis_settings().db(),
+            database: self.server.database(),
             version: self.version.clone(),
             cleanup_error: removed.err().map(|why| why.to_string()).or(late.map(str::to_owned)),
         }

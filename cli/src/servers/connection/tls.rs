@@ -24,9 +24,13 @@ pub(super) struct TlsArgs {
 }
 
 impl TlsArgs {
+    pub(super) fn is_given(&self) -> bool {
+        self.authorities.is_some() || self.certificate.is_some()
+    }
+
     /// Reads the files. `None` if there are none, so that the library's default applies.
     pub(super) fn config(&self, nodes: &[Endpoint]) -> Result<Option<ClientConfig>, String> {
-        if self.authorities.is_none() && self.certificate.is_none() {
+        if !self.is_given() {
             return Ok(None);
         }
         if !nodes.iter().any(|node| node.name().starts_with("rediss")) {

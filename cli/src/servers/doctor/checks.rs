@@ -8,9 +8,10 @@ use leasehold_protocol::{Drift, Span, quorum};
 use serde::Serialize;
 
 use super::members::{Member, Skew, skews};
-use super::probe::Node;
+use super::probe::{Node, is_redirection};
 use super::server_info::{Persistence, Role};
 use crate::report::Level;
+use crate::servers::connection::shell_remedy;
 
 /// The settings of the clients, which determine what the servers must provide.
 #[derive(Clone, Copy, Debug)]
@@ -44,7 +45,7 @@ pub(super) struct Finding {
     pub(super) advice: String,
 }
 
-fn finding(
+pub(super) fn finding(
     level: Level,
     check: &'static str,
     text: impl Into<String>,
@@ -79,6 +80,8 @@ fn check_node(node: &Node, nodes: &[Node], settings: &Settings) -> Vec<Finding> 
     }
     let checks = [
         replicas(node, settings),
+        wait(node),
+        fencing(node),
         eviction(node),
         persistence(node, settings.restart_guard.is_some(), nodes.len()),
         fsync(node, settings.restart_guard.is_some()),
@@ -129,12 +132,14 @@ fn count(nodes: usize) -> Option<Finding> {
 }
 
 fn reachable(node: &Node) -> Option<Finding> {
-    let (error, remedy) = explain_reply(node.error.as_ref()?);
-    let advice = match remedy {
-        _ if error.starts_with("NOAUTH") => "set the password in the variable REDISCLI_AUTH",
-        Some(remedy) => remedy,
-        None => "check that it is running, and check its URL and the firewall",
+    let error = node.error.as_deref()?;
+    let hint = shell_remedy(&format!("{} {error}", node.url)).strip_prefix("; ");
+    let (error, remedy) = match error.split_once("; ") {
+        Some((error, remedy)) => (error, Some(remedy)),
+        None => explain_reply(error),
     };
+    let advice =
+        hint.or(remedy).unwrap_or("check that it is running, and check its URL and the firewall");
     Some(finding(Level::Error, "reachable", format!("cannot be used: {error}"), advice))
 }
 
@@ -186,6 +191,38 @@ fn replicas(node: &Node, settings: &Settings) -> Option<Finding> {
     let text = "has replicas: after a failover, locks may be missing on the new primary";
     let advice = "let all clients wait for all replicas (`Builder::replicas`), or disable failover";
     Some(finding(Level::Warning, "replication", text, advice))
+}
+
+fn wait(node: &Node) -> Option<Finding> {
+    let error = node.wait_error.as_ref()?;
+    let advice = if error.contains("NOPERM") {
+        permit(node, "+wait")
+    } else if error.contains("refused") {
+        "disable failover, or use 3 or 5 independent servers".to_owned()
+    } else {
+        "check the state and lag of the replicas in `INFO replication`".to_owned()
+    };
+    let text = format!("clients could not wait for all replicas: {error}");
+    Some(finding(Level::Warning, "wait", text, advice))
+}
+
+fn fencing(node: &Node) -> Option<Finding> {
+    let (error, remedy) = explain_reply(node.fencing_error.as_ref()?);
+    let advice = if is_about_key(error) {
+        "to use them, permit this key or give all clients another --internal-prefix".to_owned()
+    } else if error.contains("NOPERM") {
+        format!("to use them: {}", permit(node, "+xadd"))
+    } else if error.contains("WRONGTYPE") {
+        "other data has this key; give all clients another --internal-prefix".to_owned()
+    } else {
+        remedy.unwrap_or("only fenced locks need this command").to_owned()
+    };
+    Some(finding(Level::Note, "fencing", format!("cannot count fencing tokens: {error}"), advice))
+}
+
+/// Whether an error reply says that the user may not access a key.
+pub(super) fn is_about_key(reply: &str) -> bool {
+    reply.contains("NOPERM") && reply.contains("to access")
 }
 
 fn eviction(node: &Node) -> Option<Finding> {
@@ -325,6 +362,7 @@ fn refusals(node: &Node, settings: &Settings) -> Vec<Finding> {
         // Clients do not use these commands, and managed services often remove them.
         let by_hand = match *command {
             "CONFIG GET" => Some("check maxmemory-policy and appendonly yourself"),
+            "TIME" => Some("check the clocks of the server and its replicas yourself"),
             "CLUSTER NODES" => Some("compare the clocks of all shards yourself"),
             _ => None,
         };
@@ -336,7 +374,7 @@ fn refusals(node: &Node, settings: &Settings) -> Vec<Finding> {
             return finding(Level::Error, "refused", text, advice);
         }
         // The user may only have access to certain keys.
-        if settings.is_default_key && error.contains("key") {
+        if settings.is_default_key && is_about_key(error) {
             let advice = "check a key that clients lock: --key NAME";
             return finding(Level::Warning, "permissions", text, advice);
         }
@@ -348,9 +386,8 @@ fn refusals(node: &Node, settings: &Settings) -> Vec<Finding> {
         finding(level, "permissions", text, advice)
     };
     // Another shard of the cluster owns the key. Without INFO, other findings say what is not known.
-    let is_reported = |(command, error): &&(&str, String)| {
-        *command != "INFO" && !error.starts_with("MOVED") && !error.starts_with("ASK")
-    };
+    let is_reported =
+        |(command, error): &&(&str, String)| *command != "INFO" && !is_redirection(error);
     node.refused.iter().filter(is_reported).map(check).collect()
 }
 

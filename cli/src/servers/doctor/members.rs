@@ -6,11 +6,13 @@
 use std::thread;
 use std::time::Instant;
 
-use redis::{ConnectionAddr, ConnectionInfo, InfoDict, RedisError};
+use leasehold::conformance::Target;
+use redis::InfoDict;
 use serde::Serialize;
 
 use super::clock::{Offset, Sample};
-use super::probe::{ProbeOptions, Prober, describe};
+use super::probe::{ProbeOptions, Prober};
+use crate::servers::connection::with_option_names;
 
 /// How often each clock is read. The fastest answer counts.
 const SAMPLES: usize = 5;
@@ -82,7 +84,7 @@ pub(super) fn of_cluster(answer: &str) -> Vec<Announced> {
 /// Reads the clocks of `others` at the same time. `reference` is a sample of the clock of `primary`,
 /// counted from `started`. The first member of the result is `primary`.
 pub(super) fn compare(
-    primary: &ConnectionInfo,
+    primary: &Target,
     reference: &Sample,
     started: Instant,
     others: &[Announced],
@@ -94,14 +96,11 @@ pub(super) fn compare(
             address: format!("{}:{}", other.host, other.port),
             is_replica: other.is_replica,
             clock: sample.as_ref().ok().map(|sample| sample.offset_from(reference)),
-            error: sample.err(),
+            error: sample.err().map(|error| with_option_names(&error)),
         }
     };
-    let first = Member {
-        address: primary.addr().to_string(),
-        clock: Some(Offset::default()),
-        ..Member::default()
-    };
+    let first =
+        Member { address: primary.address(), clock: Some(Offset::default()), ..Member::default() };
     thread::scope(|scope| {
         let threads: Vec<_> = others.iter().map(|it| scope.spawn(move || member(it))).collect();
         // `join` fails only if a thread panics, which it does not.
@@ -111,7 +110,7 @@ pub(super) fn compare(
 }
 
 fn read_clock(
-    primary: &ConnectionInfo,
+    primary: &Target,
     member: &Announced,
     started: Instant,
     options: &ProbeOptions,
@@ -119,23 +118,16 @@ fn read_clock(
     if member.host.is_empty() || member.port == 0 {
         return Err("it announces no TCP address".to_owned());
     }
-    let mut address = primary.addr().clone();
-    if let ConnectionAddr::TcpTls { host, port, .. } = &mut address {
-        host.clone_from(&member.host);
-        *port = member.port;
-    } else {
-        address = ConnectionAddr::Tcp(member.host.clone(), member.port);
-    }
-    let failed = |error: RedisError| describe(&error, options.timeout);
-    let mut prober = Prober::log_in(&primary.clone().set_addr(address), options).map_err(failed)?;
-    if !prober.query::<String>(&member.id_command).map_err(failed)?.contains(&member.id) {
+    let server = primary.announced(&member.host, member.port);
+    let mut prober = Prober::log_in(&server, options)?;
+    if !prober.query::<String>(&member.id_command)?.contains(&member.id) {
         return Err("it is not synchronised yet, or another server has its address".to_owned());
     }
-    best_sample(&mut prober, started).map_err(failed)
+    best_sample(&mut prober, started)
 }
 
 /// Reads a clock several times, and returns the sample with the smallest uncertainty.
-pub(super) fn best_sample(prober: &mut Prober, started: Instant) -> Result<Sample, RedisError> {
+pub(super) fn best_sample(prober: &mut Prober, started: Instant) -> Result<Sample, String> {
     let mut best = prober.sample(started)?;
     for _ in 1..SAMPLES {
         let sample = prober.sample(started)?;

@@ -6,27 +6,33 @@ mod deployment;
 mod members;
 mod probe;
 mod server_info;
+mod trial;
 
+use std::collections::BTreeSet;
+use std::hash::{BuildHasher, RandomState};
 use std::thread;
 use std::time::Duration;
 
-use leasehold::Endpoint;
+use leasehold::conformance::Locator;
+use leasehold::{Builder, ConnectError, Endpoint};
 use leasehold_protocol::{Drift, Settings as ClientSettings, Span};
 use serde::Serialize;
 
 use checks::{Finding, Settings};
 use deployment::Deployment;
 use probe::{Node, ProbeOptions, probe};
+use trial::Trial;
 
 use crate::duration::positive_duration;
 use crate::exit::{ExitStatus, Failure};
 use crate::report::{Level, Report, coloured};
+use crate::servers::connection::{ConnectionArgs, with_shell_remedy};
 use crate::servers::endpoints;
 
 /// The maximum number of nodes of a lock.
 const MAX_NODES: usize = 16;
 
-/// The key for which permissions are checked without --key.
+/// The key for which permissions are checked without --key and --prefix.
 const DEFAULT_KEY: &str = "leasehold-doctor";
 
 /// Options of `leasehold doctor`.
@@ -37,10 +43,10 @@ Exit codes:
   2  an argument is invalid
   5  not suitable: a server is unreachable, listed twice or a replica, evicts keys, has a clock
      that is faster than the drift allowance covers, or loses locks in a crash while the clients do
-     not use the restart guard; or no majority answers within the node timeout
+     not use the restart guard; or the client cannot acquire, renew and release a lock
 
-Nothing is stored on the servers except a small script in the script cache. Permissions are checked
-by running commands in a form that has no effect.
+The command takes a real lock on a random key (see --prefix) and releases it. Only small scripts stay
+in the servers' script cache. The counter for fencing tokens is neither created nor changed.
 
 To compare clocks, the command also connects to the replicas and the other servers of a cluster, at
 the addresses that the primary announces and with the same login.
@@ -68,9 +74,6 @@ pub(crate) struct DoctorArgs {
     /// How many replicas the clients wait for (`Builder::replicas`)
     #[arg(long, value_name = "COUNT", default_value_t = 0)]
     replicas: u8,
-    /// The node timeout of the clients [default: that of the library for this TTL]
-    #[arg(long, value_name = "TIME", value_parser = positive_duration)]
-    node_timeout: Option<Duration>,
     /// The drift allowance of the clients, in millionths of the TTL; they add 2 ms to it
     #[arg(long, value_name = "PPM", default_value_t = 10_000,
         value_parser = clap::value_parser!(u32).range(0..=900_000))]
@@ -79,13 +82,23 @@ pub(crate) struct DoctorArgs {
     #[arg(long = "for", value_name = "TIME", default_value = "3s",
         value_parser = positive_duration)]
     sample_for: Duration,
-    /// How long to wait for each answer
-    #[arg(long, value_name = "TIME", default_value = "2s", value_parser = positive_duration)]
-    timeout: Duration,
+    /// How long to wait for each answer about settings and clocks [default: 2s, or more if
+    /// --node-timeout or --connect-timeout allow it]
+    #[arg(long, value_name = "TIME", value_parser = positive_duration)]
+    timeout: Option<Duration>,
     /// A key that clients lock, in case their Redis user may only access certain keys; it is not
     /// written
     #[arg(long)]
     key: Option<String>,
+    /// The beginning of the key that is locked as a trial, for a Redis user that may only access
+    /// certain keys; a random part follows [default: --key and a colon, or nothing]
+    #[arg(long, value_name = "TEXT")]
+    prefix: Option<String>,
+    /// The clients' prefix for the counter of fencing tokens [default: leasehold:]
+    #[arg(long, value_name = "PREFIX")]
+    internal_prefix: Option<String>,
+    #[command(flatten)]
+    connection: ConnectionArgs,
     /// Print JSON
     #[arg(long)]
     json: bool,
@@ -96,6 +109,8 @@ pub(crate) struct DoctorArgs {
 struct Diagnosis {
     suitable: bool,
     leases_can_start_in_s: Option<i64>,
+    lock: Trial,
+    fencing_works: Option<bool>,
     findings: Vec<Finding>,
     deployment: Option<Deployment>,
     nodes: Vec<Node>,
@@ -106,27 +121,82 @@ pub(crate) fn run(args: &DoctorArgs) -> Result<ExitStatus, Failure> {
     let endpoints =
         endpoints(&args.nodes).map_err(|error| Failure::Argument(format!("--node {error}")))?;
     let settings = args.settings()?;
-    // This fails only if a provider is already installed.
-    let _ = rustls::crypto::ring::default_provider().install_default();
-    let nodes = probe_all(
-        &endpoints,
-        &ProbeOptions {
-            sample_for: args.sample_for,
-            timeout: args.timeout,
-            key: args.key.as_deref().unwrap_or(DEFAULT_KEY),
-        },
-    );
-    let findings = checks::check(&nodes, &settings);
+    let builder = args.builder(&endpoints, &settings)?;
+    let nodes = args.probe(&endpoints, &builder, &settings)?;
+    let mut findings = checks::check(&nodes, &settings);
+    let lock = Trial::run(builder, &nodes, &findings, &settings);
+    findings.extend(lock.finding(args.prefix.is_some()));
+    findings.sort_by_key(|finding| finding.level);
+    let fencing_works = lock.fencing_works(&nodes);
     let suitable = findings.iter().all(|finding| finding.level != Level::Error);
     let leases_can_start_in_s = checks::leases_can_start_in_s(&nodes, &settings);
     // What follows from a failure is of interest only once the locks work.
     let deployment = Deployment::new(&nodes, &settings).filter(|_| suitable);
-    let diagnosis = Diagnosis { suitable, leases_can_start_in_s, findings, deployment, nodes };
+    let diagnosis = Diagnosis {
+        suitable,
+        leases_can_start_in_s,
+        lock,
+        fencing_works,
+        findings,
+        deployment,
+        nodes,
+    };
     report(&diagnosis).print(args.json)?;
     Ok(if suitable { ExitStatus::Success } else { ExitStatus::Unsuitable })
 }
 
 impl DoctorArgs {
+    /// The settings of the client for the trial.
+    fn builder(&self, endpoints: &[Endpoint], settings: &Settings) -> Result<Builder, Failure> {
+        // A URL that is listed twice is a finding, not an invalid argument.
+        let mut names = BTreeSet::new();
+        let distinct: Vec<_> =
+            endpoints.iter().filter(|&it| names.insert(it.name())).cloned().collect();
+        let builder = self.connection.builder(&distinct).map_err(Failure::Argument)?;
+        let floor = Duration::from_micros(settings.drift.floor.unsigned_abs());
+        let builder = builder.ttl(self.ttl).drift(self.drift_ppm, floor).replicas(self.replicas);
+        // The default interval is too long for the largest --drift-ppm.
+        let builder = builder.renew_every(self.ttl / 20);
+        // The key is new, so no restart can have lost it.
+        let builder = builder.restart_guard(false);
+        Ok(match &self.internal_prefix {
+            Some(prefix) => builder.internal_prefix(prefix),
+            None => builder,
+        })
+    }
+
+    fn probe(
+        &self,
+        endpoints: &[Endpoint],
+        builder: &Builder,
+        settings: &Settings,
+    ) -> Result<Vec<Node>, Failure> {
+        let client_timeout = settings.node_timeout.max(self.connection.connect_timeout() / 3);
+        let timeout = self.timeout.unwrap_or(client_timeout.max(Duration::from_secs(2)));
+        let locators = match Locator::all(builder, timeout) {
+            Ok(locators) => locators,
+            Err(error @ ConnectError::Trust(_)) => {
+                let unusable = |it: &Endpoint| Node {
+                    url: it.name().to_owned(),
+                    error: Some(with_shell_remedy(&error)),
+                    ..Node::default()
+                };
+                return Ok(endpoints.iter().map(unusable).collect());
+            }
+            Err(error) => return Err(Failure::Argument(with_shell_remedy(&error))),
+        };
+        let prefix = self.prefix.clone().or(self.key.as_ref().map(|key| format!("{key}:")));
+        let name = prefix.unwrap_or_default() + DEFAULT_KEY;
+        let options = ProbeOptions {
+            sample_for: self.sample_for,
+            replica_timeout: settings.node_timeout.min(timeout / 2),
+            replicas: settings.replicas,
+            trial_name: &format!("{name}:{:016x}", RandomState::new().hash_one(0)),
+            key: self.key.as_deref().unwrap_or(&name),
+        };
+        Ok(probe_all(endpoints, &locators, &options))
+    }
+
     fn settings(&self) -> Result<Settings, Failure> {
         let refuse = |message: String| Err(Failure::Argument(message));
         let (ttl, max_ttl, count) = (self.ttl, self.max_ttl, self.nodes.len());
@@ -161,7 +231,7 @@ impl DoctorArgs {
         Ok(Settings {
             ttl: ttl_us,
             drift,
-            node_timeout: self.node_timeout.unwrap_or(node_timeout),
+            node_timeout: self.connection.node_timeout.unwrap_or(node_timeout),
             restart_guard: has_guard.then_some(max_ttl),
             replicas: self.replicas.into(),
             is_default_key: self.key.is_none(),
@@ -170,10 +240,15 @@ impl DoctorArgs {
 }
 
 /// Probes all servers at the same time.
-fn probe_all(endpoints: &[Endpoint], options: &ProbeOptions) -> Vec<Node> {
+fn probe_all(endpoints: &[Endpoint], locators: &[Locator], options: &ProbeOptions) -> Vec<Node> {
     thread::scope(|scope| {
-        let probes: Vec<_> =
-            endpoints.iter().map(|one| scope.spawn(move || probe(one, options))).collect();
+        let probes: Vec<_> = endpoints
+            .iter()
+            .filter_map(|one| {
+                let locator = locators.iter().find(|it| it.name() == one.name())?;
+                Some(scope.spawn(move || probe(one, locator, options)))
+            })
+            .collect();
         // `join` fails only if a probe panics, which it does not.
         probes.into_iter().map(|probe| probe.join().unwrap_or_default()).collect()
     })
@@ -196,10 +271,16 @@ fn report(diagnosis: &Diagnosis) -> Report<&Diagnosis> {
         };
         report.finding(*level, format!("{subject}{text}"), advice);
     }
+    if let Some(works) = diagnosis.fencing_works {
+        let would = if works { "would" } else { "would NOT" };
+        report.text(format!("Acquired, renewed and released a lock. Fencing tokens {would} work."));
+    }
     if let Some(deployment) = &diagnosis.deployment {
         report.text(deployment.text());
     }
-    report.text(if diagnosis.suitable {
+    report.text(if diagnosis.suitable && !matches!(diagnosis.lock, Trial::Passed) {
+        coloured(Level::Warning, "No error in the settings, but NO LOCK WAS TRIED.")
+    } else if diagnosis.suitable {
         coloured(Level::Ok, "Suitable for locks.")
     } else {
         coloured(Level::Error, "NOT suitable for locks.")

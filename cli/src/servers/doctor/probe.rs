@@ -1,28 +1,31 @@
-//! Queries one server for everything that the checks need. This stores nothing on the server except
-//! a script in the script cache.
+//! Queries one server for everything that the checks need.
 
 use std::time::{Duration, Instant};
 
-use leasehold::conformance::{Capabilities, Delete, Handshake, ServerInfo as Hello, locate};
-use leasehold::{Endpoint, NodeError};
-use leasehold_protocol::Extend;
-use redis::{
-    Connection, ConnectionInfo, ErrorKind, FromRedisValue, InfoDict, ProtocolVersion,
-    RedisConnectionInfo, RedisError, ServerErrorKind, Value,
+use leasehold::conformance::{
+    Capabilities, Delete, LeaseCommands, Link, Locator, ServerInfo as Hello, Target,
 };
+use leasehold::{Endpoint, NodeError};
+use leasehold_protocol::{Answer, Command};
+use redis::{FromRedisValue, InfoDict, Value};
 use serde::Serialize;
 
 use super::clock::{Clock, Sample, measure};
 use super::members::{self, Member};
 use super::server_info::{Role, ServerInfo, Settings};
 use crate::check::now;
+use crate::servers::connection::with_option_names;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ProbeOptions<'a> {
     /// How long to sample the clock.
     pub(super) sample_for: Duration,
-    /// How long to wait for each answer.
-    pub(super) timeout: Duration,
+    /// How long the server waits for its replicas.
+    pub(super) replica_timeout: Duration,
+    /// How many replicas the clients wait for.
+    pub(super) replicas: u64,
+    /// The random beginning of the keys that may be written.
+    pub(super) trial_name: &'a str,
     /// The key for which permissions are checked. It is never written.
     pub(super) key: &'a str,
 }
@@ -46,6 +49,13 @@ pub(super) struct Node {
     pub(super) clock: Option<Clock>,
     /// This server and those that may take over its locks. Empty if there are no others.
     pub(super) members: Vec<Member>,
+    /// Why clients could not count fencing tokens here.
+    pub(super) fencing_error: Option<String>,
+    /// Why clients could not wait for all replicas. Tried only if they wait for fewer.
+    pub(super) wait_error: Option<String>,
+    /// An unused key for each server that stores locks: one, except in a cluster.
+    #[serde(skip)]
+    pub(super) trial_keys: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
@@ -54,67 +64,64 @@ pub(super) struct RoundTrips {
     pub(super) max_ms: f64,
 }
 
-/// Queries the server at `endpoint`.
-pub(super) fn probe(endpoint: &Endpoint, options: &ProbeOptions) -> Node {
+/// Queries the server at `endpoint`; of a cluster, the first shard.
+pub(super) fn probe(endpoint: &Endpoint, locator: &Locator, options: &ProbeOptions) -> Node {
     let user = endpoint.connection_info().redis_settings().username().unwrap_or("default");
     let (url, user) = (endpoint.name().to_owned(), user.to_owned());
     let mut node = Node { url, user, ..Node::default() };
-    node.error = query_all(endpoint, options, &mut node).err();
+    let error = query_all(locator, options, &mut node).err();
+    node.error = error.map(|error| with_option_names(&error));
     node
 }
 
-fn query_all(endpoint: &Endpoint, options: &ProbeOptions, node: &mut Node) -> Result<(), String> {
-    let failed = |error: RedisError| describe(&error, options.timeout);
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| error.to_string())?;
-    let server = runtime.block_on(locate(endpoint, options.timeout))?;
-    let mut prober = Prober::log_in(&server, options).map_err(failed)?;
-    prober.query::<()>(&["PING"]).map_err(failed)?;
+fn query_all(locator: &Locator, options: &ProbeOptions, node: &mut Node) -> Result<(), String> {
+    let servers = locator.locate().map_err(describe)?;
+    node.trial_keys = servers.iter().map(|server| server.key(options.trial_name)).collect();
+    let (server, other_shards) =
+        servers.split_first().ok_or_else(|| describe(NodeError::NoSlots))?;
+    let mut prober = Prober::log_in(server, options)?;
+    if let Err(refusal) = prober.try_query::<()>(&["PING"])?
+        && !refusal.starts_with("NOPERM")
+        && !refusal.contains("unknown command")
+    {
+        return Err(refusal);
+    }
     let info: Option<InfoDict> = prober.query_if_permitted("INFO", &["INFO"])?;
     let settings = prober.settings()?;
     let info = info.unwrap_or_else(|| InfoDict::new(""));
     node.info = ServerInfo::new(&info, &settings);
-    // The client speaks RESP2 with any URL.
-    let login = server.redis_settings().clone().set_protocol(ProtocolVersion::RESP2);
-    match connect(server.clone().set_redis_settings(login), options.timeout)
-        .and_then(greet)
-        .map_err(failed)?
-    {
+    let refused_before = prober.refused.len();
+    match server.open().map_err(describe)?.greet() {
         Ok(hello) => {
             prober.check_key(&hello.capabilities)?;
             node.hello = Some(hello);
         }
         Err(NodeError::Refused { command, reply }) => prober.refused.push((command, reply)),
-        // Reported by other checks.
-        Err(_) => {}
+        // Other checks say more about these.
+        Err(NodeError::Replica | NodeError::Mode(_)) if node.info.mode.is_some() => {}
+        Err(error) => return Err(describe(error)),
     }
     prober.check_set()?;
-    let sampled =
-        prober.sample_clock(node).and_then(|()| prober.compare_clocks(&server, &info, node));
+    let may_lock = prober.refused[refused_before..].iter().all(|(_, reply)| is_redirection(reply));
+    if let (Some(hello), Some(Role::Primary { replicas })) = (&node.hello, &node.info.role)
+        && may_lock
+        && *replicas > options.replicas
+    {
+        node.wait_error = prober.check_wait(&hello.capabilities, *replicas)?;
+    }
+    node.fencing_error = prober.check_fencing()?;
+    for shard in other_shards {
+        let checked = Prober::log_in(shard, options).and_then(|mut it| it.check_fencing());
+        let error = checked.map_err(|error| format!("shard {}: {error}", shard.address()))?;
+        node.fencing_error = node.fencing_error.take().or(error);
+    }
+    let sampled = prober.sample_clock(node).and_then(|()| prober.compare_clocks(&info, node));
     node.refused = prober.refused;
     sampled
 }
 
-fn connect(server: ConnectionInfo, timeout: Duration) -> Result<Connection, RedisError> {
-    let connection = redis::Client::open(server)?.get_connection_with_timeout(timeout)?;
-    connection.set_read_timeout(Some(timeout))?;
-    connection.set_write_timeout(Some(timeout))?;
-    Ok(connection)
-}
-
-/// Performs the handshake of the library.
-fn greet(mut connection: Connection) -> Result<Result<Hello, NodeError>, RedisError> {
-    let mut commands = Vec::new();
-    let mut handshake = Handshake::begin(Extend::Touch, &mut commands);
-    connection.send_packed_command(&commands)?;
-    loop {
-        match handshake.take(&connection.recv_response()?) {
-            Ok(Some(hello)) => return Ok(Ok(hello)),
-            Ok(None) => {}
-            Err(error) => return Ok(Err(error)),
-        }
-    }
-}
+/// The TTL of the key that replicas confirm.
+const WAIT_TTL_MS: u64 = 10_000;
 
 /// Returns the commands that scripts need and the user may not run. Redis before 7.0 cannot tell
 /// that, so there it returns none.
@@ -131,32 +138,45 @@ check('PEXPIRE', KEYS[1], '1')
 return refused";
 
 pub(super) struct Prober<'a> {
-    connection: Connection,
+    server: &'a Target,
+    link: Link,
     options: &'a ProbeOptions<'a>,
     refused: Vec<(&'static str, String)>,
 }
 
 impl<'a> Prober<'a> {
     pub(super) fn log_in(
-        server: &ConnectionInfo,
+        server: &'a Target,
         options: &'a ProbeOptions<'a>,
-    ) -> Result<Prober<'a>, RedisError> {
-        // The redis crate hides why a server refuses the first commands, so it must send none.
-        let no_login = RedisConnectionInfo::default().set_skip_set_lib_name();
-        let connection = connect(server.clone().set_redis_settings(no_login), options.timeout)?;
-        let mut prober = Prober { connection, options, refused: Vec::new() };
-        let login = server.redis_settings();
-        if let Some(password) = login.password() {
-            let user = login.username();
-            let auth: Vec<&str> = ["AUTH"].into_iter().chain(user).chain([password]).collect();
-            prober.query::<()>(&auth)?;
-        }
-        Ok(prober)
+    ) -> Result<Prober<'a>, String> {
+        Ok(Prober { server, link: server.open().map_err(describe)?, options, refused: Vec::new() })
     }
 
-    pub(super) fn query<T: FromRedisValue>(&mut self, command: &[&str]) -> Result<T, RedisError> {
-        let (name, arguments) = command.split_first().unwrap_or((&"PING", &[]));
-        redis::cmd(name).arg(arguments).query(&mut self.connection)
+    pub(super) fn query<T: FromRedisValue>(&mut self, command: &[&str]) -> Result<T, String> {
+        self.try_query(command)?
+    }
+
+    /// The inner error is the refusal of this command. After the outer one, no command works.
+    fn try_query<T: FromRedisValue>(
+        &mut self,
+        command: &[&str],
+    ) -> Result<Result<T, String>, String> {
+        match self.link.ask(redis::Cmd::new().arg(command)) {
+            Ok(Value::ServerError(error)) => {
+                let details = error.details().and_then(|it| it.split(", with args").next());
+                let text = format!("{} {}", error.code(), details.unwrap_or_default());
+                if matches!(error.code(), "BUSY" | "LOADING") { Err(text) } else { Ok(Err(text)) }
+            }
+            Ok(reply) => {
+                Ok(redis::from_redis_value(reply).map_err(|_| "an unexpected reply".to_owned()))
+            }
+            // This is how some proxies refuse a command.
+            Err(NodeError::Hangup) => {
+                self.link = self.server.open().map_err(describe)?;
+                Ok(Err(describe(NodeError::Hangup)))
+            }
+            Err(error) => Err(describe(error)),
+        }
     }
 
     /// Runs a command. If the server refuses it, returns `None` and records the refusal under
@@ -166,16 +186,7 @@ impl<'a> Prober<'a> {
         name: &'static str,
         command: &[&str],
     ) -> Result<Option<T>, String> {
-        let error = match self.query(command) {
-            Ok(reply) => return Ok(Some(reply)),
-            Err(error) => error,
-        };
-        let message = describe(&error, self.options.timeout);
-        if !is_refusal(&error) {
-            return Err(message);
-        }
-        self.refused.push((name, message));
-        Ok(None)
+        Ok(self.try_query(command)?.map_err(|refusal| self.refused.push((name, refusal))).ok())
     }
 
     /// Reads the settings one by one, because Redis before 7.0 accepts only one name for each
@@ -211,7 +222,13 @@ impl<'a> Prober<'a> {
             }
             None => {
                 let eval = ["EVAL", PERMISSION_SCRIPT, "1", key];
-                let refused: String = self.query_if_permitted("EVAL", &eval)?.unwrap_or_default();
+                let refused: String = self.try_query(&eval)?.unwrap_or_else(|refusal| {
+                    // Clients do not run this script, so its other errors say nothing about locks.
+                    if refusal.starts_with("NOPERM") {
+                        self.refused.push(("EVAL", refusal));
+                    }
+                    String::new()
+                });
                 for command in ["SET", "GET", "DEL", "PEXPIRE"] {
                     if refused.split(' ').any(|name| name == command) {
                         self.refused.push((command, "NOPERM the user may not run it".to_owned()));
@@ -227,21 +244,63 @@ impl<'a> Prober<'a> {
         let key = self.options.key;
         // NX contradicts XX, so this is a syntax error and never stores anything. A server that
         // refuses all writes reports that instead.
-        match self.query::<Value>(&["SET", key, "", "NX", "XX"]) {
-            Err(error) if error.code() == Some("ERR") => {}
-            Err(error) if is_refusal(&error) => {
-                if !self.refused.iter().any(|(name, _)| *name == "SET") {
-                    self.refused.push(("SET", describe(&error, self.options.timeout)));
-                }
-            }
-            Err(error) => return Err(describe(&error, self.options.timeout)),
-            Ok(_) => {}
+        if let Err(refusal) = self.try_query::<Value>(&["SET", key, "", "NX", "XX"])?
+            && !refusal.starts_with("ERR")
+            && !self.refused.iter().any(|(name, _)| *name == "SET")
+        {
+            self.refused.push(("SET", refusal));
         }
         Ok(())
     }
 
+    /// Returns why the server would not count fencing tokens. A fenced lock would show that too,
+    /// but its counter must never be removed.
+    fn check_fencing(&mut self) -> Result<Option<String>, String> {
+        let counter = self.server.counter();
+        // This creates no counter, and every counter is beyond this id.
+        let reply = self.try_query::<Value>(&["XADD", &counter, "NOMKSTREAM", "0-1", "", ""])?;
+        // A server without NOMKSTREAM takes that word for the id.
+        let is_about_id =
+            |it: &str| it.contains("equal or smaller") || it.contains("Invalid stream ID");
+        let refusal = reply.err().filter(|it| !is_about_id(it) && !is_redirection(it));
+        Ok(refusal.map(|refusal| format!("XADD on {counter} is refused: {refusal}")))
+    }
+
+    /// Returns why this many replicas do not confirm a lock. `WAIT` covers only the writes of its
+    /// own connection, so this sets a key and releases it.
+    fn check_wait(
+        &mut self,
+        capabilities: &Capabilities,
+        replicas: u64,
+    ) -> Result<Option<String>, String> {
+        let key = self.server.key(&format!("{}:wait", self.options.trial_name));
+        let Some(lease) = LeaseCommands::new(&[&key], [0; 12]) else { return Ok(None) };
+        let run = |link: &mut Link, command| {
+            let mut bytes = Vec::new();
+            lease.encode(&mut bytes, command, capabilities, WAIT_TTL_MS, false);
+            link.queue(&bytes);
+            link.reply().map(|reply| lease.answer(command, &reply)).map_err(describe)
+        };
+        let is_stored = run(&mut self.link, Command::Set)? == Some(Answer::Done);
+        let timeout = self.options.replica_timeout;
+        // 0 would mean no limit.
+        let timeout_ms = timeout.as_millis().max(1).to_string();
+        let confirmed = self.try_query::<u64>(&["WAIT", &replicas.to_string(), &timeout_ms])?;
+        if is_stored {
+            run(&mut self.link, Command::Release)?;
+        }
+        Ok(match confirmed {
+            Ok(count) if count >= replicas => None,
+            Ok(count) => Some(format!("{count} of {replicas} confirmed a lock within {timeout:?}")),
+            Err(refusal) => Some(format!("WAIT is refused: {refusal}")),
+        })
+    }
+
     /// Samples the server's clock for the time in the options.
     fn sample_clock(&mut self, node: &mut Node) -> Result<(), String> {
+        if self.query_if_permitted::<(f64, f64)>("TIME", &["TIME"])?.is_none() {
+            return Ok(());
+        }
         let started = now();
         let pause = self.options.sample_for / 100;
         let pause = pause.clamp(Duration::from_millis(2), Duration::from_millis(100));
@@ -250,7 +309,6 @@ impl<'a> Prober<'a> {
             match self.sample(started) {
                 Ok(sample) => samples.push(sample),
                 Err(error) => {
-                    let error = describe(&error, self.options.timeout);
                     break Err(format!(
                         "stopped answering after {} answers: {error}",
                         samples.len()
@@ -272,13 +330,8 @@ impl<'a> Prober<'a> {
     }
 
     /// Compares the clock of a primary with those of the servers that may take over its locks.
-    fn compare_clocks(
-        &mut self,
-        server: &ConnectionInfo,
-        info: &InfoDict,
-        node: &mut Node,
-    ) -> Result<(), String> {
-        if !matches!(node.info.role, Some(Role::Primary { .. })) {
+    fn compare_clocks(&mut self, info: &InfoDict, node: &mut Node) -> Result<(), String> {
+        if node.round_trips.is_none() || !matches!(node.info.role, Some(Role::Primary { .. })) {
             return Ok(());
         }
         let cluster: Option<String> = match node.info.mode.as_deref() {
@@ -289,14 +342,13 @@ impl<'a> Prober<'a> {
             cluster.as_deref().map_or_else(|| members::replicas(info), members::of_cluster);
         if !others.is_empty() {
             let started = now();
-            let own = members::best_sample(self, started);
-            let own = own.map_err(|error| describe(&error, self.options.timeout))?;
-            node.members = members::compare(server, &own, started, &others, self.options);
+            let own = members::best_sample(self, started)?;
+            node.members = members::compare(self.server, &own, started, &others, self.options);
         }
         Ok(())
     }
 
-    pub(super) fn sample(&mut self, started: Instant) -> Result<Sample, RedisError> {
+    pub(super) fn sample(&mut self, started: Instant) -> Result<Sample, String> {
         let elapsed_us = || started.elapsed().as_secs_f64() * 1e6;
         let sent = elapsed_us();
         let (seconds, micros): (f64, f64) = self.query(&["TIME"])?;
@@ -304,19 +356,18 @@ impl<'a> Prober<'a> {
     }
 }
 
-/// Whether the server refuses this command in particular. A server that is busy or loading refuses
-/// all.
-fn is_refusal(error: &RedisError) -> bool {
-    let is_loading = error.kind() == ErrorKind::Server(ServerErrorKind::BusyLoading);
-    error.code().is_some_and(|code| code != "BUSY" && !is_loading)
+/// Whether an error reply only says that another shard of the cluster has the key.
+pub(super) fn is_redirection(reply: &str) -> bool {
+    reply.starts_with("MOVED") || reply.starts_with("ASK")
 }
 
-pub(super) fn describe(error: &RedisError, timeout: Duration) -> String {
-    // A server without AUTH repeats the arguments, and with them the password.
-    let detail = error.detail().and_then(|detail| detail.split(", with args").next());
-    match (error.code(), detail) {
-        _ if error.is_timeout() => format!("no answer within {timeout:?}"),
-        (Some(code), detail) => format!("{code} {}", detail.unwrap_or_default()).trim().to_owned(),
-        (None, _) => error.to_string(),
+/// The problem, and perhaps its remedy after a semicolon.
+fn describe(error: NodeError) -> String {
+    if let NodeError::Silent(timeout) = error {
+        format!("no answer within {timeout:?}")
+    } else if let NodeError::Refused { command: "AUTH", reply } = error {
+        reply
+    } else {
+        error.to_string()
     }
 }

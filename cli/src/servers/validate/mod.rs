@@ -19,6 +19,7 @@ use crate::check::stop_on_ctrl_c;
 use crate::duration::positive_duration;
 use crate::exit::{ExitStatus, Failure, check_writable, print_line, write};
 use crate::report::{Level, Report};
+use crate::servers::connection::ConnectionArgs;
 
 /// The options for servers that the command starts itself.
 const NOT_WITH_NODES: [&str; 7] =
@@ -36,6 +37,10 @@ Exit codes:
   2  an argument or a trace is invalid
   3  stopped before the end
   4  a file could not be read, or a server could not be started or used")]
+#[command(mut_arg("node_timeout", |arg| arg.help(
+    "With --node: how long an attempt or a renewal waits for a server [default: --timeout]")))]
+#[command(mut_arg("connect_timeout", |arg| arg.help(
+    "With --node: how long to wait for connections [default: three times --timeout]")))]
 pub(crate) struct ValidateArgs {
     /// Trace files, or directories with them [default: the built-in traces; without --node, all
     /// traces of a checkout if run in one, and schedules that violate an assumption of the lock]
@@ -51,10 +56,13 @@ pub(crate) struct ValidateArgs {
     #[arg(long, value_name = "TEXT", default_value = "leasehold-validate:")]
     #[arg(requires = "nodes", conflicts_with_all = NOT_WITH_NODES)]
     prefix: String,
-    /// With --node: how long to wait for each answer; at most 10s
-    #[arg(long, value_name = "TIME", default_value = "5s", value_parser = positive_duration)]
+    /// With --node: how long to wait for each answer; at most 10s [default: 5s, or a longer
+    /// --node-timeout]
+    #[arg(long, value_name = "TIME", value_parser = positive_duration)]
     #[arg(requires = "nodes", conflicts_with_all = NOT_WITH_NODES)]
-    timeout: Duration,
+    timeout: Option<Duration>,
+    #[command(flatten)]
+    connection: ConnectionArgs,
     /// The kind of server [default: redis; without trace files also valkey, if it is installed]
     #[arg(long, value_name = "redis|valkey", value_parser = parse_program)]
     server: Option<Program>,
@@ -92,6 +100,13 @@ fn parse_program(name: &str) -> Result<Program, &'static str> {
 
 /// Runs the command.
 pub(crate) fn run(args: &ValidateArgs) -> Result<ExitStatus, Failure> {
+    if args.nodes.is_empty() && args.connection.is_given() {
+        return Err(Failure::Argument(
+            "TLS files, --map-address, --node-timeout and --connect-timeout apply only to running \
+             servers; add --node URL, or remove them"
+                .to_owned(),
+        ));
+    }
     if args.libraries {
         return libraries::run(args);
     }

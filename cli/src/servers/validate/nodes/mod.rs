@@ -16,13 +16,14 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use super::{ValidateArgs, files};
 use crate::exit::{ExitStatus, Failure};
+use crate::servers::connection::with_shell_remedy;
 use crate::servers::endpoints;
 use report::{Verdict, report};
 
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
+
 pub(super) fn run(args: &ValidateArgs) -> Result<ExitStatus, Failure> {
     let options = options(args)?;
-    // This fails only if a provider is already installed.
-    let _ = rustls::crypto::ring::default_provider().install_default();
     let bar = if args.json { ProgressBar::hidden() } else { ProgressBar::new_spinner() };
     bar.set_message("testing the servers");
     bar.enable_steady_tick(Duration::from_millis(200));
@@ -53,10 +54,12 @@ pub(super) fn is_url(argument: &Path) -> bool {
 }
 
 fn options(args: &ValidateArgs) -> Result<Options, Failure> {
-    if args.timeout > MAX_TIMEOUT {
+    let connection = &args.connection;
+    let default = connection.node_timeout.unwrap_or_default().clamp(DEFAULT_TIMEOUT, MAX_TIMEOUT);
+    let timeout = args.timeout.unwrap_or(default);
+    if timeout > MAX_TIMEOUT {
         return Err(Failure::Argument(format!(
-            "--timeout {:?} is longer than {MAX_TIMEOUT:?}; choose a shorter time",
-            args.timeout
+            "--timeout {timeout:?} is longer than {MAX_TIMEOUT:?}; choose a shorter time"
         )));
     }
     // In `--node A B C`, the parser takes B and C for traces.
@@ -68,7 +71,12 @@ fn options(args: &ValidateArgs) -> Result<Options, Failure> {
         nodes.extend(parse(number, url)?);
     }
     let traces = if paths.is_empty() { built_in_traces()? } else { files::read_all(&paths)? };
-    Ok(Options { nodes, prefix: args.prefix.clone(), timeout: args.timeout, traces })
+    let builder = connection
+        .builder(&nodes)
+        .map_err(Failure::Argument)?
+        .node_timeout(connection.node_timeout.unwrap_or(timeout))
+        .connect_timeout(connection.connect_timeout.unwrap_or(timeout * 3));
+    Ok(Options { builder, prefix: args.prefix.clone(), timeout, traces })
 }
 
 /// Errors name the URL by its number: little of a malformed one can be shown.
@@ -87,9 +95,9 @@ fn failure(error: LiveError, args: &ValidateArgs) -> Failure {
             ConnectError::BadUrl(_)
             | ConnectError::DuplicateNode { .. }
             | ConnectError::Settings(_),
-        ) => Failure::Argument(format!("--node: {error}")),
+        ) => Failure::Argument(format!("--node: {}", with_shell_remedy(&error))),
         LiveError::Unusable { .. } | LiveError::Connect(_) | LiveError::System(_) => {
-            Failure::Server(format!("nothing was checked: {error}"))
+            Failure::Server(format!("nothing was checked: {}", with_shell_remedy(&error)))
         }
     }
 }

@@ -1,0 +1,188 @@
+//! `doctor` takes a real lock, and it and `validate --node` connect as the client does.
+
+use std::fs;
+use std::path::Path;
+
+use leasehold_rig::Replica;
+use leasehold_tests::command::leasehold;
+use leasehold_tests::relay::Relay;
+use leasehold_tests::tls::{TlsServer, sign_certificate};
+use leasehold_tests::{Server, done, eventually, ms, programs};
+
+const LOCKED: &str = "Acquired, renewed and released a lock.";
+
+/// Runs the program, and checks its exit code and that it says `text`.
+#[track_caller]
+fn expect(arguments: &str, code: i32, text: &str) -> String {
+    let ended = leasehold(Path::new("."), &arguments.split_whitespace().collect::<Vec<_>>());
+    let all = ended.stdout + &ended.stderr;
+    let all = all.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(ended.code == code && all.contains(text), "{arguments}: {} {all}", ended.code);
+    all
+}
+
+#[track_caller]
+fn doctor(url: &str, options: &str, code: i32, text: &str) -> String {
+    expect(&format!("doctor --for 20ms --node {url} {options}"), code, text)
+}
+
+fn run(server: &Server, command: &str) {
+    server.query::<()>(&command.split(' ').collect::<Vec<_>>());
+}
+
+fn keys(server: &Server) -> u32 {
+    server.query(&["DBSIZE"])
+}
+
+#[test]
+fn the_lock_leaves_no_key_and_changes_no_counter() {
+    for program in programs() {
+        let server = Server::start_program(program);
+        doctor(&server.url(), "", 0, "Fencing tokens would work");
+        assert_eq!(keys(&server), 0);
+        run(&server, "XADD leasehold:fencing 5-0 a b");
+        doctor(&server.url(), "--json", 0, r#""outcome": "passed" }, "fencing_works": true"#);
+        assert_eq!(server.query::<u32>(&["XLEN", "leasehold:fencing"]), 1);
+        run(&server, "SET leasehold:fencing data");
+        doctor(&server.url(), "", 0, "Fencing tokens would NOT work");
+    }
+}
+
+#[test]
+fn each_step_of_the_lock_can_fail() {
+    for (step, old, new) in [
+        ("acquire", "PX", "UNKNOWN"),
+        ("renew", "'PEXPIRE', key", "'UNKNOWN', key"),
+        ("release", "call('DEL'", "call('EXISTS'"),
+    ] {
+        let server = Server::start();
+        let relay = Relay::start(&server, move |words| match words[0].as_str() {
+            "DELEX" | "DELIFEQ" => words[0] = "UNKNOWN".to_owned(),
+            _ => words.iter_mut().for_each(|word| *word = word.replace(old, new)),
+        });
+        doctor(&relay.url(), "", 5, &format!("the client could not {step} a lock"));
+        assert_eq!(keys(&server), u32::from(step == "release"));
+    }
+}
+
+#[test]
+fn the_least_permissions_are_enough() {
+    let server = Server::start();
+    run(&server, "ACL SETUSER app on >secret ~shop:* +set +get +del +pexpire +eval");
+    let url = format!("{}?user=app&pass=secret", server.url());
+    assert!(!doctor(&url, "", 0, "NO LOCK WAS TRIED").contains("Suitable"));
+    doctor(&url, "--prefix other:", 5, "may not access");
+    doctor(&url, "--key shop:1", 0, LOCKED);
+    doctor(&url, "--prefix shop:", 0, "`ACL SETUSER app +xadd`");
+    run(&server, "ACL SETUSER app +xadd");
+    doctor(&url, "--prefix shop:", 0, "another --internal-prefix");
+    doctor(&url, "--prefix shop: --internal-prefix shop:", 0, "Fencing tokens would work");
+    doctor(&url, "--internal-prefix=", 2, "prefix is empty");
+    // A lock that could not be released is not taken.
+    run(&server, "ACL SETUSER app -del");
+    doctor(&url, "--prefix shop:", 5, "refuses DEL");
+    assert_eq!(keys(&server), 0);
+}
+
+#[test]
+fn the_database_of_the_url_is_used() {
+    let server = Server::start();
+    doctor(&format!("{}?db=99", server.url()), "", 5, "SELECT was refused");
+}
+
+#[test]
+fn replicas_must_confirm_a_lock() {
+    let primary = Server::start();
+    let replica = done(Replica::start(&primary));
+    let url = primary.url();
+    doctor(&url, "--replicas 1", 0, LOCKED);
+    assert!(!doctor(&url, "--node-timeout 10s", 0, LOCKED).contains("could not wait"));
+    done(replica.server().pause());
+    doctor(&url, "", 0, "0 of 1 confirmed a lock");
+    doctor(&url, "--replicas 1", 5, "could not acquire");
+    done(replica.server().resume());
+    run(&primary, "ACL SETUSER default -wait");
+    doctor(&url, "", 0, "`ACL SETUSER default +wait`");
+    doctor(&url, "--replicas 1", 5, "NOPERM");
+    assert_eq!(keys(&primary), 0);
+}
+
+#[test]
+fn the_node_timeout_decides_about_slow_writes() {
+    let server = Server::start();
+    let relay = Relay::start(&server, |words| {
+        if words[0] == "SET" {
+            std::thread::sleep(ms(700));
+        }
+    });
+    doctor(&relay.url(), "--timeout 10s", 5, "could not acquire");
+    doctor(&relay.url(), "--ttl 1m --node-timeout 10s", 0, LOCKED);
+}
+
+#[test]
+fn a_sentinel_that_names_a_former_primary_is_passed_over() {
+    let [(_primary, port), (former, former_port)] =
+        [(); 2].map(|()| Server::start_on_free_port("--port", &[]));
+    former.pause();
+    let sentinels = [former_port, port].map(|port| {
+        let sentinel = Server::start_on_free_port("--port", &["--sentinel"]);
+        run(&sentinel.0, &format!("SENTINEL MONITOR main 127.0.0.1 {port} 2"));
+        sentinel
+    });
+    let url =
+        format!("redis+sentinel://127.0.0.1:{},127.0.0.1:{}/main", sentinels[0].1, sentinels[1].1);
+    doctor(&url, "--connect-timeout 6s", 0, LOCKED);
+}
+
+#[test]
+fn an_announced_address_is_named_and_can_be_mapped() {
+    let shards = ["0 99", "100 16383"].map(|slots| {
+        let (server, port) = Server::start_on_free_port("--port", &["--cluster-enabled", "yes"]);
+        run(&server, &format!("CLUSTER ADDSLOTSRANGE {slots}"));
+        (server, port)
+    });
+    let [(first, port), (second, reachable)] = &shards;
+    // This server ends at once, and leaves a closed port.
+    let closed = Server::start_on_free_port("--port", &[]).1;
+    run(second, &format!("CONFIG SET cluster-announce-port {closed}"));
+    run(second, &format!("CLUSTER MEET 127.0.0.1 {port}"));
+    for server in [first, second] {
+        assert!(eventually(|| server.query::<String>(&["CLUSTER", "INFO"]).contains("state:ok")));
+    }
+    let url = format!("redis+cluster://127.0.0.1:{port}");
+    let announced = format!("announced address 127.0.0.1:{closed}");
+    let mapping = format!("--map-address 127.0.0.1:{closed}=127.0.0.1:{reachable}");
+    assert!(doctor(&url, "", 5, &announced).contains("--map-address"));
+    assert!(!doctor(&url, &mapping, 0, LOCKED).contains("could not be read"));
+    assert!(expect(&format!("validate --node {url}"), 4, &announced).contains("--map-address"));
+    expect(&format!("validate --node {url} {mapping}"), 0, "PASSED");
+    expect(&format!("run --node {url} {mapping} --key a --timeout 10s -- true"), 0, "");
+    assert_eq!(keys(first) + keys(second), 0);
+
+    run(second, "CONFIG SET maxmemory 1");
+    doctor(&url, &mapping, 5, "OOM");
+    let with_password = format!("--map-address redis://:secret@127.0.0.1:{closed}=localhost");
+    assert!(!doctor(&url, &with_password, 2, "ANNOUNCED=REACHABLE").contains("secret"));
+    expect(&format!("validate {mapping}"), 2, "add --node");
+}
+
+#[test]
+fn tls_files_are_used() {
+    let server = TlsServer::start(true);
+    let directory = tempfile::tempdir().unwrap();
+    let option = |name: &str, text: String| {
+        let path = directory.path().join(name);
+        fs::write(&path, text).unwrap();
+        format!(" --tls-{name} {}", path.display())
+    };
+    let (certificate, key) = sign_certificate(&server.authority);
+    let authority = option("ca", server.authority.pem());
+    let identity = option("cert", certificate.pem()) + &option("key", key.serialize_pem());
+    let url = server.url();
+    for (command, code) in [("doctor --for 20ms", 5), ("validate", 4)] {
+        expect(&format!("{command} --node {url}"), code, "--tls-ca");
+        expect(&format!("{command} --node {url} {authority}"), code, "--tls-cert");
+        expect(&format!("{command} --node {url} {authority} {identity}"), 0, "");
+        expect(&format!("{command} --node {}", url.replace("rediss", "redis")), code, "rediss://");
+    }
+}
