@@ -15,6 +15,10 @@
 //! gets a greater count. Without the second round, the counter of that node could be behind. One node
 //! is a quorum, so there the first round is enough.
 //!
+//! If one address hides several shards, a node may count before it runs the `SET`, even before the
+//! previous holder has counted. So [`Fencing::with_recount`] adds a renewal between the two steps, in which
+//! the nodes count again. They do so while the lease is held, in whatever order they run its commands.
+//!
 //! A node that has lost its counter starts again with its time. The restart guard ignores it for
 //! [`max_ttl`](crate::Settings::max_ttl), so it must not be further behind the clocks of other nodes.
 
@@ -53,6 +57,12 @@ enum Stage {
     /// Until a quorum has granted the lease.
     #[default]
     Counting,
+    /// The same, if a recount follows.
+    BeforeRecount,
+    /// Until a quorum has counted while the lease was held.
+    Recounting,
+    /// The same, after the first renewal has failed.
+    RecountingAgain,
     /// Until a quorum has stored the token.
     Storing,
     /// The same, after the first renewal has failed.
@@ -65,12 +75,25 @@ enum Stage {
 pub struct Fencing {
     stage: Stage,
     highest: Count,
+    /// Whether the last recount was below `highest`, as it can be after a failover.
+    is_behind: bool,
 }
 
 impl Fencing {
-    /// Call it when a node has counted after a `SET` of the lease, before the lease handles the reply.
+    /// For nodes that may run commands on different keys out of order.
+    pub fn with_recount() -> Fencing {
+        Fencing { stage: Stage::BeforeRecount, ..Fencing::default() }
+    }
+
+    /// Whether a node must count after an extend, too.
+    pub fn is_recounting(&self) -> bool {
+        matches!(self.stage, Stage::Recounting | Stage::RecountingAgain)
+    }
+
+    /// Call it when a node has counted after a command of the lease, before the lease handles the reply.
     pub fn counted(&mut self, count: Count) {
-        if self.stage == Stage::Counting {
+        if matches!(self.stage, Stage::Counting | Stage::BeforeRecount) || self.is_recounting() {
+            self.is_behind = self.is_recounting() && count < self.highest;
             self.highest = self.highest.max(count);
         }
     }
@@ -97,12 +120,22 @@ impl Fencing {
         schedule: &mut Schedule<I>,
     ) -> Option<Event<I>> {
         match (self.stage, event) {
-            (Stage::Counting, Event::Acquired { .. }) => {
-                let is_stored =
-                    config.quorum() == 1 && Count::of(self.highest.token()) == self.highest;
+            (Stage::BeforeRecount, Event::Acquired { .. }) => {
+                self.stage = Stage::Recounting;
+                schedule.renew_now(now);
+                None
+            }
+            (Stage::Counting, Event::Acquired { began, valid_until })
+            | (
+                Stage::Recounting | Stage::RecountingAgain,
+                Event::Extended { began, valid_until },
+            ) => {
+                let is_stored = config.quorum() == 1
+                    && !self.is_behind
+                    && Count::of(self.highest.token()) == self.highest;
                 if is_stored {
                     self.stage = Stage::Usable;
-                    return Some(event);
+                    return Some(Event::Acquired { began, valid_until });
                 }
                 self.stage = Stage::Storing;
                 schedule.renew_now(now);
@@ -112,21 +145,23 @@ impl Fencing {
                 self.stage = Stage::Usable;
                 Some(Event::Acquired { began, valid_until })
             }
-            (Stage::Storing, Event::RenewalFailed(_)) => {
-                self.stage = Stage::StoringAgain;
+            (Stage::Recounting | Stage::Storing, Event::RenewalFailed(_)) => {
+                self.stage =
+                    if self.is_recounting() { Stage::RecountingAgain } else { Stage::StoringAgain };
                 // Also if the user wants no renewals.
                 if schedule.next().is_none() {
                     schedule.renew_now(now.plus(config.settings().renew_retry));
                 }
                 None
             }
-            (Stage::StoringAgain, Event::RenewalFailed(round)) => {
+            (Stage::RecountingAgain | Stage::StoringAgain, Event::RenewalFailed(round)) => {
                 *schedule = Schedule::default();
                 Some(Event::Denied(round))
             }
-            (Stage::Storing | Stage::StoringAgain, Event::Lost { round, .. }) => {
-                Some(Event::Denied(round))
-            }
+            (
+                Stage::Recounting | Stage::RecountingAgain | Stage::Storing | Stage::StoringAgain,
+                Event::Lost { round, .. },
+            ) => Some(Event::Denied(round)),
             _ => Some(event),
         }
     }
@@ -198,6 +233,20 @@ mod tests {
         let lost = Event::Lost { cause: LossCause::Expired, round: Round::default() };
         let reported = fencing.handle(&config, Micros(1), lost, &mut schedule);
         assert_eq!(reported, Some(Event::Denied(Round::default())));
+    }
+
+    #[test]
+    fn a_recount_needs_no_storing_only_if_it_is_the_highest_count_of_the_only_node() {
+        let extended = Event::Extended { began: Micros(0), valid_until: Micros(100_000) };
+        for (nodes, ms, to_store) in [(1, 6, None), (1, 4, Some(5)), (3, 6, Some(6))] {
+            let mut fencing = Fencing::with_recount();
+            fencing.counted(Count { ms: 5, sequence: 0 });
+            assert_eq!(handle(nodes, &mut fencing, ACQUIRED), (false, Some(Micros(1))));
+            assert!(!handle(nodes, &mut fencing, Event::RenewalFailed(Round::default())).0);
+            fencing.counted(Count { ms, sequence: 0 });
+            assert_eq!(handle(nodes, &mut fencing, extended).0, to_store.is_none());
+            assert_eq!(fencing.to_store().map(|count| count.ms), to_store);
+        }
     }
 
     proptest! {

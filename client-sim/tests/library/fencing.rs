@@ -76,10 +76,13 @@ async fn after_a_failover_tokens_grow_if_the_clock_is_behind_by_less_than_it_tak
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_token_takes_another_round_trip_only_with_several_nodes() {
-    for (count, round_trips) in [(1, 1), (3, 2)] {
+async fn a_token_takes_a_round_trip_to_recount_and_one_to_store_it() {
+    for (count, is_ordered, round_trips) in
+        [(1, true, 1), (3, true, 2), (1, false, 2), (3, false, 3)]
+    {
         let nodes = Nodes::start(count);
-        let client = connect(&nodes).await;
+        let client =
+            Client::builder().nodes(&nodes).ordered_commands(is_ordered).connect().await.unwrap();
         nodes.set_delay(|_| ms(5));
         let start = Instant::now();
         let guard = client.lock("k").fenced().no_renewal().acquire().await.unwrap();
