@@ -38,10 +38,10 @@ impl Connection {
         let mut connection = Connection::open(server)?;
         let mut bytes = Vec::new();
         let mut handshake = Handshake::begin(script, &mut bytes);
-        connection.send(&bytes)?;
         loop {
+            connection.send(&std::mem::take(&mut bytes))?;
             let reply = connection.reply()?;
-            let result = handshake.take(&reply);
+            let result = handshake.take(&reply, &mut bytes);
             let result = result.map_err(|why| RigError::Unexpected(format!("{why:?}")))?;
             if let Some(server_info) = result {
                 return Ok((connection, server_info));

@@ -17,6 +17,7 @@ use tokio::task::JoinSet;
 use crate::clock::Clock;
 use crate::connect_error::{BadUrl, NodeError, UrlProblem};
 use crate::net::topology::Topology;
+use crate::prefix::Prefix;
 use crate::token::Random;
 pub(crate) use address::{display_address, host_port};
 pub(crate) use announced::{AddressMap, UNKNOWN_HOST};
@@ -40,6 +41,8 @@ pub struct Endpoint {
     pub(crate) discovery: Discovery,
     /// The login for the Sentinels, if they have their own.
     pub(crate) sentinel_login: Option<RedisConnectionInfo>,
+    /// Set by the builder.
+    pub(crate) prefix: Prefix,
     /// Set by the builder.
     pub(crate) address_map: AddressMap,
     /// Set by the builder. Replaces the user and password in `info`.
@@ -116,6 +119,7 @@ impl Endpoint {
             sentinel_login: None,
             discovery: Discovery::Address,
             address_map: AddressMap::default(),
+            prefix: Prefix::default(),
             credentials: None,
             #[cfg(feature = "tls")]
             tls: None,

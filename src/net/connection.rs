@@ -256,7 +256,13 @@ impl Connection {
                         let mut stream = BufferedStream::new(stream);
                         let marker = self.marker.as_deref();
                         let output = &mut stream.output;
-                        let handshake = Handshake::start(&login, scripts::EXTEND, marker, output);
+                        let handshake = Handshake::start(
+                            &login,
+                            scripts::EXTEND,
+                            &self.endpoint.prefix,
+                            marker,
+                            output,
+                        );
                         let handshake = Box::new(handshake);
                         let deadline = now.plus(span_of(self.timeout));
                         self.handshake_started = now;
@@ -267,17 +273,25 @@ impl Connection {
                 State::Handshake { stream, handshake, deadline } => match stream.poll(cx) {
                     Poll::Pending if now < *deadline => return Poll::Pending,
                     Poll::Pending => Err(NodeError::Silent(self.timeout)),
-                    Poll::Ready(Err(error)) => Err(error),
-                    Poll::Ready(Ok(reply)) => match handshake.handle_reply(&reply) {
-                        Ok(None) => continue,
-                        Ok(Some(server))
-                            if server.is_in_cluster && self.endpoint.topology().is_none() =>
-                        {
-                            Err(NodeError::Mode("cluster".to_owned()))
+                    Poll::Ready(Err(error)) => Err(error.in_handshake()),
+                    Poll::Ready(Ok(reply)) => {
+                        match handshake.handle_reply(&reply, &mut stream.output) {
+                            Ok(None) => {
+                                if !stream.unsent().is_empty() {
+                                    // Another command takes another round trip.
+                                    *deadline = now.plus(span_of(self.timeout));
+                                }
+                                continue;
+                            }
+                            Ok(Some(server))
+                                if server.is_in_cluster && self.endpoint.topology().is_none() =>
+                            {
+                                Err(NodeError::Mode("cluster".to_owned()))
+                            }
+                            Ok(Some(server)) => Ok(ConnectionEvent::Up(Box::new(server))),
+                            Err(error) => Err(error),
                         }
-                        Ok(Some(server)) => Ok(ConnectionEvent::Up(Box::new(server))),
-                        Err(error) => Err(error),
-                    },
+                    }
                 },
                 State::Up { stream, received_reply, .. } => {
                     let reply = ready!(stream.poll(cx));
@@ -317,7 +331,11 @@ impl Connection {
                 None
             }
             ("MOVED", Discovery::Cluster { topology, shard: Some(shard) }) => {
-                (!topology.slot_moved(*shard, details)).then_some(Redirection::Reconnect)
+                // A former primary refers to the owner of a slot that its shard imports, so the reply
+                // does not show that it was replaced.
+                let is_replaced =
+                    topology.primary(*shard).as_ref().map(display_address) != self.server;
+                (!topology.slot_moved(*shard, details) || is_replaced).then_some(Redirection::Reconnect)
             }
             ("ASK", Discovery::Cluster { topology, shard: Some(shard) }) => {
                 topology.slot_is_moving(*shard, details).map(Redirection::Ask)

@@ -68,7 +68,7 @@ pub(crate) async fn open(
 }
 
 /// The error for a socket that is not open after `waited`. `announced` is the primary, if known.
-pub(super) fn no_answer(
+pub(crate) fn no_answer(
     endpoint: &Endpoint,
     announced: Option<&ConnectionAddr>,
     waited: Duration,
@@ -304,7 +304,7 @@ async fn exchange(stream: &mut BufferedStream, command: &redis::Cmd) -> Result<V
 }
 
 /// Sends what is queued and waits for a reply. Nothing is lost if the future is dropped.
-pub(super) async fn next_reply(stream: &mut BufferedStream) -> Result<Value, NodeError> {
+pub(crate) async fn next_reply(stream: &mut BufferedStream) -> Result<Value, NodeError> {
     poll_fn(|cx| {
         stream.on_wake();
         stream.poll(cx)

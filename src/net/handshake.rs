@@ -3,12 +3,18 @@
 //!
 //! The kernel accepts connections even for a stopped server process, so a connection counts as up
 //! only after the last reply.
+//!
+//! Some commands follow only if the first replies call for them, because each that the user may not run
+//! leaves an entry in `ACL LOG`.
 
-use redis::{RedisConnectionInfo, Value};
+use std::collections::VecDeque;
+
+use redis::{RedisConnectionInfo, ToRedisArgs, Value};
 
 use crate::connect_error::NodeError;
 use crate::key::Key;
 use crate::net::resp;
+use crate::prefix::Prefix;
 use crate::protocol::process::ServerIdentity;
 
 /// What the handshake found out. Optional fields are `None` if the user lacks the permission to
@@ -21,6 +27,10 @@ pub struct ServerInfo {
     pub may_kill: bool,
     /// The `run_id` of the server process.
     pub run_id: Option<String>,
+    /// Its `process_id`.
+    pub process_id: Option<String>,
+    /// Whether it lacks the marker that this client has loaded on an earlier connection.
+    pub lacks_marker: bool,
     /// The uptime of the server process, in whole seconds.
     pub uptime_s: Option<i64>,
     /// The `master_replid`, which identifies the data of the server.
@@ -68,7 +78,12 @@ impl ServerInfo {
                        TTL",
             });
         }
-        if !self.capabilities.scripts {
+        if !self.capabilities.scripts && !self.capabilities.set_ifeq {
+            missing.push(MissingPermission {
+                rules: "+@scripting",
+                lost: "leases cannot be renewed, because the server has no SET IFEQ",
+            });
+        } else if !self.capabilities.scripts {
             missing.push(MissingPermission {
                 rules: "+@scripting",
                 lost: "releases do not notify waiting clients (wake_up), and leases are lost while the \
@@ -93,8 +108,7 @@ pub struct Capabilities {
     pub extend_sha: Option<String>,
 }
 
-/// A command that deletes a key if it has a certain value. Most servers with such a command also
-/// have `SET IFEQ`. If one refuses that, the connection changes to the extend script.
+/// A command that deletes a key if it has a certain value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Delete {
     /// `DELIFEQ`, since Valkey 9.0.
@@ -117,10 +131,6 @@ impl Capabilities {
             Key::Several(_) => self.scripts,
         }
     }
-
-    fn use_command(&mut self, delete: Delete) {
-        (self.delete, self.set_ifeq) = (Some(delete), true);
-    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -140,6 +150,13 @@ enum Command {
     /// Of a key that never exists, like the next one.
     DelIfEq,
     DelEx,
+    SetIfEq,
+    /// For servers that run no script without a key, like the next one.
+    EvalWithKey,
+    EvalShaWithKey,
+    /// Tells the role and the mode. Unlike `INFO` and `ROLE`, no ACL can forbid it.
+    Hello,
+    Role,
     /// Runs the marker of an earlier connection, if the server process has it.
     RunMarker,
     Ping,
@@ -167,11 +184,14 @@ impl ServerInfo {
         for line in info.lines() {
             match line.trim_end().split_once(':') {
                 Some(("run_id", id)) => self.run_id = Some(id.to_string()),
+                Some(("process_id", id)) => self.process_id = Some(id.to_string()),
                 Some(("uptime_in_seconds", seconds)) => {
                     self.uptime_s = seconds.parse().ok();
                 }
-                Some(("redis_mode" | "server_mode", "cluster")) => self.is_in_cluster = true,
-                Some(("redis_mode" | "server_mode", mode)) if mode != "standalone" => {
+                Some(("mode" | "redis_mode" | "server_mode", "cluster")) => {
+                    self.is_in_cluster = true
+                }
+                Some(("mode" | "redis_mode" | "server_mode", mode)) if mode != "standalone" => {
                     return Err(NodeError::Mode(mode.to_string()));
                 }
                 // It would accept writes if `replica-read-only` were off, and then forget them.
@@ -202,8 +222,11 @@ impl Command {
             Command::ClientKill => "CLIENT KILL",
             Command::Info(_) => "INFO",
             Command::ScriptLoad => "SCRIPT LOAD",
-            Command::Eval => "EVAL",
-            Command::EvalSha => "EVALSHA",
+            Command::Eval | Command::EvalWithKey => "EVAL",
+            Command::EvalSha | Command::EvalShaWithKey => "EVALSHA",
+            Command::SetIfEq => "SET",
+            Command::Hello => "HELLO",
+            Command::Role => "ROLE",
             Command::DelIfEq => "DELIFEQ",
             Command::DelEx => "DELEX",
             Command::RunMarker => "EVALSHA",
@@ -223,8 +246,7 @@ pub(crate) fn auth(login: &RedisConnectionInfo) -> Option<redis::Cmd> {
     Some(auth)
 }
 
-/// A key that never exists, because it is never set.
-const NO_KEY: &str = "leasehold:handshake";
+const NO_ARGUMENTS: &[&str] = &[];
 
 /// The SHA-1 of no script.
 const NO_SCRIPT: &str = "0000000000000000000000000000000000000000";
@@ -232,8 +254,12 @@ const NO_SCRIPT: &str = "0000000000000000000000000000000000000000";
 #[derive(Debug)]
 pub(crate) struct Handshake {
     /// The commands without a reply, in the order sent.
-    unanswered: std::vec::IntoIter<Command>,
+    unanswered: VecDeque<Command>,
     server: ServerInfo,
+    /// The extend script.
+    script: &'static str,
+    /// A key that never exists.
+    probe_key: String,
     /// The SHA-1 of the marker.
     marker: Option<String>,
     /// Why leases cannot be released, unless there is another way.
@@ -241,56 +267,61 @@ pub(crate) struct Handshake {
 }
 
 impl Handshake {
-    /// Writes all commands of the handshake to `out`. `marker` is the SHA-1 of a
+    /// Writes the first commands of the handshake to `out`. `marker` is the SHA-1 of a
     /// [marker](crate::net::scripts::marker) that this client has loaded on an earlier connection.
     pub(crate) fn start(
         login: &RedisConnectionInfo,
-        script: &str,
+        script: &'static str,
+        prefix: &Prefix,
         marker: Option<&str>,
         out: &mut Vec<u8>,
     ) -> Self {
-        let mut commands = Vec::new();
+        let mut handshake = Handshake {
+            unanswered: VecDeque::new(),
+            server: ServerInfo::default(),
+            script,
+            probe_key: prefix.probe_key(),
+            marker: marker.map(str::to_owned),
+            refusal: None,
+        };
         if let Some(auth) = auth(login) {
             auth.write_packed_command(out);
-            commands.push(Command::Auth);
+            handshake.unanswered.push_back(Command::Auth);
         }
         if login.db() != 0 {
-            redis::cmd("SELECT").arg(login.db()).write_packed_command(out);
-            commands.push(Command::Select);
+            handshake.send(Command::Select, login.db(), out);
         }
-        redis::cmd("CLIENT").arg("ID").write_packed_command(out);
-        resp::kill(out, i64::MAX);
-        commands.extend([Command::ClientId, Command::ClientKill]);
+        handshake.send(Command::ClientId, NO_ARGUMENTS, out);
+        handshake.send(Command::ClientKill, ("ID", i64::MAX), out);
         for section in ["server", "replication", "memory"] {
-            redis::cmd("INFO").arg(section).write_packed_command(out);
-            commands.push(Command::Info(section));
+            handshake.send(Command::Info(section), section, out);
         }
-        resp::load_script(out, script);
-        redis::cmd("EVAL").arg(script).arg(0).write_packed_command(out);
-        redis::cmd("EVALSHA").arg(NO_SCRIPT).arg(0).write_packed_command(out);
-        redis::cmd("DELIFEQ").arg(NO_KEY).arg("").write_packed_command(out);
-        redis::cmd("DELEX").arg(NO_KEY).arg("IFEQ").arg("").write_packed_command(out);
-        commands.extend([
-            Command::ScriptLoad,
-            Command::Eval,
-            Command::EvalSha,
-            Command::DelIfEq,
-            Command::DelEx,
-        ]);
+        handshake.send(Command::ScriptLoad, script, out);
+        handshake.send(Command::Eval, (script, 0), out);
+        handshake.send(Command::EvalSha, (NO_SCRIPT, 0), out);
+        handshake.send(Command::DelIfEq, (prefix.probe_key(), ""), out);
+        handshake.send(Command::DelEx, (prefix.probe_key(), "IFEQ", ""), out);
         if let Some(marker) = marker {
-            redis::cmd("EVALSHA").arg(marker).arg(0).write_packed_command(out);
-            commands.push(Command::RunMarker);
+            handshake.send(Command::RunMarker, (marker, 0), out);
         }
-        redis::cmd("PING").write_packed_command(out);
-        commands.push(Command::Ping);
-        let marker = marker.map(str::to_owned);
-        let unanswered = commands.into_iter();
-        Handshake { unanswered, server: ServerInfo::default(), marker, refusal: None }
+        handshake.send(Command::Ping, NO_ARGUMENTS, out);
+        handshake
     }
 
-    /// Handles one reply. Returns the server information after the last one.
-    pub(crate) fn handle_reply(&mut self, reply: &Value) -> Result<Option<ServerInfo>, NodeError> {
-        let Some(command) = self.unanswered.next() else {
+    fn send(&mut self, command: Command, arguments: impl ToRedisArgs, out: &mut Vec<u8>) {
+        let name: Vec<_> = command.name().split(' ').collect();
+        redis::Cmd::new().arg(name).arg(arguments).write_packed_command(out);
+        self.unanswered.push_back(command);
+    }
+
+    /// Handles one reply, and writes to `out` what it calls for. Returns the server information after
+    /// the last one.
+    pub(crate) fn handle_reply(
+        &mut self,
+        reply: &Value,
+        out: &mut Vec<u8>,
+    ) -> Result<Option<ServerInfo>, NodeError> {
+        let Some(command) = self.unanswered.pop_front() else {
             return Err(NodeError::Protocol);
         };
         if matches!(reply, Value::ServerError(_)) {
@@ -298,7 +329,8 @@ impl Handshake {
         } else {
             self.handle_result(command, reply)?;
         }
-        if !self.unanswered.as_slice().is_empty() {
+        self.follow_up(command, reply, out);
+        if !self.unanswered.is_empty() {
             return Ok(None);
         }
         let Capabilities { delete, scripts, .. } = self.server.capabilities;
@@ -308,10 +340,37 @@ impl Handshake {
         }
     }
 
+    /// Sends the command that settles what this reply leaves open.
+    fn follow_up(&mut self, command: Command, reply: &Value, out: &mut Vec<u8>) {
+        let key = self.probe_key.clone();
+        match (command, reply) {
+            (Command::Info("replication"), _) if !resp::text(reply).contains("role:") => {
+                self.send(Command::Hello, 2, out);
+            }
+            (Command::Hello, _) if !hello_as_info(reply).contains("role:") => {
+                self.send(Command::Role, NO_ARGUMENTS, out);
+            }
+            (Command::Eval, _) if is_unsupported(reply) => {
+                self.send(Command::EvalWithKey, (self.script, 1, key, "", 1), out);
+            }
+            (Command::EvalSha, _) if is_unsupported(reply) => {
+                self.send(Command::EvalShaWithKey, (NO_SCRIPT, 1, key), out);
+            }
+            (Command::DelIfEq | Command::DelEx, Value::Int(_)) => {
+                self.send(Command::SetIfEq, (key, "", "IFEQ", "", "PX", 1, "GET"), out);
+            }
+            _ => {}
+        }
+    }
+
     fn handle_result(&mut self, command: Command, reply: &Value) -> Result<(), NodeError> {
         let ServerInfo { connection_id, may_kill, run_id, capabilities, .. } = &mut self.server;
         match command {
-            Command::Auth | Command::Select | Command::EvalSha | Command::Ping => {}
+            Command::Auth
+            | Command::Select
+            | Command::EvalSha
+            | Command::EvalShaWithKey
+            | Command::Ping => {}
             Command::ClientId => {
                 let Value::Int(id) = reply else {
                     return Err(NodeError::Protocol);
@@ -320,10 +379,22 @@ impl Handshake {
             }
             Command::ClientKill => *may_kill = true,
             Command::Info(_) => self.server.read_info(&resp::text(reply))?,
+            Command::Hello => self.server.read_info(&hello_as_info(reply))?,
+            Command::Role => {
+                match reply.as_sequence().and_then(<[_]>::first).map(resp::text).as_deref() {
+                    None | Some("master") => {}
+                    Some(mode @ "sentinel") => return Err(NodeError::Mode(mode.to_owned())),
+                    Some(_) => return Err(NodeError::Replica),
+                }
+            }
             Command::ScriptLoad => capabilities.extend_sha = Some(resp::text(reply)),
-            Command::Eval => capabilities.scripts = true,
-            Command::DelIfEq => capabilities.use_command(Delete::DelIfEq),
-            Command::DelEx => capabilities.use_command(Delete::DelEx),
+            Command::Eval | Command::EvalWithKey => capabilities.scripts = true,
+            Command::DelIfEq => capabilities.delete = Some(Delete::DelIfEq),
+            Command::DelEx => capabilities.delete = Some(Delete::DelEx),
+            // A server that answers `OK` has ignored the condition.
+            Command::SetIfEq => {
+                capabilities.set_ifeq = matches!(reply, Value::Nil | Value::BulkString(_))
+            }
             Command::RunMarker => {
                 if matches!(reply, Value::BulkString(_)) && run_id.is_none() {
                     *run_id = self.marker.take();
@@ -337,29 +408,34 @@ impl Handshake {
     /// usable.
     fn handle_error(&mut self, command: Command, reply: &Value) -> Result<(), NodeError> {
         let text = resp::text_without_arguments(reply);
-        let is_unknown = text.starts_with("ERR");
-        let is_about_key = text.contains("access a key");
-        // ElastiCache Serverless runs only scripts with keys, as those of leases are. Trying one here
-        // would leave a denial in `ACL LOG` for every user who is limited to some keys.
-        let needs_key = text.contains("without any input keys");
-        let is_unavailable = resp::is_unavailable(reply) && !needs_key;
+        let is_unsupported = is_unsupported(reply);
+        // `NOPERM` is the code both for commands and for keys.
+        let is_about_key = text.contains("access a key") || text.contains("of the keys");
+        let is_unavailable = resp::is_unavailable(reply) && !is_about_key;
         let refusal = NodeError::Refused { command: command.name(), reply: text };
         let capabilities = &mut self.server.capabilities;
         match command {
             Command::Auth | Command::Select => return Err(refusal),
-            Command::RunMarker => {}
-            Command::DelIfEq | Command::DelEx if is_unknown => {}
-            Command::Eval | Command::DelIfEq | Command::DelEx
-                if is_unavailable && !is_about_key =>
-            {
-                self.refusal = Some(refusal);
+            Command::RunMarker => self.server.lacks_marker = resp::is_noscript(reply),
+            Command::Eval | Command::EvalSha | Command::DelIfEq | Command::DelEx
+                if is_unsupported => {}
+            Command::Eval | Command::EvalWithKey if is_unavailable => {
+                self.refusal.get_or_insert(refusal);
             }
+            Command::DelIfEq | Command::DelEx if is_unavailable => self.refusal = Some(refusal),
             // The user may run the command, but not now or not for this key.
-            Command::Eval => capabilities.scripts = true,
-            Command::DelIfEq => capabilities.use_command(Delete::DelIfEq),
-            Command::DelEx => capabilities.use_command(Delete::DelEx),
-            Command::EvalSha if is_unavailable => capabilities.extend_sha = None,
-            Command::EvalSha => {}
+            Command::Eval | Command::EvalWithKey => capabilities.scripts = true,
+            Command::DelIfEq | Command::DelEx => {
+                capabilities.delete =
+                    Some(if command == Command::DelEx { Delete::DelEx } else { Delete::DelIfEq });
+                // A probe would fail in the same way, so the first renewal tries it.
+                capabilities.set_ifeq = true;
+            }
+            Command::SetIfEq => capabilities.set_ifeq = !is_unsupported,
+            Command::EvalSha | Command::EvalShaWithKey if is_unavailable => {
+                capabilities.extend_sha = None
+            }
+            Command::EvalSha | Command::EvalShaWithKey | Command::Hello | Command::Role => {}
             _ if !is_unavailable => return Err(refusal),
             Command::ClientId
             | Command::ClientKill
@@ -369,4 +445,15 @@ impl Handshake {
         }
         Ok(())
     }
+}
+
+/// Whether the server lacks the command or this form of it, in whatever words.
+fn is_unsupported(reply: &Value) -> bool {
+    matches!(reply, Value::ServerError(error) if error.code() == "ERR")
+}
+
+/// The fields in the reply to `HELLO`, as lines of `INFO`.
+fn hello_as_info(reply: &Value) -> String {
+    let fields = reply.as_map_iter().into_iter().flatten();
+    fields.map(|(name, value)| resp::text(name) + ":" + &resp::text(value) + "\n").collect()
 }

@@ -205,6 +205,8 @@ impl State {
             // An `ASK` has already named the new primary.
             (Some(shard), Some(known)) => {
                 self.primaries.swap(shard, known);
+                // Leases that followed it would now wait for the old primary.
+                self.version += 1;
                 shard
             }
             (None, Some(known)) => known,

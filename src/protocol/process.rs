@@ -66,6 +66,10 @@ pub struct Process<P> {
     report_requested_at: Option<Micros>,
     /// When the process behind the last connection answered for the last time.
     last_answer: Option<Micros>,
+    /// See [`describe`](Self::describe).
+    features: Option<P>,
+    /// Whether the process of the next connection looks like that of the last one.
+    looks_same: bool,
     started: Micros,
     counts_from: Micros,
     /// Client ids of failed connections on which a command may still run.
@@ -94,6 +98,8 @@ impl<P: PartialEq> Process<P> {
             hello_read_at: Micros::default(),
             report_requested_at: None,
             last_answer: None,
+            features: None,
+            looks_same: false,
             started: Micros::default(),
             counts_from: Micros(i64::MIN),
             failed_connections: Vec::new(),
@@ -155,6 +161,21 @@ impl<P: PartialEq> Process<P> {
         self.report_requested_at = Some(at);
     }
 
+    /// Call this before [`connected`](Self::connected) to recognize a process that reports no identity.
+    /// `features` never change in one process, but another may have the same, like a process id.
+    /// `is_other` is whether something else shows that the process has changed.
+    pub fn describe(&mut self, features: P, is_other: bool) {
+        self.looks_same = !is_other && self.features.as_ref() == Some(&features);
+        self.features = Some(features);
+    }
+
+    /// Whether the process was running when the last connection answered, so that it has not restarted.
+    fn is_older_than_last_answer(&self, now: Micros) -> bool {
+        let uptime =
+            certain_uptime_s(self.hello.uptime_s.unwrap_or(0).max(0)).saturating_mul(SECOND);
+        self.last_answer.is_some_and(|last| uptime > now.since(last))
+    }
+
     /// Call this for every new connection, before a command is sent on it.
     pub fn connected(&mut self, now: Micros, hello: ServerIdentity<P>) -> Change {
         let data_loss = self.data_loss(now, &hello);
@@ -174,7 +195,14 @@ impl<P: PartialEq> Process<P> {
                 self.failed_connections.clear();
             }
         }
-        let data_loss = if same == Some(true) {
+        // Without an identity, an uptime that continues the last one rules out a restart. That is enough
+        // for the restart guard, but not to kill connections.
+        let has_kept_running = core::mem::take(&mut self.looks_same)
+            && before.uptime_s.is_some()
+            && before.data == self.hello.data
+            && data_loss.is_none()
+            && self.is_older_than_last_answer(now);
+        let data_loss = if same.unwrap_or(has_kept_running) {
             // Otherwise, what was known about the process stays true, whatever its clock shows now.
             if data_loss.is_some_and(|it| !matches!(it, DataLoss::ClockStep(..=0))) {
                 self.ignore_if_younger(0, now);
@@ -212,9 +240,8 @@ impl<P: PartialEq> Process<P> {
         // A process cannot have started before its predecessor's last answer. If it says so, its
         // clock was changed after its start, or a failover has promoted another server. Either may
         // have lost a lock that was granted a moment ago.
-        let oldest = self.last_answer.map_or(Span::MAX, |last| now.since(last));
         let uptime = certain_uptime_s(reported_s).saturating_mul(SECOND);
-        let is_possible = uptime <= oldest;
+        let is_possible = !self.is_older_than_last_answer(now);
         self.ignore_if_younger(if is_possible { reported_s } else { 0 }, now);
         // A former replica may have been promoted just now.
         let primary_for = if self.hello.was_replica { 0 } else { uptime };
@@ -346,6 +373,30 @@ mod tests {
             let change = node.connected(Micros(100 * SECOND), hello('b', uptime_s, 1));
             assert_eq!(change, new_process(data_loss));
             assert_eq!(node.counts_from(), Micros(counts_from_s * SECOND), "{uptime_s}");
+        }
+    }
+
+    #[test]
+    fn without_an_identity_a_process_counts_on_only_if_everything_fits() {
+        let report = |data, uptime_s| ServerIdentity { process: None, ..hello(data, uptime_s, 1) };
+        for (second, features, is_other, last_answer_s, counts) in [
+            (report('a', 10), 'p', false, 9, true),
+            (report('a', 10), 'q', false, 9, false),
+            (report('a', 10), 'p', true, 9, false),
+            (report('b', 10), 'p', false, 9, false),
+            (report('a', 20), 'p', false, 9, false),
+            (report('a', 0), 'p', false, 9, false),
+            // It may have restarted right after the first connection.
+            (report('a', 10), 'p', false, 0, false),
+        ] {
+            let mut node = Process::new(Some(MAX_TTL), Some(Micros(0)));
+            node.describe('p', false);
+            node.connected(Micros(0), report('a', 0));
+            node.disconnected(Micros(last_answer_s * SECOND), true);
+            node.describe(features, is_other);
+            node.connected(Micros(10 * SECOND), second);
+            assert_eq!(node.counts_from() <= Micros(0), counts, "{second:?} {features} {is_other}");
+            assert!(node.kill().is_empty());
         }
     }
 

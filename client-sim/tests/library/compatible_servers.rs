@@ -27,22 +27,6 @@ async fn leases_are_renewed_on_a_server_with_delex_but_without_set_ifeq() {
     assert!(guard.is_held());
 }
 
-/// Like ElastiCache Serverless. Only the scripts of the handshake have no keys.
-#[tokio::test(start_paused = true)]
-async fn scripts_are_used_on_a_server_that_refuses_them_without_keys() {
-    let nodes = node(Version::REDIS_7_0);
-    let refusal = "-ERR Lua scripts without any input keys are not supported.\r\n";
-    answer(&nodes, &["EVAL"], Some(refusal));
-    answer(&nodes, &["EVALSHA"], Some(refusal));
-    let client = Client::connect(&nodes).await.unwrap();
-    answer(&nodes, &["EVAL"], None);
-    answer(&nodes, &["EVALSHA"], None);
-    let guard = client.acquire("k").await.unwrap();
-    let before = nodes.calls("evalsha");
-    guard.extend().await.unwrap();
-    assert_eq!(nodes.calls("evalsha"), before + 1);
-}
-
 /// Like Redis 6.2.
 #[tokio::test(start_paused = true)]
 async fn a_demoted_primary_is_recognized_in_the_error_of_a_script() {

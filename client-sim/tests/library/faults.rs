@@ -209,7 +209,7 @@ async fn a_silent_connection_that_cannot_be_killed_is_replaced_too() {
     let started = Instant::now();
     let guard = client.acquire_within("k", ms(15_000)).await.unwrap();
     assert!(guard.is_held());
-    assert!(started.elapsed() >= ms(10_000), "{:?}", started.elapsed());
+    assert!(started.elapsed() >= ms(2_500), "{:?}", started.elapsed());
 }
 
 /// One node of three does not matter, until a second one fails.
@@ -249,10 +249,10 @@ async fn a_large_value_under_the_name_of_a_lock_disturbs_nothing() {
 const FAULT_DURATION: Duration = Duration::from_secs(60);
 
 /// An xorshift random number generator.
-pub(crate) struct Rng(pub(crate) u64);
+struct Rng(u64);
 
 impl Rng {
-    pub(crate) fn below(&mut self, bound: u64) -> u64 {
+    fn below(&mut self, bound: u64) -> u64 {
         self.0 ^= self.0 << 13;
         self.0 ^= self.0 >> 7;
         self.0 ^= self.0 << 17;

@@ -63,10 +63,15 @@ async fn an_acquisition_fails_without_permission_for_it() {
 
 #[tokio::test(start_paused = true)]
 async fn an_acquisition_fails_at_a_read_only_address() {
-    // Without permission for INFO, the client learns it only from the reply to its first command.
-    let user = || User::new("default", "on nopass ~* &* +@all -info").unwrap();
+    // Without INFO, ROLE and HELLO, the client learns it only from the reply to its first command.
+    let user = || User::new("default", "on nopass ~* &* +@all -info -role").unwrap();
     let nodes = two_nodes_with(|| Options { users: vec![user()], ..Options::default() });
-    (0..2).for_each(|node| nodes.server(node, |server, _| server.set_state(State::Replica)));
+    for node in 0..2 {
+        nodes.server(node, |server, _| {
+            server.set_state(State::Replica);
+            server.answer(&["HELLO"], Some("-ERR unknown command\r\n"));
+        });
+    }
     let client = Client::builder().nodes(&nodes).restart_guard(false).connect().await.unwrap();
     let error = failure(&client).await;
     assert!(error.contains("READONLY") && error.contains("address of the primary"), "{error}");

@@ -150,16 +150,17 @@ fn states_refuse_commands() {
 fn open(test: &mut Test, id: ConnectionId) -> ServerInfo {
     let login = redis::RedisConnectionInfo::default();
     let mut bytes = Vec::new();
-    let mut handshake = Handshake::start(&login, crate::net::scripts::EXTEND, None, &mut bytes);
-    test.server.receive(test.now, id, &bytes);
+    let prefix = crate::prefix::Prefix::default();
+    let mut handshake =
+        Handshake::start(&login, crate::net::scripts::EXTEND, &prefix, None, &mut bytes);
     let mut replies = Vec::new();
-    test.server.take_output(id, &mut replies);
-    let mut rest = replies.as_slice();
     loop {
-        let (reply, length) = resp::parse(rest).unwrap().unwrap();
-        rest = &rest[length..];
-        if let Some(info) = handshake.handle_reply(&reply).unwrap() {
-            assert_eq!(rest, b"");
+        test.server.receive(test.now, id, &std::mem::take(&mut bytes));
+        test.server.take_output(id, &mut replies);
+        let (reply, length) = resp::parse(&replies).unwrap().unwrap();
+        replies.drain(..length);
+        if let Some(info) = handshake.handle_reply(&reply, &mut bytes).unwrap() {
+            assert_eq!(replies, b"");
             return info;
         }
     }

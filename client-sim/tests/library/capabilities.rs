@@ -1,0 +1,135 @@
+//! What a server can do is tried, and what it does not promise is not assumed.
+
+use leasehold::Client;
+use leasehold::testing::Nodes;
+use leasehold::testing::server::{Options, State, User, Version};
+use tokio::time::sleep;
+
+use crate::{get, ms};
+
+fn node(version: Version, rules: &str) -> Nodes {
+    let user = User::new("default", &format!("on nopass &* +@all {rules}")).unwrap();
+    Nodes::with_options([Options { version, users: vec![user], ..Options::default() }])
+}
+
+fn answer(nodes: &Nodes, request: &[&str], reply: Option<&str>) {
+    (0..nodes.len()).for_each(|node| nodes.server(node, |server, _| server.answer(request, reply)));
+}
+
+const UNSUPPORTED: Option<&str> = Some("-ERR not like this\r\n");
+
+#[tokio::test(start_paused = true)]
+async fn set_ifeq_is_tried_on_an_internal_key_or_else_by_the_first_renewal() {
+    for (prefix, is_probed) in [("app:", true), ("forbidden:", false)] {
+        let nodes = node(Version::REDIS_8_6, "~app:*");
+        answer(&nodes, &["SET", "app:handshake"], UNSUPPORTED);
+        let client =
+            Client::builder().nodes(&nodes).internal_prefix(prefix).connect().await.unwrap();
+        let guard = client.acquire("app:k").await.unwrap();
+        answer(&nodes, &["SET", "app:k", &get(&nodes, 0, "app:k").unwrap(), "IFEQ"], UNSUPPORTED);
+        assert_eq!(guard.extend().await.is_ok(), is_probed);
+        guard.extend().await.unwrap();
+    }
+}
+
+/// Like ElastiCache Serverless.
+#[tokio::test(start_paused = true)]
+async fn scripts_that_are_refused_without_a_key_are_tried_with_one() {
+    for keys in ["~*", "~k"] {
+        let nodes = node(Version::REDIS_7_0, keys);
+        nodes.set_delay(|_| ms(10));
+        let refuse_first_scripts = async {
+            answer(&nodes, &["EVAL"], UNSUPPORTED);
+            answer(&nodes, &["EVALSHA"], UNSUPPORTED);
+            while nodes.calls("ping") == 0 {
+                sleep(ms(1)).await;
+            }
+            answer(&nodes, &["EVAL"], None);
+            answer(&nodes, &["EVALSHA"], None);
+        };
+        let (client, ()) = tokio::join!(Client::connect(&nodes), refuse_first_scripts);
+        let client = client.unwrap();
+        assert_eq!(nodes.calls("ping"), 1, "the first connection is used");
+        let guard = client.acquire("k").await.unwrap();
+        let before = nodes.calls("evalsha");
+        guard.extend().await.unwrap();
+        assert_eq!(nodes.calls("evalsha"), before + 1);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replica_is_recognized_without_info() {
+    for (rules, hello) in [("~* -@dangerous", None), ("~* -info", UNSUPPORTED)] {
+        let nodes = node(Version::REDIS_7_0, rules);
+        answer(&nodes, &["HELLO"], hello);
+        Client::connect(&nodes).await.unwrap();
+        nodes.server(0, |server, _| server.set_state(State::Replica));
+        let error = Client::connect(&nodes).await.unwrap_err().to_string();
+        assert!(error.contains("is a replica"), "{error}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_client_id_a_lease_survives_a_silent_connection() {
+    for ttl in [ms(1_000), ms(10_000)] {
+        let nodes = node(Version::REDIS_7_0, "~* -client|id");
+        let client = Client::builder().nodes(&nodes).ttl(ttl).connect().await.unwrap();
+        let guard = client.acquire("k").await.unwrap();
+        nodes.silence_connections(0);
+        sleep(ttl * 3).await;
+        assert!(guard.is_held(), "{ttl:?}");
+    }
+}
+
+/// Like Kvrocks, where a marker script proves nothing either.
+#[tokio::test(start_paused = true)]
+async fn without_a_run_id_a_new_connection_is_no_restart() {
+    for (process_id, uptime_s, counts) in [(7, 1_010, true), (8, 1_010, false), (7, 0, false)] {
+        let nodes = node(Version::REDIS_7_0, "~* -script");
+        let report = |process_id, uptime_s| {
+            let info = format!("process_id:{process_id}\r\nuptime_in_seconds:{uptime_s}\r\n");
+            answer(&nodes, &["INFO"], Some(&format!("${}\r\n{info}\r\n", info.len())));
+        };
+        report(7, 1_000);
+        let client = Client::builder().nodes(&nodes).restart_guard(true).connect().await.unwrap();
+        sleep(ms(10_000)).await;
+        report(process_id, uptime_s);
+        nodes.reset_connections(0);
+        sleep(ms(100)).await;
+        assert_eq!(client.try_acquire("k").await.is_ok(), counts);
+    }
+}
+
+/// Like twemproxy.
+#[tokio::test(start_paused = true)]
+async fn a_connection_that_is_closed_in_the_handshake_points_to_a_proxy() {
+    let nodes = Nodes::start(1);
+    answer(&nodes, &["PING"], Some(""));
+    let close = async {
+        sleep(ms(10)).await;
+        nodes.reset_connections(0);
+    };
+    let builder = Client::builder().nodes(&nodes).connect_timeout(ms(15));
+    let error = tokio::join!(builder.connect(), close).0.unwrap_err().to_string();
+    assert!(error.contains("proxy"), "{error}");
+}
+
+/// Behind one address, the counter's shard may have answered before the previous holder came.
+#[tokio::test(start_paused = true)]
+async fn tokens_grow_if_the_count_overtakes_the_lock() {
+    for count in [1, 3] {
+        let nodes = Nodes::start(count);
+        let client = Client::connect(&nodes).await.unwrap();
+        let lock = client.lock("k").fenced();
+        let earlier = lock.acquire().await.unwrap().fencing_token();
+        sleep(ms(100)).await;
+        nodes.set_delay(|_| ms(10));
+        answer(&nodes, &["XADD"], Some("$3\r\n1-0\r\n"));
+        let end_of_overtaking = async {
+            sleep(ms(15)).await;
+            answer(&nodes, &["XADD"], None);
+        };
+        let later = tokio::join!(lock.acquire(), end_of_overtaking).0.unwrap().fencing_token();
+        assert!(later > earlier, "{later} after {earlier}");
+    }
+}
