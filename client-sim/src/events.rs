@@ -53,7 +53,7 @@ impl EventCheck {
     }
 
     fn has_fault(&self, node: usize, kind: FaultKind) -> bool {
-        self.monitor.plan().faults.iter().any(|fault| fault.node == node && fault.kind == kind)
+        self.monitor.plan().faults_of(node).any(|fault| fault.kind == kind)
     }
 
     /// A server that has restarted since the client connected must be ignored for `max_ttl`. This
@@ -64,6 +64,10 @@ impl EventCheck {
             return;
         }
         let plan = self.monitor.plan();
+        // Clients of a deployment use no guard.
+        if plan.deployment.is_some() {
+            return;
+        }
         let now_ms = self.monitor.now_ms();
         let faults = plan.faults.iter().filter(|fault| fault.node == node);
         let last_restart = faults

@@ -11,6 +11,7 @@ use leasehold_world::enum_table;
 use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, sleep_until};
 
+use crate::deployment::operator::{self, Operator};
 use crate::monitor::Monitor;
 use crate::plan::{Plan, is_default};
 use crate::rng::Rng;
@@ -21,11 +22,14 @@ use crate::rng::Rng;
 pub struct Fault {
     /// What happens.
     pub kind: FaultKind,
-    /// The number of the node.
+    /// The number of the node, or of a server of the [`Deployment`](crate::Deployment).
     pub node: usize,
     /// The only client that a partition affects. Other faults affect all clients.
     #[serde(default, skip_serializing_if = "is_default")]
     pub client: Option<usize>,
+    /// The key whose hash slot moves. Other faults have none.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub key: Option<u8>,
     /// When it begins.
     pub at_ms: u64,
     /// How long it lasts.
@@ -74,12 +78,44 @@ enum_table! {
     Busy          "busy";
     /// The wall clock of the server jumps forward, and back at the end.
     Jump          "jump";
+    /// This replica is promoted, or another if it is the primary. With Sentinels, the old primary accepts
+    /// writes while the fault lasts, at least for 3 s. In a cluster it hands over at once, without a loss.
+    PlannedFailover "planned failover";
+    /// The primary crashes, and this replica is promoted, or another if it is the primary. From then on,
+    /// the old one is down while the fault lasts.
+    UnplannedFailover "unplanned failover";
+    /// Writes take as long to reach this replica as the fault lasts.
+    ReplicaLag    "replica lag";
+    /// Nothing that this Sentinel publishes arrives.
+    LostNotifications "lost notifications";
+    /// A hash slot moves key by key to the shard of this server, or to the next if it is there.
+    SlotMove      "slot move";
+    /// Like a slot move, but in the end the keys return and the owner keeps the slot.
+    CancelledSlotMove "cancelled slot move";
 }
 
 impl FaultKind {
     /// Whether the library must tolerate the fault. The plans of seeds contain no others.
     pub fn is_assumed(self) -> bool {
         self != FaultKind::Jump
+    }
+
+    /// The kinds that need no [`Deployment`](crate::Deployment).
+    pub(crate) fn of_independent_nodes() -> &'static [FaultKind] {
+        &FaultKind::ALL[..FaultKind::PlannedFailover as usize]
+    }
+
+    pub(crate) fn promotes(self) -> bool {
+        matches!(self, FaultKind::PlannedFailover | FaultKind::UnplannedFailover)
+    }
+
+    pub(crate) fn moves_slot(self) -> bool {
+        matches!(self, FaultKind::SlotMove | FaultKind::CancelledSlotMove)
+    }
+
+    /// Whether the [`Operator`] performs it.
+    pub(crate) fn is_operation(self) -> bool {
+        self.promotes() || self.moves_slot()
     }
 }
 
@@ -89,7 +125,10 @@ pub(crate) const DRIFT_PPM: i32 = 4_900;
 impl Fault {
     /// When its last effect on the network ends: messages can be as late as the fault lasts.
     pub(crate) fn over_ms(&self) -> u64 {
-        let is_slow = matches!(self.kind, FaultKind::Delay | FaultKind::LateExecution);
+        let is_slow = matches!(
+            self.kind,
+            FaultKind::Delay | FaultKind::LateExecution | FaultKind::ReplicaLag
+        );
         self.at_ms + if is_slow { 2 } else { 1 } * self.lasts_ms
     }
 }
@@ -103,12 +142,47 @@ pub(crate) const RESTART_GUARD_MS: u64 = 31_000;
 impl Plan {
     /// More than a round trip takes without faults.
     pub(crate) fn round_trip(&self) -> Duration {
-        Duration::from_millis(4 * self.delay_ms + 10)
+        // A reply can be behind two `WAIT`s.
+        let waiting = self.deployment.as_ref().filter(|it| it.awaited > 0);
+        Duration::from_millis(4 * self.delay_ms + 10 + waiting.map_or(0, |it| 2 * it.lag_ms))
+    }
+
+    /// When the last effect of a fault on the servers ends.
+    pub(crate) fn over_ms(&self, fault: &Fault) -> u64 {
+        match &self.deployment {
+            Some(deployment) if fault.kind.promotes() => {
+                fault.at_ms + deployment.failover_ms(fault)
+            }
+            Some(_) | None => fault.over_ms(),
+        }
+    }
+
+    /// The faults of a node. A deployment has those of all its servers.
+    pub(crate) fn faults_of(&self, node: usize) -> impl Iterator<Item = &Fault> {
+        self.faults.iter().filter(move |fault| fault.node == node || self.deployment.is_some())
     }
 
     /// Whether a node worked for this client the whole time.
     pub(crate) fn works(&self, node: usize, client: usize, from_ms: u64, to_ms: u64) -> bool {
-        let faults = self.faults.iter().filter(|fault| fault.node == node);
+        self.is_undisturbed(self.faults_of(node), client, from_ms, to_ms)
+    }
+
+    /// Whether a server of a deployment, in whatever role, answered this client the whole time.
+    pub(crate) fn reaches(&self, server: usize, client: usize, from_ms: u64, to_ms: u64) -> bool {
+        let faults = self.faults.iter().filter(|fault| {
+            fault.node == server && FaultKind::of_independent_nodes().contains(&fault.kind)
+        });
+        self.is_undisturbed(faults, client, from_ms, to_ms)
+    }
+
+    /// Whether none of `faults` affected this client in that time.
+    pub(crate) fn is_undisturbed<'a>(
+        &self,
+        faults: impl Iterator<Item = &'a Fault>,
+        client: usize,
+        from_ms: u64,
+        to_ms: u64,
+    ) -> bool {
         let disturbances = faults.map(|fault| self.disturbance(fault, client));
         // While a client is paused, no node works for it.
         let pauses = self.clients[client].pauses.iter();
@@ -123,10 +197,11 @@ impl Plan {
         let restricts =
             |other: &Fault| other.kind == FaultKind::Restricted && other.node == fault.node;
         let is_restricted = self.faults.iter().any(restricts);
-        let over_ms = fault.over_ms() + RECONNECT_MS;
+        let over_ms = self.over_ms(fault) + RECONNECT_MS;
         match fault.kind {
             FaultKind::Partition if fault.client.is_some_and(|other| other != client) => 0..0,
-            FaultKind::FastClock | FaultKind::SlowClock => 0..0,
+            FaultKind::FastClock | FaultKind::SlowClock | FaultKind::LostNotifications => 0..0,
+            FaultKind::Crash if self.deployment.is_some() => fault.at_ms..over_ms,
             FaultKind::Restricted => 0..self.clients[client].connects_ms + RESTART_GUARD_MS,
             _ if is_restricted => fault.at_ms..u64::MAX,
             FaultKind::Crash | FaultKind::Failover => fault.at_ms..over_ms + RESTART_GUARD_MS,
@@ -143,7 +218,12 @@ impl Plan {
             | FaultKind::Scripts
             | FaultKind::OutOfMemory
             | FaultKind::Loading
-            | FaultKind::Busy => fault.at_ms..over_ms,
+            | FaultKind::Busy
+            | FaultKind::ReplicaLag
+            | FaultKind::PlannedFailover
+            | FaultKind::UnplannedFailover
+            | FaultKind::SlotMove
+            | FaultKind::CancelledSlotMove => fault.at_ms..over_ms,
         }
     }
 }
@@ -164,14 +244,23 @@ impl FaultyNodes {
                 |fault: &Fault| fault.node == node && fault.kind == FaultKind::Restricted;
             plan.faults.iter().any(restricts)
         };
-        let is_restricted: Arc<[bool]> = (0..plan.nodes).map(is_restricted).collect();
+        let is_restricted: Arc<[bool]> = (0..plan.servers()).map(is_restricted).collect();
         let options = (0..).zip(is_restricted.iter());
-        let options =
-            options.map(|(number, &it)| server_options(it, plan.seed.wrapping_add(number)));
+        let options = options.map(|(number, &it)| {
+            let mut options = server_options(it, plan.seed.wrapping_add(number));
+            if let Some(deployment) = &plan.deployment {
+                let ahead_us = deployment.clock_ahead_ms(number as usize) as i64 * 1_000;
+                options.clock = ServerClock::new(START_US + ahead_us);
+            }
+            options
+        });
         let nodes = Nodes::with_options(options);
+        if let Some(deployment) = &plan.deployment {
+            operator::set_up(deployment, &nodes);
+        }
         let calm_us = plan.delay_ms * 1_000;
         let longest_delay_us: Arc<[AtomicU64]> =
-            (0..plan.nodes).map(|_| AtomicU64::new(calm_us)).collect();
+            (0..plan.servers()).map(|_| AtomicU64::new(calm_us)).collect();
         let (mut rng, longest) = (Rng::new(plan.seed, 1), Arc::clone(&longest_delay_us));
         nodes.set_delay(move |message| {
             Duration::from_micros(rng.log_between(1, longest[message.node].load(Ordering::Relaxed)))
@@ -181,10 +270,15 @@ impl FaultyNodes {
 
     /// Injects all faults of the plan, and returns when they are over.
     pub(crate) async fn inject(self, monitor: Monitor) {
+        let operator = Operator::of(&monitor).map(Arc::new);
         let faults = monitor.plan().faults.iter().enumerate().map(|(number, &fault)| {
             let (nodes, monitor) = (self.clone(), monitor.clone());
+            let operator = operator.clone().filter(|_| fault.kind.is_operation());
             tokio::spawn(async move {
                 sleep_until(monitor.at(fault.at_ms)).await;
+                if let Some(operator) = operator {
+                    return operator.perform(fault).await;
+                }
                 monitor.fault_begins(fault);
                 nodes.begin(fault, number, &monitor);
                 sleep(Duration::from_millis(fault.lasts_ms)).await;
@@ -234,6 +328,13 @@ impl FaultyNodes {
             FaultKind::Loading => set_state(State::Loading),
             FaultKind::Busy => set_state(State::Busy),
             FaultKind::Jump => self.step_clock(node, lasts_ms as i64 * 1_000),
+            FaultKind::ReplicaLag => nodes.set_lag(node, lasts),
+            // The operator takes care of these.
+            FaultKind::LostNotifications
+            | FaultKind::PlannedFailover
+            | FaultKind::UnplannedFailover
+            | FaultKind::SlotMove
+            | FaultKind::CancelledSlotMove => {}
         }
     }
 
@@ -255,13 +356,22 @@ impl FaultyNodes {
                 nodes.server(node, |server, _| server.set_state(State::Normal));
             }
             FaultKind::Jump => self.step_clock(node, -(lasts_ms as i64) * 1_000),
+            FaultKind::ReplicaLag => {
+                let lag_ms = monitor.plan().deployment.as_ref().map_or(0, |it| it.lag_ms);
+                nodes.set_lag(node, Duration::from_millis(lag_ms));
+            }
             FaultKind::RequestLoss
             | FaultKind::ReplyLoss
             | FaultKind::HalfOpen
             | FaultKind::Reset
             | FaultKind::Scripts
             | FaultKind::Failover
-            | FaultKind::Restricted => {}
+            | FaultKind::Restricted
+            | FaultKind::LostNotifications
+            | FaultKind::PlannedFailover
+            | FaultKind::UnplannedFailover
+            | FaultKind::SlotMove
+            | FaultKind::CancelledSlotMove => {}
         }
     }
 
@@ -274,6 +384,9 @@ impl FaultyNodes {
     }
 }
 
+/// The time of day at the start of a run, in microseconds since 1970.
+const START_US: i64 = 1_800_000_000_000_000;
+
 /// Every other server has commands that replace scripts. Their wall clocks differ by up to 10 seconds.
 fn server_options(is_restricted: bool, seed: u64) -> Options {
     let (version, rules) = if seed.is_multiple_of(2) {
@@ -282,6 +395,6 @@ fn server_options(is_restricted: bool, seed: u64) -> Options {
         (Version::VALKEY_9_1, "on nopass ~* &* +@all -@dangerous -@scripting")
     };
     let user = is_restricted.then(|| User::new("default", rules).ok()).flatten();
-    let clock = ServerClock::new(1_800_000_000_000_000 + (seed % 11) as i64 * 1_000_000);
+    let clock = ServerClock::new(START_US + (seed % 11) as i64 * 1_000_000);
     Options { version, users: user.into_iter().collect(), clock, seed, ..Options::default() }
 }

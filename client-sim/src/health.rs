@@ -11,7 +11,6 @@ use crate::fault::{Fault, FaultKind, RECONNECT_MS, RESTART_GUARD_MS};
 use crate::monitor::{Monitor, ViolationKind};
 use crate::plan::Plan;
 use crate::stats::Situation;
-use crate::workload::key_name;
 
 /// How long the restart guard ignores a node after each connection, if it has restarted or the client
 /// may not ask for its age.
@@ -23,20 +22,31 @@ const RECONNECT: Duration = Duration::from_millis(RECONNECT_MS);
 /// Checks every client, one after another.
 pub(crate) async fn check_clients(monitor: &Monitor, clients: &[(usize, Client)]) {
     let plan = monitor.plan();
-    let faults_over = plan.faults.iter().map(|fault| fault.over_ms()).max().unwrap_or(0);
+    let faults_over = plan.faults.iter().map(|fault| plan.over_ms(fault)).max().unwrap_or(0);
     sleep_until(monitor.at(faults_over)).await;
     // Until then all nodes count again, and all keys of clients that have ended have expired.
-    sleep(RESTART_GUARD).await;
+    sleep(plan.deployment.as_ref().map_or(RESTART_GUARD, |deployment| {
+        // Each failover to a clock that is behind prolongs the life of a key.
+        let apart_ms = deployment.clocks_ahead_ms.iter().max().unwrap_or(&0);
+        let failovers = plan.faults.iter().filter(|fault| fault.kind.promotes()).count() as u64;
+        RECONNECT + Duration::from_millis(plan.ttl_ms + deployment.lag_ms + apart_ms * failovers)
+    }))
+    .await;
     check_keys(monitor);
-    let (_, unread) = monitor.nodes().leftovers();
+    let unread = unread_bytes(monitor).await;
     if unread > 0 {
         monitor.violation(ViolationKind::Leak, format!("clients have not read {unread} bytes"));
     }
     let keys = keys(plan);
     for &(number, ref client) in clients {
-        HealthCheck { monitor, number, client }.recovers(keys.first().copied().unwrap_or(0)).await;
+        let check = HealthCheck { monitor, number, client };
+        check.recovers(keys.first().copied().unwrap_or(0)).await;
+        // Other keys may need other connections.
+        for &key in keys.iter().skip(1).filter(|_| plan.is_cluster()) {
+            check.recovers(key).await;
+        }
     }
-    sleep(RESTART_GUARD).await;
+    sleep(if plan.deployment.is_some() { RECONNECT } else { RESTART_GUARD }).await;
     for &(number, ref client) in clients {
         HealthCheck { monitor, number, client }.works(&keys).await;
         let unfinished = Nodes::unfinished_requests(client);
@@ -50,13 +60,26 @@ pub(crate) async fn check_clients(monitor: &Monitor, clients: &[(usize, Client)]
     check_fairness(monitor, clients).await;
 }
 
+/// The bytes that clients leave unread. The answer of a Sentinel may have arrived only just now.
+async fn unread_bytes(monitor: &Monitor) -> usize {
+    if monitor.nodes().leftovers().1 > 0 {
+        tokio::task::yield_now().await;
+    }
+    monitor.nodes().leftovers().1
+}
+
 /// If all clients try to get a free lock at the same time, one must get it. At first, each may get a
 /// minority of the votes; that this happens in every round is unlikely.
 async fn check_contention(monitor: &Monitor, clients: &[(usize, Client)]) {
+    // In a cluster, it must be at a shard whose connections have been used since the faults.
+    let plan = monitor.plan();
+    let used = plan.key_name(keys(plan).first().copied().unwrap_or(0));
+    let name = if plan.is_cluster() { format!("contended-{used}") } else { "contended".to_owned() };
     for _ in 0..5 {
         let attempts = clients.iter().map(|(_, client)| {
             let client = client.clone();
-            tokio::spawn(async move { client.try_acquire("contended").await.ok() })
+            let name = name.clone();
+            tokio::spawn(async move { client.try_acquire(&name).await.ok() })
         });
         let mut guards = Vec::new();
         for attempt in attempts.collect::<Vec<_>>() {
@@ -113,7 +136,11 @@ fn keys(plan: &Plan) -> Vec<u8> {
 
 fn check_keys(monitor: &Monitor) {
     for key in keys(monitor.plan()) {
-        let holding = monitor.nodes().holding(&key_name(key));
+        // A replica whose clock is behind keeps a key for longer, but grants nothing.
+        let nodes = monitor.nodes();
+        let name = monitor.plan().key_name(key);
+        let primaries = (0..nodes.len()).filter(|&node| nodes.replicated_offset(node).is_none());
+        let holding = primaries.filter(|&node| !nodes.stored_for(node, &name).is_zero()).count();
         if holding > 0 {
             let text = format!("key-{key} is on {holding} nodes, but nobody holds it");
             monitor.violation(ViolationKind::KeyLeft, text);
@@ -169,7 +196,11 @@ impl HealthCheck<'_> {
             |fault: &Fault| matches!(fault.kind, FaultKind::Failover | FaultKind::Restricted);
         let is_guarded = self.monitor.plan().faults.iter().any(leads_to_unknown_process);
         let guard = if is_guarded { RESTART_GUARD } else { Duration::ZERO };
-        match self.client.acquire_within(&key_name(key), RECONNECT + guard).await {
+        match self
+            .client
+            .acquire_within(&self.monitor.plan().key_name(key), RECONNECT + guard)
+            .await
+        {
             Ok(guard) => {
                 let _belief = self.monitor.acquired(self.number, &[key], guard.lease());
                 let _ = guard.release().await;
@@ -182,7 +213,7 @@ impl HealthCheck<'_> {
     /// release was acknowledged by every node.
     async fn works(&self, keys: &[u8]) {
         for &key in keys {
-            match self.client.try_acquire(&key_name(key)).await {
+            match self.client.try_acquire(&self.monitor.plan().key_name(key)).await {
                 Ok(guard) => {
                     let _belief = self.monitor.acquired(self.number, &[key], guard.lease());
                     if keys.first() == Some(&key) {
@@ -198,7 +229,7 @@ impl HealthCheck<'_> {
     async fn renews(&self, guard: &Guard) {
         // With `repair`, a renewal restores a key that a minority has lost, even if the node answers
         // only after the majority.
-        let repairs = self.monitor.plan().repair && self.monitor.nodes().len() > 2;
+        let repairs = self.monitor.plan().repair && self.monitor.plan().nodes > 2;
         if repairs {
             let last = self.monitor.nodes().len() - 1;
             self.monitor.nodes().command(last, &["DEL", guard.key()]);

@@ -6,9 +6,11 @@
 //! plan of a failing run to what causes the failure.
 
 mod campaign;
+mod deployment;
 mod events;
 mod fault;
 mod health;
+mod holders;
 mod monitor;
 mod panics;
 mod plan;
@@ -20,10 +22,12 @@ mod timeline;
 mod workload;
 
 pub use campaign::{Results, campaign};
+pub use deployment::history::Cause;
+pub use deployment::{Deployment, Topology};
 pub use fault::{Fault, FaultKind};
-pub use monitor::{Violation, ViolationKind};
+pub use monitor::{Predicted, Violation, ViolationKind};
 pub use plan::{ClientEnd, ClientPlan, EndKind, Pause, Plan, PlanError, Request};
 pub use run::{Outcome, replay, simulate};
-pub use shrink::shrink;
+pub use shrink::{shrink, shrink_predicted};
 pub use stats::{Situation, Stats};
 pub use timeline::Entry;

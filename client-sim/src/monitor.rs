@@ -1,18 +1,20 @@
 //! Watches a run: counts what happens, writes the timeline, and notices violations.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use leasehold::Lease;
 use leasehold::testing::{Host, Nodes};
 use leasehold_record::Recorder;
 use leasehold_world::{enum_table, judge_recording};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use crate::fault::{Fault, FaultKind};
+use crate::deployment::history::{Cause, History};
+use crate::fault::Fault;
+use crate::holders::Holders;
 use crate::plan::{ClientPlan, Plan};
+use crate::run::Outcome;
 use crate::stats::{Situation, Stats};
 use crate::timeline::Entry;
 
@@ -25,6 +27,15 @@ pub struct Violation {
     pub kind: ViolationKind,
     /// Details.
     pub text: String,
+}
+
+/// A violation that no client can prevent with the settings of the plan. It is no failure.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Predicted {
+    /// The limit of Redis that the run shows.
+    pub cause: Cause,
+    /// Two holders, or a fencing token that is too small.
+    pub violation: Violation,
 }
 
 enum_table! {
@@ -80,82 +91,18 @@ struct Shared {
     started: Instant,
     has_timeline: bool,
     state: Mutex<State>,
+    holders: Mutex<Holders>,
+    history: Mutex<History>,
 }
 
 #[derive(Default)]
 struct State {
-    holders: Vec<Holder>,
-    last_holder: u64,
-    /// The greatest fencing token that was used with each key.
-    tokens: BTreeMap<u8, u64>,
     stats: Stats,
     violations: Vec<Violation>,
+    predicted: Vec<Predicted>,
     timeline: Vec<Entry>,
     /// The recordings of all clients, with their numbers.
     recorders: Vec<(usize, Arc<Recorder>)>,
-}
-
-/// A client that believes to hold a key.
-struct Holder {
-    id: u64,
-    client: usize,
-    key: u8,
-    acquired_ms: u64,
-    lease: Lease,
-}
-
-/// Ends the belief when it is dropped.
-pub(crate) struct Belief {
-    monitor: Monitor,
-    id: u64,
-    client: usize,
-    lease: Lease,
-    /// The value of the keys at the nodes that have granted the lease.
-    token: Vec<u8>,
-}
-
-impl Belief {
-    /// The nodes that store the keys for this lease.
-    pub(crate) fn storing_nodes(&self) -> Vec<usize> {
-        let stores = |node: &usize| !self.stored_for(*node).is_zero();
-        (0..self.monitor.nodes().len()).filter(stores).collect()
-    }
-
-    /// How long a node will store all keys for this lease. Other clients may have set them at a
-    /// minority of the nodes.
-    fn stored_for(&self, node: usize) -> Duration {
-        let stored = |name: &str| {
-            let value = self.monitor.stored(node, name);
-            value.filter(|(value, _)| *value == self.token).map_or(Duration::ZERO, |(_, ttl)| ttl)
-        };
-        self.lease.keys().map(stored).min().unwrap_or_default()
-    }
-
-    /// While a client believes in a lock, a majority of the nodes must store it, at least for as long.
-    /// This finds danger even if no other client wants the lock.
-    pub(crate) fn check_validity(&self) {
-        let (remaining, plan) = (self.lease.remaining(), self.monitor.plan());
-        let loses_keys = |fault: &Fault| matches!(fault.kind, FaultKind::Amnesia | FaultKind::Jump);
-        if remaining.is_zero() || plan.faults.iter().any(loses_keys) {
-            return;
-        }
-        // Servers count in milliseconds.
-        let is_long = |node: &usize| self.stored_for(*node) + Duration::from_millis(1) >= remaining;
-        if (0..plan.nodes).filter(is_long).count() * 2 <= plan.nodes {
-            let text = format!(
-                "client {} believes in {} for {remaining:?}, but most nodes store it for less",
-                self.client,
-                self.lease.key()
-            );
-            self.monitor.violation(ViolationKind::Validity, text);
-        }
-    }
-}
-
-impl Drop for Belief {
-    fn drop(&mut self) {
-        self.monitor.state().holders.retain(|holder| holder.id != self.id);
-    }
 }
 
 #[expect(clippy::disallowed_methods, reason = "virtual time")]
@@ -166,12 +113,33 @@ fn now() -> Instant {
 impl Monitor {
     /// Must be called in a tokio runtime.
     pub(crate) fn new(plan: &Plan, nodes: Nodes, has_timeline: bool) -> Monitor {
-        let (plan, started, state) = (plan.clone(), now(), Mutex::default());
-        let host = |(client, number): (&ClientPlan, u64)| {
-            nodes.host(plan.seed ^ (number + 1) << 32, client.drift_ppm)
+        let host = |(number, client): (usize, &ClientPlan)| {
+            nodes.host(plan.host_seed(number), client.drift_ppm)
         };
-        let hosts = plan.clients.iter().zip(0..).map(host).collect();
-        Monitor(Arc::new(Shared { plan, nodes, hosts, started, has_timeline, state }))
+        let hosts = plan.clients.iter().enumerate().map(host).collect();
+        Monitor(Arc::new(Shared {
+            plan: plan.clone(),
+            nodes,
+            hosts,
+            started: now(),
+            has_timeline,
+            state: Mutex::default(),
+            holders: Mutex::default(),
+            history: Mutex::default(),
+        }))
+    }
+
+    pub(crate) fn holders(&self) -> MutexGuard<'_, Holders> {
+        self.0.holders.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The history up to now. It is empty for independent nodes.
+    pub(crate) fn history(&self) -> MutexGuard<'_, History> {
+        let mut history = self.0.history.lock().unwrap_or_else(PoisonError::into_inner);
+        if self.plan().deployment.is_some() {
+            self.nodes().take_writes().into_iter().for_each(|write| history.written(write));
+        }
+        history
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -246,87 +214,34 @@ impl Monitor {
         self.state().violations.push(violation);
     }
 
-    /// A client has acquired a lock, and holds it until the result is dropped or the lease ends.
-    ///
-    /// No belief begins in another way, so two holders at one time are always noticed here.
-    pub(crate) fn acquired(&self, client: usize, keys: &[u8], lease: &Lease) -> Belief {
-        self.check_token(client, keys, lease);
-        let mut overlaps = Vec::new();
-        let mut state = self.state();
-        state.last_holder += 1;
-        let id = state.last_holder;
-        for &key in keys {
-            for other in state.holders.iter().filter(|other| other.key == key) {
-                if other.lease.is_held() {
-                    overlaps.push(format!(
-                        "client {client} acquired key-{key} while client {} held it",
-                        other.client
-                    ));
-                }
+    /// Reports two holders or a token that is too small, with the cause for which it is no failure.
+    pub(crate) fn predicted(&self, kind: ViolationKind, cause: Cause, text: String) {
+        self.tell(|| {
+            (String::from("predicted"), format!("{} ({}): {text}", kind.name(), cause.name()))
+        });
+        let violation = Violation { at_ms: self.now_ms(), kind, text };
+        self.state().predicted.push(Predicted { cause, violation });
+    }
+
+    /// Returns what was found. Each kind of violation counts once per run, and so does each cause.
+    pub(crate) fn finish(self) -> Outcome {
+        let State { mut stats, violations, predicted, timeline, .. } =
+            std::mem::take(&mut *self.state());
+        let seed = self.plan().seed;
+        stats.virtual_ms = self.now_ms();
+        for kind in BTreeSet::from_iter(violations.iter().map(|it| it.kind)) {
+            stats.violations.count(kind, seed);
+        }
+        for (kind, cause) in
+            BTreeSet::from_iter(predicted.iter().map(|it| (it.violation.kind, it.cause)))
+        {
+            if kind == ViolationKind::Token {
+                stats.predicted_tokens.count(cause, seed);
+            } else {
+                stats.predicted_overlaps.count(cause, seed);
             }
         }
-        let acquired_ms = self.now_ms();
-        let holder = |&key| Holder { id, client, key, acquired_ms, lease: lease.clone() };
-        state.holders.extend(keys.iter().map(holder));
-        drop(state);
-        overlaps.into_iter().for_each(|text| self.violation(ViolationKind::Overlap, text));
-        let token =
-            lease.keys().next().and_then(|key| self.majority_value(key)).unwrap_or_default();
-        let belief = Belief { monitor: self.clone(), id, client, lease: lease.clone(), token };
-        belief.check_validity();
-        belief
-    }
-
-    /// Whether one of `keys` is held by a lease that was acquired before `since_ms`.
-    pub(crate) fn is_held_since(&self, keys: &[u8], since_ms: u64) -> bool {
-        self.state().holders.iter().any(|holder| {
-            keys.contains(&holder.key) && holder.acquired_ms < since_ms && holder.lease.is_held()
-        })
-    }
-
-    /// From now on, the client uses its fencing token, if it has one.
-    fn check_token(&self, client: usize, keys: &[u8], lease: &Lease) {
-        let token = lease.fencing_token();
-        if token == 0 || !lease.is_held() {
-            return;
-        }
-        for &key in keys {
-            let last = self.state().tokens.insert(key, token).unwrap_or_default();
-            if token <= last {
-                let text = format!("client {client} got {token} for key-{key}, after {last}");
-                self.violation(ViolationKind::Token, text);
-            }
-        }
-    }
-
-    /// The value of `key` at a node, and for how long it will be stored.
-    fn stored(&self, node: usize, key: &str) -> Option<(Vec<u8>, Duration)> {
-        self.nodes().server(node, |server, now| {
-            let stored = server.keys(now).find(|stored| stored.name == key.as_bytes())?;
-            Some((stored.value?.to_vec(), stored.ttl.unwrap_or(Duration::MAX)))
-        })
-    }
-
-    /// The value that a majority of the nodes stores under `key`.
-    fn majority_value(&self, key: &str) -> Option<Vec<u8>> {
-        let nodes = self.nodes().len();
-        let values: Vec<Vec<u8>> =
-            (0..nodes).filter_map(|node| Some(self.stored(node, key)?.0)).collect();
-        let count = |value: &Vec<u8>| values.iter().filter(|other| *other == value).count();
-        values.iter().find(|value| count(value) * 2 > nodes).cloned()
-    }
-
-    /// The process of a client was killed, so it believes nothing any more.
-    pub(crate) fn forget(&self, client: usize) {
-        self.state().holders.retain(|holder| holder.client != client);
-    }
-
-    /// Returns what was found. Each kind of violation counts once per run.
-    pub(crate) fn finish(self) -> (Stats, Vec<Violation>, Vec<Entry>) {
-        let virtual_ms = self.now_ms();
-        let State { mut stats, violations, timeline, .. } = std::mem::take(&mut *self.state());
-        stats.virtual_ms = virtual_ms;
-        (stats, violations, timeline)
+        Outcome { violations, predicted, stats, digest: self.nodes().digest(), timeline }
     }
 }
 

@@ -7,6 +7,7 @@ use leasehold_protocol::node_set::MAX_NODES;
 use leasehold_protocol::{Settings, Span};
 use serde::{Deserialize, Serialize};
 
+use crate::deployment::{Deployment, hash_tag};
 use crate::fault::{DRIFT_PPM, Fault, FaultKind};
 use crate::rng::Rng;
 
@@ -30,6 +31,9 @@ pub struct Plan {
     /// Whether renewals set the key again on nodes that have lost it.
     #[serde(default, skip_serializing_if = "is_default")]
     pub repair: bool,
+    /// Set if the only node is a primary with Sentinels, or a cluster.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub deployment: Option<Deployment>,
     /// The clients.
     pub clients: Vec<ClientPlan>,
     /// The faults.
@@ -161,12 +165,19 @@ impl Plan {
         if self.delay_ms == 0 {
             return invalid("`delay_ms` is 0; it must be at least 1".to_owned());
         }
+        if let Some(deployment) = &self.deployment {
+            deployment.validate(self).map_err(PlanError::Value)?;
+        }
+        let nodes = self.servers();
         for (index, fault) in self.faults.iter().enumerate() {
             if fault.node >= nodes || fault.client.is_some_and(|client| client >= clients) {
                 return invalid(format!(
                     "`faults[{index}]` has a node or client that does not exist; choose a node \
                      below {nodes} and a client below {clients}"
                 ));
+            }
+            if let Some(problem) = self.problem_of(fault) {
+                return invalid(format!("`faults[{index}]` ({}) {problem}", fault.kind.name()));
             }
         }
         for (number, client) in self.clients.iter().enumerate() {
@@ -177,6 +188,53 @@ impl Plan {
             }
         }
         Ok(())
+    }
+
+    /// Why a fault does not fit the servers.
+    fn problem_of(&self, fault: &Fault) -> Option<String> {
+        let problem = match self.deployment.as_ref().map(|it| it.targets(fault.kind)) {
+            None if !FaultKind::of_independent_nodes().contains(&fault.kind) => {
+                "needs Sentinels or a cluster; add a `deployment`"
+            }
+            Some(targets) if targets.is_empty() => "cannot occur in this `deployment`; remove it",
+            Some(targets) if !targets.contains(&fault.node) => {
+                let last = targets.end - 1;
+                return Some(format!(
+                    "has node {}; choose {} to {last}",
+                    fault.node, targets.start
+                ));
+            }
+            _ if fault.kind.moves_slot() == fault.key.is_some() => return None,
+            _ if fault.key.is_none() => "has no `key`; add the one whose slot moves, such as 0",
+            _ => "has a `key`, which only slot moves have; remove it",
+        };
+        Some(problem.to_owned())
+    }
+
+    /// The number of simulated servers, with replicas and Sentinels.
+    pub(crate) fn servers(&self) -> usize {
+        self.deployment.as_ref().map_or(self.nodes, |it| it.sentinels().end)
+    }
+
+    pub(crate) fn is_cluster(&self) -> bool {
+        self.deployment.as_ref().is_some_and(Deployment::is_cluster)
+    }
+
+    pub(crate) fn key_name(&self, key: u8) -> String {
+        if self.is_cluster() {
+            format!("key-{key}{{{}}}", hash_tag(key))
+        } else {
+            format!("key-{key}")
+        }
+    }
+
+    pub(crate) fn host_seed(&self, client: usize) -> u64 {
+        self.seed ^ (client as u64 + 1) << 32
+    }
+
+    /// The timeouts and the drift allowance of the clients.
+    pub(crate) fn settings(&self) -> Settings {
+        Settings::defaults(1, self.ttl_ms as Span * 1_000)
     }
 }
 
@@ -213,7 +271,11 @@ const DURATION_MS: u64 = 60_000;
 
 impl Plan {
     /// Draws a plan: a virtual minute with up to eight clients, eight keys and many faults.
+    /// Every third seed has a [`Deployment`] instead of independent nodes.
     pub fn from_seed(seed: u64) -> Plan {
+        if seed % 3 == 1 {
+            return Plan::with_deployment(seed);
+        }
         let rng = &mut Rng::new(seed, 0);
         let nodes = rng.pick(&[1, 3, 3, 3, 5]);
         let ttl_ms = rng.log_between(200, 30_000);
@@ -226,7 +288,8 @@ impl Plan {
             ttl_ms,
             wake_up: rng.percent(30),
             repair: rng.percent(30),
-            clients: (0..clients).map(|_| ClientPlan::draw(keys, rng)).collect(),
+            deployment: None,
+            clients: (0..clients).map(|_| ClientPlan::draw(keys, DURATION_MS, rng)).collect(),
             faults: Vec::new(),
         };
         for _ in 0..rng.between(0, 12) {
@@ -255,8 +318,14 @@ impl Plan {
         client.pauses.push(pause);
         client.pauses.sort_by_key(|pause| pause.at_ms);
         let second_ms = pause.at_ms + pause.lasts_ms + rng.between(1, 5_000);
-        let reset =
-            |at_ms| Fault { kind: FaultKind::Reset, node, client: None, at_ms, lasts_ms: 1 };
+        let reset = |at_ms| Fault {
+            kind: FaultKind::Reset,
+            node,
+            client: None,
+            key: None,
+            at_ms,
+            lasts_ms: 1,
+        };
         self.faults.extend([first_ms, second_ms].map(reset));
     }
 
@@ -273,15 +342,22 @@ impl Plan {
         let at_ms = rng.between(CONNECTED_MS, 9_000);
         let lasts_ms = rng.between(at_ms, 10_000);
         self.faults.extend([
-            Fault { kind: FaultKind::Partition, node, client: Some(0), at_ms: 0, lasts_ms },
-            Fault { kind: FaultKind::Amnesia, node, client: None, at_ms, lasts_ms: 1 },
+            Fault {
+                kind: FaultKind::Partition,
+                node,
+                client: Some(0),
+                key: None,
+                at_ms: 0,
+                lasts_ms,
+            },
+            Fault { kind: FaultKind::Amnesia, node, client: None, key: None, at_ms, lasts_ms: 1 },
         ]);
     }
 
     /// Adds a fault of one node, or of all nodes at the same time.
     fn draw_fault(&mut self, rng: &mut Rng) {
         let kind = loop {
-            let kind = rng.pick(&FaultKind::ALL);
+            let kind = rng.pick(FaultKind::of_independent_nodes());
             if kind.is_assumed() {
                 break kind;
             }
@@ -291,6 +367,7 @@ impl Plan {
             kind,
             node: rng.between(0, self.nodes as u64 - 1) as usize,
             client: (kind == FaultKind::Partition && rng.percent(50)).then_some(client),
+            key: None,
             at_ms: rng.between(0, DURATION_MS),
             lasts_ms: rng.log_between(1, 10_000),
         };
@@ -303,27 +380,28 @@ impl Plan {
 }
 
 /// A round trip must be much shorter than the time that an attempt waits for a node.
-fn longest_delay_ms(ttl_ms: u64) -> u64 {
+pub(crate) fn longest_delay_ms(ttl_ms: u64) -> u64 {
     let settings = Settings::defaults(1, ttl_ms as Span * 1_000);
     (settings.node_timeout as u64 / 4_000).clamp(1, 50)
 }
 
 impl ClientPlan {
-    fn draw(keys: u8, rng: &mut Rng) -> ClientPlan {
+    pub(crate) fn draw(keys: u8, duration_ms: u64, rng: &mut Rng) -> ClientPlan {
         let drift_ppm = rng.between(0, 2 * DRIFT_PPM as u64) as i32 - DRIFT_PPM;
-        let connects_ms = if rng.percent(80) { 0 } else { rng.between(0, DURATION_MS) };
+        let connects_ms = if rng.percent(80) { 0 } else { rng.between(0, duration_ms) };
         let pauses = (0..rng.between(0, 4).saturating_sub(2)).map(|_| Pause {
-            at_ms: rng.between(connects_ms, DURATION_MS),
-            lasts_ms: rng.log_between(1, 20_000),
+            at_ms: rng.between(connects_ms, duration_ms),
+            lasts_ms: rng.log_between(1, duration_ms / 3),
         });
         let mut pauses: Vec<Pause> = pauses.collect();
         pauses.sort_by_key(|pause| pause.at_ms);
         let end = rng.percent(20).then(|| ClientEnd {
-            at_ms: rng.between(connects_ms, DURATION_MS),
+            at_ms: rng.between(connects_ms, duration_ms),
             kind: rng.pick(&[EndKind::Shutdown, EndKind::Crash]),
         });
         let requests = rng.log_between(1, 16);
-        let mut requests: Vec<Request> = (0..requests).map(|_| Request::draw(keys, rng)).collect();
+        let mut requests: Vec<Request> =
+            (0..requests).map(|_| Request::draw(keys, duration_ms, rng)).collect();
         requests.sort_by_key(|request| request.at_ms);
         ClientPlan {
             drift_ppm,
@@ -338,17 +416,17 @@ impl ClientPlan {
 }
 
 impl Request {
-    fn draw(keys: u8, rng: &mut Rng) -> Request {
+    fn draw(keys: u8, duration_ms: u64, rng: &mut Rng) -> Request {
         let count = if rng.percent(90) { 1 } else { rng.between(2, 3) };
         let mut chosen: Vec<u8> =
             (0..count).map(|_| rng.between(0, u64::from(keys) - 1) as u8).collect();
         chosen.sort_unstable();
         chosen.dedup();
         Request {
-            at_ms: rng.between(0, DURATION_MS),
+            at_ms: rng.between(0, duration_ms),
             keys: chosen,
-            wait_ms: rng.percent(80).then(|| rng.log_between(10, 60_000)),
-            hold_ms: rng.log_between(1, 20_000),
+            wait_ms: rng.percent(80).then(|| rng.log_between(10, duration_ms)),
+            hold_ms: rng.log_between(1, duration_ms / 3),
             with_lock: rng.percent(10),
             extends: rng.percent(10),
             drops_guard: rng.percent(20),

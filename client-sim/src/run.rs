@@ -11,7 +11,7 @@ use tokio::time::sleep;
 use crate::events;
 use crate::fault::FaultyNodes;
 use crate::health::{check_clients, check_end};
-use crate::monitor::{Monitor, Violation, ViolationKind};
+use crate::monitor::{Monitor, Predicted, Violation, ViolationKind};
 use crate::panics;
 use crate::plan::Plan;
 use crate::stats::{Situation, Stats};
@@ -23,6 +23,9 @@ use crate::workload::run_client;
 pub struct Outcome {
     /// What went wrong, in the order in which it was noticed.
     pub violations: Vec<Violation>,
+    /// The violations that the documentation predicts for this deployment.
+    #[serde(default)]
+    pub predicted: Vec<Predicted>,
     /// What happened how often.
     pub stats: Stats,
     /// A hash of everything that was sent to a node, and when.
@@ -57,22 +60,26 @@ fn run(plan: &Plan, has_timeline: bool) -> Outcome {
         })
     });
     // Both need the time of the runtime.
-    let (digest, (mut stats, violations, timeline)) = runtime.block_on(async {
+    runtime.block_on(async {
         for panic in panics {
             monitor.violation(ViolationKind::Broken, panic);
         }
         monitor.check_recordings();
-        (monitor.nodes().digest(), monitor.finish())
-    });
-    for violation in &violations {
-        if stats.violations.of(violation.kind) == 0 {
-            stats.violations.count(violation.kind, plan.seed);
-        }
-    }
-    Outcome { violations, stats, digest, timeline }
+        monitor.finish()
+    })
 }
 
 async fn run_all(monitor: Monitor, nodes: FaultyNodes) {
+    if let Some(deployment) = &monitor.plan().deployment {
+        monitor.count(if deployment.is_cluster() {
+            Situation::Cluster
+        } else {
+            Situation::Sentinel
+        });
+        if deployment.awaited > 0 {
+            monitor.count(Situation::Wait);
+        }
+    }
     let faults = tokio::spawn(nodes.inject(monitor.clone()));
     let clients = (0..monitor.plan().clients.len())
         .map(|number| tokio::spawn(run_client(monitor.clone(), number)));
@@ -90,20 +97,26 @@ async fn run_all(monitor: Monitor, nodes: FaultyNodes) {
 /// Connects a client, and tries again for a minute.
 pub(crate) async fn connect(monitor: &Monitor, number: usize) -> Option<Client> {
     let (plan, host) = (monitor.plan(), monitor.host(number));
+    let endpoints = match &plan.deployment {
+        Some(deployment) => Vec::from_iter(host.endpoint(&deployment.url())),
+        None => Vec::from_iter(host),
+    };
     for attempt in 0..15 {
-        let names: Vec<String> = host.into_iter().map(|node| node.name().to_owned()).collect();
+        let names: Vec<String> = endpoints.iter().map(|node| node.name().to_owned()).collect();
         let recorder = Arc::new(Recorder::in_memory(&names));
         let builder = Builder::default()
-            .nodes(host)
+            .nodes(endpoints.clone())
+            .replicas(plan.deployment.as_ref().map_or(0, |it| it.awaited))
             .record_with(Arc::clone(&recorder))
             .ttl(Duration::from_millis(plan.ttl_ms))
             .repair(plan.repair)
-            .restart_guard(true)
+            .restart_guard(plan.deployment.is_none())
             .fresh_servers(plan.clients[number].fresh_servers)
             .wake_up(plan.wake_up);
         match builder.connect().await {
             Ok(client) => {
                 monitor.record(number, recorder);
+                monitor.history().connected_ms.insert(number, monitor.now_ms());
                 events::follow(monitor, number, &client);
                 return Some(client);
             }

@@ -1,9 +1,11 @@
 //! Reduces the plan of a failing run to what causes the failure.
 
+use crate::deployment::history::Cause;
+use crate::deployment::{Deployment, Topology};
 use crate::fault::Fault;
 use crate::monitor::ViolationKind;
 use crate::plan::{ClientPlan, Plan};
-use crate::run::simulate;
+use crate::run::{Outcome, simulate};
 
 /// Removes and shortens parts of `plan` while a run of it still has a violation of this kind. Returns
 /// the smallest plan that was found, also if `should_continue` returns false, which is called with it
@@ -13,12 +15,35 @@ pub fn shrink(
     kind: ViolationKind,
     should_continue: &mut dyn FnMut(&Plan) -> bool,
 ) -> Plan {
-    let mut search = Search { best: plan.clone(), kind, should_continue, is_over: false };
+    search(plan, &|run| run.violations.iter().any(|it| it.kind == kind), should_continue)
+}
+
+/// Like [`shrink`], for a violation that is predicted with this cause.
+pub fn shrink_predicted(
+    plan: &Plan,
+    kind: ViolationKind,
+    cause: Cause,
+    should_continue: &mut dyn FnMut(&Plan) -> bool,
+) -> Plan {
+    let shows_it = |run: &Outcome| {
+        run.violations.is_empty()
+            && run.predicted.iter().any(|it| (it.violation.kind, it.cause) == (kind, cause))
+    };
+    search(plan, &shows_it, should_continue)
+}
+
+fn search(
+    plan: &Plan,
+    has_violation: &dyn Fn(&Outcome) -> bool,
+    should_continue: &mut dyn FnMut(&Plan) -> bool,
+) -> Plan {
+    let mut search = Search { best: plan.clone(), has_violation, should_continue, is_over: false };
     loop {
         let before = search.best.clone();
         search.remove_faults();
         search.remove_clients();
         search.remove_requests();
+        search.simplify_deployment();
         search.simplify();
         search.shorten();
         if search.is_over || search.best == before {
@@ -30,7 +55,7 @@ pub fn shrink(
 struct Search<'a> {
     /// The smallest plan so far that has the violation.
     best: Plan,
-    kind: ViolationKind,
+    has_violation: &'a dyn Fn(&Outcome) -> bool,
     should_continue: &'a mut dyn FnMut(&Plan) -> bool,
     is_over: bool,
 }
@@ -40,14 +65,14 @@ impl Search<'_> {
     fn attempt(&mut self, change: impl FnOnce(&mut Plan)) -> bool {
         let mut plan = self.best.clone();
         change(&mut plan);
-        if plan == self.best {
+        if plan == self.best || plan.validate().is_err() {
             return false;
         }
         self.is_over = self.is_over || !(self.should_continue)(&self.best);
         if self.is_over {
             return false;
         }
-        let fails = simulate(&plan).violations.iter().any(|violation| violation.kind == self.kind);
+        let fails = (self.has_violation)(&simulate(&plan));
         if fails {
             self.best = plan;
         }
@@ -86,6 +111,22 @@ impl Search<'_> {
             for request in (0..self.best.clients[client].requests.len()).rev() {
                 self.attempt(|plan| drop(plan.clients[client].requests.remove(request)));
             }
+        }
+    }
+
+    /// Removes clock offsets, `WAIT`, and servers.
+    fn simplify_deployment(&mut self) {
+        let simplify: [fn(&mut Deployment); 4] = [
+            |it| it.clocks_ahead_ms.clear(),
+            |it| it.awaited = 0,
+            |it| it.replicas = it.replicas.saturating_sub(1),
+            |it| {
+                let (Topology::Sentinels(count) | Topology::Shards(count)) = &mut it.topology;
+                *count = (*count - 1).max(1);
+            },
+        ];
+        for simplify in simplify {
+            self.attempt(|plan| change_deployment(plan, simplify));
         }
     }
 
@@ -166,9 +207,31 @@ fn remove_client(plan: &mut Plan, client: usize) {
     }
 }
 
+/// Changes the deployment, if there is one. The faults of a removed server go to its neighbour.
+fn change_deployment(plan: &mut Plan, change: fn(&mut Deployment)) {
+    let Some(new) = &mut plan.deployment else { return };
+    let old = new.clone();
+    change(new);
+    new.awaited = new.awaited.min(new.replicas);
+    new.clocks_ahead_ms.truncate(new.data_servers());
+    for Fault { node, .. } in &mut plan.faults {
+        let shard = old.shard_of(*node);
+        let (from, to) = if old.sentinels().contains(node) {
+            (old.sentinels(), new.sentinels())
+        } else {
+            (old.members(shard), new.members(shard.min(new.shards() - 1)))
+        };
+        *node = (to.start + *node - from.start).min(to.end - 1);
+    }
+}
+
 /// All times of a plan, in the same order for plans that differ only in times.
 fn times(plan: &mut Plan) -> Vec<&mut u64> {
     let mut times = Vec::new();
+    if let Some(deployment) = &mut plan.deployment {
+        times.extend([&mut deployment.lag_ms, &mut deployment.down_after_ms]);
+        times.extend(&mut deployment.clocks_ahead_ms);
+    }
     for fault in &mut plan.faults {
         times.extend([&mut fault.at_ms, &mut fault.lasts_ms]);
     }

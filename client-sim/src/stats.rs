@@ -4,6 +4,7 @@ use leasehold_sim::Counter;
 use leasehold_world::enum_table;
 use serde::{Deserialize, Serialize};
 
+use crate::deployment::history::Cause;
 use crate::fault::FaultKind;
 use crate::monitor::ViolationKind;
 
@@ -33,6 +34,9 @@ enum_table! {
     Shutdown "client shut down";
     Crashed "client process killed";
     Checked "client checked after the faults";
+    Sentinel "run with Sentinels";
+    Cluster "run with a cluster";
+    Wait "run in which clients wait for replicas";
 }
 
 /// The statistics of one run, or the sum over several runs.
@@ -47,6 +51,12 @@ pub struct Stats {
     pub situations: Counter<Situation>,
     /// The runs with each kind of violation.
     pub violations: Counter<ViolationKind>,
+    /// The runs with two holders that the documentation predicts, by cause.
+    #[serde(default)]
+    pub predicted_overlaps: Counter<Cause>,
+    /// The same for fencing tokens that were repeated or decreased.
+    #[serde(default)]
+    pub predicted_tokens: Counter<Cause>,
 }
 
 impl Stats {
@@ -56,6 +66,8 @@ impl Stats {
         self.faults.add(&other.faults);
         self.situations.add(&other.situations);
         self.violations.add(&other.violations);
+        self.predicted_overlaps.add(&other.predicted_overlaps);
+        self.predicted_tokens.add(&other.predicted_tokens);
     }
 
     /// The faults and situations that never occurred.

@@ -12,7 +12,9 @@ use leasehold::{
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, sleep_until, timeout};
 
-use crate::monitor::{Belief, Monitor, ViolationKind};
+use crate::fault::{Fault, FaultKind};
+use crate::holders::Belief;
+use crate::monitor::{Monitor, ViolationKind};
 use crate::plan::{ClientEnd, EndKind, Pause, Request};
 use crate::run::connect;
 use crate::stats::Situation;
@@ -82,7 +84,7 @@ async fn pause(monitor: Monitor, number: usize) {
 
 async fn run_request(monitor: Monitor, client: Client, number: usize, request: Request) {
     sleep_until(monitor.at(request.at_ms)).await;
-    let names = request.keys.iter().map(|&key| key_name(key)).collect::<Vec<_>>();
+    let names = request.keys.iter().map(|&key| monitor.plan().key_name(key)).collect::<Vec<_>>();
     monitor.tell(|| (format!("client {number}"), format!("wants {}", names.join(", "))));
     let lock = client.lock_all(names);
     let lock = if monitor.plan().clients[number].fenced { lock.fenced() } else { lock };
@@ -95,10 +97,6 @@ async fn run_request(monitor: Monitor, client: Client, number: usize, request: R
     }
 }
 
-pub(crate) fn key_name(key: u8) -> String {
-    format!("key-{key}")
-}
-
 /// A task that uses one lock.
 struct User {
     monitor: Monitor,
@@ -108,7 +106,12 @@ struct User {
 
 impl User {
     fn key_names(&self) -> String {
-        self.request.keys.iter().map(|&key| key_name(key)).collect::<Vec<_>>().join(", ")
+        self.request
+            .keys
+            .iter()
+            .map(|&key| self.monitor.plan().key_name(key))
+            .collect::<Vec<_>>()
+            .join(", ")
     }
 
     async fn run(&self, lock: Lock) {
@@ -136,7 +139,7 @@ impl User {
             () = self.hold(guard.lease(), &belief, hold) => None,
         };
         if let Some(loss) = loss {
-            self.lost(loss, &storing, acquired_ms);
+            self.lost(loss, &belief, &storing, acquired_ms);
         }
         belief.check_validity();
         drop(belief);
@@ -203,19 +206,42 @@ impl User {
 
     /// `storing` are the nodes that stored the keys for this client when it acquired the lock, at
     /// `acquired_ms`.
-    fn lost(&self, loss: Loss, storing: &[usize], acquired_ms: u64) {
+    fn lost(&self, loss: Loss, belief: &Belief, storing: &[usize], acquired_ms: u64) {
         self.monitor.count(Situation::Lost);
         let (now_ms, plan) = (self.monitor.now_ms(), self.monitor.plan());
         // Without `repair`, a node may have lost the key in any fault since. Otherwise, half of the TTL
         // is enough for a renewal.
         let repaired_ms = now_ms.saturating_sub(plan.ttl_ms / 2);
-        let from_ms = if plan.repair { repaired_ms.max(acquired_ms) } else { acquired_ms };
-        let works = |node: &&usize| plan.works(**node, self.number, from_ms, now_ms);
+        let from_ms = if plan.repair && plan.deployment.is_none() {
+            repaired_ms.max(acquired_ms)
+        } else {
+            acquired_ms
+        };
+        let works = |node: &&usize| {
+            let faults = plan.faults_of(**node).filter(|fault| !self.must_survive(fault, belief));
+            plan.is_undisturbed(faults, self.number, from_ms, now_ms)
+        };
         let has_majority = storing.iter().filter(works).count() * 2 > plan.nodes;
         if loss != Loss::Closed && has_majority {
             let text = format!("client {} lost {}: {loss}", self.number, self.key_names());
             self.monitor.violation(ViolationKind::Lost, text);
         }
+    }
+
+    /// Whether a fault is routine maintenance that must not cost this lease.
+    fn must_survive(&self, fault: &Fault, belief: &Belief) -> bool {
+        // A client of Sentinels may renew at the old primary for two seconds.
+        const FAILOVER_TTL_MS: u64 = 4_000;
+        let plan = self.monitor.plan();
+        let Some(deployment) = &plan.deployment else { return false };
+        if fault.kind.moves_slot() {
+            return self.request.keys.len() == 1 && !plan.clients[self.number].fenced;
+        }
+        fault.kind == FaultKind::PlannedFailover
+            && deployment.awaited == 0
+            && plan.ttl_ms >= FAILOVER_TTL_MS
+            && deployment.clocks_ahead_ms.iter().all(|&ahead_ms| ahead_ms <= plan.ttl_ms / 100)
+            && !belief.is_grant_lost()
     }
 
     async fn run_with_lock(&self, lock: Lock) {

@@ -1,6 +1,9 @@
 //! Campaigns, plans and shrinking.
 #![allow(clippy::unwrap_used, reason = "these are tests")]
 
+#[path = "simulation/deployments.rs"]
+mod deployments;
+
 use leasehold_client_sim::{
     Fault, FaultKind, Plan, ViolationKind, campaign, replay, shrink, simulate,
 };
@@ -11,7 +14,14 @@ fn plan(fault: Option<FaultKind>) -> Plan {
         {"requests":[{"at_ms":10,"keys":[0],"hold_ms":5000}]},
         {"requests":[{"at_ms":20,"keys":[0],"wait_ms":9000,"hold_ms":10}]}]}"#;
     let mut plan: Plan = text.parse().unwrap();
-    let fault = fault.map(|kind| Fault { kind, node: 0, client: None, at_ms: 50, lasts_ms: 4_000 });
+    let fault = fault.map(|kind| Fault {
+        kind,
+        node: 0,
+        client: None,
+        key: None,
+        at_ms: 50,
+        lasts_ms: 4_000,
+    });
     plan.faults.extend(fault);
     plan
 }

@@ -64,7 +64,7 @@ use crate::task::Task;
 use crate::token::Random;
 
 pub(crate) use network::SimulatedStream;
-pub use network::{Direction, Message};
+pub use network::{Direction, Message, Write};
 use network::{Network, Reach};
 use server::{Options, Server, SlotTable, State, slot_of};
 
@@ -171,6 +171,12 @@ impl Nodes {
         self.network.with(|state, _| state.digest)
     }
 
+    /// Returns what clients have written since the last call. The first call returns nothing. It uses
+    /// up the results of [`Server::take_changes`].
+    pub fn take_writes(&self) -> Vec<Write> {
+        self.network.with(|state, _| state.writes.replace(Vec::new()).unwrap_or_default())
+    }
+
     // ---- faults ----------------------------------------------------------------------------------
 
     /// Stops the server process of a node. It refuses connections until [`restart`](Self::restart).
@@ -178,6 +184,7 @@ impl Nodes {
         self.network.with(|state, now| {
             state.set_reach(node, Reach::Stopped, now);
             state.close_connections(node, true);
+            state.reset_replication(node, now);
         });
     }
 
@@ -188,6 +195,7 @@ impl Nodes {
         self.network.with(|state, now| {
             state.server(node).restart(now, keep_data);
             state.set_reach(node, Reach::Up, now);
+            state.replicate(now);
         });
     }
 
@@ -245,14 +253,66 @@ impl Nodes {
         });
     }
 
+    // ---- replicas --------------------------------------------------------------------------------
+
+    /// Makes a node a replica, as `REPLICAOF` does: it refuses writes, gets the keys of `primary` in
+    /// place of its own, and counts for `WAIT` there. Expiry times are copied as times of day.
+    pub fn replicate(&self, node: usize, primary: usize) {
+        self.network.with(|state, now| state.follow(node, primary, now));
+    }
+
+    /// Sets how long writes take to reach a node while it is a replica. Default: no time.
+    pub fn set_lag(&self, node: usize, lag: Duration) {
+        self.network.with(|state, _| state.nodes[node].lag = lag);
+    }
+
+    /// Gives a replica all writes of its primary at once.
+    pub fn catch_up(&self, replica: usize) {
+        self.network.with(|state, now| state.catch_up(replica, now));
+    }
+
+    /// Returns up to which [offset](Server::offset) a node has the writes of its primary; `None` if
+    /// it is no replica, or has not received anything yet.
+    pub fn replicated_offset(&self, node: usize) -> Option<u64> {
+        self.network.with(|state, _| state.replicated_offset(node))
+    }
+
+    /// Makes a replica a primary. Writes that have not reached it are lost. In a cluster it takes over
+    /// the hash slots; otherwise the old primary goes on accepting writes.
+    pub fn promote(&self, replica: usize) {
+        self.network.with(|state, now| {
+            let Some(old) = state.promote(replica) else { return };
+            let mut table = state.server(replica).slot_table();
+            if table.owners.is_empty() {
+                return;
+            }
+            let nodes = table.owners.iter_mut().chain(table.importers.values_mut());
+            nodes.filter(|node| **node == old).for_each(|node| *node = replica);
+            // It may not have heard that keys have moved away.
+            state.server(replica).remove_keys(now, |name| {
+                let slot = slot_of(name);
+                table.owners[usize::from(slot)] != replica
+                    && table.importers.get(&slot) != Some(&replica)
+            });
+            self.set_slots(state, &table);
+        });
+    }
+
     // ---- clusters --------------------------------------------------------------------------------
 
-    /// Makes the nodes the primaries of a Redis Cluster, which divide the hash slots equally. Connect to it
+    /// Makes the nodes a Redis Cluster, whose primaries divide the hash slots equally. Connect to it
     /// with [`Host::endpoint`] and `redis+cluster://node-0`.
     pub fn form_cluster(&self) {
-        let owners = (0..usize::from(SLOTS)).map(|slot| slot * self.count / usize::from(SLOTS));
-        let table = SlotTable { owners: owners.collect(), ..SlotTable::default() };
-        self.network.with(|state, _| self.set_slots(state, &table));
+        self.network.with(|state, _| {
+            let primaries = self.primaries(state);
+            let slots = usize::from(SLOTS);
+            let owners = (0..slots).map(|slot| primaries[slot * primaries.len() / slots]);
+            self.set_slots(state, &SlotTable { owners: owners.collect(), ..SlotTable::default() });
+        });
+    }
+
+    fn primaries(&self, state: &network::State) -> Vec<usize> {
+        (0..self.count).filter(|node| !state.is_replica(*node)).collect()
     }
 
     fn set_slots(&self, state: &mut network::State, table: &SlotTable) {
@@ -270,7 +330,7 @@ impl Nodes {
             let Some(owner) = table.owners.get_mut(usize::from(slot)) else { return };
             *owner = node;
             table.importers.remove(&slot);
-            for other in (0..self.count).filter(|other| *other != node) {
+            for other in self.primaries(state).into_iter().filter(|other| *other != node) {
                 move_keys(state, other, node, now, |name| slot_of(name) == slot);
             }
             self.set_slots(state, &table);
@@ -288,6 +348,14 @@ impl Nodes {
                 self.set_slots(state, &table);
             }
         });
+    }
+
+    /// Returns the keys that a node stores in the hash slot of `key`.
+    pub fn keys_in_slot(&self, node: usize, key: &str) -> Vec<String> {
+        self.server(node, |server, now| {
+            let keys = server.keys(now).filter(|stored| slot_of(stored.name) == slot(key));
+            keys.map(|stored| String::from_utf8_lossy(stored.name).into_owned()).collect()
+        })
     }
 
     /// Moves one key to the node that [`open_slot`](Self::open_slot) has named for its slot.
@@ -341,6 +409,7 @@ fn move_keys(
     let mut target = std::mem::replace(state.server(to), empty);
     target.take_keys(state.server(from), now, is_moved);
     *state.server(to) = target;
+    state.replicate(now);
 }
 
 /// Each client gets its own host.

@@ -3,6 +3,8 @@
 //! Messages are events in a queue that is ordered by time. A task delivers them when the time of the
 //! tokio runtime has come, so paused time works, and the same calls give the same run.
 
+mod replication;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -12,7 +14,8 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::server::{ConnectionId, Server};
+use super::server::{Change, ConnectionId, Server};
+use replication::{Replica, ReplicationEvent};
 
 /// Where a message goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,6 +35,24 @@ pub struct Message {
     pub node: usize,
     /// Where it goes.
     pub direction: Direction,
+}
+
+/// A key that changed while a node ran the requests of a client.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Write {
+    /// The seed of the client's host.
+    pub host: u64,
+    /// The number of the node.
+    pub node: usize,
+    /// The time since the nodes were started.
+    pub at: Duration,
+    /// Greater for requests that were sent later.
+    pub request: u64,
+    /// The [offset](Server::offset) of the server afterwards.
+    pub offset: u64,
+    /// The key afterwards.
+    pub change: Change,
 }
 
 /// Returns how long a message takes.
@@ -75,12 +96,18 @@ pub(super) struct State {
     pub(super) delay: Option<Delay>,
     /// A hash of all requests and their times.
     pub(super) digest: u64,
+    /// By the number of their node.
+    replicas: BTreeMap<usize, Replica>,
+    /// `None` until somebody asks for them.
+    pub(super) writes: Option<Vec<Write>>,
 }
 
 pub(super) struct Node {
     /// The index of its server.
     server: usize,
     reach: Reach,
+    /// How long writes take to reach it while it is a replica.
+    pub(super) lag: Duration,
     /// Messages to and from an isolated or frozen node, with the numbers of their events.
     held: VecDeque<(u64, Event)>,
 }
@@ -109,9 +136,16 @@ struct Link {
     /// When the last message in each direction arrives: none overtakes another.
     last_request: Duration,
     last_reply: Duration,
+    /// The number of the event that brought the last request.
+    last_delivered: u64,
 }
 
 enum Event {
+    /// For the server of `node`, and not from a client.
+    Replication {
+        node: usize,
+        event: ReplicationEvent,
+    },
     Request {
         link: LinkId,
         bytes: Vec<u8>,
@@ -131,12 +165,13 @@ enum Event {
 }
 
 impl Event {
-    fn link(&self) -> LinkId {
+    fn link(&self) -> Option<LinkId> {
         match *self {
             Event::Request { link, .. }
             | Event::Hangup { link }
             | Event::Reply { link, .. }
-            | Event::Close { link } => link,
+            | Event::Close { link } => Some(link),
+            Event::Replication { .. } => None,
         }
     }
 }
@@ -144,7 +179,8 @@ impl Event {
 impl Network {
     /// Must be called in a tokio runtime.
     pub(super) fn start(servers: Vec<Server>) -> Arc<Network> {
-        let node = |server| Node { server, reach: Reach::Up, held: VecDeque::new() };
+        let node =
+            |server| Node { server, reach: Reach::Up, lag: Duration::ZERO, held: VecDeque::new() };
         let state = State {
             started: now(),
             nodes: (0..servers.len()).map(node).collect(),
@@ -159,6 +195,8 @@ impl Network {
             last_event: 0,
             delay: None,
             digest: 0,
+            replicas: BTreeMap::new(),
+            writes: None,
         };
         let earlier_event = Arc::new(Notify::new());
         let network = Network { state: Mutex::new(state), earlier_event };
@@ -291,6 +329,7 @@ impl State {
             extra_delay: Duration::ZERO,
             last_request: now,
             last_reply: now,
+            last_delivered: 0,
         };
         self.links.insert(self.last_link, link);
         self.by_connection.insert((server, connection), self.last_link);
@@ -322,7 +361,20 @@ impl State {
     }
 
     fn deliver(&mut self, at: Duration, number: u64, event: Event) {
-        let Some(link) = self.links.get_mut(&event.link()) else { return };
+        match event {
+            Event::Replication { node, .. } if self.nodes[node].reach == Reach::Frozen => {
+                self.nodes[node].held.push_back((number, event));
+            }
+            Event::Replication { node, event } => self.deliver_replication(node, event, at),
+            Event::Request { link, .. }
+            | Event::Hangup { link }
+            | Event::Reply { link, .. }
+            | Event::Close { link } => self.deliver_on(link, at, number, event),
+        }
+    }
+
+    fn deliver_on(&mut self, id: LinkId, at: Duration, number: u64, event: Event) {
+        let Some(link) = self.links.get_mut(&id) else { return };
         let (node, server, connection) = (link.node, link.server, link.connection);
         let is_separated = self.partitions.contains(&(link.host, node));
         // After a failover the old server stays reachable for its connections.
@@ -333,6 +385,7 @@ impl State {
                 is_separated || matches!(reach, Reach::Isolated | Reach::Frozen)
             }
             Event::Reply { .. } | Event::Close { .. } => is_separated || reach == Reach::Isolated,
+            Event::Replication { .. } => false,
         };
         if is_held {
             self.nodes[node].held.push_back((number, event));
@@ -341,9 +394,10 @@ impl State {
         match event {
             Event::Request { bytes, .. } => {
                 self.digest = hash(self.digest ^ at.as_nanos() as u64, &bytes);
-                self.servers[server].receive(at, connection, &bytes);
-                self.send_replies(server, at);
+                link.last_delivered = number;
+                self.run_requests(id, &bytes, at);
             }
+            Event::Replication { .. } => {}
             Event::Hangup { link } => {
                 self.servers[server].disconnect(connection);
                 self.by_connection.remove(&(server, connection));
@@ -360,9 +414,33 @@ impl State {
         }
     }
 
+    /// Lets a server run what has arrived on a connection, and sends what follows from it.
+    fn run_requests(&mut self, link: LinkId, bytes: &[u8], at: Duration) {
+        let Link { host, node, server, connection, last_delivered: request, .. } =
+            self.links[&link];
+        let process = &mut self.servers[server];
+        if self.writes.is_some() {
+            // Earlier changes are not those of this client.
+            process.take_changes();
+        }
+        process.receive(at, connection, bytes);
+        if let Some(writes) = &mut self.writes {
+            let offset = process.offset();
+            let write = |change| Write { host, node, at, request, offset, change };
+            writes.extend(process.take_changes().into_iter().map(write));
+        }
+        if let Some(deadline) = process.wait_deadline(connection) {
+            let event = ReplicationEvent::WaitTimeout;
+            self.schedule(deadline.max(at), Event::Replication { node, event });
+        }
+        self.send_replies(server, at);
+        self.replicate(at);
+    }
+
     /// Sends what the server of a node has written without a request, such as published messages.
     pub(super) fn flush(&mut self, node: usize, now: Duration) {
         self.send_replies(self.nodes[node].server, now);
+        self.replicate(now);
     }
 
     /// Sends what a server has written.
@@ -493,7 +571,8 @@ impl State {
 
     /// Drops everything that is under way on a connection, but not the news that its client is gone.
     fn drop_messages(&mut self, node: usize, link: LinkId) {
-        let stays = |event: &Event| event.link() != link || matches!(event, Event::Hangup { .. });
+        let stays =
+            |event: &Event| event.link() != Some(link) || matches!(event, Event::Hangup { .. });
         self.events.retain(|_, event| stays(event));
         self.nodes[node].held.retain(|(_, event)| stays(event));
     }
@@ -513,9 +592,9 @@ impl State {
             let is_dropped = match event {
                 Event::Request { .. } => direction == Direction::Request,
                 Event::Reply { .. } | Event::Close { .. } => direction == Direction::Reply,
-                Event::Hangup { .. } => false,
+                Event::Hangup { .. } | Event::Replication { .. } => false,
             };
-            !is_dropped || !silent.contains(&event.link())
+            !is_dropped || event.link().is_none_or(|link| !silent.contains(&link))
         };
         self.events.retain(|_, event| stays(event));
         self.nodes[node].held.retain(|(_, event)| stays(event));

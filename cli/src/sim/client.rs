@@ -1,12 +1,14 @@
 //! The simulation of the complete client, for `sim`, `replay` and `shrink`.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use indicatif::HumanCount;
 use leasehold_client_sim::{
-    FaultKind, Outcome, Plan, Results, Situation, ViolationKind, campaign, replay, shrink, simulate,
+    Cause, FaultKind, Outcome, Plan, Results, Situation, ViolationKind, campaign, replay, shrink,
+    shrink_predicted, simulate,
 };
 use leasehold_world::counted;
 use serde::Serialize;
@@ -45,6 +47,8 @@ fn report(results: &Results) -> Report<&Results> {
     report.heading(1, format!("Seeds {}..{} of the complete client", seeds.start, seeds.end));
     count(&mut report, "Faults injected", &stats.faults, FaultKind::name);
     count(&mut report, "Situations covered", &stats.situations, Situation::name);
+    count(&mut report, "Predicted: two holders", &stats.predicted_overlaps, Cause::name);
+    count(&mut report, "Predicted: fencing token too small", &stats.predicted_tokens, Cause::name);
     count(&mut report, "Violations", &stats.violations, ViolationKind::name);
     let elapsed = Duration::from_millis((*elapsed_ms).max(1)).as_secs_f64();
     let rate = |sum: u64| HumanCount((sum as f64 / elapsed) as u64);
@@ -59,7 +63,8 @@ fn report(results: &Results) -> Report<&Results> {
         report.finding(Level::Error, format!("NOT COVERED: {what}"), "");
     }
     if *failed == 0 {
-        report.finding(Level::Ok, "no violation was found", "");
+        let mut predicted = stats.predicted_overlaps.iter().chain(stats.predicted_tokens.iter());
+        report.finding(Level::Ok, success(predicted.next().is_some()), "");
     } else {
         let text = format!("{failed} of {} had a violation", counted(results.runs(), "seed"));
         report.finding(Level::Error, text, "replay one of them:");
@@ -68,6 +73,14 @@ fn report(results: &Results) -> Report<&Results> {
         }
     }
     report
+}
+
+fn success(has_predicted: bool) -> &'static str {
+    if has_predicted {
+        "no violation was found but those that are predicted for the deployment"
+    } else {
+        "no violation was found"
+    }
 }
 
 /// Writes the first seed with each kind of violation as a plan. Once `stop` is set, the remaining plans
@@ -135,42 +148,54 @@ fn replay_report(replayed: Replayed<'_>) -> Report<Replayed<'_>> {
         replayed.outcome.violations.iter().map(|violation| violation.kind).collect();
     kinds.sort_unstable();
     kinds.dedup();
+    let predicted = BTreeSet::from_iter(
+        replayed.outcome.predicted.iter().map(|it| (it.violation.kind, it.cause)),
+    );
     let mut report = Report::new(replayed);
     report.heading(1, "Plan");
     report.code(plan);
     report.heading(1, "Timeline, in seconds");
     report.code(timeline.join("\n"));
+    for (kind, cause) in &predicted {
+        report.text(format!("Predicted: {}. {}", kind.name(), cause.description()));
+    }
     for kind in &kinds {
         report.finding(Level::Error, format!("{}: {}", kind.name(), kind.description()), "");
     }
     if kinds.is_empty() {
-        report.finding(Level::Ok, "no violation was found", "");
+        report.finding(Level::Ok, success(!predicted.is_empty()), "");
     }
     report
 }
 
-/// Runs `leasehold shrink` for a plan: reduces its first violation.
+/// Runs `leasehold shrink` for a plan: reduces its first violation, or else the first predicted one.
 pub(crate) fn shrink_plan(
     plan: &Plan,
     save: Option<&Path>,
     attempts: Option<u64>,
     json: bool,
 ) -> Result<ExitStatus, Failure> {
-    let Some(first) = simulate(plan).violations.into_iter().next() else {
+    let Outcome { violations, predicted, .. } = simulate(plan);
+    let predicted = predicted.first().map(|it| (it.violation.kind, Some(it.cause)));
+    let Some((kind, cause)) = violations.first().map(|it| (it.kind, None)).or(predicted) else {
         let text = "there is no violation to shrink; `leasehold sim --client` finds seeds with one";
         return Err(Failure::Argument(text.to_owned()));
     };
     let (stop, mut runs) = (stop_on_ctrl_c(), 0);
     let bar = bar(0, "{elapsed}  {msg}", json);
     let mut finished = true;
-    let shrunk = shrink(plan, first.kind, &mut |plan| {
+    let mut should_continue = |plan: &Plan| {
         let faults = counted(plan.faults.len(), "fault");
         let clients = counted(plan.clients.len(), "client");
         bar.set_message(format!("{faults}, {clients} left, {}", counted(runs, "run")));
         finished = !stop.load(Ordering::Relaxed) && attempts.is_none_or(|most| runs < most);
         runs += 1;
         finished
-    });
+    };
+    let shrunk = match cause {
+        None => shrink(plan, kind, &mut should_continue),
+        Some(cause) => shrink_predicted(plan, kind, cause, &mut should_continue),
+    };
     bar.finish_and_clear();
     // The shrunk plan still has the violation, which is not a failure of this command.
     replay_plan(&shrunk, save, json)?;

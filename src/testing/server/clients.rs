@@ -327,6 +327,6 @@ pub(super) fn dryrun(
 
 impl Server {
     pub(super) fn is_replica(&self) -> bool {
-        matches!(self.state, State::Replica | State::MasterDown)
+        self.replication.is_replica || matches!(self.state, State::Replica | State::MasterDown)
     }
 }

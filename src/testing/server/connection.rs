@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::replication::Wait;
 use super::reply::Protocol;
 use super::transactions::Transaction;
 
@@ -31,7 +32,10 @@ pub(super) struct Connection {
     pub(super) is_open: bool,
     /// Whether the last command was `ASKING`.
     pub(super) is_asking: bool,
-    /// The beginning of a request.
+    /// The replication offset after its last write.
+    pub(super) offset: u64,
+    pub(super) wait: Option<Wait>,
+    /// The beginning of a request, or the requests behind a `WAIT`.
     pub(super) inbox: Vec<u8>,
     pub(super) outbox: Vec<u8>,
     /// Messages that follow the reply to the command that is running.
@@ -53,6 +57,8 @@ impl Connection {
             protocol: Protocol::Resp2,
             is_open: true,
             is_asking: false,
+            offset: 0,
+            wait: None,
             inbox: Vec::new(),
             outbox: Vec::new(),
             after_reply: Vec::new(),

@@ -20,7 +20,7 @@ impl Server {
         };
         let mut at = 0;
         let mut arguments = Vec::with_capacity(8);
-        while connection.is_open {
+        while connection.is_open && connection.wait.is_none() {
             match request::parse(&input[at..], &mut arguments) {
                 Ok(None) => break,
                 Ok(Some(length)) => at += length,
@@ -48,16 +48,27 @@ impl Server {
             }
             return;
         }
+        let offset = self.offset();
         match self.admit(connection, arguments, is_asking) {
             Ok(command) if connection.transaction.is_some() && !command.is(flag::UNQUEUED) => {
                 transactions::queue(self, connection, command, arguments);
                 connection.outbox.extend_from_slice(b"+QUEUED\r\n");
+            }
+            Ok(command) if command.name == "wait" => {
+                connection.wait = self.blocking_wait(connection, arguments);
+                match connection.wait {
+                    Some(_) => self.count_call(command),
+                    None => self.execute(connection, command, arguments),
+                }
             }
             Ok(command) => self.execute(connection, command, arguments),
             Err(error) => {
                 let error = self.refuse(connection, arguments, error);
                 write(connection, &Reply::Error(error), Shape::Plain);
             }
+        }
+        if self.offset() != offset {
+            connection.offset = self.offset();
         }
         connection.outbox.append(&mut connection.after_reply);
     }
@@ -149,6 +160,7 @@ impl Server {
     fn write_refusal(&self, flags: u32) -> Option<Text> {
         let is_write = flags & flag::WRITE != 0;
         match self.state {
+            _ if is_write && self.replication.is_replica => Some(errors::READ_ONLY),
             State::OutOfMemory => (flags & flag::DENY_OOM != 0).then_some(errors::OUT_OF_MEMORY),
             State::Replica | State::MasterDown => is_write.then_some(errors::READ_ONLY),
             State::NoReplicas => is_write.then_some(errors::NO_REPLICAS),

@@ -58,11 +58,20 @@ impl Server {
         } else {
             "role:master".to_owned()
         };
-        // No simulated server shares its data with another.
+        let run_id = &self.process.run_id;
+        // Each promotion begins a new history of the data.
+        let id = |promotions: u32| match promotions {
+            0 => run_id.clone(),
+            _ => format!("{run_id:.32}{promotions:08x}"),
+        };
+        let promotions = self.replication.promotions;
+        let previous = promotions.checked_sub(1).map(|it| format!("master_replid2:{}\r\n", id(it)));
         format!(
-            "# Replication\r\n{role}\r\nconnected_slaves:0\r\nmaster_replid:{}\r\n\
-             master_repl_offset:0\r\n",
-            self.process.run_id,
+            "# Replication\r\n{role}\r\nconnected_slaves:{}\r\nmaster_replid:{}\r\n\
+             {}master_repl_offset:0\r\n",
+            self.replication.acknowledged.len(),
+            id(promotions),
+            previous.unwrap_or_default(),
         )
     }
 
@@ -145,10 +154,10 @@ pub(super) fn time(server: &mut Server, _: &mut Connection, _: &[&[u8]]) -> Resu
     Ok(Reply::Array(parts.map(|part| Reply::bulk(part.to_string())).into()))
 }
 
-/// Answers at once, since there are no replicas to wait for.
+/// A `WAIT` that does not block; see [`Server::blocking_wait`].
 pub(super) fn wait(
     server: &mut Server,
-    _: &mut Connection,
+    connection: &mut Connection,
     arguments: &[&[u8]],
 ) -> Result<Reply, Text> {
     if server.is_replica() {
@@ -158,7 +167,7 @@ pub(super) fn wait(
     if integer(arguments[2]).map_err(|_| errors::TIMEOUT_NOT_AN_INTEGER)? < 0 {
         return Err(errors::NEGATIVE_TIMEOUT);
     }
-    Ok(Reply::Integer(0))
+    Ok(Reply::Integer(server.replication.confirmed(connection)))
 }
 
 /// `COMMAND` and `COMMAND DOCS`: no descriptions.

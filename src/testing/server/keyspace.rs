@@ -30,6 +30,8 @@ pub(super) struct Keyspace {
     databases: Vec<BTreeMap<Vec<u8>, Entry>>,
     expiries: BTreeMap<Expiry, (u8, Vec<u8>)>,
     last_number: u64,
+    /// Counts the changes.
+    pub(super) offset: u64,
     watched: BTreeMap<(u8, Vec<u8>), Watched>,
     /// Whether to remember changed keys for client tracking.
     pub(super) is_tracked: bool,
@@ -51,6 +53,7 @@ impl Keyspace {
             databases: (0..DATABASES).map(|_| BTreeMap::new()).collect(),
             expiries: BTreeMap::new(),
             last_number: 0,
+            offset: 0,
             watched: BTreeMap::new(),
             is_tracked: false,
             changed: BTreeSet::new(),
@@ -158,6 +161,10 @@ impl Keyspace {
     }
 
     pub(super) fn clear(&mut self, database: u8) {
+        if self.len(database) == 0 {
+            return;
+        }
+        self.offset += 1;
         for ((of, key), watched) in &mut self.watched {
             if *of == database && self.databases[usize::from(database)].contains_key(key) {
                 watched.changes += 1;
@@ -196,6 +203,7 @@ impl Keyspace {
 
     /// Notes that a key has changed, for transactions and client tracking.
     pub(super) fn touch(&mut self, database: u8, key: &[u8]) {
+        self.offset += 1;
         if !self.watched.is_empty()
             && let Some(watched) = self.watched.get_mut(&(database, key.to_vec()))
         {

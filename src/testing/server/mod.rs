@@ -33,6 +33,7 @@ mod keys;
 mod keyspace;
 mod own_scripts;
 mod pubsub;
+mod replication;
 mod reply;
 mod request;
 mod scripts;
@@ -60,6 +61,8 @@ pub use version::{Product, Version};
 
 use connection::Connection;
 use keyspace::{DATABASES, Keyspace, Value};
+use replication::Replication;
+pub(in crate::testing) use replication::Snapshot;
 use scripts::ScriptCache;
 use slots::Slots;
 pub(in crate::testing) use slots::{SlotTable, slot_of};
@@ -146,6 +149,7 @@ pub struct Server {
     keys: Keyspace,
     /// Set if the server is part of a cluster.
     slots: Option<Slots>,
+    replication: Replication,
     connections: BTreeMap<ConnectionId, Box<Connection>>,
     /// Connections with output, and those that were closed.
     ready: BTreeSet<ConnectionId>,
@@ -199,6 +203,7 @@ impl Server {
             fixed_replies: BTreeMap::new(),
             keys: Keyspace::new(),
             slots: None,
+            replication: Replication::default(),
             connections: BTreeMap::new(),
             ready: BTreeSet::new(),
             trackers: BTreeMap::new(),

@@ -89,6 +89,12 @@ impl Server {
         self.slots.as_ref().map(|slots| slots.table.clone()).unwrap_or_default()
     }
 
+    /// The nodes that own and import the hash slot of `key`; `None` outside a cluster.
+    pub fn slot_nodes(&self, key: &str) -> Option<(usize, Option<usize>)> {
+        let SlotTable { owners, importers } = &self.slots.as_ref()?.table;
+        Some((owners[usize::from(slot(key))], importers.get(&slot(key)).copied()))
+    }
+
     /// Takes over some keys from another server.
     pub(in crate::testing) fn take_keys(
         &mut self,
@@ -97,10 +103,18 @@ impl Server {
         is_moved: impl Fn(&[u8]) -> bool,
     ) {
         self.copy_keys(other, now, |key| is_moved(key.name));
-        let moved = other.keys(now).filter(|key| is_moved(key.name));
-        let moved: Vec<_> = moved.map(|key| (key.database, key.name.to_vec())).collect();
-        for (database, name) in moved {
-            other.keys.remove(database, &name);
+        other.remove_keys(now, is_moved);
+    }
+
+    pub(in crate::testing) fn remove_keys(
+        &mut self,
+        now: Duration,
+        is_removed: impl Fn(&[u8]) -> bool,
+    ) {
+        let removed = self.keys(now).filter(|key| is_removed(key.name));
+        let removed: Vec<_> = removed.map(|key| (key.database, key.name.to_vec())).collect();
+        for (database, name) in removed {
+            self.keys.remove(database, &name);
         }
     }
 }

@@ -22,30 +22,30 @@ pub enum Product {
 /// The first version of each product that has a feature.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Since {
-    redis: (u8, u8),
-    valkey: (u8, u8),
+    redis: (u8, u8, u8),
+    valkey: (u8, u8, u8),
 }
 
-const NEVER: (u8, u8) = (u8::MAX, 0);
+const NEVER: (u8, u8, u8) = (u8::MAX, 0, 0);
 
 impl Since {
-    pub(super) const ALWAYS: Since = Since { redis: (0, 0), valkey: (0, 0) };
+    pub(super) const ALWAYS: Since = Since { redis: (0, 0, 0), valkey: (0, 0, 0) };
     /// Scripts are lost when the process ends, and are not sent to replicas.
-    pub(super) const REDIS_7: Since = Since { redis: (7, 0), valkey: (0, 0) };
+    pub(super) const REDIS_7: Since = Since { redis: (7, 0, 0), valkey: (0, 0, 0) };
     /// Also of the wording that Valkey inherited.
-    pub(super) const REDIS_7_2: Since = Since { redis: (7, 2), valkey: (0, 0) };
-    pub(super) const SET_IFEQ: Since = Since { redis: (8, 4), valkey: (8, 1) };
-    pub(super) const DELEX: Since = Since { redis: (8, 4), valkey: NEVER };
-    pub(super) const DELIFEQ: Since = Since { redis: NEVER, valkey: (9, 0) };
-    pub(super) const MSETEX: Since = Since { redis: (8, 4), valkey: (9, 1) };
+    pub(super) const REDIS_7_2: Since = Since { redis: (7, 2, 0), valkey: (0, 0, 0) };
+    pub(super) const SET_IFEQ: Since = Since { redis: (8, 4, 0), valkey: (8, 1, 0) };
+    pub(super) const DELEX: Since = Since { redis: (8, 4, 0), valkey: NEVER };
+    pub(super) const DELIFEQ: Since = Since { redis: NEVER, valkey: (9, 0, 0) };
+    pub(super) const MSETEX: Since = Since { redis: (8, 4, 0), valkey: (9, 1, 0) };
     /// Active expiry deletes a key in the last millisecond of its TTL.
-    pub(super) const EARLY_EXPIRY: Since = Since { redis: (8, 0), valkey: NEVER };
-    pub(super) const SHORT_UNKNOWN_COMMAND: Since = Since { redis: (8, 4), valkey: NEVER };
-    /// Since 8.6.3, and in late patches of earlier versions.
-    pub(super) const SUBSCRIBE_DENIED_BY_OOM: Since = Since { redis: (8, 6), valkey: NEVER };
+    pub(super) const EARLY_EXPIRY: Since = Since { redis: (8, 0, 0), valkey: NEVER };
+    pub(super) const SHORT_UNKNOWN_COMMAND: Since = Since { redis: (8, 4, 0), valkey: NEVER };
+    /// Also in late patches of earlier versions.
+    pub(super) const SUBSCRIBE_DENIED_BY_OOM: Since = Since { redis: (8, 6, 3), valkey: NEVER };
     /// A connection that tracks keys gets the message about its own `FLUSHALL` before the reply.
-    pub(super) const FLUSH_BEFORE_REPLY: Since = Since { redis: (8, 0), valkey: NEVER };
-    pub(super) const VALKEY_9_1: Since = Since { redis: NEVER, valkey: (9, 1) };
+    pub(super) const FLUSH_BEFORE_REPLY: Since = Since { redis: (8, 0, 0), valkey: NEVER };
+    pub(super) const VALKEY_9_1: Since = Since { redis: NEVER, valkey: (9, 1, 0) };
 }
 
 impl Version {
@@ -70,7 +70,7 @@ impl Version {
             Product::Redis => feature.redis,
             Product::Valkey => feature.valkey,
         };
-        (self.number.0, self.number.1) >= since
+        self.number >= since
     }
 
     /// `UNSUBSCRIBE` without a subscription is an error only here.
