@@ -16,7 +16,10 @@ if [ -n "$missing" ]; then
 fi
 
 # Some tests also run on other versions. The script says which are not available.
-./tests/get_servers.sh || true
+if ! ./tests/get_servers.sh; then
+    [ "${REQUIRE_ALL:-}" != 1 ] || exit 1
+    echo "tests on missing servers are skipped"
+fi
 
 # Many tests only wait for servers most of the time.
 export RUST_TEST_THREADS="${RUST_TEST_THREADS:-$(($(nproc) * 2))}"

@@ -1,81 +1,81 @@
 #!/bin/sh
-# Downloads the servers that tests run on, besides the installed redis-server, into target/servers.
-# Installs nothing. A server that is not available is skipped; the exit code is then 1.
+# Downloads the servers that tests run on, besides the installed redis-server, into target/servers:
+# `get_servers.sh [NAME...]`. Needs micromamba and Debian's apt-get, and installs nothing. Exits with 1
+# unless every server is there in its pinned version.
 set -eu
 cd "$(dirname "$0")/.."
+
+# Name, version and source. conda-forge keeps old builds, and a Debian release keeps its versions.
+pinned="\
+redis-6.2 6.2.6 conda_forge
+redis-8.0 8.0.2 debian_13
+redis-8.6 8.6.2 conda_forge
+valkey-server 8.1.1 debian_13
+valkey-9.1 9.1.0 conda_forge"
+
 mkdir -p target/servers
 servers=$PWD/target/servers
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-# Unpacks Debian packages into $work/root: `debian SUITES PACKAGE...`. Does not change apt's lists.
-debian() {
-    keys=/usr/share/keyrings/debian-archive-keyring.gpg
-    apt=$work/apt
-    rm -rf "$apt" "$work/root"
-    mkdir -p "$apt/lists/partial" "$apt/cache/archives/partial" "$apt/sources"
-    for suite in $1; do
-        echo "deb [signed-by=$keys] http://deb.debian.org/debian $suite main"
-    done >"$apt/sources.list"
-    shift
-    for command in update "download $*"; do
-        # shellcheck disable=SC2086
+# Each source is called with PRODUCT VERSION DIRECTORY, and creates DIRECTORY/bin/PRODUCT-server.
+conda_forge() {
+    micromamba create -y -q -p "$3" --override-channels -c conda-forge "$1-server==$2"
+}
+
+# Uses the mirror of this system, but not its package lists. The server gets its own libraries, so it also
+# runs on older systems.
+debian_13() {
+    apt=$work/apt-$1
+    mkdir -p "$apt/lists/partial" "$apt/cache/archives/partial" "$apt/sources" "$3/bin" "$3/lib"
+    # shellcheck disable=SC2016
+    mirror=$(apt-get indextargets --no-release-info --format '$(REPO_URI)' |
+        grep -m 1 -E '://[^/]*/debian/$|/debian\.list/$') || { echo "apt has no Debian mirror" && return 1; }
+    echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror trixie main" >"$apt/sources.list"
+    packages="$1-tools libatomic1 libc6 libcap2 libgcc-s1 libjemalloc2 liblzf1 libssl3t64 libstdc++6 libsystemd0"
+    # shellcheck disable=SC2086
+    for command in update "download $(printf '%s/trixie ' $packages)"; do
         (cd "$apt" && apt-get -qq -o Dir::Etc::SourceList="$apt/sources.list" \
             -o Dir::Etc::SourceParts="$apt/sources" -o Dir::State::Lists="$apt/lists" \
             -o Dir::Cache="$apt/cache" -o APT::Sandbox::User="$(id -un)" $command) || return 1
     done
     for package in "$apt"/*.deb; do
-        dpkg -x "$package" "$work/root" || return 1
+        dpkg -x "$package" "$apt/root" || return 1
     done
-}
-
-# Moves a program from $work/root to target/servers, if it runs here: `keep NAME PROGRAM`.
-keep() {
-    program=$(find "$work/root" -type f -name "$2" | head -n 1)
-    [ -n "$program" ] && chmod +x "$program" && mv "$program" "$servers/$1" || return 1
-    "$servers/$1" --version || { rm "$servers/$1" && return 1; }
-}
-
-# Like `keep`, for a server that needs newer libraries than most systems have, so it gets its own:
-# `with_libraries NAME SUITE [SUITE_OF_LIBRARIES]`.
-with_libraries() {
-    product=${1%-*}
-    libraries="libatomic1 libc6 libcap2 libgcc-s1 libjemalloc2 liblzf1 libssl3t64 libstdc++6 libsystemd0"
-    # shellcheck disable=SC2046,SC2086
-    debian "$2 ${3:-}" "$product-tools/$2" $(printf "%s/${3:-$2} " $libraries) || return 1
-    directory=$servers/$1-files
-    rm -rf "$directory"
-    mkdir "$directory"
-    cp "$work"/root/usr/lib/*-linux-gnu/*.so* "$directory"
-    cp "$work/root/usr/bin/$product-check-rdb" "$directory/$product-server"
-    cat >"$work/root/start" <<END
+    cp "$apt"/root/usr/lib/*-linux-gnu/*.so* "$3/lib" || return 1
+    # In Debian, a server is the same program as its check-rdb tool.
+    cp "$apt/root/usr/bin/$1-check-rdb" "$3/lib/$1-server" || return 1
+    cat >"$3/bin/$1-server" <<END
 #!/bin/sh
-files=\$0-files
-exec "\$files"/ld-linux-*.so.* --library-path "\$files" "\$files/$product-server" "\$@"
+exec "$3"/lib/ld-linux-*.so.* --library-path "$3/lib" "$3/lib/$1-server" "\$@"
 END
-    keep "$1" start || return 1
-    if ! "$servers/$1" --version | grep -qF "v=${1#*-}."; then
-        rm "$servers/$1"
-        echo "Debian $2 has another version now"
-        return 1
-    fi
+    chmod +x "$3/bin/$1-server"
 }
 
-# In Debian, a server is the same program as its check-rdb tool.
+# `has_version PROGRAM VERSION`
+has_version() {
+    "$1" --version 2>&1 | grep -qF " v=$2 "
+}
+
+# `download NAME VERSION SOURCE`
 download() {
-    case $1 in
-    valkey-server) debian bookworm-backports valkey-tools && keep "$1" valkey-check-rdb ;;
-    valkey-9.1) with_libraries "$1" sid ;;
-    redis-8.0) with_libraries "$1" trixie ;;
-    redis-8.6) with_libraries "$1" experimental sid ;;
-    esac
+    has_version "$servers/$1" "$2" && return
+    product=${1%-*}
+    directory=$servers/$product-$2
+    program=$directory/bin/$product-server
+    rm -rf "$directory"
+    "$3" "$product" "$2" "$directory" || return 1
+    has_version "$program" "$2" || { echo "expected $2, got: $("$program" --version 2>&1)" && return 1; }
+    ln -sf "$program" "$servers/$1"
 }
 
+names=$(echo "$pinned" | cut -d ' ' -f 1 | xargs)
 failed=0
-for server in valkey-server valkey-9.1 redis-8.0 redis-8.6; do
-    [ -e "$servers/$server" ] && continue
-    if ! download $server >"$work/log" 2>&1; then
-        echo "$server is not available, so tests on it are skipped: $(tail -n 1 "$work/log")"
+for name in ${*:-$names}; do
+    pin=$(echo "$pinned" | grep "^$name ") || { echo "$name is unknown; use one of: $names" && exit 2; }
+    # shellcheck disable=SC2086
+    if ! download $pin >"$work/log" 2>&1; then
+        echo "$name is not available: $(tail -n 3 "$work/log")"
         failed=1
     fi
 done

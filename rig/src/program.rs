@@ -19,6 +19,8 @@ pub enum Program {
     Redis8_6,
     /// Valkey 9.1, with `DELIFEQ`.
     Valkey9_1,
+    /// Redis 6.2, the oldest supported version.
+    Redis6_2,
 }
 
 /// See [`Program::search_first_in`].
@@ -26,13 +28,20 @@ static DOWNLOADS: OnceLock<PathBuf> = OnceLock::new();
 
 impl Program {
     /// All of them.
-    pub const ALL: [Program; 5] =
-        [Program::Redis, Program::Valkey, Program::Redis8_0, Program::Redis8_6, Program::Valkey9_1];
+    pub const ALL: [Program; 6] = [
+        Program::Redis,
+        Program::Valkey,
+        Program::Redis8_0,
+        Program::Redis8_6,
+        Program::Valkey9_1,
+        Program::Redis6_2,
+    ];
 
     /// The name of the executable.
     pub fn name(self) -> &'static str {
         match self {
             Program::Redis => "redis-server",
+            Program::Redis6_2 => "redis-6.2",
             Program::Redis8_0 => "redis-8.0",
             Program::Redis8_6 => "redis-8.6",
             Program::Valkey => "valkey-server",
@@ -45,7 +54,9 @@ impl Program {
         match self {
             Program::Redis => "apt-get install redis-server",
             Program::Valkey => "apt-get install valkey-server, or set VALKEY_SERVER to its path",
-            Program::Redis8_0 | Program::Redis8_6 | Program::Valkey9_1 => "tests/get_servers.sh",
+            Program::Redis6_2 | Program::Redis8_0 | Program::Redis8_6 | Program::Valkey9_1 => {
+                "tests/get_servers.sh"
+            }
         }
     }
 
@@ -75,7 +86,9 @@ impl Program {
         let variable = match self {
             Program::Redis => "LEASEHOLD_REDIS_SERVER",
             Program::Valkey => "VALKEY_SERVER",
-            Program::Redis8_0 | Program::Redis8_6 | Program::Valkey9_1 => return Ok(None),
+            Program::Redis6_2 | Program::Redis8_0 | Program::Redis8_6 | Program::Valkey9_1 => {
+                return Ok(None);
+            }
         };
         let value = std::env::var_os(variable).filter(|value| !value.is_empty());
         let Some(value) = value.map(PathBuf::from) else { return Ok(None) };

@@ -18,15 +18,20 @@ use crate::sequence::{CLIENTS, Op, Request, Sequence};
 const KEYS: [&str; 3] = ["lock:a", "lock:b", "lock:c"];
 
 /// `DEBUG SLEEP` keeps a server busy.
-const SETTINGS: [&str; 4] = ["--dbfilename", "dump", "--enable-debug-command", "local"];
+const SETTINGS: [&str; 2] = ["--dbfilename", "dump"];
 
 /// Starts a server without active expiry. It then keeps a key for a millisecond longer than Redis 8
 /// does otherwise, like the model, if the TTL is that of the lease and not [that of its
 /// keys](leasehold_protocol::validity::key_ttl_ms). The tests in `expiry.rs` cover the difference.
 pub(crate) fn start_server(program: Program) -> Server {
-    let server = Server::start_with_clock(program, &SETTINGS);
+    let server = Server::start_with_clock(program, &[&SETTINGS, debug_settings(program)].concat());
     stop_active_expiry(&server);
     server
+}
+
+/// Allows `DEBUG`. Redis 6.2 always does, and does not know the setting.
+pub(crate) fn debug_settings(program: Program) -> &'static [&'static str] {
+    if program == Program::Redis6_2 { &[] } else { &["--enable-debug-command", "local"] }
 }
 
 fn stop_active_expiry(server: &Server) {

@@ -7,13 +7,19 @@
 
 /// Defines a test for each server program.
 macro_rules! test_on_each_server {
-    ($name:ident, $test:path) => {
+    ($name:ident, $test:path $(, redis_6_2: #[$attribute:meta])?) => {
         mod $name {
             use leasehold_tests::Program;
 
             #[test]
             fn redis() {
                 $test(Program::Redis);
+            }
+
+            #[test]
+            $(#[$attribute])?
+            fn redis_6_2() {
+                $test(Program::Redis6_2);
             }
 
             #[test]

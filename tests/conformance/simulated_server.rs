@@ -20,6 +20,7 @@ use redis::cmd;
 
 use crate::connection::Connection;
 use crate::env_number;
+use crate::harness::debug_settings;
 
 const SEQUENCES: u64 = 1_000;
 
@@ -275,8 +276,7 @@ struct Both {
 
 impl Real {
     fn start(program: Program) -> Real {
-        let settings = ["--enable-debug-command", "local"];
-        let server = Server::start_with_clock(program, &settings);
+        let server = Server::start_with_clock(program, debug_settings(program));
         let mut admin = Connection::open(&server);
         let mut user = cmd("ACL");
         user.arg("SETUSER").arg("app").arg(RULES.split(' ').collect::<Vec<_>>());
@@ -525,4 +525,8 @@ fn compare(program: Program) {
     result.unwrap_or_else(|error| panic!("{}: {error}", program.name()));
 }
 
-test_on_each_server!(the_simulated_server_agrees_with, super::compare);
+test_on_each_server!(
+    the_simulated_server_agrees_with,
+    super::compare,
+    redis_6_2: #[ignore = "the simulated server has the commands and errors of Redis 7 and later"]
+);

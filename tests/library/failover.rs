@@ -173,9 +173,11 @@ fn start_cluster(count: usize) -> Vec<(Server, String)> {
             run(server, &["CLUSTER", "MEET", "127.0.0.1", &servers[0].1]);
         }
     }
-    let slots = [("0", "5460"), ("5461", "10922"), ("10923", "16383")];
-    for ((server, _), (first, last)) in servers.iter().zip(slots) {
-        run(server, &["CLUSTER", "ADDSLOTSRANGE", first, last]);
+    for ((server, _), slots) in servers.iter().zip([0..=5460, 5461..=10922, 10923..=16383]) {
+        // Redis 6.2 has no ADDSLOTSRANGE.
+        let slots: Vec<String> = slots.map(|slot| slot.to_string()).collect();
+        let command = ["CLUSTER", "ADDSLOTS"].into_iter().chain(slots.iter().map(String::as_str));
+        run(server, &Vec::from_iter(command));
     }
     for (server, _) in &servers {
         wait_for(server, &["CLUSTER", "INFO"], &format!("cluster_known_nodes:{count}"));

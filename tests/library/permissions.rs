@@ -23,7 +23,7 @@ fn delete_command(program: Program) -> Option<&'static str> {
     match program {
         Program::Redis8_6 => Some("delex"),
         Program::Valkey9_1 => Some("delifeq"),
-        Program::Redis | Program::Redis8_0 | Program::Valkey => None,
+        Program::Redis | Program::Redis6_2 | Program::Redis8_0 | Program::Valkey => None,
     }
 }
 
@@ -80,5 +80,18 @@ async fn the_error_names_the_missing_command() {
         let error = connect(&server).await.unwrap_err();
         let expected = format!("{} was refused: NOPERM", delete.to_uppercase());
         assert!(error.contains(&expected), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn probes_leave_no_denials_for_a_user_with_the_internal_keys() {
+    for program in programs() {
+        let server = start(program, "+@all -@dangerous +info +client");
+        let builder = Client::builder().node(format!("{}?user=app&pass=secret", server.url()));
+        // Older servers get no probe with a key.
+        let prefix = if delete_command(program).is_some() { "lock:" } else { "forbidden:" };
+        builder.internal_prefix(prefix).connect_timeout(TIMEOUT).connect().await.unwrap();
+        assert_eq!(server.query::<Vec<redis::Value>>(&["ACL", "LOG"]), []);
+        assert_eq!(server.query::<u64>(&["DBSIZE"]), 0);
     }
 }
