@@ -143,6 +143,12 @@ pub(crate) fn constants_of(settings: &Settings) -> String {
         let Settings { replicas, confirmations, .. } = settings;
         parts.push(format!("{}, {confirmations} must confirm", counted(replicas, "replica")));
     }
+    if settings.planned_failovers {
+        parts.push("failovers are planned".to_owned());
+    }
+    if settings.replica_clock_ahead > 0 {
+        parts.push(format!("replica clock ahead by {}", settings.replica_clock_ahead));
+    }
     if let Some(max_ttl) = settings.max_ttl {
         parts.push(format!("restart guard {max_ttl}"));
     }

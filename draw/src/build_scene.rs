@@ -94,7 +94,7 @@ fn sentence<I: WorldTime, const N: usize, const C: usize>(
 fn connection_change<I, const N: usize, const C: usize>(
     step: &Step<I, N, C>,
 ) -> Option<ConnectionChange> {
-    if let Step::Reset { client, node } = *step {
+    if let Step::Reset { client, node } | Step::Follow { client, node } = *step {
         Some(ConnectionChange { client, node, opened: false })
     } else if let Step::Connect { client, node } = *step {
         Some(ConnectionChange { client, node, opened: true })

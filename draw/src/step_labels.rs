@@ -28,6 +28,9 @@ pub(crate) fn step_labels<I: WorldTime, const N: usize, const C: usize>(
         Step::Stall(c) => client_fault(c, "renewer stalls"),
         Step::Pause(c) => client_fault(c, "pauses"),
         Step::Resume(c) => client(c, "resumes"),
+        Step::Run { node, .. } if effects.executed.is_some_and(|it| it.at_old_primary) => {
+            (label(Lane::Node(node), "old primary", false), None)
+        }
         Step::Run { .. } => (vec![], None),
         Step::Reply { client, .. } => (vec![], Some(client)),
         Step::Reset { client, node } => client_fault(client, &format!("n{node}: connection fails")),
@@ -38,7 +41,12 @@ pub(crate) fn step_labels<I: WorldTime, const N: usize, const C: usize>(
             (label(Lane::Node(node), text, true), (scope.clients() == 1).then_some(0))
         }
         Step::Restart(node) => node_fault(node, "restarts"),
+        Step::FailOver(node) if scope.settings().replica_clock_ahead > 0 => {
+            node_fault(node, "failover, clock ahead")
+        }
         Step::FailOver(node) => node_fault(node, "fails: replica takes over"),
+        Step::Promote(node) => node_fault(node, "second primary"),
+        Step::Follow { client: c, node } => client(c, &format!("n{node}: leaves old primary")),
         Step::Replicate(node) => (label(Lane::Node(node), "replicates", false), None),
         Step::Resend { client, .. } => client_fault(client, "library resends"),
         Step::Refuse { node, .. } => node_fault(node, "refuses a command"),

@@ -84,7 +84,7 @@ fn faults_in<const N: usize, const C: usize>(
         Step::Reset { .. } => faults.resets = 1,
         Step::Crash { keeps: true, .. } => faults.crashes_keeping = 1,
         Step::Crash { keeps: false, .. } => faults.crashes_losing = 1,
-        Step::FailOver(_) => faults.failovers = 1,
+        Step::FailOver(_) | Step::Promote(_) => faults.failovers = 1,
         Step::Resend { .. } => faults.resends = 1,
         Step::Refuse { .. } => faults.refusals = 1,
         Step::LoseScripts(_) => faults.script_losses = 1,
@@ -100,6 +100,7 @@ fn faults_in<const N: usize, const C: usize>(
         | Step::Reply { .. }
         | Step::Connect { .. }
         | Step::Restart(_)
+        | Step::Follow { .. }
         | Step::Replicate(_) => {}
     }
     faults

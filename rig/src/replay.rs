@@ -14,6 +14,7 @@ use std::fmt;
 
 use leasehold::conformance::{Capabilities, LeaseCommands, kill, load_extend_script};
 use leasehold_protocol::{Command, Extend, Mutant};
+use leasehold_world::message::Link;
 use leasehold_world::narrate::{said, verb};
 use leasehold_world::{
     Effects, Executed, Property, Scope, Step, Trace, Transition, Value, Visitor, World, WorldTime,
@@ -217,6 +218,8 @@ impl Replay<'_> {
             let ttl_ms = ttl_us.div_euclid(1_000) - i64::from(I::IN_TICKS);
             self.execute(scope, executed, u64::try_from(ttl_ms).unwrap_or(0))?;
         }
+        let replicas = scope.settings().replicas;
+        let ahead_us = scope.settings().replica_clock_ahead * unit_us::<I>();
         // Servers do not notice any other step, apart from its commands.
         if let Step::Reset { client, node } = *step {
             self.connection(client, node, false)?;
@@ -231,7 +234,17 @@ impl Replay<'_> {
             self.nodes[usize::from(node)].replicate()?;
         } else if let Step::FailOver(node) = *step {
             self.connections.retain(|(_, other), _| *other != node);
-            self.nodes[usize::from(node)].fail_over(scope.settings().replicas)?;
+            self.nodes[usize::from(node)].fail_over(replicas, ahead_us)?;
+        } else if let Step::Promote(node) = *step {
+            // Connections are opened on first use, which would lead to the new primary.
+            for (pipes, client) in world.pipes.iter().zip(0..) {
+                if pipes[usize::from(node)].link == Link::OldPrimary {
+                    self.connection(client, node, false)?;
+                }
+            }
+            self.nodes[usize::from(node)].promote(replicas, ahead_us)?;
+        } else if let Step::Follow { client, node } = *step {
+            self.connections.remove(&(client, node));
         } else if let Step::Advance { nodes: by, .. } = *step {
             for ((node, by), modelled) in self.nodes.iter_mut().zip(by).zip(&world.nodes) {
                 if by.offset() < 0 && node.is_up() {
@@ -250,7 +263,7 @@ impl Replay<'_> {
 
     /// Sends a command that has just run in the model to the server, and compares the answers.
     fn execute(&mut self, scope: &Scope, executed: &Executed, ttl_ms: u64) -> Result<(), RigError> {
-        let Executed { client, node, command, value, answer: expected, stray } = *executed;
+        let Executed { client, node, command, value, answer: expected, stray, .. } = *executed;
         if command == Command::Kill {
             return self.kill_failed_connections(client, node);
         }
@@ -408,20 +421,32 @@ struct Node {
     has_script: bool,
     /// The last one lags, and takes over in a failover.
     replicas: Vec<Replica>,
+    /// The primary from before a planned failover, until it is demoted.
+    old_primary: Option<Box<Node>>,
 }
 
 impl Node {
     fn start(program: Program) -> Result<Node, RigError> {
-        let server = Server::start_with_clock(program, &[])?;
+        Node::new(Server::start_with_clock(program, &[])?, Clock::START_US)
+    }
+
+    fn new(server: Server, origin_us: i64) -> Result<Node, RigError> {
         let admin = Some(Connection::open(&server)?);
-        let (origin_us, capabilities, replicas) =
-            (Clock::START_US, Capabilities::default(), Vec::new());
-        Ok(Node { server, admin, origin_us, capabilities, has_script: false, replicas })
+        Ok(Node {
+            server,
+            admin,
+            origin_us,
+            capabilities: Capabilities::default(),
+            has_script: false,
+            replicas: Vec::new(),
+            old_primary: None,
+        })
     }
 
     /// Empties the server for the next trace.
     fn reset(&mut self, extend: Extend) -> Result<(), RigError> {
         self.replicas.clear();
+        self.old_primary = None;
         if self.admin.is_none() {
             self.restart()?;
         }
@@ -439,6 +464,7 @@ impl Node {
     }
 
     fn set_clock(&self, us: i64) -> Result<(), RigError> {
+        self.old_primary.iter().try_for_each(|old| old.set_clock(us))?;
         let replicas = self.replicas.iter().filter_map(|replica| replica.server().clock());
         replicas.chain([self.clock()?]).try_for_each(|clock| clock.set(self.origin_us + us))
     }
@@ -496,6 +522,10 @@ impl Node {
 
     /// Waits until all replicas have all data, and interrupts the replication to the last one again.
     fn replicate(&mut self) -> Result<(), RigError> {
+        if self.old_primary.take().is_some() {
+            // A demoted primary drops its data, so it is like a new replica.
+            self.replicas.push(Replica::start(&self.server)?);
+        }
         let last = self.replicas.last().ok_or(RigError::Closed)?;
         last.resume();
         let admin = self.admin.as_mut().ok_or(RigError::Closed)?;
@@ -508,12 +538,29 @@ impl Node {
 
     /// Kills the server, and continues with the replica that lags as the new primary of `count`
     /// replicas.
-    fn fail_over(&mut self, count: u8) -> Result<(), RigError> {
+    fn fail_over(&mut self, count: u8, ahead_us: i64) -> Result<(), RigError> {
         self.server.kill();
-        let replica = self.replicas.pop().ok_or(RigError::Closed)?;
-        (self.server, self.has_script) = (replica.promote()?, false);
-        self.admin = Some(Connection::open(&self.server)?);
+        *self = self.successor(ahead_us)?;
         self.start_replicas(count)
+    }
+
+    /// Like [`fail_over`](Self::fail_over), but the server keeps running. Both primaries have one
+    /// replica less than `count`.
+    fn promote(&mut self, count: u8, ahead_us: i64) -> Result<(), RigError> {
+        let mut successor = self.successor(ahead_us)?;
+        for _ in 1..count {
+            successor.replicas.push(Replica::start(&successor.server)?);
+        }
+        self.old_primary = Some(Box::new(std::mem::replace(self, successor)));
+        Ok(())
+    }
+
+    /// Makes the replica that lags a primary, with a clock that is ahead by `ahead_us`.
+    fn successor(&mut self, ahead_us: i64) -> Result<Node, RigError> {
+        let replica = self.replicas.pop().ok_or(RigError::Closed)?;
+        let successor = Node::new(replica.promote()?, self.origin_us + ahead_us)?;
+        successor.clock()?.step(ahead_us)?;
+        Ok(successor)
     }
 
     fn restart(&mut self) -> Result<(), RigError> {

@@ -193,6 +193,7 @@ impl Observer for CauseTracker {
                     self.record_execution(world, scope, executed);
                 }
             }
+            Step::Promote(_) => self.record_missing_keys(world, KeyState::Lost),
             Step::Crash { .. } | Step::FailOver(_) => {
                 self.record_missing_keys(world, KeyState::Lost);
                 self.record_crash(world, scope);
@@ -226,6 +227,7 @@ impl Observer for CauseTracker {
             | Step::Stall(_)
             | Step::Pause(_)
             | Step::Restart(_)
+            | Step::Follow { .. }
             | Step::Replicate(_)
             | Step::Resend { .. }
             | Step::Refuse { .. }

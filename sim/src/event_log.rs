@@ -113,7 +113,7 @@ impl Observer for EventLog {
                 }));
                 actor = Some(client);
             }
-            Step::Reset { client, node } => {
+            Step::Reset { client, node } | Step::Follow { client, node } => {
                 found.push(LogEvent::ConnectionFailed { client, node });
                 actor = Some(client);
             }
@@ -139,6 +139,7 @@ impl Observer for EventLog {
             }
             Step::Run { .. }
             | Step::Restart(_)
+            | Step::Promote(_)
             | Step::Replicate(_)
             | Step::Refuse { .. }
             | Step::LoseScripts(_)

@@ -2,11 +2,12 @@
 //! others want it.
 //!
 //! Power losses and MemoryDB are only computed. For the model, a power loss that loses a lock is the
-//! same as a crash that loses it.
+//! same as a crash that loses it. Planned failovers and replicas whose clocks are ahead are confirmed
+//! by replaying their counterexamples.
 
 use std::os::unix::fs::symlink;
 use std::time::Duration;
-use std::{fs, thread};
+use std::{fs, iter, thread};
 
 use leasehold::Client;
 use leasehold_model::sweeps::topologies::{DURABLE, Fault, TOPOLOGIES, Topology};
@@ -58,14 +59,17 @@ fn confirm(column: &str) {
 /// Whether other clients get the lock only after the lease of its holder has ended.
 async fn is_exclusive(topology: &Topology, fault: Fault, guard: bool, ttl: Duration) -> bool {
     let mut servers: Vec<Server> = (0..topology.nodes).map(|_| start(topology)).collect();
-    let (replicas, confirmations) = match topology.faults[0] {
-        (Fault::Failover(confirmations), _) => (2, confirmations),
-        (Fault::Crash(_) | Fault::PowerLoss(_) | Fault::ClockStep, _) => (0, 0),
+    let (count, confirmations) = if let (Fault::Failover(confirmations), _) = topology.faults[0] {
+        (2, confirmations)
+    } else {
+        (0, 0)
     };
     let start_replica = |primary: &Server| done(Replica::start(primary));
-    let mut replicas: Vec<Replica> = (0..replicas).map(|_| start_replica(&servers[0])).collect();
+    let mut replicas: Vec<Replica> = (0..count).map(|_| start_replica(&servers[0])).collect();
     // The last replica takes over. It has the lock only if clients wait for both.
     replicas.iter().skip(confirmations.into()).for_each(Replica::interrupt);
+    let others = servers[1..].iter().flat_map(|it| iter::repeat_n(it, confirmations.into()));
+    let _other_replicas: Vec<Replica> = others.map(start_replica).collect();
 
     let urls: Vec<String> = servers.iter().map(Server::url).collect();
     let connect = async || {
@@ -97,7 +101,10 @@ async fn is_exclusive(topology: &Topology, fault: Fault, guard: bool, ttl: Durat
             let by = ttl + ms(1_000);
             done(clock(&servers[0]).step(by.as_micros().try_into().unwrap()));
         }
-        Fault::PowerLoss(_) => panic!("not produced here"),
+        Fault::PowerLoss(_)
+        | Fault::PlannedFailover(_)
+        | Fault::ReplicaAhead(_)
+        | Fault::ReplicaFarAhead(_) => panic!("not produced here"),
     }
     servers.iter().for_each(|server| done(clock(server).run(0)));
 

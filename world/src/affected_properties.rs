@@ -224,9 +224,12 @@ pub fn affected_properties<I: WorldTime, const N: usize, const C: usize>(
         Step::Advance { nodes, .. } if nodes.iter().any(|by| by.offset() < 0) => PropertySet::ALL,
         Step::Advance { .. } if effects.changed.is_empty() => BY_WAITING,
         Step::Advance { .. } => BY_TIME,
-        Step::Crash { .. } | Step::Restart(_) | Step::FailOver(_) | Step::Heal(_) => {
-            PropertySet::ALL
-        }
+        Step::Crash { .. }
+        | Step::Restart(_)
+        | Step::FailOver(_)
+        | Step::Promote(_)
+        | Step::Follow { .. }
+        | Step::Heal(_) => PropertySet::ALL,
         Step::Stall(_)
         | Step::Pause(_)
         | Step::Resend { .. }
@@ -317,6 +320,8 @@ pub fn affected_covers<I, const N: usize, const C: usize>(
         | Step::Crash { .. }
         | Step::Restart(_)
         | Step::FailOver(_)
+        | Step::Promote(_)
+        | Step::Follow { .. }
         | Step::Resend { .. }
         | Step::Refuse { .. }
         | Step::Heal(_) => PropertySet::ALL,

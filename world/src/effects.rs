@@ -52,6 +52,8 @@ pub struct Executed {
     pub answer: Answer,
     /// Whether it is a stray: the client has given up the connection on which it was sent.
     pub stray: bool,
+    /// Whether it ran at the primary from before a planned failover.
+    pub at_old_primary: bool,
 }
 
 /// The effects of a step, apart from the changed state.

@@ -56,6 +56,8 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
             | Step::Crash { .. }
             | Step::Restart(_)
             | Step::FailOver(_)
+            | Step::Promote(_)
+            | Step::Follow { .. }
             | Step::Replicate(_)
             | Step::Resend { .. }
             | Step::Refuse { .. }
@@ -143,7 +145,8 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
                 steps.push(Step::Reply { client, node, index: index as u8 });
             }
         }
-        if up && pipe.link != Link::Up && !self.clients[usize::from(client)].paused {
+        let is_settled = matches!(pipe.link, Link::Up | Link::OldPrimary);
+        if up && !is_settled && !self.clients[usize::from(client)].paused {
             steps.push(Step::Connect { client, node });
         }
     }
@@ -190,12 +193,7 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
                 steps.push(Step::LoseScripts(node));
             }
             if scope.settings().replicas > 0 {
-                if !present.is_replicated() {
-                    steps.push(Step::Replicate(node));
-                }
-                if self.faults.failovers > 0 {
-                    steps.push(Step::FailOver(node));
-                }
+                self.replication_steps(scope, node, steps);
             }
             for (budget, keeps) in
                 [(self.faults.crashes_keeping, true), (self.faults.crashes_losing, false)]

@@ -145,13 +145,15 @@ pub enum Link {
     Down,
     /// The server crashed. The next connection will be to a new process.
     DownWithServer,
+    /// Connected to the primary from before a planned failover.
+    OldPrimary,
 }
 
 impl Link {
     /// Whether there is a connection.
     #[inline]
     pub fn is_up(self) -> bool {
-        matches!(self, Link::Up | Link::ReleaseRefused)
+        matches!(self, Link::Up | Link::ReleaseRefused | Link::OldPrimary)
     }
 }
 

@@ -56,6 +56,7 @@ impl<T: Copy + Default, const N: usize, const C: usize> MessageTags<T, N, C> {
             Step::Crash { node, .. } | Step::FailOver(node) => {
                 (0..C as u8).for_each(|client| self.retain(world, client, node, |_, _| false));
             }
+            Step::Follow { client, node } => self.retain(world, client, node, |_, _| false),
             Step::Resend { client, node, index } => {
                 self.retain(world, client, node, |at, message| {
                     message.answer().is_none() || at != usize::from(index)
@@ -71,6 +72,7 @@ impl<T: Copy + Default, const N: usize, const C: usize> MessageTags<T, N, C> {
             | Step::Connect { .. }
             | Step::Restart(_)
             | Step::Replicate(_)
+            | Step::Promote(_)
             | Step::Refuse { .. }
             | Step::LoseScripts(_)
             | Step::Heal(_)

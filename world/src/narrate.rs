@@ -74,6 +74,10 @@ fn step_text<I: WorldTime, const N: usize, const C: usize>(
         Step::Crash { node, keeps: false } => format!("n{node} crashes and loses its data"),
         Step::Restart(node) => format!("n{node} restarts"),
         Step::FailOver(node) => format!("n{node} fails, and a replica takes over"),
+        Step::Promote(node) => {
+            format!("a replica of n{node} is promoted; the old primary keeps running")
+        }
+        Step::Follow { client, node } => format!("c{client} leaves the old primary of n{node}"),
         Step::Replicate(node) => format!("all replicas of n{node} receive its data"),
         Step::Resend { client, node, .. } => {
             format!(
@@ -113,7 +117,8 @@ fn execution(executed: &Executed) -> String {
     let Executed { node, command, value, answer, stray, .. } = *executed;
     let connection = if stray { " from an abandoned connection" } else { "" };
     let result = result_text(command, answer);
-    format!("n{node} runs {} of {value:?}{connection}: {result}", verb(command))
+    let server = if executed.at_old_primary { "the old primary of " } else { "" };
+    format!("{server}n{node} runs {} of {value:?}{connection}: {result}", verb(command))
 }
 
 /// The result of a command that a node has run.

@@ -14,7 +14,8 @@
 //!   `touch_or_set` of the lease is in transit to it.
 //!
 //! These steps are visible if a connection or server can still fail, if scripts are or can be lost,
-//! if commands can be refused, or if the client is paused. Then none is taken early. A `touch` that could run *after* a release
+//! if commands can be refused, if a node can have two primaries, or if the client is paused. Then
+//! none is taken early. A `touch` that could run *after* a release
 //! is never taken early either, because a property is about that order.
 
 use leasehold_protocol::{Command, Extend};
@@ -32,6 +33,7 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
         let refuses = scope.settings().faults.refusals > 0;
         if self.faults.may_disconnect()
             || refuses
+            || scope.settings().planned_failovers
             || self.nodes.iter().any(|node| node.scripts_lost)
         {
             return;

@@ -442,7 +442,8 @@ fn releases_are_sent<I: WorldTime, const N: usize, const C: usize>(
         !lease.phase().sends_releases()
             || lease.owed().without(waiting).into_iter().all(|n| {
                 let pipe = &world.pipes[usize::from(c)][usize::from(n)];
-                pipe.link != Link::Up || pipe.carries(Command::Release, generation)
+                !matches!(pipe.link, Link::Up | Link::OldPrimary)
+                    || pipe.carries(Command::Release, generation)
             })
     })
 }

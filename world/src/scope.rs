@@ -196,6 +196,13 @@ pub struct Settings {
     /// How many of them must confirm a `SET` or extend before the node's reply counts (`WAIT`).
     #[serde(skip_serializing_if = "is_zero")]
     pub confirmations: u8,
+    /// Whether failovers leave the old primary running, so that each client learns of the new one
+    /// in its own time.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub planned_failovers: bool,
+    /// How far the clock of a replica that takes over is ahead of its primary's.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub replica_clock_ahead: Span,
     /// The longest TTL of any client, for the restart guard; null for no guard.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_ttl: Option<Span>,
@@ -232,6 +239,8 @@ impl Default for Settings {
             restart_delay: 0,
             replicas: 0,
             confirmations: 0,
+            planned_failovers: false,
+            replica_clock_ahead: 0,
             max_ttl: None,
             repair: false,
             mutant: None,
@@ -253,6 +262,7 @@ impl Settings {
             ("max_hold", self.max_hold.as_mut()),
             ("renewal_timeout", self.renewal_timeout.as_mut()),
             ("restart_delay", Some(&mut self.restart_delay)),
+            ("replica_clock_ahead", Some(&mut self.replica_clock_ahead)),
             ("max_ttl", self.max_ttl.as_mut()),
             ("sleep", self.tasks.as_mut().and_then(|tasks| tasks.sleep.as_mut())),
         ];
@@ -289,6 +299,12 @@ pub enum ScopeError {
     /// There are no clients, or too many.
     #[error("{0} clients: there must be 1 to 64")]
     Clients(usize),
+    /// The model has no other faults of connections and servers while a node has two primaries.
+    #[error(
+        "planned_failovers cannot be combined with resets, crashes, resends, script losses, \
+         refusals or heals: check those in a search of their own"
+    )]
+    PlannedFailovers,
 }
 
 /// Valid constants. Every step of the model depends on them.
@@ -338,6 +354,10 @@ impl Scope {
         }
         if let Some(role) = settings.roles.iter().find(|role| role.starts > 200) {
             return Err(ScopeError::Starts(role.starts));
+        }
+        let others = Faults { failovers: 0, ..settings.faults };
+        if settings.planned_failovers && (others.may_disconnect() || others.heals > 0) {
+            return Err(ScopeError::PlannedFailovers);
         }
         let protocol = leasehold_protocol::Settings {
             nodes: settings.nodes,

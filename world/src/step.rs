@@ -13,6 +13,7 @@
 //! reset c0 n1       the connection fails             connect c0 n1    c0 reconnects to n1
 //! crash n1 keep     n1 crashes (keep or lose data)   restart n1       n1 restarts
 //! replicate n1      n1's replicas get its data       failover n1      one of them takes over
+//! promote n1        one becomes a second primary     follow c0 n1     c0 leaves the old primary
 //! refuse c0 n1 #0   n1 replies to it with an error
 //! pause c0          c0's process is paused           resume c0        c0's process resumes
 //! resend c0 n1 #0   c0's library sends it again      forget n1        n1 loses its scripts
@@ -118,6 +119,15 @@ pub enum Step<I, const N: usize, const C: usize> {
         /// The index of the message between this client and node.
         index: u8,
     },
+    /// A replica becomes a primary, and the old primary keeps running.
+    Promote(u8),
+    /// A client learns of a promotion, and closes its connection to the old primary.
+    Follow {
+        /// The client.
+        client: u8,
+        /// The node.
+        node: u8,
+    },
 }
 
 impl<I, const N: usize, const C: usize> Step<I, N, C> {
@@ -137,10 +147,12 @@ impl<I, const N: usize, const C: usize> Step<I, N, C> {
             | Step::Connect { client, .. }
             | Step::Resend { client, .. }
             | Step::Refuse { client, .. }
+            | Step::Follow { client, .. }
             | Step::Heal(client) => Some(client),
             Step::Crash { .. }
             | Step::Restart(_)
             | Step::FailOver(_)
+            | Step::Promote(_)
             | Step::Replicate(_)
             | Step::LoseScripts(_)
             | Step::Advance { .. } => None,

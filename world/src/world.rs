@@ -91,7 +91,11 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
             }
             Step::Resume(c) => self.clients[usize::from(c)].paused = false,
             Step::Run { client, node, index } => {
-                self.run(scope, client, node, index, &mut effects);
+                if self.pipes[usize::from(client)][usize::from(node)].link == Link::OldPrimary {
+                    self.run_at_old_primary(scope, client, node, index, &mut effects);
+                } else {
+                    self.run(scope, client, node, index, &mut effects);
+                }
             }
             Step::Reply { client, node, index } => {
                 self.reply(scope, client, node, index, &mut effects);
@@ -107,6 +111,8 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
             Step::Crash { node, keeps } => self.crash(scope, node, keeps, &mut effects),
             Step::Restart(node) => self.nodes[usize::from(node)].restart(scope.guarded_for()),
             Step::FailOver(node) => self.fail_over(scope, node, &mut effects),
+            Step::Promote(node) => self.promote(scope, node),
+            Step::Follow { client, node } => self.follow(scope, client, node, &mut effects),
             Step::Replicate(node) => self.replicate(node),
             Step::Resend { client, node, index } => {
                 self.faults.resends = spend(self.faults.resends);
@@ -309,7 +315,9 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
         }
         pipe.answer(at, answer);
         let stray = message.age() > 0;
-        effects.executed = Some(Executed { client: c, node: n, command, value, answer, stray });
+        let at_old_primary = pipe.link == Link::OldPrimary;
+        effects.executed =
+            Some(Executed { client: c, node: n, command, value, answer, stray, at_old_primary });
         self.check_execution(scope, c, n, command, value, (before, changed && before != value));
     }
 

@@ -15,7 +15,7 @@ const WHAT: &str = "settings";
 const REMEDY: &str = "correct it, or let `leasehold init` write a description of your lock";
 
 /// The fields of [`Settings`] that hold a duration.
-const DURATIONS: [&str; 11] = [
+const DURATIONS: [&str; 12] = [
     "ttl",
     "drift_floor",
     "renew_every",
@@ -26,6 +26,7 @@ const DURATIONS: [&str; 11] = [
     "max_hold",
     "renewal_timeout",
     "restart_delay",
+    "replica_clock_ahead",
     "max_ttl",
 ];
 
@@ -55,6 +56,12 @@ impl SettingsFile {
             if node_slips > 0 || client_slips > 0 {
                 return Err(refuse(
                     "faults: clocks slip by ticks; give all durations in ticks".to_owned(),
+                ));
+            }
+            if settings.replica_clock_ahead > 0 {
+                return Err(refuse(
+                    "replica_clock_ahead: clocks differ by ticks; give all durations in ticks"
+                        .to_owned(),
                 ));
             }
             settings

@@ -239,6 +239,7 @@ fn check_exclusion<const N: usize, const C: usize>(
 /// Whether a client holds the lock after all faults, while another can still acquire it.
 fn survives_faults<const N: usize, const C: usize>(world: &TickWorld<N, C>) -> bool {
     world.faults == Faults::default()
+        && world.nodes.iter().all(|node| !node.replica.is_old_primary)
         && world.clients.iter().any(Client::believes)
         && world.clients.iter().all(|client| !client.only_cleans_up())
 }

@@ -28,6 +28,13 @@ pub enum Fault {
     Failover(u8),
     /// Its wall clock jumps ahead by more than the drift allowance.
     ClockStep,
+    /// Like [`Failover`](Self::Failover), but the old primary keeps running, and each client learns
+    /// of the new one in its own time.
+    PlannedFailover(u8),
+    /// Like [`Failover`](Self::Failover), to a replica whose clock is ahead by the drift allowance.
+    ReplicaAhead(u8),
+    /// The same with a clock that is further ahead.
+    ReplicaFarAhead(u8),
 }
 
 /// What a server still stores when it starts again.
@@ -58,7 +65,15 @@ impl Survives {
 }
 
 impl Fault {
-    const COLUMNS: [&str; 4] = ["crash", "power loss", "failover", "clock step"];
+    const COLUMNS: [&str; 7] = [
+        "crash",
+        "power loss",
+        "failover",
+        "planned failover",
+        "replica ahead",
+        "replica far ahead",
+        "clock step",
+    ];
 
     /// The name of its column.
     pub fn name(self) -> &'static str {
@@ -70,7 +85,10 @@ impl Fault {
             Fault::Crash(_) => 0,
             Fault::PowerLoss(_) => 1,
             Fault::Failover(_) => 2,
-            Fault::ClockStep => 3,
+            Fault::PlannedFailover(_) => 3,
+            Fault::ReplicaAhead(_) => 4,
+            Fault::ReplicaFarAhead(_) => 5,
+            Fault::ClockStep => 6,
         }
     }
 
@@ -83,12 +101,38 @@ impl Fault {
                 faults.failovers = 1;
                 (settings.replicas, settings.confirmations) = (2, confirmations);
             }
+            Fault::PlannedFailover(confirmations) => {
+                Fault::Failover(confirmations).add_to(settings);
+                settings.planned_failovers = true;
+            }
+            Fault::ReplicaAhead(confirmations) => {
+                Fault::Failover(confirmations).add_to(settings);
+                // Leases stay valid for as long as in the other columns.
+                settings.ttl += 1;
+                settings.drift_floor = 1;
+                settings.replica_clock_ahead = 1;
+            }
+            Fault::ReplicaFarAhead(confirmations) => {
+                Fault::ReplicaAhead(confirmations).add_to(settings);
+                settings.replica_clock_ahead += 1;
+            }
             Fault::ClockStep => faults.node_slips = 1,
         }
     }
 }
 
 const CLOCK_STEP: (Fault, Survives) = (Fault::ClockStep, Survives::No);
+
+/// The faults of primaries whose clients wait for `confirmations` of two replicas.
+const fn failovers(confirmations: u8, survives: Survives) -> [(Fault, Survives); 5] {
+    [
+        (Fault::Failover(confirmations), survives),
+        (Fault::PlannedFailover(confirmations), survives),
+        (Fault::ReplicaAhead(confirmations), survives),
+        (Fault::ReplicaFarAhead(confirmations), Survives::No),
+        CLOCK_STEP,
+    ]
+}
 
 /// Snapshots do not help: they lack the locks since the last one.
 pub const WITHOUT_AOF: Topology = Topology {
@@ -125,31 +169,28 @@ pub const ALWAYS: Topology = Topology {
 };
 
 /// Sentinel, and most managed services.
-pub const PRIMARY: Topology = Topology {
-    name: "primary with replicas",
-    nodes: 1,
-    faults: &[(Fault::Failover(0), Survives::No), CLOCK_STEP],
-};
+pub const PRIMARY: Topology =
+    Topology { name: "primary with replicas", nodes: 1, faults: &failovers(0, Survives::No) };
 
 /// Another replica may take over.
 pub const PRIMARY_SOME: Topology = Topology {
     name: "primary, clients wait for some replicas",
     nodes: 1,
-    faults: &[(Fault::Failover(1), Survives::No), CLOCK_STEP],
+    faults: &failovers(1, Survives::No),
 };
 
 /// A command counts only when every replica has confirmed it (`WAIT`).
 pub const PRIMARY_ALL: Topology = Topology {
     name: "primary, clients wait for all replicas",
     nodes: 1,
-    faults: &[(Fault::Failover(2), Survives::Yes), CLOCK_STEP],
+    faults: &failovers(2, Survives::Yes),
 };
 
 /// It answers only when the copies have the write, as if every client waited for them.
 pub const DURABLE: Topology = Topology {
     name: "durable endpoint (MemoryDB)",
     nodes: 1,
-    faults: &[(Fault::Failover(2), Survives::Yes), CLOCK_STEP],
+    faults: &failovers(2, Survives::Yes),
 };
 
 /// Three nodes.
@@ -174,9 +215,31 @@ pub const FIVE: Topology = Topology {
     ],
 };
 
+/// A lock may be stored by a bare majority, so one failover is enough for two holders.
+pub const THREE_PRIMARIES: Topology =
+    Topology { name: "3 primaries with replicas", nodes: 3, faults: &failovers(0, Survives::No) };
+
+/// Each node is like [`PRIMARY_ALL`].
+pub const THREE_PRIMARIES_ALL: Topology = Topology {
+    name: "3 primaries, clients wait for all replicas",
+    nodes: 3,
+    faults: &failovers(2, Survives::Yes),
+};
+
 /// All topologies, in the order of the report.
-pub const TOPOLOGIES: [Topology; 9] =
-    [WITHOUT_AOF, EVERYSEC, ALWAYS, PRIMARY, PRIMARY_SOME, PRIMARY_ALL, DURABLE, THREE, FIVE];
+pub const TOPOLOGIES: [Topology; 11] = [
+    WITHOUT_AOF,
+    EVERYSEC,
+    ALWAYS,
+    PRIMARY,
+    PRIMARY_SOME,
+    PRIMARY_ALL,
+    DURABLE,
+    THREE,
+    FIVE,
+    THREE_PRIMARIES,
+    THREE_PRIMARIES_ALL,
+];
 
 /// What the model assumes and real servers may violate: which safe cells, and their premises.
 pub const PREMISES: [[&str; 2]; 6] = [
@@ -198,9 +261,11 @@ pub const PREMISES: [[&str; 2]; 6] = [
     [
         "clients wait for all replicas",
         "Every client waits for every replica, also for those with `replica-priority 0`: `WAIT` \
-         counts them. The clocks of all servers agree within the drift allowance, because expiry \
-         times are copied as times of day. In a cluster, the lock has not been moved since its \
-         last renewal: `MIGRATE` waits for no replica.",
+         counts them. The clocks of all replicas and shards agree within what drift leaves of the \
+         drift allowance, because expiry times are copied as times of day. \
+         In a cluster, the lock has not been moved since its \
+         last renewal: `MIGRATE` waits for no replica. Safe does not mean available: while a \
+         replica is missing, nothing is granted or renewed.",
     ],
     [
         "durable endpoint",
@@ -224,15 +289,19 @@ pub(super) fn sweep() -> Sweep {
             "A primary that restarts before a failover is like one server with the same persistence. \
              The restart guard notices a failover only if the client was connected before it."
                 .to_owned(),
-            "In the model, a failover replaces the primary at once. A real failover can leave two \
-             live primaries for a while. Unless clients wait for all replicas, both can grant the \
-             lock."
+            "In a failover, the primary dies and one of its two replicas takes over. In a planned \
+             failover, the old primary keeps running, and each client learns of the new one at any \
+             time or never. Until the old one has become a replica, neither has all replicas."
+                .to_owned(),
+            "\"Replica ahead\" is a failover to a replica whose clock is ahead by the drift allowance, \
+             while no clock drifts. \"Far ahead\" is one tick more."
                 .to_owned(),
             "With `appendfsync everysec`, a crash of the process can also lose a lock: while the disk is \
              busy, Redis answers up to two seconds before it writes to its file."
                 .to_owned(),
             "Crashes, failovers and clock steps are confirmed on real servers, except for MemoryDB: \
-             `tests/library/topologies.rs`."
+             `tests/library/topologies.rs` and `planned_failover.rs`. The tests also replay every \
+             counterexample below on real servers."
                 .to_owned(),
         ],
         x_label: "fault",
@@ -249,8 +318,12 @@ fn table(title: &str, guard: bool) -> Table {
             let (ttl, renewals) = if topology.nodes == 1 { (3, 1) } else { (2, 0) };
             let mut settings = base_settings(topology.nodes, ttl, &[None, None]);
             settings.roles[0].renewals = renewals;
-            settings.max_ttl = guard.then_some(ttl);
             fault.add_to(&mut settings);
+            // The guard acts only on a young process. Without a restart, both tables have the same
+            // states, so they share the large searches.
+            let restarts = matches!(fault, Fault::Crash(_) | Fault::PowerLoss(_));
+            let is_shared = topology.nodes > 1 && !restarts;
+            settings.max_ttl = (guard && !is_shared).then_some(settings.ttl);
             cells.push(SweepCell {
                 x: fault.column(),
                 y,

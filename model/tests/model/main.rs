@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "these are tests")]
 
 mod descriptions;
+mod failovers;
 mod fencing;
 mod reductions;
 mod sweeps;

@@ -107,6 +107,22 @@ fn reductions_keep_the_verdicts_of_every_mutant_and_fault() {
 }
 
 #[test]
+fn reductions_keep_the_verdicts_of_planned_failovers() {
+    for confirmations in [0, 1] {
+        let mut settings = small(Lifecycle::Joined, Extend::Touch, Transport::Fifo);
+        settings.faults.failovers = 1;
+        settings.planned_failovers = true;
+        settings.replicas = 1;
+        settings.confirmations = confirmations;
+        settings.roles[0].renewals = 0;
+        compare::<2, 1>(&settings);
+        settings.nodes = 1;
+        settings.roles = vec![settings.roles[0]; 2];
+        compare::<1, 2>(&settings);
+    }
+}
+
+#[test]
 fn reductions_keep_the_verdicts_of_two_clients_with_clock_slips() {
     let mut settings = small(Lifecycle::Joined, Extend::Touch, Transport::Fifo);
     let role = Role { starts: 1, renewals: 0, stops: true, ..Role::default() };
@@ -248,6 +264,8 @@ fn swapped<I: Copy>(step: Step<I, 2, 2>) -> Step<I, 2, 2> {
         Step::LoseScripts(node) => Step::LoseScripts(other(node)),
         Step::Restart(node) => Step::Restart(other(node)),
         Step::Replicate(node) => Step::Replicate(other(node)),
+        Step::Promote(node) => Step::Promote(other(node)),
+        Step::Follow { client, node } => Step::Follow { client: other(client), node: other(node) },
         Step::FailOver(node) => Step::FailOver(other(node)),
         Step::Advance { nodes: [a, b], clients: [c, d] } => {
             Step::Advance { nodes: [b, a], clients: [d, c] }

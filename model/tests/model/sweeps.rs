@@ -94,14 +94,21 @@ fn one_node_survives_only_what_its_topology_promises() {
         assert_eq!(trace.is_some(), cell.expected == Expected::Exclusion(false));
         assert!(trace.is_none_or(|trace| trace.breaks == Some(Property::WindowExclusion)));
     }
-    assert_eq!(count_results(&searched), (22, 12));
+    assert_eq!(count_results(&searched), (38, 20));
+    // With several nodes, the sweep relies on this.
+    let (unguarded, guarded) = searched.split_at(searched.len() / 2);
+    for ((cell, without), (_, with)) in unguarded.iter().zip(guarded) {
+        let faults = cell.settings.faults;
+        let restarts = faults.crashes_keeping + faults.crashes_losing > 0;
+        assert!(restarts || without.states == with.states, "{cell:?}");
+    }
 }
 
 #[test]
 fn every_sweep_has_all_its_cells() {
     let cells =
         |kind: SweepKind| kind.sweep().tables.iter().map(|table| table.cells.len()).sum::<usize>();
-    assert_eq!(SweepKind::ALL.map(cells), [153, 126, 90, 46]);
+    assert_eq!(SweepKind::ALL.map(cells), [153, 126, 90, 90]);
 }
 
 #[test]

@@ -66,7 +66,14 @@ fn obstacle<I, const N: usize, const C: usize>(
     step: &Step<I, N, C>,
     executed: Option<&Executed>,
 ) -> Option<&'static str> {
-    if matches!(step, Step::Crash { .. } | Step::Restart(_) | Step::FailOver(_)) {
+    if matches!(
+        step,
+        Step::Crash { .. }
+            | Step::Restart(_)
+            | Step::FailOver(_)
+            | Step::Promote(_)
+            | Step::Follow { .. }
+    ) {
         Some("needs a crash of the server")
     } else if matches!(step, Step::LoseScripts(_)) {
         Some("needs SCRIPT FLUSH")

@@ -165,6 +165,8 @@ fn message_of<I, const N: usize, const C: usize>(
         | Step::Crash { .. }
         | Step::Restart(_)
         | Step::FailOver(_)
+        | Step::Promote(_)
+        | Step::Follow { .. }
         | Step::Replicate(_)
         | Step::LoseScripts(_)
         | Step::Heal(_)
@@ -289,6 +291,11 @@ where
         }
         Step::Crash { node, keeps } => Step::Crash { node: node_as(node)?, keeps },
         Step::Restart(node) => Step::Restart(node_as(node)?),
+        Step::Follow { client, node } => {
+            let (client, node) = pair(client, node)?;
+            Step::Follow { client, node }
+        }
+        Step::Promote(node) => Step::Promote(node_as(node)?),
         Step::FailOver(node) => Step::FailOver(node_as(node)?),
         Step::Replicate(node) => Step::Replicate(node_as(node)?),
         Step::Resend { client, node, index } => {

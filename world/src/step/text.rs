@@ -55,6 +55,8 @@ impl<I: WorldTime, const N: usize, const C: usize> Step<I, N, C> {
             }
             Step::Restart(node) => write!(f, "restart n{node}"),
             Step::FailOver(node) => write!(f, "failover n{node}"),
+            Step::Promote(node) => write!(f, "promote n{node}"),
+            Step::Follow { client, node } => write!(f, "follow c{client} n{node}"),
             Step::Replicate(node) => write!(f, "replicate n{node}"),
             Step::Resend { client, node, index } => write!(f, "resend c{client} n{node} #{index}"),
             Step::Refuse { client, node, index } => write!(f, "refuse c{client} n{node} #{index}"),
@@ -184,6 +186,8 @@ impl<I: WorldTime, const N: usize, const C: usize> Step<I, N, C> {
             }
             "restart" => Step::Restart(node(&mut words)?),
             "failover" => Step::FailOver(node(&mut words)?),
+            "promote" => Step::Promote(node(&mut words)?),
+            "follow" => Step::Follow { client: client(&mut words)?, node: node(&mut words)? },
             "replicate" => Step::Replicate(node(&mut words)?),
             "forget" => Step::LoseScripts(node(&mut words)?),
             "heal" => Step::Heal(client(&mut words)?),
@@ -247,6 +251,8 @@ mod tests {
                 index
             }),
             (client.clone(), node.clone()).prop_map(|(client, node)| Step::Reset { client, node }),
+            (client.clone(), node.clone()).prop_map(|(client, node)| Step::Follow { client, node }),
+            node.clone().prop_map(Step::Promote),
             (client, node.clone()).prop_map(|(client, node)| Step::Connect { client, node }),
             (node.clone(), any::<bool>()).prop_map(|(node, keeps)| Step::Crash { node, keeps }),
             node.clone().prop_map(Step::Restart),

@@ -2,7 +2,8 @@
 //! not survive. Those are more than in the row if the servers violate one of its premises.
 
 use leasehold_model::sweeps::topologies::{
-    ALWAYS, EVERYSEC, FIVE, PRIMARY, PRIMARY_ALL, PRIMARY_SOME, THREE, Topology, WITHOUT_AOF,
+    ALWAYS, EVERYSEC, FIVE, PRIMARY, PRIMARY_ALL, PRIMARY_SOME, THREE, THREE_PRIMARIES,
+    THREE_PRIMARIES_ALL, Topology, WITHOUT_AOF,
 };
 use serde::Serialize;
 
@@ -61,6 +62,8 @@ fn topology(nodes: &[Node], waits_for: u64) -> Option<Topology> {
             Persistence::Most => EVERYSEC,
             Persistence::All => ALWAYS,
         }),
+        [_, _, _] if nodes.iter().any(|node| replicas(node) > waits_for) => Some(THREE_PRIMARIES),
+        [_, _, _] if nodes.iter().any(|node| replicas(node) > 0) => Some(THREE_PRIMARIES_ALL),
         [_, _, _] => Some(THREE),
         [_, _, _, _, _] => Some(FIVE),
         _ => None,
@@ -130,6 +133,8 @@ mod tests {
             (PRIMARY_SOME, 1, Persistence::All, 2, 1),
             (PRIMARY_ALL, 1, Persistence::All, 2, 2),
             (THREE, 3, Persistence::Few, 0, 0),
+            (THREE_PRIMARIES, 3, Persistence::All, 2, 0),
+            (THREE_PRIMARIES_ALL, 3, Persistence::All, 2, 2),
             (FIVE, 5, Persistence::Few, 0, 0),
         ] {
             let mut node = Node::default();
@@ -146,7 +151,9 @@ mod tests {
                 };
                 let found = Deployment::new(&vec![node.clone(); count], &settings).unwrap();
                 let faults = row.faults.iter().filter(|(_, survives)| !survives.is_safe(guard));
-                let faults: Vec<_> = faults.map(|(fault, _)| fault.name()).collect();
+                let mut faults: Vec<_> = faults.map(|(fault, _)| fault.name()).collect();
+                // `doctor` has one name for all failovers, and these clocks agree.
+                faults.retain(|name| *name != "planned failover" && !name.ends_with("ahead"));
                 assert_eq!((found.topology, found.unsafe_after), (row.name, faults));
             }
         }
