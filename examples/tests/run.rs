@@ -7,9 +7,8 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 
-use leasehold_tests::{Server, binary, eventually, now, servers, signal, stored, urls};
+use leasehold_tests::{Server, binary, eventually, servers, signal, stored, urls};
 
 use postgres::Postgres;
 
