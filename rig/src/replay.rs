@@ -529,8 +529,8 @@ impl Node {
         let last = self.replicas.last().ok_or(RigError::Closed)?;
         last.resume();
         let admin = self.admin.as_mut().ok_or(RigError::Closed)?;
-        // WAIT is about everything before the last command of its connection.
-        admin.ask(&[cmd("PING")])?;
+        // Since Redis 7.2, WAIT covers only what precedes the last write of its connection.
+        admin.ask(&[cmd("INCR").arg("replications").clone()])?;
         confirmed_replicas(admin, self.replicas.len() as u8)?;
         last.interrupt();
         Ok(())
