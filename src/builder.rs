@@ -9,7 +9,6 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::client::{Client, Shared};
 use crate::clock::{Clock, duration_of, span_of};
-use crate::cluster::Cluster;
 use crate::connect_error::{BadUrl, ConnectError, UrlProblem};
 use crate::endpoint::{AddressMap, CredentialsProvider, Discovery, Endpoint, IntoEndpoint};
 use crate::events::EventSender;
@@ -24,6 +23,7 @@ use crate::protocol::{Drift, Fencing};
 use crate::recording::ClientRecorder;
 use crate::report::Reporter;
 use crate::task::Task;
+use crate::task::cluster::Cluster;
 use crate::task::lease_table::LeaseTable;
 use crate::task::startup::Startup;
 use crate::token::Random;

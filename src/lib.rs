@@ -44,7 +44,6 @@ pub mod blocking;
 mod builder;
 mod client;
 mod clock;
-mod cluster;
 #[cfg(feature = "__conformance")]
 #[doc(hidden)]
 pub mod conformance;

@@ -4,6 +4,7 @@
 //! It decides nothing about leases: it passes inputs to
 //! [`Lease::handle`](crate::protocol::Lease::handle) and sends the commands that come back.
 
+pub(crate) mod cluster;
 pub(crate) mod lease_state;
 pub(crate) mod lease_table;
 mod node_events;
@@ -21,7 +22,6 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::Sleep;
 
 use crate::clock::Clock;
-use crate::cluster::Cluster;
 use crate::key::Key;
 use crate::lookup::Query;
 use crate::net::connection::ConnectionEvent;
@@ -30,6 +30,7 @@ use crate::net::node::{Node, Request};
 use crate::net::resp;
 use crate::protocol::{Command, Input, Instant, Micros, Moment, NodeSet, Span, validity};
 use crate::report::Reporter;
+use crate::task::cluster::Cluster;
 use crate::task::lease_table::{LeaseId, LeaseTable, RenewalResult, StepContext, StepOutput};
 use crate::task::startup::Startup;
 use crate::task::wait_queue::{RequestId, WaitQueues, Waiter};
