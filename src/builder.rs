@@ -329,8 +329,7 @@ impl Builder {
     /// for `leasehold conform`. Default: no recording, unless the environment variable
     /// `LEASEHOLD_RECORD` names a folder; it applies to all clients of the process.
     ///
-    /// The file contains the tokens of the leases. On Unix only its owner can read it. Clients of a cluster
-    /// are not recorded.
+    /// The file contains the tokens of the leases. On Unix only its owner can read it.
     #[cfg(feature = "record")]
     pub fn record(mut self, folder: impl Into<std::path::PathBuf>) -> Builder {
         self.recording_folder = Some(folder.into());
@@ -419,12 +418,8 @@ impl Builder {
             }))
         });
         let is_cluster = cluster.is_some();
-        let recorder = if is_cluster {
-            // A recording cannot contain leases that move to another node.
-            ClientRecorder::default()
-        } else {
-            self.recorder.or_create(self.recording_folder.as_deref(), &node_names)?
-        };
+        let folder = self.recording_folder.as_deref();
+        let recorder = self.recorder.or_create(folder, &node_names, is_cluster)?;
         #[cfg(feature = "testing")]
         let environment = endpoints.first().and_then(|node| node.environment.clone());
         let nodes = endpoints.into_iter().map(new_node).collect();

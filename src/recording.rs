@@ -14,21 +14,27 @@ mod enabled {
     use std::sync::Arc;
 
     use leasehold_record::{
-        After, LeaseStart, Line, NodeEvent, NodeLine, RecordedToken, Recorder, Step, VARIABLE,
+        After, ClusterLine, LeaseStart, Line, NodeEvent, NodeLine, RecordedToken, Recorder, Step,
+        VARIABLE,
     };
 
     use crate::connect_error::ConnectError;
+    use crate::protocol::placement::Placement;
     use crate::protocol::{Answer, Config, Input, Lease, Micros, Moment, Output};
     use crate::task::lease_table::LeaseId;
     use crate::token::Token;
 
-    /// Records one client. `None` if it is not recorded.
+    /// Records one client.
     #[derive(Clone, Default)]
-    pub(crate) struct ClientRecorder(Option<Arc<Recorder>>);
+    pub(crate) struct ClientRecorder {
+        /// `None` if it is not recorded.
+        recorder: Option<Arc<Recorder>>,
+        is_cluster: bool,
+    }
 
     impl ClientRecorder {
         pub(crate) fn new(recorder: Arc<Recorder>) -> ClientRecorder {
-            ClientRecorder(Some(recorder))
+            ClientRecorder { recorder: Some(recorder), is_cluster: false }
         }
 
         /// Unless there is a recorder already, creates a file in `folder`, or else in the folder
@@ -37,28 +43,31 @@ mod enabled {
             self,
             folder: Option<&Path>,
             nodes: &[String],
+            is_cluster: bool,
         ) -> Result<ClientRecorder, ConnectError> {
-            if self.0.is_some() {
-                return Ok(self);
+            if self.recorder.is_some() {
+                return Ok(ClientRecorder { is_cluster, ..self });
             }
             let variable = || std::env::var_os(VARIABLE).filter(|name| !name.is_empty());
             let folder = folder.map(PathBuf::from).or_else(|| variable().map(PathBuf::from));
-            let Some(folder) = folder else { return Ok(ClientRecorder(None)) };
+            let Some(folder) = folder else { return Ok(self) };
             match Recorder::begin(&folder, nodes) {
-                Ok(recorder) => Ok(ClientRecorder(Some(Arc::new(recorder)))),
+                Ok(recorder) => {
+                    Ok(ClientRecorder { recorder: Some(Arc::new(recorder)), is_cluster })
+                }
                 Err(error) => Err(ConnectError::Recording { folder, error }),
             }
         }
 
         /// Calls `line` only if the client is recorded.
         fn write(&self, line: impl FnOnce() -> Line) {
-            if let Some(recorder) = &self.0 {
+            if let Some(recorder) = &self.recorder {
                 log_failure(recorder, recorder.line(line()));
             }
         }
 
         pub(crate) fn flush(&self) {
-            if let Some(recorder) = &self.0 {
+            if let Some(recorder) = &self.recorder {
                 log_failure(recorder, recorder.flush());
             }
         }
@@ -82,30 +91,45 @@ mod enabled {
             });
         }
 
-        pub(crate) fn node_up(&self, node: u8, now: Micros, new_process: bool) {
-            self.node(node, now, NodeEvent::Up { new_process });
-        }
-
-        pub(crate) fn node_down(&self, node: u8, now: Micros) {
-            self.node(node, now, NodeEvent::Down);
-        }
-
-        pub(crate) fn kills_sent(&self, node: u8, now: Micros, count: usize) {
-            if count > 0 {
-                self.node(node, now, NodeEvent::Kills(u32::try_from(count).unwrap_or(u32::MAX)));
+        pub(crate) fn placed(&self, LeaseId(lease): LeaseId, placement: &Placement) {
+            if self.is_cluster {
+                let shard = placement.shard();
+                let importer = placement.owner_elsewhere().is_some();
+                self.write(|| Line::Cluster(ClusterLine::Placed { lease, shard, importer }));
             }
         }
 
-        pub(crate) fn kill_answered(&self, node: u8, now: Micros, answer: Answer) {
-            self.node(node, now, NodeEvent::Killed(answer));
+        pub(crate) fn confirming(&self, LeaseId(lease): LeaseId) {
+            self.write(|| Line::Cluster(ClusterLine::Confirming { lease }));
         }
 
-        pub(crate) fn releases_retried(&self, node: u8, now: Micros) {
-            self.node(node, now, NodeEvent::RetryReleases);
+        pub(crate) fn node_up(&self, at: usize, now: Micros, new_process: bool) {
+            self.node(at, now, NodeEvent::Up { new_process });
         }
 
-        fn node(&self, node: u8, now: Micros, what: NodeEvent) {
-            self.write(|| Line::Node(NodeLine { node, now: now.0, what }));
+        pub(crate) fn node_down(&self, at: usize, now: Micros) {
+            self.node(at, now, NodeEvent::Down);
+        }
+
+        pub(crate) fn kills_sent(&self, at: usize, now: Micros, count: usize) {
+            if count > 0 {
+                self.node(at, now, NodeEvent::Kills(u32::try_from(count).unwrap_or(u32::MAX)));
+            }
+        }
+
+        pub(crate) fn kill_answered(&self, at: usize, now: Micros, answer: Answer) {
+            self.node(at, now, NodeEvent::Killed(answer));
+        }
+
+        pub(crate) fn releases_retried(&self, at: usize, now: Micros) {
+            self.node(at, now, NodeEvent::RetryReleases);
+        }
+
+        fn node(&self, at: usize, now: Micros, what: NodeEvent) {
+            self.write(|| match self.is_cluster {
+                true => Line::Cluster(ClusterLine::Shard { shard: at, now: now.0, what }),
+                false => Line::Node(NodeLine { node: at as u8, now: now.0, what }),
+            });
         }
     }
 
@@ -135,6 +159,7 @@ mod disabled {
     use std::path::Path;
 
     use crate::connect_error::ConnectError;
+    use crate::protocol::placement::Placement;
     use crate::protocol::{Answer, Config, Input, Lease, Micros, Moment, Output};
     use crate::task::lease_table::LeaseId;
     use crate::token::Token;
@@ -147,6 +172,7 @@ mod disabled {
             self,
             _: Option<&Path>,
             _: &[String],
+            _: bool,
         ) -> Result<ClientRecorder, ConnectError> {
             Ok(ClientRecorder)
         }
@@ -162,10 +188,12 @@ mod disabled {
             _: &Lease<Micros, Token>,
         ) {
         }
-        pub(crate) fn node_up(&self, _: u8, _: Micros, _: bool) {}
-        pub(crate) fn node_down(&self, _: u8, _: Micros) {}
-        pub(crate) fn kills_sent(&self, _: u8, _: Micros, _: usize) {}
-        pub(crate) fn kill_answered(&self, _: u8, _: Micros, _: Answer) {}
-        pub(crate) fn releases_retried(&self, _: u8, _: Micros) {}
+        pub(crate) fn placed(&self, _: LeaseId, _: &Placement) {}
+        pub(crate) fn confirming(&self, _: LeaseId) {}
+        pub(crate) fn node_up(&self, _: usize, _: Micros, _: bool) {}
+        pub(crate) fn node_down(&self, _: usize, _: Micros) {}
+        pub(crate) fn kills_sent(&self, _: usize, _: Micros, _: usize) {}
+        pub(crate) fn kill_answered(&self, _: usize, _: Micros, _: Answer) {}
+        pub(crate) fn releases_retried(&self, _: usize, _: Micros) {}
     }
 }

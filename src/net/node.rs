@@ -17,6 +17,7 @@ use crate::net::replicas::Replicas;
 use crate::net::resp;
 use crate::net::scripts;
 use crate::protocol::process::{Change, Process};
+use crate::protocol::several_keys::combine;
 use crate::protocol::{Answer, Command, Count, Instant, Micros, Span};
 use crate::task::lease_table::LeaseId;
 use crate::token::Token;
@@ -328,7 +329,7 @@ impl Node {
     /// Returns the answer to a command of a lease after its last reply. Of several keys, the worst
     /// answer counts.
     pub(crate) fn lease_answer(&mut self, request: Request, answer: Answer) -> Option<Answer> {
-        let worst = self.worst_answer.take().map_or(answer, |other| other.max(answer));
+        let worst = self.worst_answer.take().map_or(answer, |other| combine(other, answer));
         if let Request::LeaseKey(..) = request {
             self.worst_answer = Some(worst);
             return None;
@@ -344,7 +345,7 @@ impl Node {
 
     fn expect_reply(&mut self, offset: u64, request: Request) {
         if let Request::Lease(_, command) | Request::Counter(_, command) = request {
-            self.replicas.sent(command);
+            self.replicas.confirmations.sent(command);
         }
         let sent_at = if metrics::ENABLED { self.clock.now() } else { Micros::default() };
         self.unanswered.push_back(SentRequest { offset, sent_at, request });
@@ -370,7 +371,7 @@ impl Node {
                 *id = LeaseId::NONE;
             }
         }
-        self.replicas.forget_leases(is_here);
+        self.replicas.confirmations.forget_leases(is_here);
     }
 
     /// Puts a request back whose reply was malformed, because it may or may not have run.
@@ -420,8 +421,8 @@ impl Node {
         }
     }
 
-    /// Aborts a failed connection. Returns the answers to lease commands that were never sent or
-    /// cannot be confirmed now; all other unanswered commands may have run or may still run.
+    /// Aborts a failed connection. Returns the answers to lease commands that were never sent;
+    /// all other unanswered commands may have run or may still run.
     pub(crate) fn disconnected(
         &mut self,
         error: NodeError,
@@ -439,15 +440,13 @@ impl Node {
                 {
                     answers.push((id, command, Answer::NotSent));
                 }
-                Request::ConfirmImport(id) => {
-                    answers.push((id, Command::Set, Answer::granted_by_importer(false)));
-                }
                 Request::Lease(_, Command::Set | Command::Extend) | Request::Counter(..) => {
                     may_run = true;
                 }
                 Request::Lease(..) | Request::LeaseKey(..) => {}
                 Request::Asking
                 | Request::CheckImport(_)
+                | Request::ConfirmImport(_)
                 | Request::Kill
                 | Request::LoadScript
                 | Request::LoadMarker

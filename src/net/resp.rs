@@ -327,11 +327,6 @@ pub(crate) fn is_noscript(reply: &Value) -> bool {
     has_error_code(reply, "NOSCRIPT")
 }
 
-/// Whether another shard imports the slot, and has the key if there is one.
-pub(crate) fn is_ask(reply: &Value) -> bool {
-    has_error_code(reply, "ASK")
-}
-
 /// Whether another server owns the slot.
 pub(crate) fn is_moved(reply: &Value) -> bool {
     has_error_code(reply, "MOVED")

@@ -64,7 +64,8 @@
 //! [`lease`] (the state machine), [`renewal`] and [`retry`] (when to try again), [`sharing`] (when other
 //! clients get the lock), [`process`] and
 //! [`restart_guard`] (which server process replies, and since when its replies count), [`primary`] (which server
-//! to use during a failover).
+//! to use during a failover), [`replicas`] (which replies a `WAIT` confirms), [`placement`] (which shard of a
+//! cluster to use), [`several_keys`].
 #![no_std]
 
 extern crate alloc;
@@ -77,14 +78,17 @@ pub mod fencing;
 pub mod instant;
 pub mod lease;
 pub mod node_set;
+pub mod placement;
 pub mod primary;
 pub mod process;
 #[cfg(test)]
 mod properties;
 pub mod renewal;
+pub mod replicas;
 pub mod restart_guard;
 pub mod retry;
 pub mod round;
+pub mod several_keys;
 pub mod sharing;
 pub mod validity;
 

@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::cluster::Cluster;
 use super::connections::Connections;
 use super::describe;
-use super::line::{After, LeaseStart, Line, NodeLine, RecordedToken, Step};
+use super::line::{After, ClusterLine, LeaseStart, Line, NodeLine, RecordedToken, Step};
 use super::reader::Recording;
 use leasehold_protocol::{Answer, Command, Commands, Config, Input, Lease, Micros, Output, Phase};
 
@@ -175,6 +176,14 @@ pub enum MismatchKind {
         /// Why it is impossible.
         why: &'static str,
     },
+    /// An input is impossible where the lease is in its cluster.
+    #[error("lease {lease}: {why}")]
+    Placement {
+        /// The number of the lease.
+        lease: u64,
+        /// Why it is impossible.
+        why: &'static str,
+    },
     /// A command must not be sent.
     #[error("lease {lease} sends {} to node {node}: {why}", describe::command(*command))]
     Command {
@@ -219,6 +228,7 @@ struct Replay {
     leases: BTreeMap<u64, ReplayedLease>,
     tokens: BTreeSet<RecordedToken>,
     connections: Connections,
+    cluster: Cluster,
     now: i64,
     stats: ReplayStats,
 }
@@ -237,6 +247,7 @@ struct Replay {
 /// - Each lease is told once about each failed and each new connection.
 /// - Each lease is told once about the result of `CLIENT KILL`, after all of them were answered.
 /// - A tick before the deadline, or a stop of a lease that cannot be stopped, has no effect.
+/// - In a cluster, a `SET` at an importing shard counts only after its owner was asked.
 ///
 /// # Errors
 /// The first impossible line.
@@ -245,6 +256,7 @@ pub fn conform(recording: &Recording) -> Result<ReplayStats, Mismatch> {
         leases: BTreeMap::new(),
         tokens: BTreeSet::new(),
         connections: Connections::new(recording.begin.nodes.len()),
+        cluster: Cluster::default(),
         now: i64::MIN,
         stats: ReplayStats::default(),
     };
@@ -254,6 +266,7 @@ pub fn conform(recording: &Recording) -> Result<ReplayStats, Mismatch> {
             Line::Lease(opened) => replay.open(opened),
             Line::Step(step) => replay.step(step),
             Line::Node(line) => replay.node(line),
+            Line::Cluster(line) => replay.cluster(*line),
             // The reader accepts them only as the first and last line.
             Line::Begin(_) | Line::End(_) => Ok(()),
         }
@@ -282,6 +295,13 @@ impl Replay {
         self.connections.apply_event(line.node, line.what, &self.leases, &mut self.stats)
     }
 
+    fn cluster(&mut self, line: ClusterLine) -> Result<(), MismatchKind> {
+        if let ClusterLine::Shard { now, .. } = line {
+            self.advance_clock(now)?;
+        }
+        self.cluster.apply(line, &self.leases, &mut self.stats)
+    }
+
     fn advance_clock(&mut self, now: i64) -> Result<(), MismatchKind> {
         let before = std::mem::replace(&mut self.now, now);
         if now < before { Err(MismatchKind::ClockRunsBack { before, now }) } else { Ok(()) }
@@ -295,7 +315,13 @@ impl Replay {
         };
         let before = lease_state.machine;
         self.check_start(step, before.phase())?;
-        self.connections.check_input(step, &self.leases, &mut self.stats)?;
+        let connections = if self.cluster.has_lease(lease) {
+            self.cluster.check_input(step, &self.leases, &mut self.stats)?
+        } else {
+            self.connections.check_reachable(step, false)?;
+            self.connections.check_input(lease, step.input, &self.leases, &mut self.stats)?;
+            &mut self.connections
+        };
         let Some(lease_state) = self.leases.get_mut(&lease) else {
             return Err(MismatchKind::UnknownLease(lease));
         };
@@ -318,7 +344,7 @@ impl Replay {
             self.stats.latest_tick_us = self.stats.latest_tick_us.max(late);
         }
         self.stats.steps += 1;
-        self.connections.check_commands(step, &mut self.stats)
+        connections.check_commands(step, &mut self.stats)
     }
 
     /// The first input of a lease must be a start with a new token.

@@ -3,8 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::conform::{MismatchKind, ReplayStats, ReplayedLease};
-use super::line::{NodeEvent, Step};
+use super::line::{NodeEvent, RecordedToken, Step};
 use leasehold_protocol::{Answer, Command, Extend, Input, NodeSet};
+
+/// Stands for a lease that has gone to another shard. Leases are numbered from 1.
+const MOVED_AWAY: u64 = 0;
 
 /// The connections to all nodes.
 pub(super) struct Connections {
@@ -46,6 +49,13 @@ impl Connections {
 
     pub(super) fn count(&self) -> usize {
         self.connections.len()
+    }
+
+    /// The lease has gone to another shard, so no replies to its commands are recorded.
+    pub(super) fn forget(&mut self, lease: u64) {
+        let pending = self.connections.iter_mut().flat_map(|it| &mut it.pending);
+        pending.filter(|(of, _)| *of == lease).for_each(|(of, _)| *of = MOVED_AWAY);
+        self.may_still_run.remove(&(lease, 0));
     }
 
     fn connection(&mut self, node: u8) -> Result<&mut Connection, MismatchKind> {
@@ -128,13 +138,12 @@ impl Connections {
     /// Checks that the input of a step is possible.
     pub(super) fn check_input(
         &mut self,
-        step: &Step,
+        lease: u64,
+        input: Input<RecordedToken>,
         leases: &BTreeMap<u64, ReplayedLease>,
         stats: &mut ReplayStats,
     ) -> Result<(), MismatchKind> {
-        self.check_reachable(step)?;
-        let lease = step.lease;
-        match step.input {
+        match input {
             Input::Answer { node, command, answer } => {
                 let why = self.check_answer(lease, (node, command, answer), leases, stats)?;
                 why.map_or(Ok(()), |why| {
@@ -169,8 +178,8 @@ impl Connections {
     }
 
     /// The reachable nodes must be those with a connection. A new lease may leave out nodes that
-    /// are slow to reply.
-    fn check_reachable(&self, step: &Step) -> Result<(), MismatchKind> {
+    /// are slow to reply, and so may one that `may_wait`.
+    pub(super) fn check_reachable(&self, step: &Step, may_wait: bool) -> Result<(), MismatchKind> {
         let (lease, reachable) = (step.lease, step.moment.reachable);
         let mut connected = NodeSet::EMPTY;
         for (connection, node) in self.connections.iter().zip(0..) {
@@ -179,8 +188,8 @@ impl Connections {
             }
         }
         let starts = matches!(step.input, Input::Start(_));
-        let matches_connections =
-            reachable == connected || starts && reachable.without(connected).is_empty();
+        let matches_connections = reachable == connected
+            || (starts || may_wait) && reachable.without(connected).is_empty();
         if matches_connections {
             Ok(())
         } else {
@@ -348,7 +357,7 @@ impl Connection {
 /// Whether the client may have dropped this lease, so that the outcome of its commands is no longer
 /// recorded.
 fn is_forgotten(lease: u64, leases: &BTreeMap<u64, ReplayedLease>) -> bool {
-    leases.get(&lease).is_some_and(ReplayedLease::is_forgettable)
+    lease == MOVED_AWAY || leases.get(&lease).is_some_and(ReplayedLease::is_forgettable)
 }
 
 #[cfg(test)]

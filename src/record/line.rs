@@ -55,6 +55,8 @@ pub enum Line {
     Step(Step),
     /// An event of a connection.
     Node(NodeLine),
+    /// An event that only the client of a cluster has.
+    Cluster(ClusterLine),
     /// The last line: the client has ended. It is missing if the process was killed.
     End(End),
 }
@@ -145,6 +147,35 @@ pub struct NodeLine {
     pub now: i64,
     /// The event.
     pub what: NodeEvent,
+}
+
+/// An event in a cluster. To a lease, its shard is node 0.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum ClusterLine {
+    /// An event of the connection to a shard.
+    Shard {
+        /// The number of the shard.
+        shard: usize,
+        /// The time on the client's clock, in microseconds.
+        now: i64,
+        /// The event.
+        what: NodeEvent,
+    },
+    /// Where a lease is from now on.
+    Placed {
+        /// The number of the lease.
+        lease: u64,
+        /// The number of the shard.
+        shard: usize,
+        /// Whether the shard only imports the slot.
+        importer: bool,
+    },
+    /// The importer has granted a `SET`, and the owner of the slot is asked to confirm it.
+    Confirming {
+        /// The number of the lease.
+        lease: u64,
+    },
 }
 
 /// An event of a connection.

@@ -9,6 +9,7 @@
 //! A recording is a file with one JSON value per line; the repository describes it in
 //! `docs/recordings.md`. It contains tokens: with the token of a lease, anyone can release it.
 
+mod cluster;
 mod conform;
 mod connections;
 mod describe;
@@ -18,12 +19,17 @@ mod text;
 mod writer;
 
 pub use conform::{Mismatch, MismatchKind, ReplayStats, conform};
-pub use line::{After, Begin, End, LeaseStart, Line, NodeEvent, NodeLine, RecordedToken, Step};
+pub use line::{
+    After, Begin, ClusterLine, End, LeaseStart, Line, NodeEvent, NodeLine, RecordedToken, Step,
+};
 pub use reader::{Recording, RecordingError, RecordingErrorKind, is_blank_or_comment};
 pub use writer::Recorder;
 
-/// The format version that this program writes. It reads no other.
-pub const VERSION: u32 = 2;
+/// The format version that this program writes.
+pub const VERSION: u32 = 3;
+
+/// The oldest version that it reads.
+const OLDEST_VERSION: u32 = 2;
 
 /// The environment variable with a directory. Every client of the process is recorded there, in a
 /// separate file.

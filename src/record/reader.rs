@@ -1,7 +1,7 @@
 //! Reads recordings.
 
-use super::VERSION;
 use super::line::{Begin, Line};
+use super::{OLDEST_VERSION, VERSION};
 use leasehold_protocol::node_set::MAX_NODES;
 
 /// A recording.
@@ -41,7 +41,9 @@ pub enum RecordingErrorKind {
     #[error("not a recording; it should begin with {{\"begin\": {{\"version\": {VERSION}, ...}}}}")]
     NotARecording,
     /// The recording has another version.
-    #[error("recording version {0}, but this program reads {VERSION}; use the one that wrote it")]
+    #[error(
+        "recording version {0}, but this program reads {OLDEST_VERSION} to {VERSION}; use the one that wrote it"
+    )]
     Version(u32),
     /// There are no nodes, or too many.
     #[error("{0} nodes; a lock has 1 to {MAX_NODES}")]
@@ -83,7 +85,7 @@ impl Recording {
         let Ok(Line::Begin(begin)) = serde_json::from_str(first) else {
             return Err(invalid(line, RecordingErrorKind::NotARecording));
         };
-        if begin.version != VERSION {
+        if !(OLDEST_VERSION..=VERSION).contains(&begin.version) {
             return Err(invalid(line, RecordingErrorKind::Version(begin.version)));
         }
         if !(1..=usize::from(MAX_NODES)).contains(&begin.nodes.len()) {
@@ -108,7 +110,7 @@ impl Recording {
                     }
                     read.complete = true;
                 }
-                Ok(other @ (Line::Lease(_) | Line::Step(_) | Line::Node(_))) => {
+                Ok(other @ (Line::Lease(_) | Line::Step(_) | Line::Node(_) | Line::Cluster(_))) => {
                     read.lines.push(other);
                 }
                 Err(error) if error.is_eof() && !text.ends_with('\n') => break,

@@ -1,32 +1,32 @@
 //! Redis Cluster: each lock is stored by the shard that owns the hash slot of its key.
 //!
-//! To the protocol, a cluster is one node. The client is connected to the primaries of all shards, and all
-//! commands of a lock go to one of them. If the slot moves to another shard, its locks move with it. To
-//! them, that is like a failover: another process answers from now on, and it has their keys.
-//!
-//! While the slot is moving, its owner answers `ASK` for each key that it does not have: the key is at the
-//! importing shard, or may only be created there. The lease that got this answer goes there, and all
-//! others stay with the owner. When the topology changes or the owner does not answer `ASK` any more, it
-//! goes back.
-//!
-//! A `SET` at the importing shard counts only if the owner still redirects there afterwards. While
-//! the `SET` was on its way, the owner may have cancelled the move and granted the lock itself.
+//! The client is connected to the primaries of all shards. [`Placement`] decides which of them a lease
+//! uses; this module passes it the redirections and the topology.
 
 use std::sync::Arc;
 
+use redis::Value;
+
+use crate::connect_error::NodeError;
 use crate::key::Key;
+use crate::net::connection::Redirection;
 use crate::net::node::Node;
+use crate::net::resp;
 use crate::net::topology::Topology;
-use crate::protocol::Input;
+use crate::protocol::placement::{OwnerReply, Placement};
+use crate::protocol::{Answer, Command, Input};
 use crate::task::Task;
 use crate::task::lease_table::LeaseId;
+
+/// Why a lock from an importing shard does not count, if the owner has replied without an error.
+const OWNER_SERVES_KEY: &str = "the owner of the hash slot serves the key again";
 
 pub(crate) struct Cluster {
     topology: Arc<Topology>,
     /// The version of the topology that the leases follow.
     version: u64,
     /// Leases that must go to another shard, although their slot has not moved: after `ASK`, and back.
-    redirected: Vec<(LeaseId, usize)>,
+    redirected: Vec<LeaseId>,
     /// Creates the node of a shard.
     new_node: Box<dyn Fn(usize) -> Node + Send>,
 }
@@ -43,11 +43,6 @@ impl Cluster {
     /// The shard that owns a key, if any does.
     fn owner(&self, key: &Key) -> Option<usize> {
         self.topology.owner(key.slot()?)
-    }
-
-    /// The owner of a key if that is not `shard`, which then only imports the slot.
-    pub(crate) fn owner_elsewhere(&self, key: &Key, shard: usize) -> Option<usize> {
-        self.owner(key).filter(|&owner| owner != shard)
     }
 }
 
@@ -73,33 +68,81 @@ impl Task {
     /// The owner of a slot has answered `ASK` to a lease. Returns whether the lease goes to that shard.
     pub(crate) fn redirect(&mut self, id: LeaseId, shard: usize) -> bool {
         let Some(cluster) = &mut self.cluster else { return false };
-        let can_follow = self.leases.redirect(id, shard);
-        if can_follow {
-            cluster.redirected.push((id, shard));
+        cluster.redirected.push(id);
+        self.leases.redirect(id, shard)
+    }
+
+    /// Changes the placement of a lease. `None` if the lease has ended, or if there is no cluster.
+    fn place<T>(&mut self, id: LeaseId, change: impl FnOnce(&mut Placement) -> T) -> Option<T> {
+        let cluster = self.cluster.as_mut()?;
+        let placement = self.leases.placement_mut(id)?;
+        let result = change(placement);
+        if placement.has_destination() {
+            cluster.redirected.push(id);
         }
-        can_follow
+        Some(result)
     }
 
-    /// Moves a lease to another shard. Returns false if it is there, or has ended.
-    fn move_lease(&mut self, id: LeaseId, shard: usize) -> bool {
-        let Some(node) = self.nodes.get_mut(shard) else { return false };
-        // The shard may have no slots yet.
-        node.connection.is_needed = true;
-        self.leases.move_to(id, shard)
-    }
-
-    /// The owner of the key of a lease, if the lease is at a shard that only imports the slot.
-    pub(crate) fn owner_elsewhere(&self, id: LeaseId) -> Option<usize> {
-        let cluster = self.cluster.as_ref()?;
-        cluster.owner_elsewhere(self.leases.key(id)?, self.leases.first_node(id)?)
-    }
-
-    /// Lets a lease go back to the owner of its key, which may answer `ASK` again.
-    pub(crate) fn return_to_owner(&mut self, id: LeaseId) {
-        let owner = self.owner_elsewhere(id);
-        if let Some(cluster) = &mut self.cluster {
-            cluster.redirected.extend(owner.map(|owner| (id, owner)));
+    /// Returns the answer for the lease, unless the owner of its slot must be asked first.
+    pub(crate) fn shard_answered(
+        &mut self,
+        id: LeaseId,
+        command: Command,
+        answer: Answer,
+    ) -> Option<Answer> {
+        let owner = match self.place(id, |it| it.answered(command, answer))? {
+            Ok(answer) => return Some(answer),
+            Err(owner) => owner,
+        };
+        self.reporter.recorder.confirming(id);
+        let owner = self.nodes.get_mut(owner).filter(|owner| owner.connection.is_up());
+        // One key is enough: a shard sets several only once it owns their slot.
+        match (owner, self.leases.key(id).and_then(|key| key.names().next())) {
+            (Some(owner), Some(name)) => owner.confirm_import(id, name),
+            _ => self.import_confirmed(id, OwnerReply::Unknown),
         }
+        None
+    }
+
+    pub(crate) fn import_confirmed(&mut self, id: LeaseId, reply: OwnerReply) {
+        if let Some(answer) = self.place(id, |it| it.confirmed(reply)).flatten() {
+            self.step(id, Input::Answer { node: 0, command: Command::Set, answer });
+        }
+    }
+
+    /// Handles the reply to [`Node::confirm_import`] after a `SET`, or to [`Node::check_import`].
+    pub(crate) fn owner_replied(
+        &mut self,
+        at: usize,
+        id: LeaseId,
+        command: Command,
+        reply: &Value,
+    ) {
+        let redirection = self.nodes[at].connection.handle_redirection(reply);
+        let is_error = matches!(reply, Value::ServerError(_));
+        let server = match redirection {
+            Some(Redirection::Ask(shard)) => Some(shard),
+            Some(Redirection::Reconnect) => None,
+            None if resp::is_moved(reply) => self.owner_of(id),
+            None => (!is_error).then_some(at),
+        };
+        let owner_reply = server.map_or(OwnerReply::Unknown, OwnerReply::ServedBy);
+        if command == Command::Set {
+            if let Some(importer) = self.leases.first_node(id).filter(|it| Some(*it) != server) {
+                let reason = if is_error { resp::text(reply) } else { OWNER_SERVES_KEY.to_owned() };
+                self.nodes[importer].record_refusal(reason, self.now);
+            }
+            self.import_confirmed(id, owner_reply);
+        } else {
+            self.place(id, |it| it.extend_checked(owner_reply));
+        }
+        if redirection == Some(Redirection::Reconnect) {
+            self.node_down(at, NodeError::Replica, true);
+        }
+    }
+
+    fn owner_of(&self, id: LeaseId) -> Option<usize> {
+        self.cluster.as_ref()?.owner(self.leases.key(id)?)
     }
 
     /// If the topology has changed, connects to new shards and not to those that have left, and moves leases
@@ -107,32 +150,41 @@ impl Task {
     pub(crate) fn follow_slots(&mut self) {
         let Some(cluster) = &mut self.cluster else { return };
         let version = cluster.topology.version();
-        if cluster.version == version && cluster.redirected.is_empty() {
-            return;
-        }
-        let mut moved = Vec::new();
-        if cluster.version != version {
-            cluster.version = version;
+        let has_changed = std::mem::replace(&mut cluster.version, version) != version;
+        let mut candidates = std::mem::take(&mut cluster.redirected);
+        if has_changed {
             let shards = self.nodes.len()..cluster.topology.shards();
             self.nodes.extend(shards.map(&cluster.new_node));
             for (shard, node) in self.nodes.iter_mut().enumerate() {
                 node.connection.is_needed = cluster.topology.has_slots(shard);
             }
-            moved = self.leases.relocate(|key| cluster.owner(key));
+            candidates = self.leases.ids();
         }
-        for (id, shard) in std::mem::take(&mut cluster.redirected) {
-            if self.move_lease(id, shard) {
-                moved.push(id);
+        let mut moved = Vec::new();
+        for id in candidates {
+            let owner = self.owner_of(id).filter(|_| has_changed);
+            let Some(placement) = self.leases.placement_mut(id) else { continue };
+            let before = *placement;
+            if let Some(owner) = owner {
+                placement.owner_is(owner);
             }
+            if let Some(inputs) = placement.relocate() {
+                // The shard may have no slots yet.
+                self.nodes[placement.shard()].connection.is_needed = true;
+                moved.push((id, inputs));
+            }
+            if *placement != before {
+                self.reporter.recorder.placed(id, placement);
+            }
+        }
+        if moved.is_empty() {
+            return;
         }
         for (at, node) in self.nodes.iter_mut().enumerate() {
             node.forget_leases(|id| self.leases.first_node(id) == Some(at));
         }
-        for id in moved {
-            // An owner refuses the commands that arrive late. An importing shard runs them, but before later
-            // ones on the same connection.
-            self.step(id, Input::Reset { node: 0 });
-            self.step(id, Input::Connected { node: 0, new_process: true });
+        for (id, inputs) in moved {
+            inputs.into_iter().for_each(|input| self.step(id, input));
         }
     }
 }

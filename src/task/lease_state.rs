@@ -8,9 +8,11 @@ use tokio::sync::oneshot;
 
 use crate::error::Loss;
 use crate::key::Key;
+use crate::protocol::placement::Placement;
+use crate::protocol::several_keys::Repairs;
 use crate::protocol::{
-    Command, Commands, Config, Event, Fencing, Input, Instant, Lease, Micros, Moment, NodeSet,
-    Output, Phase, Schedule, Verdict,
+    Commands, Config, Event, Fencing, Input, Instant, Lease, Micros, Moment, NodeSet, Output,
+    Phase, Schedule, Verdict,
 };
 use crate::report::Reporter;
 use crate::task::lease_table::{
@@ -30,17 +32,15 @@ pub(crate) struct LeaseState {
     /// The end of the minimum hold.
     pub(crate) keep_until: Option<Micros>,
     pub(crate) key: Key,
-    /// The position of node 0 of the protocol among the nodes of the client. In a cluster, that is the
-    /// shard that owns the key or imports its slot, and there are no other nodes. Otherwise it is 0.
-    pub(crate) first_node: usize,
+    pub(crate) placement: Placement,
     pub(crate) config: Arc<Config>,
     pub(crate) request: RequestId,
     /// The entry of this lease in the table's list of deadlines. The deadline may be later.
     pub(crate) stored_deadline: Option<Micros>,
     /// `None` after a denied attempt: the waiter then goes on to another attempt.
     waiter: Option<Box<Waiter>>,
-    /// For a lease on several keys, the nodes that were sent a `SET` to repair them.
-    repaired: NodeSet,
+    /// Only used for several keys.
+    repairs: Repairs,
     /// Requests for a renewal that has not started.
     queued_extends: Vec<oneshot::Sender<RenewalResult>>,
     /// Requests for the current renewal.
@@ -48,7 +48,12 @@ pub(crate) struct LeaseState {
 }
 
 impl LeaseState {
-    pub(crate) fn new(id: LeaseId, waiter: Box<Waiter>, fencing: Fencing) -> LeaseState {
+    pub(crate) fn new(
+        id: LeaseId,
+        waiter: Box<Waiter>,
+        fencing: Fencing,
+        placement: Placement,
+    ) -> LeaseState {
         LeaseState {
             id,
             machine: Lease::default(),
@@ -57,22 +62,21 @@ impl LeaseState {
             counter: waiter.counter.clone(),
             keep_until: None,
             key: waiter.key.clone(),
-            first_node: waiter.first_node,
+            placement,
             config: Arc::clone(&waiter.config),
             request: waiter.request,
             stored_deadline: None,
             waiter: Some(waiter),
-            repaired: NodeSet::EMPTY,
+            repairs: Repairs::default(),
             queued_extends: Vec::new(),
             running_extends: Vec::new(),
         }
     }
 
-    /// The owner of the slot has replied that another shard imports it. Returns whether the lease can go
-    /// there. One with a fencing token can only be released there, because its counter may still be at the
-    /// owner.
+    /// The owner of the slot has replied that another shard imports it. Returns whether the lease goes
+    /// there; then so does the next attempt.
     pub(crate) fn redirect(&mut self, shard: usize) -> bool {
-        let can_follow = self.counter.is_none() || self.machine.phase().sends_releases();
+        let can_follow = self.placement.asked(shard, self.counter.is_some(), self.machine.phase());
         if let Some(waiter) = self.waiter.as_mut().filter(|_| can_follow) {
             waiter.redirection = Some(shard);
         }
@@ -137,14 +141,13 @@ impl LeaseState {
         if input == Input::Renew {
             self.running_extends.append(&mut self.queued_extends);
         }
-        if let Input::Answer { node, command: Command::Set, answer } = &mut input
-            && self.repaired.contains(*node)
-        {
-            *answer = answer.for_partial_repair();
+        if let Input::Reset { .. } = input {
+            self.placement.connection_failed();
         }
+        self.repairs.correct(&mut input);
         let Output { mut commands, mut event } = self.handle(context.moment, input, reporter);
-        if matches!(self.key, Key::Several(_)) && self.machine.phase() == Phase::Held {
-            self.repaired = self.repaired.or(commands.set);
+        if matches!(self.key, Key::Several(_)) {
+            self.repairs.sent(commands, self.machine.phase());
         }
         self.schedule.note(&self.config, &self.machine, now, event, random.next());
         if self.counter.is_some() {

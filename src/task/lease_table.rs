@@ -7,6 +7,7 @@ use tokio::sync::oneshot;
 
 use crate::error::Loss;
 use crate::key::Key;
+use crate::protocol::placement::{Placement, Route};
 use crate::protocol::{Commands, Count, Fencing, Input, Micros, Moment, NodeSet, Span, validity};
 use crate::report::Reporter;
 use crate::task::lease_state::LeaseState;
@@ -131,8 +132,7 @@ pub(crate) struct Counter {
 pub(crate) struct StepOutput {
     pub(crate) id: LeaseId,
     pub(crate) request: RequestId,
-    /// See [`LeaseState::first_node`].
-    pub(crate) first_node: usize,
+    pub(crate) route: Route,
     pub(crate) key: Key,
     pub(crate) token: Token,
     pub(crate) ttl_ms: u64,
@@ -169,16 +169,17 @@ impl LeaseTable {
         LeaseTable { leases, deadlines, last_id: 0, fencing, random, reporter }
     }
 
-    pub(crate) fn insert(&mut self, waiter: Box<Waiter>) -> LeaseId {
+    pub(crate) fn insert(&mut self, waiter: Box<Waiter>, placement: Placement) -> LeaseId {
         self.last_id += 1;
         let id = LeaseId(self.last_id);
         self.reporter.recorder.lease(id, waiter.key.display_name(), &waiter.config);
+        self.reporter.recorder.placed(id, &placement);
         // For the error message if the caller gives up. Returning false does not wake the caller.
         waiter.handle.update(|snapshot| {
             snapshot.attempts = waiter.attempts.count().saturating_add(1);
             false
         });
-        self.leases.insert(id, Box::new(LeaseState::new(id, waiter, self.fencing)));
+        self.leases.insert(id, Box::new(LeaseState::new(id, waiter, self.fencing, placement)));
         id
     }
 
@@ -192,32 +193,22 @@ impl LeaseTable {
 
     /// The leases whose first node is `at`.
     pub(crate) fn ids_at(&self, at: usize) -> Vec<LeaseId> {
-        let leases = self.leases.values().filter(|lease| lease.first_node == at);
+        let leases = self.leases.values().filter(|lease| lease.placement.shard() == at);
         leases.map(|lease| lease.id).collect()
     }
 
-    /// See [`LeaseState::first_node`].
+    /// The position of node 0 of the protocol among the nodes of the client. In a cluster, that is the
+    /// shard of the lease, and there are no other nodes. Otherwise it is 0.
     pub(crate) fn first_node(&self, id: LeaseId) -> Option<usize> {
-        self.leases.get(&id).map(|lease| lease.first_node)
+        self.placement(id).map(Placement::shard)
     }
 
-    /// Moves leases to the nodes that `first_node` returns for their keys. Returns those that were
-    /// elsewhere.
-    pub(crate) fn relocate(&mut self, first_node: impl Fn(&Key) -> Option<usize>) -> Vec<LeaseId> {
-        let mut moved = Vec::new();
-        for (id, lease) in &mut self.leases {
-            if let Some(at) = first_node(&lease.key).filter(|at| *at != lease.first_node) {
-                lease.first_node = at;
-                moved.push(*id);
-            }
-        }
-        moved
+    pub(crate) fn placement(&self, id: LeaseId) -> Option<&Placement> {
+        self.leases.get(&id).map(|lease| &lease.placement)
     }
 
-    /// Moves a lease to another node. Returns false if it is there, or has ended.
-    pub(crate) fn move_to(&mut self, id: LeaseId, first_node: usize) -> bool {
-        let lease = self.leases.get_mut(&id).filter(|lease| lease.first_node != first_node);
-        lease.map(|lease| lease.first_node = first_node).is_some()
+    pub(crate) fn placement_mut(&mut self, id: LeaseId) -> Option<&mut Placement> {
+        self.leases.get_mut(&id).map(|lease| &mut lease.placement)
     }
 
     pub(crate) fn key(&self, id: LeaseId) -> Option<&Key> {
@@ -329,7 +320,7 @@ impl LeaseTable {
         let output = (commands != Commands::default() || end.is_some()).then(|| StepOutput {
             id,
             request: lease.request,
-            first_node: lease.first_node,
+            route: lease.placement.send(commands),
             key: lease.key.clone(),
             token: lease.machine.token(),
             ttl_ms: u64::try_from(validity::key_ttl_ms(lease.config.ttl())).unwrap_or(0),

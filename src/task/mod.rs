@@ -251,7 +251,7 @@ impl Task {
             if self.nodes[at].retry_releases_at.is_some_and(|due| due <= self.now) {
                 self.nodes[at].retry_releases_at = None;
                 let node = self.node_number(at);
-                self.reporter.recorder.releases_retried(node, self.now);
+                self.reporter.recorder.releases_retried(at, self.now);
                 // Makes every lease send its unacknowledged releases again.
                 self.step_each(self.leases_at(at), Input::Connected { node, new_process: false });
             }
@@ -327,10 +327,9 @@ impl Task {
             None => self.nodes.as_slice(),
             Some(_) => std::slice::from_ref(self.nodes.get(self.leases.first_node(id)?)?),
         };
-        // The owner of a moving slot must confirm that: see `Node::check_import`.
         let is_up = |at: usize| self.nodes.get(at).is_some_and(|node| node.connection.is_up());
-        let is_unchecked = matches!(input, Input::Renew)
-            && self.owner_elsewhere(id).is_some_and(|owner| !is_up(owner));
+        let is_unchecked =
+            matches!(input, Input::Renew) && !self.leases.placement(id)?.may_renew(is_up);
         let starts = matches!(input, Input::Start(_));
         // If two shards refer to each other, a release must not go back and forth without a delay.
         let avoids_refusal = self.cluster.is_some() && matches!(input, Input::Connected { .. });
@@ -357,7 +356,7 @@ impl Task {
         let StepOutput {
             id,
             request,
-            first_node,
+            route,
             key,
             token,
             ttl_ms,
@@ -366,9 +365,9 @@ impl Task {
             keep_until,
             end,
         } = output;
-        let owner = self.cluster.as_ref().and_then(|it| it.owner_elsewhere(&key, first_node));
+        let first_node = route.shard;
         let ask = |node: &mut Node| {
-            if owner.is_some() {
+            if route.asking {
                 node.send(Request::Asking, resp::asking);
             }
         };
@@ -385,7 +384,10 @@ impl Task {
             });
         }
         for at in commands.extend {
-            if let Some(owner) = owner.and_then(|owner| self.nodes.get_mut(owner)) {
+            if route.asking
+                && let Some(owner) = self.leases.placement(id).and_then(|it| it.owner_elsewhere())
+                && let Some(owner) = self.nodes.get_mut(owner)
+            {
                 owner.check_import(id, &key, &token, ttl_ms);
             }
             let node = &mut self.nodes[first_node + usize::from(at)];

@@ -10,8 +10,9 @@ use crate::connect_error::NodeError;
 use crate::events::Risk;
 use crate::net::connection::Redirection;
 use crate::net::handshake::ServerInfo;
-use crate::net::node::{Node, Request};
+use crate::net::node::Request;
 use crate::net::resp;
+use crate::protocol::placement::OwnerReply;
 use crate::protocol::process::{Change, DataLoss};
 use crate::protocol::{Answer, Command, Input, Instant, Micros};
 use crate::task::Task;
@@ -19,9 +20,6 @@ use crate::task::lease_table::LeaseId;
 
 /// The delay before releases that a server refused are sent again.
 const RELEASE_RETRY_DELAY: Duration = Duration::from_secs(1);
-
-/// Why a lock from an importing shard does not count, if the owner has replied without an error.
-const OWNER_SERVES_KEY: &str = "the owner of the hash slot serves the key again";
 
 impl Task {
     pub(crate) fn node_up(&mut self, at: usize, server: &ServerInfo) {
@@ -35,7 +33,7 @@ impl Task {
         }
         let is_anonymous = server.run_id.is_none();
         let Change { new_process, data_loss } = self.nodes[at].connected(server, now);
-        self.reporter.recorder.node_up(node, now, new_process);
+        self.reporter.recorder.node_up(at, now, new_process);
         self.report_node_up(at, new_process, now);
         self.report_risks(at, data_loss, server);
         // The leases handle the event before anything is sent, because KILLs must be sent first.
@@ -46,7 +44,7 @@ impl Task {
         let needs_kill = outputs.iter().any(|output| output.commands.kill.contains(node));
         let kills = if needs_kill {
             let kills = self.nodes[at].kill_failed_connections();
-            self.reporter.recorder.kills_sent(node, self.now, kills);
+            self.reporter.recorder.kills_sent(at, self.now, kills);
             kills
         } else {
             self.nodes[at].process.forget_failed_connections();
@@ -112,9 +110,10 @@ impl Task {
 
     pub(crate) fn node_down(&mut self, at: usize, error: NodeError, was_up: bool) {
         let node = self.node_number(at);
-        let is_here = |id| self.leases.first_node(id) == Some(at);
+        let is_confirming = |id| self.leases.placement(id).is_some_and(|it| it.is_confirming());
         let has_unconfirmed_set =
-            self.nodes.iter().flat_map(Node::unconfirmed_imports).any(is_here);
+            self.cluster.is_some() && self.leases_at(at).into_iter().any(is_confirming);
+        let unconfirmed: Vec<LeaseId> = self.nodes[at].unconfirmed_imports().collect();
         let failed = &mut self.nodes[at];
         // While a node is down, every attempt to connect fails. Only a new reason is reported.
         let is_known = |last: &NodeError| last.has_same_cause_as(&error);
@@ -125,9 +124,12 @@ impl Task {
         if !was_up {
             return;
         }
-        self.reporter.recorder.node_down(node, now);
+        self.reporter.recorder.node_down(at, now);
         for (id, command, answer) in answers {
             self.lease_answered(at, id, command, answer);
+        }
+        for id in unconfirmed {
+            self.import_confirmed(id, OwnerReply::Unknown);
         }
         self.step_each(self.leases_at(at), Input::Reset { node });
     }
@@ -158,11 +160,11 @@ impl Task {
             // If it is refused, so is the next command.
             Some(Request::Asking) => true,
             Some(Request::CheckImport(id)) => {
-                self.import_checked(at, id, reply);
+                self.owner_replied(at, id, Command::Extend, reply);
                 true
             }
             Some(Request::ConfirmImport(id)) => {
-                self.confirmation_reply(at, id, reply);
+                self.owner_replied(at, id, Command::Set, reply);
                 true
             }
             Some(Request::Kill) => self.kill_reply(at, reply),
@@ -190,7 +192,7 @@ impl Task {
             return false;
         };
         let node = self.node_number(at);
-        self.reporter.recorder.kill_answered(node, self.now, answer);
+        self.reporter.recorder.kill_answered(at, self.now, answer);
         let answering = &mut self.nodes[at];
         if answer == Answer::Refused {
             let reply = resp::text(reply);
@@ -228,53 +230,6 @@ impl Task {
         true
     }
 
-    /// Handles the reply to [`Node::check_import`].
-    fn import_checked(&mut self, at: usize, id: LeaseId, reply: &Value) {
-        if resp::is_ask(reply) {
-            return;
-        }
-        let redirection = self.nodes[at].connection.handle_redirection(reply);
-        self.return_to_owner(id);
-        if redirection == Some(Redirection::Reconnect) {
-            self.node_down(at, NodeError::Replica, true);
-        }
-    }
-
-    /// Holds back the answer to a `SET` that the importing shard has granted, and asks the owner.
-    fn request_confirmation(&mut self, owner: usize, id: LeaseId) {
-        let owner = self.nodes.get_mut(owner).filter(|owner| owner.connection.is_up());
-        // One key is enough: a shard sets several only once it owns their slot.
-        match (owner, self.leases.key(id).and_then(|key| key.names().next())) {
-            (Some(owner), Some(name)) => owner.confirm_import(id, name),
-            _ => self.import_answered(id, false),
-        }
-    }
-
-    /// Handles the reply to [`Node::confirm_import`].
-    fn confirmation_reply(&mut self, at: usize, id: LeaseId, reply: &Value) {
-        let redirection = self.nodes[at].connection.handle_redirection(reply);
-        let owner_agrees = match redirection {
-            Some(Redirection::Ask(shard)) => self.leases.first_node(id) == Some(shard),
-            Some(Redirection::Reconnect) => false,
-            // The move may just have ended.
-            None => resp::is_moved(reply) && self.owner_elsewhere(id).is_none(),
-        };
-        if !owner_agrees && let Some(importer) = self.leases.first_node(id) {
-            let reason = Some(resp::text(reply)).filter(|error| !error.is_empty());
-            let reason = reason.unwrap_or_else(|| OWNER_SERVES_KEY.to_owned());
-            self.nodes[importer].record_refusal(reason, self.now);
-        }
-        self.import_answered(id, owner_agrees);
-        if redirection == Some(Redirection::Reconnect) {
-            self.node_down(at, NodeError::Replica, true);
-        }
-    }
-
-    fn import_answered(&mut self, id: LeaseId, owner_agrees: bool) {
-        let answer = Answer::granted_by_importer(owner_agrees);
-        self.step(id, Input::Answer { node: 0, command: Command::Set, answer });
-    }
-
     /// Reports why a server may have lost a key. It still counts until the next connection: a restart
     /// guard that started now could also end leases whose keys the server has kept.
     fn info_reply(&mut self, at: usize, reply: &Value) {
@@ -291,18 +246,18 @@ impl Task {
     /// Passes a complete answer to its lease, unless replicas must confirm it first.
     fn answered(&mut self, at: usize, id: LeaseId, command: Command, answer: Option<Answer>) {
         if let Some(answer) = answer
-            && !self.nodes[at].replicas.hold_back(id, command, answer)
+            && !self.nodes[at].replicas.confirmations.hold_back(id, command, answer)
         {
             self.lease_answered(at, id, command, answer);
         }
     }
 
     fn lease_answered(&mut self, at: usize, id: LeaseId, command: Command, answer: Answer) {
-        if (command, answer) == (Command::Set, Answer::Done)
-            && let Some(owner) = self.owner_elsewhere(id)
-        {
-            return self.request_confirmation(owner, id);
-        }
+        let answer = match self.cluster {
+            Some(_) => self.shard_answered(id, command, answer),
+            None => Some(answer),
+        };
+        let Some(answer) = answer else { return };
         let node = self.node_number(at);
         let has_lost_key = command == Command::Extend
             && answer.denies()
@@ -347,9 +302,8 @@ impl Task {
         };
         // First, because a denied attempt is repeated if the slot has moved.
         let redirection = self.nodes[at].connection.handle_redirection(reply);
-        let is_at_owner = self.owner_elsewhere(id).is_none();
         let is_redirected = match redirection {
-            Some(Redirection::Ask(shard)) => is_at_owner && self.redirect(id, shard),
+            Some(Redirection::Ask(shard)) => self.redirect(id, shard),
             Some(Redirection::Reconnect) | None => false,
         };
         let answering = &mut self.nodes[at];
@@ -373,11 +327,7 @@ impl Task {
             }
         }
         let answer = answering.lease_answer(request, answer);
-        let proved = answer.map(|it| if is_at_owner { it } else { it.from_importer(command) });
-        if proved != answer {
-            self.return_to_owner(id);
-        }
-        self.answered(at, id, command, proved);
+        self.answered(at, id, command, answer);
         if redirection == Some(Redirection::Reconnect) {
             self.node_down(at, NodeError::Replica, true);
         }

@@ -4,6 +4,7 @@ use std::task::Context;
 
 use crate::key::Key;
 use crate::net::listener::retry_time;
+use crate::protocol::placement::Placement;
 use crate::protocol::{Input, Instant, Span};
 use crate::task::Task;
 use crate::task::lease_table::{Failure, LeaseEnd, LeaseId};
@@ -61,15 +62,14 @@ impl Task {
             }
         };
         let (key, request) = (waiter.key.clone(), (waiter.request, waiter.retry));
-        waiter.first_node = self.first_node(&key);
-        if let Some(shard) = waiter.redirection.take()
-            && let Some(importer) = self.nodes.get_mut(shard)
-        {
+        let importer = waiter.redirection.take().filter(|&shard| shard < self.nodes.len());
+        if let Some(importer) = importer {
             // The shard may have no slots yet.
-            importer.connection.is_needed = true;
-            waiter.first_node = shard;
+            self.nodes[importer].connection.is_needed = true;
         }
-        let id = self.leases.insert(waiter);
+        let placement = Placement::new(self.first_node(&key), importer);
+        waiter.first_node = placement.shard();
+        let id = self.leases.insert(waiter, placement);
         self.queues.activate(&key, request, id, self.now);
         self.step(id, Input::Start(token));
     }

@@ -12,10 +12,10 @@
 mod judge;
 mod path;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use leasehold_protocol::{Command, Config};
-use leasehold_record::{LeaseStart, Line, Recording, Step as Recorded};
+use leasehold_record::{ClusterLine, LeaseStart, Line, Recording, Step as Recorded};
 
 use crate::narrate::verb;
 use crate::properties::Property;
@@ -115,16 +115,25 @@ type RecordedLease<'a> = (Config, Vec<(usize, &'a Recorded)>);
 /// The first lease that is not a path of the model.
 pub fn follow(recording: &Recording) -> Result<Followed, PathMismatch> {
     let mut leases: BTreeMap<u64, RecordedLease<'_>> = BTreeMap::new();
+    let mut first_shards = BTreeMap::new();
+    // Slot moves have a model of their own.
+    let mut moved = BTreeSet::new();
     for (line, number) in recording.lines.iter().zip(2..) {
         match line {
             Line::Lease(LeaseStart { lease, config, .. }) => {
                 leases.insert(*lease, (*config, Vec::new()));
             }
+            Line::Cluster(ClusterLine::Placed { lease, shard, importer }) => {
+                if *importer || *first_shards.entry(lease).or_insert(shard) != shard {
+                    moved.insert(*lease);
+                }
+            }
+            Line::Step(step) if moved.contains(&step.lease) => {}
             Line::Step(step) => {
                 let known = leases.get_mut(&step.lease);
                 known.into_iter().for_each(|(_, steps)| steps.push((number, step)));
             }
-            Line::Begin(_) | Line::Node(_) | Line::End(_) => {}
+            Line::Begin(_) | Line::Node(_) | Line::Cluster(_) | Line::End(_) => {}
         }
     }
     let mut found = Followed::default();
@@ -132,6 +141,9 @@ pub fn follow(recording: &Recording) -> Result<Followed, PathMismatch> {
         let (progress, result) = follow_lease(&config, &steps);
         found.steps += progress.steps;
         match result {
+            Ok(()) if moved.contains(&lease) => {
+                *found.beyond.entry("a slot move").or_default() += 1
+            }
             Ok(()) => found.leases += 1,
             Err(Stop::NotModelled(what)) => *found.beyond.entry(what).or_default() += 1,
             Err(Stop::Mismatch(kind)) => {

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::{get, ms, settle, take};
 
-const URL: &str = "redis+cluster://node-0,node-1";
+pub(crate) const URL: &str = "redis+cluster://node-0,node-1";
 /// Keys in the slots 12182, 5061 and 866.
 const KEYS: [&str; 3] = ["foo", "bar", "hello"];
 

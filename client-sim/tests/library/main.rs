@@ -6,6 +6,7 @@
 mod cancellation;
 mod capabilities;
 mod cluster;
+mod cluster_recordings;
 mod compatible_servers;
 mod deployments;
 mod discovery;
