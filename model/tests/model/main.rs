@@ -5,5 +5,6 @@ mod descriptions;
 mod failovers;
 mod fencing;
 mod reductions;
+mod slot_moves;
 mod sweeps;
 mod verdicts;
