@@ -335,7 +335,8 @@ impl Connection {
                 // does not show that it was replaced.
                 let is_replaced =
                     topology.primary(*shard).as_ref().map(display_address) != self.server;
-                (!topology.slot_moved(*shard, details) || is_replaced).then_some(Redirection::Reconnect)
+                (!topology.slot_moved(*shard, details) || is_replaced)
+                    .then_some(Redirection::Reconnect)
             }
             ("ASK", Discovery::Cluster { topology, shard: Some(shard) }) => {
                 topology.slot_is_moving(*shard, details).map(Redirection::Ask)
