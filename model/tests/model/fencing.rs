@@ -27,6 +27,8 @@ enum Defect {
     CountedOnce,
     /// The clock of a node that restarts without its data is too far behind.
     ClockBehind,
+    /// The nodes do not count again, although a count can overtake its `SET`.
+    NoRecount,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -35,17 +37,21 @@ struct State {
     fencing: [Fencing; CLIENTS],
     /// What each node has counted after the `SET` of each client.
     counts: [[Count; NODES]; CLIENTS],
+    /// Whether the last extend of each client to each node came with a count.
+    recounting: [[bool; NODES]; CLIENTS],
     counters: [Count; NODES],
     /// The least that each node counts, because of its clock. Only a restart without data sets it.
     clocks: [Count; NODES],
     /// Whether the first client has started to use its token.
     is_used: bool,
-    /// Whether the second client has acquired the lock.
+    /// Whether the second client has acquired the lock and chosen its token.
     is_acquired: bool,
 }
 
 struct FencingModel {
     scope: Scope,
+    /// Whether a count can overtake its `SET`. At worst, it is then below all others.
+    is_unordered: bool,
     defect: Option<Defect>,
 }
 
@@ -85,8 +91,9 @@ impl State {
             let old = usize::from(old);
             state.counters[new] = self.counters[old];
             state.clocks[new] = self.clocks[old];
-            for (counts, before) in state.counts.iter_mut().zip(&self.counts) {
-                counts[new] = before[old];
+            for c in 0..CLIENTS {
+                state.counts[c][new] = self.counts[c][old];
+                state.recounting[c][new] = self.recounting[c][old];
             }
         }
         state
@@ -109,10 +116,12 @@ impl Model for FencingModel {
     type Action = Step<Ticks, NODES, CLIENTS>;
 
     fn init_states(&self) -> Vec<State> {
+        let recounts = self.is_unordered && self.defect != Some(Defect::NoRecount);
         let state = State {
             world: World::new(&self.scope),
-            fencing: Default::default(),
+            fencing: [if recounts { Fencing::with_recount() } else { Fencing::default() }; CLIENTS],
             counts: Default::default(),
+            recounting: Default::default(),
             counters: [0, 0, 9].map(|sequence| Count { ms: 1, sequence }),
             clocks: Default::default(),
             is_used: false,
@@ -124,8 +133,12 @@ impl Model for FencingModel {
     fn actions(&self, state: &State, steps: &mut Vec<Self::Action>) {
         if state.is_open() {
             state.world.enabled(&self.scope, steps);
-            if self.scope.settings().faults.crashes_losing > 0 && !state.is_used {
-                // With restarts, there are too many states in which both acquire at the same time.
+            let has_ended = state.world.clients[0].only_cleans_up()
+                && state.world.pipes[0].iter().all(|it| it.is_empty());
+            if self.scope.settings().faults.crashes_losing > 0 && !state.is_used
+                || self.is_unordered && !has_ended
+            {
+                // There are too many states in which both acquire at the same time.
                 steps.retain(|step| *step != Step::Start(1));
             }
         }
@@ -135,6 +148,11 @@ impl Model for FencingModel {
         let mut next = *last;
         let effects = next.world.apply(&self.scope, step);
         assert_eq!(effects.broken_clause, None);
+        if let Some(c) = step.client().map(usize::from) {
+            for node in effects.sent.extend {
+                next.recounting[c][usize::from(node)] = last.fencing[c].is_recounting();
+            }
+        }
         if let Step::Crash { node, keeps: false } = step {
             // When the restart guard ends, its clock is ahead of everything that was counted before.
             let highest = next.counters.into_iter().max().unwrap_or_default();
@@ -146,7 +164,8 @@ impl Model for FencingModel {
         if let Some(run) = effects.executed.filter(|run| run.answer == Answer::Done) {
             let (c, n) = (usize::from(run.client), usize::from(run.node));
             let counter = &mut next.counters[n];
-            if run.command == Command::Set {
+            let recounts = run.command == Command::Extend && next.recounting[c][n];
+            if run.command == Command::Set && !self.is_unordered || recounts {
                 if !next.world.nodes[n].is_withheld() {
                     *counter = next.clocks[n].max(*counter);
                 }
@@ -157,7 +176,10 @@ impl Model for FencingModel {
             }
         }
         if let Step::Reply { client, node, .. } = step
-            && effects.heard == Some((Command::Set, Answer::Done))
+            && let Some((command, Answer::Done)) = effects.heard
+            && (command == Command::Set
+                || command == Command::Extend
+                    && last.recounting[usize::from(client)][usize::from(node)])
         {
             let (c, n) = (usize::from(client), usize::from(node));
             let is_first = next.fencing[c] == Fencing::default();
@@ -173,7 +195,16 @@ impl Model for FencingModel {
             let is_usable = matches!(told, Some(Event::Acquired { .. }))
                 || is_acquired && self.defect == Some(Defect::UsedAtOnce);
             next.is_used |= c == 0 && is_usable;
-            next.is_acquired |= c == 1 && is_acquired;
+            next.is_acquired |= c == 1 && stored_count(&next.fencing[c]).is_some();
+        }
+        for c in
+            (0..CLIENTS).filter(|&c| self.is_unordered && stored_count(&next.fencing[c]).is_some())
+        {
+            // The client ignores further counts.
+            next.counts[c] = Default::default();
+            for (recounting, pipe) in next.recounting[c].iter_mut().zip(&next.world.pipes[c]) {
+                *recounting &= !pipe.is_empty();
+            }
         }
         Some(next.canonical(&self.scope))
     }
@@ -190,8 +221,12 @@ impl Model for FencingModel {
 }
 
 /// Searches all states in which up to `losses` nodes restart without their data.
-fn search(losses: u8, defect: Option<Defect>) -> impl Checker<FencingModel> {
-    let roles = [1, 0].map(|renewals| Role { starts: 1, renewals, ..Role::default() });
+fn search(losses: u8, is_unordered: bool, defect: Option<Defect>) -> impl Checker<FencingModel> {
+    let roles = if is_unordered { [2, 1] } else { [1, 0] }.map(|renewals| Role {
+        starts: 1,
+        renewals,
+        ..Role::default()
+    });
     let settings = Settings {
         nodes: NODES as u8,
         ttl: 2,
@@ -201,12 +236,12 @@ fn search(losses: u8, defect: Option<Defect>) -> impl Checker<FencingModel> {
         max_ttl: (losses > 0).then_some(2),
         ..Settings::default()
     };
-    let model = FencingModel { scope: Scope::new(settings).unwrap(), defect };
+    let model = FencingModel { scope: Scope::new(settings).unwrap(), is_unordered, defect };
     model.checker().finish_when(HasDiscoveries::AnyFailures).threads(2).spawn_dfs().join()
 }
 
-fn check_tokens_grow(losses: u8, states: usize) {
-    let found = search(losses, None);
+fn check_tokens_grow(losses: u8, is_unordered: bool, states: usize) {
+    let found = search(losses, is_unordered, None);
     assert_eq!(found.discovery("tokens grow"), None);
     assert!(found.discovery("both are acquired").is_some());
     assert_eq!(found.unique_state_count(), states);
@@ -214,13 +249,18 @@ fn check_tokens_grow(losses: u8, states: usize) {
 
 #[test]
 fn fencing_tokens_grow() {
-    check_tokens_grow(0, 1_249_547);
+    check_tokens_grow(0, false, 1_249_547);
+}
+
+#[test]
+fn fencing_tokens_grow_if_counts_overtake_their_set() {
+    check_tokens_grow(0, true, 55_566);
 }
 
 #[test]
 #[ignore = "takes minutes: .ci/nightly runs it"]
 fn fencing_tokens_grow_if_a_node_restarts_without_its_data() {
-    check_tokens_grow(1, 11_806_660);
+    check_tokens_grow(1, false, 11_806_660);
 }
 
 #[test]
@@ -230,7 +270,9 @@ fn every_step_of_fencing_is_necessary() {
         (0, Defect::NotStored),
         (0, Defect::CountedOnce),
         (1, Defect::ClockBehind),
+        (0, Defect::NoRecount),
     ] {
-        assert!(search(losses, Some(defect)).discovery("tokens grow").is_some(), "{defect:?}");
+        let found = search(losses, defect == Defect::NoRecount, Some(defect));
+        assert!(found.discovery("tokens grow").is_some(), "{defect:?}");
     }
 }
