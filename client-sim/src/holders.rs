@@ -34,7 +34,6 @@ struct UsedToken {
 struct Holder {
     id: u64,
     keys: Vec<u8>,
-    acquired_ms: u64,
     lease: Lease,
     grant: Grant,
 }
@@ -91,9 +90,13 @@ impl Monitor {
         let holder = Holder {
             id: holders.last_id,
             keys: keys.to_vec(),
-            acquired_ms: self.now_ms(),
             lease: lease.clone(),
-            grant: Grant { client, key: keys[0], value: value.unwrap_or_default() },
+            grant: Grant {
+                client,
+                key: keys[0],
+                value: value.unwrap_or_default(),
+                acquired_ms: self.now_ms(),
+            },
         };
         let others = holders.present.clone();
         holders.present.push(holder.clone());
@@ -188,7 +191,7 @@ impl Monitor {
     pub(crate) fn is_held_since(&self, keys: &[u8], since_ms: u64) -> bool {
         self.holders().present.iter().any(|holder| {
             holder.keys.iter().any(|key| keys.contains(key))
-                && holder.acquired_ms < since_ms
+                && holder.grant.acquired_ms < since_ms
                 && holder.lease.is_held()
         })
     }
@@ -207,6 +210,12 @@ impl Monitor {
         used.push(UsedToken { token, grant: holder.grant.clone(), is_unexplained });
         drop(holders);
         let explain = |earlier: &UsedToken| match backing {
+            // A clock loses no count. It only lets a later lease use its token first.
+            Backing::Predicted(Cause::ClockAhead)
+                if !self.history().is_earlier(&holder.grant, &earlier.grant) =>
+            {
+                self.history().explain_lost_grant(self.plan(), &earlier.grant)
+            }
             Backing::Predicted(cause) => Some(cause),
             Backing::Stored if !earlier.is_unexplained => {
                 self.history().explain_lost_grant(self.plan(), &earlier.grant)

@@ -28,6 +28,9 @@ pub struct Plan {
     /// Whether the clients notify each other of releases.
     #[serde(default, skip_serializing_if = "is_default")]
     pub wake_up: bool,
+    /// Whether the clients count again for a fencing token, as without `Builder::ordered_commands`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub recount: bool,
     /// Whether renewals set the key again on nodes that have lost it.
     #[serde(default, skip_serializing_if = "is_default")]
     pub repair: bool,
@@ -286,6 +289,7 @@ impl Plan {
             nodes,
             delay_ms: rng.log_between(1, longest_delay_ms(ttl_ms)),
             ttl_ms,
+            recount: !seed.is_multiple_of(4),
             wake_up: rng.percent(30),
             repair: rng.percent(30),
             deployment: None,

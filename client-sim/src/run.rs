@@ -112,6 +112,7 @@ pub(crate) async fn connect(monitor: &Monitor, number: usize) -> Option<Client> 
             .repair(plan.repair)
             .restart_guard(plan.deployment.is_none())
             .fresh_servers(plan.clients[number].fresh_servers)
+            .ordered_commands(!plan.recount)
             .wake_up(plan.wake_up);
         match builder.connect().await {
             Ok(client) => {

@@ -142,6 +142,7 @@ impl Search<'_> {
             }
         }
         self.attempt(|plan| plan.wake_up = false);
+        self.attempt(|plan| plan.recount = false);
         self.attempt(|plan| plan.repair = false);
         self.attempt(|plan| plan.delay_ms = 1);
         self.attempt(|plan| plan.faults.sort_by_key(|fault| fault.at_ms));

@@ -22,6 +22,7 @@ impl Plan {
             nodes: 1,
             delay_ms,
             ttl_ms,
+            recount: !seed.is_multiple_of(4),
             wake_up: rng.percent(30),
             repair: rng.percent(30),
             deployment: Some(deployment.clone()),

@@ -76,6 +76,7 @@ pub(crate) struct Grant {
     pub(crate) key: u8,
     /// The value of its keys.
     pub(crate) value: Vec<u8>,
+    pub(crate) acquired_ms: u64,
 }
 
 #[derive(Default)]
@@ -85,14 +86,14 @@ pub(crate) struct History {
     pub(super) is_primary_down: bool,
     /// When each client was connected.
     pub(crate) connected_ms: BTreeMap<usize, u64>,
-    /// The writes of each lease, by the value of its keys.
+    /// The writes and migrations of each lease, by the value of its keys.
     writes: BTreeMap<Vec<u8>, Vec<Stored>>,
     /// For each host and key: the number of the first request of its last lease, and the value.
     last_leases: BTreeMap<(u64, Vec<u8>), (u64, Vec<u8>)>,
     /// The number of the first request with each value.
     first_requests: BTreeMap<Vec<u8>, u64>,
     /// By hash tag.
-    migrations: BTreeMap<u8, Vec<Stored>>,
+    counter_migrations: BTreeMap<u8, Vec<Stored>>,
 }
 
 impl History {
@@ -127,9 +128,20 @@ impl History {
         }
     }
 
-    pub(super) fn migrated(&mut self, key: u8, server: usize, offset: u64, at_ms: u64) {
+    /// `value` is that of the key in the slot of `key` that has moved; the counter has none.
+    pub(super) fn migrated(
+        &mut self,
+        key: u8,
+        value: Option<Vec<u8>>,
+        server: usize,
+        offset: u64,
+        at_ms: u64,
+    ) {
         let stored = Stored { server, offset, at_ms, is_migration: true };
-        self.migrations.entry(hash_tag(key)).or_default().push(stored);
+        match value {
+            Some(value) => self.writes.entry(value).or_default().push(stored),
+            None => self.counter_migrations.entry(hash_tag(key)).or_default().push(stored),
+        }
     }
 
     /// The server that was promoted last, even if nobody knows yet.
@@ -144,12 +156,8 @@ impl History {
         self.last_leases.get(&(host, key.into())).map(|(_, value)| value.clone())
     }
 
-    /// The writes of a lease, and then the migrations in its slot since it was granted.
     fn stores(&self, grant: &Grant) -> impl Iterator<Item = &Stored> + Clone {
-        let writes = self.writes.get(&grant.value).map_or(&[][..], Vec::as_slice);
-        let granted_ms = writes.first().map_or(u64::MAX, |stored| stored.at_ms);
-        let migrations = self.migrations.get(&hash_tag(grant.key)).into_iter().flatten();
-        writes.iter().chain(migrations.filter(move |stored| stored.at_ms >= granted_ms))
+        self.writes.get(&grant.value).into_iter().flatten()
     }
 
     /// Why a write was lost, if it was and the settings do not protect a client against that.
@@ -167,8 +175,17 @@ impl History {
     /// Why the primary may know nothing of a grant, and so of its fencing token.
     pub(crate) fn explain_lost_grant(&self, plan: &Plan, grant: &Grant) -> Option<Cause> {
         let deployment = plan.deployment.as_ref()?;
-        let migrations = self.stores(grant).filter(|stored| stored.is_migration);
-        self.stores(grant).take(1).chain(migrations).find_map(|it| self.loss(deployment, it))
+        let granted_ms = self.stores(grant).next()?.at_ms;
+        let migrations = self.counter_migrations.get(&hash_tag(grant.key)).into_iter().flatten();
+        let migrations = migrations.filter(|stored| stored.at_ms >= granted_ms);
+        let counted = self.stores(grant).filter(|stored| stored.at_ms <= grant.acquired_ms);
+        counted.chain(migrations).find_map(|it| self.loss(deployment, it))
+    }
+
+    /// Whether a server has stored `first` before `second`.
+    pub(crate) fn is_earlier(&self, first: &Grant, second: &Grant) -> bool {
+        let [first, second] = [first, second].map(|it| self.stores(it).next().map(|it| it.at_ms));
+        first < second
     }
 
     /// Why a client may believe in a lease for `excess_ms` longer than the primary stores it.
@@ -182,7 +199,13 @@ impl History {
         let deployment = plan.deployment.as_ref()?;
         // No belief rests on older writes.
         let recent = self.stores(grant).filter(|stored| stored.at_ms + plan.ttl_ms >= now_ms);
-        let loss = recent.clone().find_map(|stored| self.loss(deployment, stored));
+        // A renewal that no failover has undone makes up for earlier losses.
+        let is_kept = |it: &&Stored| {
+            !it.is_migration && !self.failovers.iter().any(|failover| failover.loses(it))
+        };
+        let renewed_ms = recent.clone().filter(is_kept).map(|stored| stored.at_ms).max();
+        let mut unrenewed = recent.clone().filter(|stored| Some(stored.at_ms) >= renewed_ms);
+        let loss = unrenewed.find_map(|stored| self.loss(deployment, stored));
         let ahead_ms = self.failovers.iter().filter_map(|failover| {
             let shard = deployment.members(deployment.shard_of(failover.old));
             let is_copied =

@@ -219,6 +219,17 @@ impl Operator {
         nodes.open_slot(&name, importer);
         self.tell(importer, || format!("imports the slot of {name} from node {owner}"));
         let rng = &mut Rng::new(monitor.plan().seed, u64::MAX - u64::from(key));
+        let note_migration = |name: &str, to: usize| {
+            let value = nodes.server(to, |server, now| {
+                server
+                    .keys(now)
+                    .find(|it| it.name == name.as_bytes())
+                    .map(|it| it.value.map(Vec::from))
+            });
+            if let Some(value) = value {
+                monitor.history().migrated(key, value, to, self.offset(to), monitor.now_ms());
+            }
+        };
         for quarter in 1..4 {
             sleep_until(monitor.at(fault.at_ms + fault.lasts_ms * quarter / 4)).await;
             // They include the counter for fencing tokens.
@@ -226,20 +237,19 @@ impl Operator {
             if let Some(name) = names.get(rng.between(0, names.len() as u64) as usize) {
                 nodes.migrate(name);
                 self.tell(owner, || format!("migrates {name} to node {importer}"));
-                monitor.history().migrated(key, importer, self.offset(importer), monitor.now_ms());
+                note_migration(name, importer);
             }
         }
         sleep_until(monitor.at(fault.over_ms())).await;
         let target = if fault.kind == FaultKind::SlotMove { importer } else { owner };
-        let before = self.offset(target);
         // After a late `SET`, both can have a key. That of the owner counts, wherever the slot ends up.
         let imported = nodes.keys_in_slot(importer, &name);
         let owned = nodes.keys_in_slot(owner, &name);
         owned.iter().filter(|name| imported.contains(name)).for_each(|name| nodes.migrate(name));
         nodes.move_slot(&name, target);
         self.tell(target, || format!("owns the slot of {name}, with all its keys"));
-        if self.offset(target) != before {
-            monitor.history().migrated(key, target, self.offset(target), monitor.now_ms());
+        for name in if target == importer { &owned } else { &imported } {
+            note_migration(name, target);
         }
         Ok(())
     }
