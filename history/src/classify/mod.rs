@@ -1,0 +1,141 @@
+//! Turns what a request did to one key into an operation on a lock.
+
+pub(crate) mod access;
+pub(crate) mod roles;
+pub(crate) mod script;
+
+use access::{Access, Condition};
+
+/// Longer values are data.
+const MAX_TOKEN: usize = 512;
+/// Shorter values, such as `1` or `locked`, are equal by chance.
+pub(crate) const MIN_UNIQUE_TOKEN: usize = 8;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Outcome {
+    Done,
+    Refused,
+    Unknown,
+}
+
+/// How a key stores its holders.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Form {
+    /// One, as its value, and only if it is free.
+    Exclusive,
+    /// One, whatever it has stored before.
+    Unchecked,
+    /// Any number, as fields or members.
+    Shared,
+}
+
+/// An operation that names a token.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Claim<'a> {
+    pub(crate) token: &'a [u8],
+    pub(crate) outcome: Outcome,
+    pub(crate) ttl: Option<i64>,
+    pub(crate) form: Form,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Operation<'a> {
+    Acquire(Claim<'a>),
+    Renew(Claim<'a>),
+    /// A renewal that stores the token, which may create the key. If it does so only if the key is free, it
+    /// `has_failed` to find its token.
+    Restore {
+        claim: Claim<'a>,
+        has_failed: bool,
+    },
+    Release(Claim<'a>),
+    /// A holder that has locked more than once unlocks once.
+    Leave(Claim<'a>),
+    Delete,
+    Expire(i64),
+    /// Another value is stored, if `always` or if the key exists.
+    Overwrite {
+        ttl: Option<i64>,
+        always: bool,
+    },
+    Count,
+    /// The name of the command; empty for a script.
+    Unknown(&'a [u8]),
+}
+
+impl<'a> Operation<'a> {
+    pub(crate) fn claim_mut(&mut self) -> Option<&mut Claim<'a>> {
+        use Operation::*;
+        match self {
+            Acquire(claim)
+            | Renew(claim)
+            | Restore { claim, .. }
+            | Release(claim)
+            | Leave(claim) => Some(claim),
+            Delete | Expire(_) | Overwrite { .. } | Count | Unknown(_) => None,
+        }
+    }
+}
+
+/// What is known about a token of a key.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct TokenFacts {
+    /// The script with which its last lease began, if the log shows that.
+    pub(crate) acquired_by: Option<roles::ScriptId>,
+    /// Whether a client has tried to store it. Otherwise it may be any argument.
+    pub(crate) is_token: bool,
+    /// Whether the node should be storing it now.
+    pub(crate) is_stored: bool,
+    /// Whether it was stored and has not been released.
+    pub(crate) is_open: bool,
+    pub(crate) ttl: i64,
+}
+
+/// What is known about one key at one node.
+pub(crate) trait KeyFacts {
+    fn token(&self, token: &[u8]) -> Option<TokenFacts>;
+    /// The last token that it has stored.
+    fn last_token(&self) -> Option<&[u8]>;
+    /// Whether the log proves which token it has.
+    fn is_known(&self) -> bool;
+}
+
+/// The operation of a command outside a script.
+pub(crate) fn plain<'a>(access: Access<'a>, facts: &impl KeyFacts) -> Option<Operation<'a>> {
+    let claim = |token, ttl| Claim { token, outcome: Outcome::Unknown, ttl, form: Form::Exclusive };
+    Some(match access {
+        Access::Store { value, condition, ttl } => match condition {
+            Condition::Missing if value.len() > MAX_TOKEN => Operation::Unknown(b"SET"),
+            Condition::Missing => Operation::Acquire(claim(value, ttl)),
+            Condition::Equals(old) if old == value && value.len() <= MAX_TOKEN => {
+                Operation::Renew(claim(value, ttl))
+            }
+            Condition::Equals(_) => Operation::Unknown(b"SET"),
+            Condition::Exists | Condition::Always => match facts.token(value) {
+                Some(_) if condition == Condition::Exists && value.len() >= MIN_UNIQUE_TOKEN => {
+                    Operation::Renew(Claim { form: Form::Unchecked, ..claim(value, ttl) })
+                }
+                Some(known) if known.is_stored => Operation::Expire(ttl?),
+                Some(_) | None => {
+                    Operation::Overwrite { ttl, always: condition == Condition::Always }
+                }
+            },
+        },
+        Access::Delete(Condition::Equals(token)) if token.len() <= MAX_TOKEN => {
+            Operation::Release(claim(token, None))
+        }
+        Access::Delete(Condition::Equals(_)) => Operation::Unknown(b"DELEX"),
+        Access::Delete(_) => Operation::Delete,
+        Access::RemoveMember(member) => {
+            facts.token(member)?;
+            Operation::Release(Claim { form: Form::Shared, ..claim(member, None) })
+        }
+        Access::Expire(ttl) => Operation::Expire(ttl),
+        Access::Count => Operation::Count,
+        Access::Unknown(name) => Operation::Unknown(name),
+        Access::AddMember { .. } | Access::Decrement(_) => Operation::Unknown(b""),
+        Access::ReadValue | Access::ReadMember(_) | Access::ReadSize | Access::ReadTtl => {
+            return None;
+        }
+    })
+}

@@ -1,0 +1,120 @@
+//! What each script is for. That tells what it has tried when it changed nothing.
+
+use crate::request::Command;
+use crate::verb::Verb;
+use crate::{Map, fingerprint};
+
+/// Programs that put values into the text of scripts have no end of them.
+const MAX_SCRIPTS: usize = 50_000;
+
+/// Identifies a script. Plain commands have [`PLAIN`].
+pub(crate) type ScriptId = u64;
+pub(crate) const PLAIN: ScriptId = 0;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Role {
+    Acquire,
+    Renew,
+    Release,
+    /// It only reads.
+    Query,
+}
+
+/// What a script has been seen to do.
+#[derive(Clone, Copy, Debug, Default)]
+struct Known {
+    acquires: bool,
+    renews: bool,
+    releases: bool,
+    /// What its text allows, if that is only one thing.
+    by_text: Option<Role>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Roles {
+    known: Map<ScriptId, Known>,
+    /// By the fingerprint of the text, which is faster to compute than its digest.
+    ids: Map<u64, ScriptId>,
+}
+
+impl Roles {
+    pub(crate) fn id(&mut self, command: Command<'_>) -> ScriptId {
+        let name = command.word(1);
+        if matches!(command.verb, Verb::Eval | Verb::EvalRo) {
+            self.load(name)
+        } else if name.iter().any(u8::is_ascii_uppercase) {
+            fingerprint(&name.to_ascii_lowercase()[..])
+        } else {
+            fingerprint(name)
+        }
+    }
+
+    /// Returns the id that `EVALSHA` has for this text.
+    pub(crate) fn load(&mut self, text: &[u8]) -> ScriptId {
+        let key = fingerprint(text);
+        if let Some(&id) = self.ids.get(&key) {
+            return id;
+        }
+        let id = fingerprint(sha1_smol::Sha1::from(text).digest().to_string().as_bytes());
+        if self.ids.len() < MAX_SCRIPTS {
+            self.ids.insert(key, id);
+            self.known.entry(id).or_default().by_text = role_by_text(text);
+        }
+        id
+    }
+
+    pub(crate) fn learn(&mut self, script: ScriptId, role: Role) {
+        if script != PLAIN
+            && (self.known.len() < 2 * MAX_SCRIPTS || self.known.contains_key(&script))
+        {
+            let known = self.known.entry(script).or_default();
+            known.acquires |= role == Role::Acquire;
+            known.renews |= role == Role::Renew;
+            known.releases |= role == Role::Release;
+        }
+    }
+
+    /// The role of a script, if it is known. One that has another role too acquires unless `is_holder`.
+    pub(crate) fn of(&self, script: ScriptId, is_holder: bool) -> Option<Role> {
+        match *self.known.get(&script)? {
+            Known { acquires: true, renews, releases, .. }
+                if !((renews || releases) && is_holder) =>
+            {
+                Some(Role::Acquire)
+            }
+            Known { releases: true, .. } => Some(Role::Release),
+            Known { renews: true, .. } => Some(Role::Renew),
+            Known { by_text, .. } => by_text,
+        }
+    }
+}
+
+fn role_by_text(text: &[u8]) -> Option<Role> {
+    use Verb::*;
+    let mut role = None;
+    for start in memchr::memmem::find_iter(text, b"call") {
+        let Some(arguments) = text[start + 4..].trim_ascii_start().strip_prefix(b"(") else {
+            continue;
+        };
+        let [quote @ (b'"' | b'\''), rest @ ..] = arguments.trim_ascii_start() else { return None };
+        let verb = Verb::of(rest.split(|byte| byte == quote).next()?);
+        let this = if matches!(verb, Del | Unlink | HDel | ZRem | SRem) {
+            Role::Release
+        } else if matches!(verb, Expire | PExpire | ExpireAt | PExpireAt) {
+            Role::Renew
+        } else if matches!(
+            verb,
+            Get | MGet | HGet | HExists | ZScore | Exists | Ttl | PTtl | Publish
+        ) {
+            Role::Query
+        } else {
+            return None;
+        };
+        role = match role {
+            None | Some(Role::Query) => Some(this),
+            Some(other) if this == other || this == Role::Query => Some(other),
+            Some(_) => return None,
+        };
+    }
+    role
+}

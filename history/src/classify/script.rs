@@ -1,0 +1,265 @@
+//! The operation of a script, from its arguments and its calls on one key.
+
+use super::access::{Access, Condition};
+use super::roles::{Role, Roles, ScriptId};
+use super::{
+    Claim, Form, KeyFacts, MAX_TOKEN, MIN_UNIQUE_TOKEN, Operation, Outcome, TokenFacts, plain,
+};
+use crate::request::number;
+
+/// One run of a script, as one of its keys sees it.
+pub(crate) struct Run<'a, 'b> {
+    pub(crate) script: ScriptId,
+    /// Its arguments, then its keys: some libraries pass the token as a key.
+    pub(crate) words: &'b [&'a [u8]],
+    /// How many of them are arguments.
+    pub(crate) arguments: usize,
+    pub(crate) accesses: &'b [Access<'a>],
+    pub(crate) may_be_cut: bool,
+}
+
+fn looks_like_token(word: &[u8]) -> bool {
+    // Numbers of up to 13 digits are TTLs and times.
+    (MIN_UNIQUE_TOKEN..=MAX_TOKEN).contains(&word.len())
+        && (word.len() > 13 || number(word).is_none())
+}
+
+fn find<'a>(word: &'a [u8], part: &[u8]) -> Option<&'a [u8]> {
+    let is_possible = part.len() >= MIN_UNIQUE_TOKEN && word.len() > part.len();
+    let start = is_possible.then(|| memchr::memmem::find(word, part))??;
+    Some(&word[start..start + part.len()])
+}
+
+impl<'a> Run<'a, '_> {
+    pub(crate) fn operation(
+        &self,
+        facts: &impl KeyFacts,
+        roles: &mut Roles,
+    ) -> Option<Operation<'a>> {
+        if let Some(claim) = self.stored() {
+            return Some(self.store(claim, facts, roles));
+        }
+        let ttl = self.ttl();
+        let token = self.presented(facts);
+        let is_member = |token| {
+            [Access::ReadMember(token), Access::RemoveMember(token)]
+                .iter()
+                .any(|it| self.accesses.contains(it))
+        };
+        let form = if token.is_some_and(is_member) { Form::Shared } else { Form::Exclusive };
+        let write =
+            self.accesses.iter().copied().filter(|it| weight(*it) > 0).max_by_key(|it| weight(*it));
+        let Some(write) = write else {
+            let outcome = if self.may_be_cut { Outcome::Unknown } else { Outcome::Refused };
+            return self.refusal(
+                Claim { token: token.unwrap_or_default(), outcome, ttl, form },
+                facts,
+                roles,
+            );
+        };
+        // A token that the key cannot have is some other argument.
+        let is_possible = |token: &&[u8]| {
+            form == Form::Shared || !facts.is_known() || facts.token(token).is_some()
+        };
+        let Some(token) = token.filter(|_| self.reads_token_first()).filter(is_possible) else {
+            return plain(write, facts);
+        };
+        let claim = Claim { token, outcome: Outcome::Done, ttl, form };
+        let (role, operation) =
+            if matches!(write, Access::Delete(_)) || write == Access::RemoveMember(token) {
+                (Role::Release, Operation::Release(claim))
+            } else if matches!(write, Access::Decrement(_)) {
+                (Role::Release, Operation::Leave(claim))
+            } else if matches!(write, Access::Expire(_)) {
+                (Role::Renew, Operation::Renew(claim))
+            } else {
+                return plain(write, facts);
+            };
+        roles.learn(self.script, role);
+        Some(operation)
+    }
+
+    /// Whether the script could compare the token before it wrote.
+    fn reads_token_first(&self) -> bool {
+        let mut reads = self.accesses.iter().take_while(|access| weight(**access) == 0);
+        reads.any(|access| matches!(access, Access::ReadValue | Access::ReadMember(_)))
+    }
+
+    fn ttl(&self) -> Option<i64> {
+        self.accesses.iter().rev().find_map(|access| {
+            if let Access::Expire(ttl) | Access::Store { ttl: Some(ttl), .. } = *access {
+                Some(ttl)
+            } else {
+                None
+            }
+        })
+    }
+
+    /// Whether the client has chosen this value. It may be a part of an argument.
+    fn is_passed(&self, value: &[u8]) -> bool {
+        value.len() <= MAX_TOKEN
+            && (self.words.contains(&value)
+                || self.words[..self.arguments].iter().any(|word| find(word, value).is_some()))
+    }
+
+    /// The token that the script has tried to store.
+    fn stored(&self) -> Option<Claim<'a>> {
+        let has_read = self.accesses.first().is_some_and(|first| weight(*first) == 0);
+        let expires = self.ttl().is_some_and(|ttl| ttl < crate::NEVER);
+        let is_compared = matches!(self.accesses, [.., Access::ReadValue, Access::Expire(_)]);
+        let is_token = |word: &[u8]| {
+            !word.is_empty()
+                && (looks_like_token(word) || number(word).is_none())
+                && self.is_passed(word)
+        };
+        self.accesses.iter().rev().find_map(|access| {
+            let (token, condition, form) = if let Access::Store { value, condition, .. } = *access {
+                let is_lock = expires && is_token(value)
+                    || condition == Condition::Missing && self.is_passed(value);
+                let form = if has_read || condition == Condition::Missing {
+                    Form::Exclusive
+                } else {
+                    Form::Unchecked
+                };
+                (is_lock.then_some(value)?, condition, form)
+            } else if let Access::AddMember { member, value, condition } = *access {
+                // Without a check or a TTL, it is a counter or a queue.
+                if !expires || !has_read && condition != Condition::Missing {
+                    return None;
+                }
+                let candidates =
+                    [(member, condition, Form::Shared), (value, condition, Form::Exclusive)];
+                candidates.into_iter().find(|(word, ..)| is_token(word))?
+            } else {
+                return None;
+            };
+            let outcome = match condition {
+                Condition::Always => Outcome::Done,
+                Condition::Exists if has_read => Outcome::Done,
+                Condition::Missing if is_compared => Outcome::Done,
+                // A `SETNX` that has failed gets no TTL.
+                Condition::Missing
+                    if !expires && !self.may_be_cut && self.numbers().any(|it| it > 1) =>
+                {
+                    Outcome::Refused
+                }
+                Condition::Missing | Condition::Exists | Condition::Equals(_) => Outcome::Unknown,
+            };
+            Some(Claim { token, outcome, ttl: self.ttl(), form })
+        })
+    }
+
+    fn numbers(&self) -> impl Iterator<Item = i64> {
+        self.words[..self.arguments]
+            .iter()
+            .filter(|word| !looks_like_token(word))
+            .filter_map(|word| number(word))
+    }
+
+    fn store(&self, claim: Claim<'a>, facts: &impl KeyFacts, roles: &mut Roles) -> Operation<'a> {
+        let known = facts.token(claim.token);
+        let has_compared = self.accesses.first().is_some_and(|first| {
+            [Access::ReadValue, Access::ReadMember(claim.token)].contains(first)
+        });
+        let is_other_script =
+            known.and_then(|it| it.acquired_by).is_some_and(|it| it != self.script);
+        let role = roles.of(self.script, is_other_script);
+        let renews = match known {
+            _ if role == Some(Role::Renew) => true,
+            // Two scripts for one lease: the second does not acquire, unless it is known to.
+            Some(known) if is_other_script => has_compared && (known.is_stored || role.is_none()),
+            Some(known) => {
+                let is_value = claim.form == Form::Exclusive && looks_like_token(claim.token);
+                has_compared && known.is_stored && is_value && claim.outcome == Outcome::Done
+            }
+            None => false,
+        };
+        if renews {
+            if claim.outcome == Outcome::Done {
+                roles.learn(self.script, Role::Renew);
+            }
+            return Operation::Restore { claim, has_failed: claim.outcome != Outcome::Done };
+        }
+        let is_old_value =
+            |word: &&[u8]| *word != claim.token && facts.token(word).is_some_and(|it| it.is_stored);
+        if claim.outcome == Outcome::Done
+            && claim.form != Form::Shared
+            && self.words.iter().any(is_old_value)
+        {
+            // Compare and swap.
+            roles.learn(self.script, Role::Acquire);
+            return Operation::Overwrite { ttl: claim.ttl, always: true };
+        }
+        // At the start of a log, this may also be the renewal of an earlier lease. Then it is learned later.
+        roles.learn(self.script, Role::Acquire);
+        Operation::Acquire(claim)
+    }
+
+    /// The argument that the script may have compared with the key.
+    fn presented(&self, facts: &impl KeyFacts) -> Option<&'a [u8]> {
+        let mut members = self.accesses.iter().filter_map(|access| {
+            if let Access::ReadMember(member) = *access { Some(member) } else { None }
+        });
+        let arguments = || self.words[..self.arguments].iter().copied();
+        let is_known = |word: &&[u8]| facts.token(word).is_some_and(|it| it.is_token);
+        members
+            .find(|member| {
+                self.words.contains(member) && (looks_like_token(member) || is_known(member))
+            })
+            .or_else(|| self.words.iter().copied().find(is_known))
+            .or_else(|| arguments().find_map(|word| find(word, facts.last_token()?)))
+            .or_else(|| arguments().find(|word| looks_like_token(word)))
+    }
+
+    /// The script has only read.
+    fn refusal(
+        &self,
+        claim: Claim<'a>,
+        facts: &impl KeyFacts,
+        roles: &Roles,
+    ) -> Option<Operation<'a>> {
+        let known = facts.token(claim.token);
+        let is_holder = known
+            .is_some_and(|it| it.is_open || it.acquired_by.is_some_and(|by| by != self.script));
+        match roles.of(self.script, is_holder).unwrap_or_else(|| self.guess(claim.token, known)) {
+            Role::Acquire => Some(Operation::Acquire(claim)),
+            Role::Query => None,
+            _ if claim.token.is_empty() => None,
+            Role::Renew => Some(Operation::Renew(claim)),
+            Role::Release => Some(Operation::Release(claim)),
+        }
+    }
+
+    /// The role of a script that has never succeeded.
+    fn guess(&self, token: &[u8], known: Option<TokenFacts>) -> Role {
+        // A 0 or 1 is a flag, unless that is the TTL in seconds.
+        let is_ttl = |it: i64| it > 1 || known.is_some_and(|known| known.ttl == it * 1_000_000);
+        let has_ttl = self.numbers().filter(|it| Some(*it) != number(token)).any(is_ttl);
+        let is_open = known.is_some_and(|it| it.is_open);
+        match (self.accesses, has_ttl) {
+            // It asks whether the lock is free, or how long to wait for it.
+            ([Access::ReadSize, ..] | [.., Access::ReadMember(_), Access::ReadTtl], true)
+                if !is_open =>
+            {
+                Role::Acquire
+            }
+            ([.., Access::ReadTtl], false) => Role::Query,
+            (_, true) => Role::Renew,
+            (_, false) => Role::Release,
+        }
+    }
+}
+
+/// How much a call says about its script; 0 for a read.
+fn weight(access: Access<'_>) -> u8 {
+    match access {
+        Access::ReadValue | Access::ReadMember(_) | Access::ReadSize | Access::ReadTtl => 0,
+        Access::AddMember { .. } => 1,
+        Access::Expire(_) => 2,
+        Access::Unknown(_) => 3,
+        Access::Decrement(_) => 4,
+        Access::RemoveMember(_) => 5,
+        Access::Store { .. } | Access::Count => 6,
+        Access::Delete(_) => 7,
+    }
+}

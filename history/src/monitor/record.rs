@@ -1,0 +1,117 @@
+//! One record of `MONITOR`, such as `1700000000.123456 [0 10.0.0.1:5000] "GET" "k"`.
+
+use memchr::{memchr_iter, memchr2};
+
+use crate::request::{Request, number};
+
+/// Longer words are cut. They are neither keys nor tokens, and the start of a script identifies it.
+const MAX_WORD: usize = 1 << 16;
+/// The longest address of a client.
+const MAX_CLIENT: usize = 300;
+
+/// What comes before the command.
+pub(super) struct Head<'a> {
+    pub(super) at: Option<i64>,
+    pub(super) database: u32,
+    pub(super) client: &'a [u8],
+    /// From the first quotation mark on, or from the backslash before it.
+    pub(super) words: &'a [u8],
+}
+
+/// Finds the first record. Anything may come before it, such as a prompt.
+pub(super) fn head(text: &[u8]) -> Option<Head<'_>> {
+    memchr_iter(b'[', text).find_map(|open| {
+        let inside = &text[open + 1..];
+        let space = inside.iter().take(8).position(|&byte| byte == b' ')?;
+        let database = u32::try_from(number(&inside[..space])?).ok()?;
+        let source = &inside[space + 1..];
+        // An IPv6 address has brackets of its own.
+        let (close, words) = memchr_iter(b']', &source[..source.len().min(MAX_CLIENT)])
+            .map(|close| (close, source[close + 1..].trim_ascii_start()))
+            .find(|(_, words)| matches!(words, [b'"', ..] | [b'\\', b'"', ..]))?;
+        Some(Head {
+            at: time(text[..open].trim_ascii_end()),
+            database,
+            client: &source[..close],
+            words,
+        })
+    })
+}
+
+/// The seconds at the end of `text`.
+fn time(text: &[u8]) -> Option<i64> {
+    let digits = |text: &[u8]| text.iter().rev().take_while(|byte| byte.is_ascii_digit()).count();
+    let (before, fraction) = text.split_at(text.len() - digits(text));
+    let before = before.strip_suffix(b".")?;
+    let seconds = number(&before[before.len() - digits(before).min(10)..])?;
+    let decimals = fraction.len().min(6);
+    Some(seconds * 1_000_000 + number(&fraction[..decimals])? * 10_i64.pow(6 - decimals as u32))
+}
+
+/// Adds the command at the start of `text`. Returns what follows it, or `None` if a word does not end.
+pub(super) fn command<'a>(
+    mut text: &'a [u8],
+    database: u32,
+    request: &mut Request,
+) -> Option<&'a [u8]> {
+    let first = request.words.len();
+    while let [b'"', word @ ..] = text {
+        let start = request.bytes.len();
+        text = unescape(word, &mut request.bytes)?.trim_ascii_start();
+        request.bytes.truncate(start + MAX_WORD);
+        request.words.push(start..request.bytes.len());
+    }
+    request.end_command(database, first);
+    Some(text)
+}
+
+/// Copies `text` up to its first bare quotation mark, and returns what follows that.
+pub(super) fn unescape<'a>(mut text: &'a [u8], out: &mut Vec<u8>) -> Option<&'a [u8]> {
+    loop {
+        let (plain, special) = text.split_at(memchr2(b'"', b'\\', text)?);
+        out.extend_from_slice(plain);
+        let digit = |byte: &u8| char::from(*byte).to_digit(16);
+        let (byte, rest) = match special {
+            [b'"', rest @ ..] => return Some(rest),
+            [_, b'x', high, low, rest @ ..] => ((digit(high)? * 16 + digit(low)?) as u8, rest),
+            [_, b'n', rest @ ..] => (b'\n', rest),
+            [_, b'r', rest @ ..] => (b'\r', rest),
+            [_, b't', rest @ ..] => (b'\t', rest),
+            [_, b'a', rest @ ..] => (7, rest),
+            [_, b'b', rest @ ..] => (8, rest),
+            [_, other, rest @ ..] => (*other, rest),
+            _ => return None,
+        };
+        out.push(byte);
+        text = rest;
+    }
+}
+
+/// Undoes what happens to pasted text: typographic quotes, other kinds of spaces, and HTML entities.
+pub(super) fn straighten(line: &[u8]) -> Option<Vec<u8>> {
+    let text = String::from_utf8_lossy(line);
+    let straight =
+        text.replace(['“', '”'], "\"").replace(['\u{a0}', '\t'], " ").replace("&quot;", "\"");
+    (straight != text).then(|| straight.into_bytes())
+}
+
+/// Undoes doubled escapes inside words, where `\\"` stands for `\"`.
+pub(super) fn halve_escapes(words: &[u8]) -> Vec<u8> {
+    String::from_utf8_lossy(words).replace("\\\\", "\\").into_bytes()
+}
+
+/// Writes a request as `MONITOR` does. `word` may replace each word; it gets the numbers of the command and
+/// of the word.
+pub fn write(request: &Request, mut word: impl FnMut(usize, usize, &[u8]) -> Vec<u8>) -> String {
+    let mut text = String::new();
+    let (seconds, micros) = (request.at / 1_000_000, request.at % 1_000_000);
+    for (index, command) in request.commands().enumerate() {
+        let client = if index == 0 { &request.client[..] } else { b"lua" };
+        text += &format!("{seconds}.{micros:06} [{} {}]", command.database, client.escape_ascii());
+        for (position, original) in command.words().enumerate() {
+            text += &format!(" \"{}\"", word(index, position, original).escape_ascii());
+        }
+        text.push('\n');
+    }
+    text
+}

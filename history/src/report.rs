@@ -1,0 +1,309 @@
+//! The result: findings, figures for each key, and leases. Times are in microseconds on the clock of node 0.
+//!
+//! Keys and addresses are the users' text, with any control characters.
+
+use crate::cause::Cause;
+use crate::names::Token;
+use crate::verb::Verb;
+
+/// What happened to all locks.
+#[derive(Clone, Debug, Default)]
+pub struct Report {
+    /// One for each cause and key, the worst cause first.
+    pub findings: Vec<Finding>,
+    /// The keys of locks, by name. After the first thousands, keys that differ only in their numbers share
+    /// an entry such as `order:*`, also in findings.
+    pub keys: Vec<KeyStats>,
+    /// The leases that some node has stored, by their start: up to [`Options::leases`](crate::Options::leases)
+    /// with a finding, and as many without.
+    pub leases: Vec<LeaseSummary>,
+    /// How many more there were.
+    pub leases_left_out: u64,
+    /// Commands on the keys of locks whose effect is not known.
+    pub unclassified: Vec<Unclassified>,
+    /// Patterns of keys that were created with `NX` but do not count as locks, and how often.
+    pub other_keys: Vec<(String, u64)>,
+    /// Leases of locks that were forgotten while still held, for lack of memory.
+    pub forgotten: u64,
+    /// One for each log.
+    pub nodes: Vec<NodeStats>,
+}
+
+/// What the log of one node covers.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct NodeStats {
+    /// Commands of clients.
+    pub requests: u64,
+    /// The time of the first.
+    pub first: i64,
+    /// The latest time.
+    pub last: i64,
+    /// How far its clock is ahead of that of node 0. All times are corrected by it.
+    pub clock_offset: i64,
+    /// Places where commands may be missing.
+    pub gaps: u64,
+    /// Scripts.
+    pub scripts: u64,
+    /// Scripts that called a command. If none did, the log lacks the `lua` lines that show outcomes.
+    pub scripts_with_calls: u64,
+}
+
+/// A place in a log.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Mark {
+    /// The time.
+    pub at: i64,
+    /// The number of the line.
+    pub line: u64,
+    /// The number of the log.
+    pub node: u8,
+    /// The command, then the first calls on the key.
+    pub(crate) verbs: [Option<Verb>; 5],
+}
+
+impl Mark {
+    /// The command without its arguments, such as `EVALSHA: GET, DEL`. Empty if the line is no command.
+    pub fn command(&self) -> String {
+        let names: Vec<&str> = self.verbs.iter().flatten().map(|verb| verb.name()).collect();
+        match &names[..] {
+            [script, calls @ ..] if !calls.is_empty() => format!("{script}: {}", calls.join(", ")),
+            _ => names.concat(),
+        }
+    }
+}
+
+/// One cause on one key.
+#[derive(Clone, Debug)]
+pub struct Finding {
+    /// The key.
+    pub key: String,
+    /// Its database.
+    pub database: u32,
+    /// What went wrong.
+    pub cause: Cause,
+    /// With how many leases.
+    pub count: u64,
+    /// How many of them are [seen](Incident::is_seen). The others are inferred.
+    pub seen: u64,
+    /// How many of them had a second holder.
+    pub second_holders: u64,
+    /// After an expiry: the longest time for which a holder sent nothing. A TTL above it would have sufficed.
+    pub longest_silence: Option<i64>,
+    /// The first three; those that are seen are preferred.
+    pub examples: Vec<Incident>,
+}
+
+/// One cause in one lease.
+#[derive(Clone, Debug)]
+pub struct Incident {
+    /// What went wrong.
+    pub cause: Cause,
+    /// Whether the log proves it. Otherwise it is the most likely explanation.
+    pub is_seen: bool,
+    /// Of the lease.
+    pub token: Token,
+    /// Where it happened.
+    pub nodes: Vec<usize>,
+    /// The lines that show it at one of these nodes, by time.
+    pub evidence: Vec<Evidence>,
+    /// The last TTL of the lease.
+    pub ttl: Option<i64>,
+    /// After an expiry: for how long the holder sent nothing.
+    pub silence: Option<i64>,
+    /// The connection that deleted, overwrote or flushed the key.
+    pub culprit: Option<String>,
+    /// Another client that got the lock before the holder could know of its loss.
+    pub second_holder: Option<Token>,
+}
+
+/// A line that shows a part of an [`Incident`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Evidence {
+    /// Where it is.
+    pub mark: Mark,
+    /// What it shows.
+    pub meaning: Meaning,
+}
+
+/// What a line shows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Meaning {
+    /// The holder acquires the lock.
+    Acquired,
+    /// The holder renews it.
+    Renewed,
+    /// The holder releases it.
+    Released,
+    /// The key is removed or overwritten.
+    Removed,
+    /// The log is interrupted.
+    Interrupted,
+    /// Another client acquires the lock.
+    TakenByAnother,
+    /// A renewal does not find its token.
+    RenewalFailed,
+    /// A release does not find its token.
+    ReleaseFailed,
+    /// A renewal stores the key again.
+    StoredAgain,
+}
+
+/// Durations of one kind.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Spread {
+    /// How many there are. Without any, the other fields are 0.
+    pub count: u64,
+    /// The shortest.
+    pub min: i64,
+    /// The longest.
+    pub max: i64,
+    sum: i64,
+}
+
+impl Spread {
+    /// The mean.
+    pub fn mean(&self) -> Option<i64> {
+        self.sum.checked_div(i64::try_from(self.count).ok()?)
+    }
+
+    pub(crate) fn add(&mut self, value: i64) {
+        self.merge(Spread { count: 1, min: value, max: value, sum: value });
+    }
+
+    pub(crate) fn merge(&mut self, other: Spread) {
+        if self.count == 0 {
+            *self = other;
+        } else if other.count > 0 {
+            self.count += other.count;
+            self.min = self.min.min(other.min);
+            self.max = self.max.max(other.max);
+            self.sum = self.sum.saturating_add(other.sum);
+        }
+    }
+}
+
+/// How one lock was used.
+#[derive(Clone, Debug, Default)]
+pub struct KeyStats {
+    /// The key.
+    pub key: String,
+    /// Its database.
+    pub database: u32,
+    /// On how many nodes it was used. On one, that node decides alone; on more, a majority of all does.
+    pub nodes: usize,
+    /// How long it was held, as far as the log shows.
+    pub holds: Spread,
+    /// From the first denied attempt of a connection or token until it got the lock.
+    pub waits: Spread,
+    /// Attempts that did not get it.
+    pub denials: u64,
+    /// The time before each successful renewal, since the one before or the acquisition.
+    pub renewals: Spread,
+    /// The least TTL that was left at a successful renewal.
+    pub closest_to_expiry: Option<i64>,
+    /// The TTL of each hold that had one.
+    pub ttls: Spread,
+    /// Whether a renewal has created the key when it was missing.
+    pub renewal_creates_key: bool,
+    /// Leases with a renewal after their release at too few nodes to make it fail. It is the same race.
+    pub late_renewals_at_minority: u64,
+    /// Leases that lost their key at some nodes, but kept a majority.
+    pub losses_at_minority: u64,
+    /// Renewals and releases whose outcome the log does not show. A lost key may hide behind them.
+    pub unknown_outcomes: u64,
+}
+
+/// One lease, or an attempt that some nodes have stored.
+#[derive(Clone, Debug)]
+pub struct LeaseSummary {
+    /// The key.
+    pub key: String,
+    /// Its database.
+    pub database: u32,
+    /// What it stored.
+    pub token: Token,
+    /// Its first command.
+    pub start: i64,
+    /// When a majority had stored it, if one did.
+    pub held_from: Option<i64>,
+    /// Its first release.
+    pub released: Option<i64>,
+    /// When the last TTL of a majority ends; `None` without a TTL.
+    pub promised_until: Option<i64>,
+    /// How it ended.
+    pub end: LeaseEnd,
+    /// When it ended, or else the log.
+    pub until: i64,
+    /// The next client that got the lock without a release of this lease, before or after its expiry.
+    pub second_holder: Option<SecondHolder>,
+    /// The nodes that got a command of it.
+    pub nodes: Vec<NodeSummary>,
+    /// What went wrong.
+    pub incidents: Vec<Incident>,
+}
+
+/// See [`LeaseSummary::second_holder`].
+#[derive(Clone, Debug)]
+pub struct SecondHolder {
+    /// What it stored.
+    pub token: Token,
+    /// The command that gave it a majority.
+    pub mark: Mark,
+}
+
+/// How a lease ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum LeaseEnd {
+    /// It is held at the end of the log.
+    Held,
+    /// Its client released it in time.
+    Released,
+    /// Its TTL ended.
+    Expired,
+    /// Its key was gone before that.
+    Removed,
+}
+
+/// A lease at one node.
+#[derive(Clone, Copy, Debug)]
+pub struct NodeSummary {
+    /// The number of the node.
+    pub node: usize,
+    /// When it stored the token, if it did.
+    pub stored_from: Option<i64>,
+    /// When the token was gone; `None` if it is still there, or never was.
+    pub stored_until: Option<i64>,
+    /// The end of its last TTL.
+    pub expires: Option<i64>,
+    /// Successful renewals before the release.
+    pub renewals: u64,
+    /// All renewals.
+    pub renewals_sent: u64,
+    /// When the release arrived.
+    pub released: Option<i64>,
+    /// Renewals after that.
+    pub late_renewals: u64,
+    /// When the first of them arrived.
+    pub first_late_renewal: Option<i64>,
+    /// Whether one of them stored the key again.
+    pub is_stored_again: bool,
+    /// Whether the acquisition stored the key after the release of the same token.
+    pub is_acquired_late: bool,
+}
+
+/// Commands of one kind on the key of a lock, whose effect is not known.
+#[derive(Clone, Debug)]
+pub struct Unclassified {
+    /// The key.
+    pub key: String,
+    /// Its database.
+    pub database: u32,
+    /// The name of the command, without its arguments.
+    pub command: String,
+    /// How many there were.
+    pub count: u64,
+    /// One of them.
+    pub example: Mark,
+}

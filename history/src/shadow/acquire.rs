@@ -1,0 +1,125 @@
+//! Attempts to acquire a lock: which lease they begin, and whether they succeed.
+
+use super::slot::{Place, Source};
+use super::state::{LeaseId, TOLERANCE, Trust, Waiter};
+use crate::classify::{Claim, Outcome};
+use crate::{NEVER, fingerprint};
+
+/// An attempt belongs to a lease that other nodes have seen end at most this long ago.
+const MAX_DELAY: i64 = 1_000_000;
+/// A client that has not tried for this long, or for a TTL, has stopped waiting.
+const MAX_RETRY_DELAY: i64 = 5_000_000;
+const MAX_WAITERS: usize = 32;
+
+impl Place<'_> {
+    pub(super) fn acquire(&mut self, claim: Claim<'_>, source: Source<'_>) {
+        let mark = self.mark;
+        let granted = self.grant(claim);
+        let id = self.lease_of_attempt(claim, granted.is_some());
+        self.leases.all[id].acquired_by.get_or_insert(source.script);
+        let copy = self.copy(id);
+        let is_first = !copy.has_attempt && !copy.was_stored;
+        if is_first {
+            copy.has_attempt = true;
+            copy.clients = [source.client; 2];
+            copy.ttl = claim.ttl.unwrap_or(NEVER);
+        }
+        // A client that tries again is not about to release its old lease.
+        if self.expired_lease_of(source.client).is_some() {
+            self.slot().expired = None;
+        }
+        if let Some(trust) = granted {
+            self.store(id, claim, trust, mark);
+        }
+        if is_first {
+            self.note_wait(id, claim, source.client, granted.is_some());
+        }
+    }
+
+    /// Whether a write that needs a free key succeeds, and how sure that is.
+    pub(super) fn grant(&mut self, claim: Claim<'_>) -> Option<Trust> {
+        let now = self.mark.at;
+        let holder = self.slot().holders.first().copied();
+        match (claim.outcome, holder) {
+            (Outcome::Done, _) => return Some(Trust::Proved),
+            (Outcome::Refused, Some(_)) => {}
+            (Outcome::Refused, None) => self.slot().trust = Trust::Guessed,
+            (Outcome::Unknown, Some(holder)) => {
+                let holder = self.copy(holder);
+                holder.has_denied = true;
+                if holder.expires - now < TOLERANCE {
+                    self.slot().trust = Trust::Guessed;
+                }
+            }
+            (Outcome::Unknown, None) if now < self.slot().occupied_until => {}
+            (Outcome::Unknown, None) => {
+                return Some(self.trust_in_free_key(claim.ttl.unwrap_or(NEVER)));
+            }
+        }
+        None
+    }
+
+    fn trust_in_free_key(&self, ttl: i64) -> Trust {
+        let (slot, now) = (&self.key.slots[self.slot], self.mark.at);
+        let last = || self.leases.all.get(slot.last?)?.at(slot.node);
+        if (now - slot.expired_at.max(slot.occupied_until)).abs() < TOLERANCE && now != 0 {
+            Trust::Guessed
+        } else if slot.trust > Trust::Guessed {
+            slot.trust
+        } else if self.node.covers(now, ttl)
+            && !last().is_some_and(|it| it.has_denied && it.release.is_none())
+        {
+            // Unless an attempt that seemed to be denied has the lock.
+            Trust::Likely
+        } else {
+            Trust::Guessed
+        }
+    }
+
+    /// Many clients use a token for all attempts of one call, and some for all their leases.
+    fn lease_of_attempt(&mut self, claim: Claim<'_>, is_granted: bool) -> LeaseId {
+        let Some(id) = self.leases.current(self.id, claim.token, self.mark.node) else {
+            return self.new_lease(claim.token);
+        };
+        let lease = &self.leases.all[id];
+        let Some(copy) = lease.at(self.mark.node) else {
+            let is_recent = lease.copies.iter().any(|it| {
+                self.mark.at - it.release.map_or(it.first, |release| release.mark).at < MAX_DELAY
+            });
+            return if lease.is_open() || is_recent { id } else { self.new_lease(claim.token) };
+        };
+        if copy.is_stored() && !is_granted {
+            // Another client with the same value, such as `1`. The token still stands for the holder.
+            return self.new_lease(b"");
+        }
+        let is_repair = self.quorum > 1 && lease.is_open() && copy.renewals_sent > 0;
+        if copy.is_stored() && copy.release.is_none() || is_repair {
+            return id;
+        }
+        let is_late = !copy.has_attempt && !copy.was_stored && copy.release.is_some();
+        let id = if is_late { id } else { self.new_lease(claim.token) };
+        self.copy(id).is_acquired_late = is_late && is_granted;
+        id
+    }
+
+    fn note_wait(&mut self, id: LeaseId, claim: Claim<'_>, client: u64, is_granted: bool) {
+        let now = self.mark.at;
+        if is_granted && self.slot().waiters.is_empty() {
+            return;
+        }
+        let is_unique = claim.token.len() >= crate::classify::MIN_UNIQUE_TOKEN;
+        let token = if is_unique { fingerprint(claim.token) } else { client };
+        let patience = claim.ttl.filter(|&ttl| ttl < NEVER).unwrap_or(0).max(MAX_RETRY_DELAY);
+        let waiters = &mut self.slot().waiters;
+        waiters.retain(|waiter| now - waiter.last <= patience);
+        let index =
+            waiters.iter().position(|waiter| waiter.token == token || waiter.client == client);
+        let since = index.map(|index| waiters.swap_remove(index).since);
+        if is_granted {
+            let waited = &mut self.leases.all[id].waited;
+            *waited = waited.or(since.map(|since| now - since));
+        } else if waiters.len() < MAX_WAITERS {
+            waiters.push(Waiter { client, token, since: since.unwrap_or(now), last: now });
+        }
+    }
+}

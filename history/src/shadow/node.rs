@@ -1,0 +1,133 @@
+//! What has happened to a node as a whole.
+
+use std::collections::VecDeque;
+
+use crate::cause::Cause;
+use crate::report::{Mark, NodeStats};
+
+/// How many of each kind of event are remembered.
+const MAX_EVENTS: usize = 256;
+/// A silence is unusual if it is this many times the mean time between commands.
+const STALL_FACTOR: i64 = 8;
+const MIN_STALL: i64 = 50_000;
+/// After a stall, the commands that have waited run within this time.
+const BURST: i64 = 20_000;
+
+/// Something that concerns all keys. Each key catches up when it is next used.
+#[derive(Clone, Debug)]
+pub(crate) enum Upheaval {
+    Gap(Gap),
+    /// Of one database, or of all.
+    Emptied {
+        database: Option<u32>,
+        loss: Loss,
+    },
+}
+
+/// Commands may be missing here.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Gap {
+    pub(crate) mark: Mark,
+    pub(crate) may_be_restart: bool,
+}
+
+/// Why a key was gone before its TTL ended.
+#[derive(Clone, Debug)]
+pub(crate) struct Loss {
+    pub(crate) cause: Cause,
+    pub(crate) mark: Mark,
+    pub(crate) culprit: Option<String>,
+    /// Whether the culprit is a connection of the holder.
+    pub(crate) is_own: bool,
+}
+
+impl Loss {
+    pub(crate) fn new(cause: Cause, mark: Mark) -> Loss {
+        Loss { cause, mark, culprit: None, is_own: false }
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Node {
+    pub(crate) stats: NodeStats,
+    /// Since when no command is missing; `None` right after a gap.
+    complete_since: Option<i64>,
+    pub(crate) last_gap: Option<Gap>,
+    upheavals: VecDeque<Upheaval>,
+    pub(crate) upheaval_count: usize,
+    /// An unusual silence, and the client that ended it.
+    silence: Option<(i64, i64, u64)>,
+    stalls: VecDeque<(i64, i64)>,
+    evictions: VecDeque<(i64, i64)>,
+}
+
+fn remember<T>(events: &mut VecDeque<T>, event: T) {
+    if events.len() == MAX_EVENTS {
+        events.pop_front();
+    }
+    events.push_back(event);
+}
+
+impl Node {
+    pub(crate) fn request(&mut self, at: i64, client: u64) {
+        let NodeStats { first, last, requests, .. } = self.stats;
+        if requests == 0 {
+            self.stats.first = at;
+        }
+        let is_unusual =
+            || requests > 3 && at - last > STALL_FACTOR * ((last - first) / requests as i64);
+        if at - last > MIN_STALL && self.complete_since.is_some() && is_unusual() {
+            self.silence = Some((last, at, client));
+        } else if let Some((from, until, _)) = self.silence.take_if(|it| it.2 != client)
+            && at - until < BURST
+        {
+            // One client may have paused, but hardly two for the same time.
+            remember(&mut self.stalls, (from, until));
+        }
+        self.complete_since.get_or_insert(at);
+        self.stats.requests += 1;
+        self.stats.last = last.max(at);
+    }
+
+    /// Whether every key with this TTL must have been stored by a command in the log.
+    pub(crate) fn covers(&self, at: i64, ttl: i64) -> bool {
+        self.complete_since.is_some_and(|since| at - since > ttl)
+    }
+
+    pub(crate) fn add(&mut self, upheaval: Upheaval) {
+        if let Upheaval::Gap(gap) = upheaval {
+            self.stats.gaps += u64::from(self.complete_since.take().is_some());
+            self.last_gap = Some(gap);
+        }
+        remember(&mut self.upheavals, upheaval);
+        self.upheaval_count += 1;
+    }
+
+    /// Those after the first `known`, and whether some of them are forgotten.
+    pub(crate) fn upheavals_after(&self, known: usize) -> (impl Iterator<Item = &Upheaval>, bool) {
+        let first = self.upheavals.len().checked_sub(self.upheaval_count - known);
+        (self.upheavals.range(first.unwrap_or(0)..), first.is_none())
+    }
+
+    pub(crate) fn has_gap_after(&self, mark: Mark) -> bool {
+        self.last_gap.is_some_and(|gap| (gap.mark.at, gap.mark.line) >= (mark.at, mark.line))
+    }
+
+    pub(crate) fn evicted(&mut self, from: i64, until: i64) {
+        match self.evictions.back_mut() {
+            Some(last) if last.1 >= from => last.1 = until,
+            Some(_) | None => remember(&mut self.evictions, (from, until)),
+        }
+    }
+
+    pub(crate) fn has_evicted(&self, from: i64, until: i64) -> bool {
+        self.evictions.iter().any(|it| it.0 <= until && from <= it.1)
+    }
+
+    /// Whether a command that ran `at` has waited for the server since before `deadline`.
+    pub(crate) fn was_stalled(&self, deadline: i64, at: i64) -> bool {
+        self.stalls
+            .iter()
+            .any(|&(from, until)| from < deadline && (until..until + BURST).contains(&at))
+    }
+}

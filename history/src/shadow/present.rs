@@ -1,0 +1,195 @@
+//! Renewals and releases: a client presents its token, and finds it or not.
+
+use super::slot::{Place, Source};
+use super::state::{Attempt, Failure, LeaseId, NodeLease, TOLERANCE, Trust};
+use crate::NEVER;
+use crate::cause::Cause;
+use crate::classify::roles::Role;
+use crate::classify::{Claim, Form, MIN_UNIQUE_TOKEN, Outcome};
+use crate::request::number;
+
+/// Clients clean up a denied attempt within this time. A later release comes from a holder.
+const CLEAN_UP_WITHIN: i64 = 250_000;
+/// A renewal that stores the key this long after its expiry cannot have found it.
+const SURELY_EXPIRED: i64 = 50_000;
+
+impl Place<'_> {
+    pub(super) fn renew(&mut self, claim: Claim<'_>, source: Source<'_>) -> LeaseId {
+        let (id, attempt) = self.present(claim, Role::Renew, source);
+        let has_gap = self.copy(id).release.is_some_and(|it| self.node.has_gap_after(it.mark));
+        let copy = self.copy(id);
+        copy.renewals_sent += 1;
+        if copy.release.is_some() {
+            let mishaps = copy.mishaps_mut();
+            mishaps.late_renewal.get_or_insert(Attempt { is_proved: !has_gap, ..attempt });
+            mishaps.late_renewals += 1;
+        } else if !attempt.has_succeeded && !copy.was_stored {
+            copy.mishaps_mut().unexplained.get_or_insert(attempt);
+        }
+        id
+    }
+
+    pub(super) fn restore(&mut self, claim: Claim<'_>, has_failed: bool, source: Source<'_>) {
+        let now = self.mark.at;
+        let is_gone = |copy: &NodeLease| {
+            let is_removed =
+                copy.mishaps().loss.as_ref().is_some_and(|it| it.cause != Cause::GoneEarly);
+            let is_released = copy.release.is_some_and(|it| it.has_succeeded);
+            let has_expired = !copy.is_shared && now > copy.expires + SURELY_EXPIRED;
+            copy.gone_at.is_some()
+                && !self.node.has_gap_after(copy.last_write)
+                && (is_removed || is_released || has_expired)
+        };
+        let known = self.leases.current(self.id, claim.token, self.mark.node);
+        if !has_failed
+            && !known.and_then(|id| self.leases.all[id].at(self.mark.node)).is_some_and(is_gone)
+        {
+            self.renew(claim, source);
+            return;
+        }
+        let outcome = if has_failed { Outcome::Refused } else { Outcome::Unknown };
+        let id = self.renew(Claim { outcome, ..claim }, source);
+        if let Some(trust) = self.grant(claim) {
+            self.copy(id).mishaps_mut().is_stored_again = true;
+            self.store(id, claim, trust, self.mark);
+        }
+    }
+
+    pub(super) fn release(&mut self, claim: Claim<'_>, source: Source<'_>) {
+        self.key.checks_token = true;
+        let (id, attempt) = self.present(Claim { ttl: None, ..claim }, Role::Release, source);
+        let copy = self.copy(id);
+        copy.release.get_or_insert(attempt);
+        let trust = copy.trust;
+        self.remove(id, trust);
+    }
+
+    /// Finds the lease and decides the outcome.
+    pub(super) fn present(
+        &mut self,
+        claim: Claim<'_>,
+        role: Role,
+        source: Source<'_>,
+    ) -> (LeaseId, Attempt) {
+        let mark = self.mark;
+        let known = self.leases.current(self.id, claim.token, mark.node);
+        let copy = known.and_then(|id| self.leases.all[id].at(mark.node));
+        let is_no_chance = claim.token.len() >= MIN_UNIQUE_TOKEN || number(claim.token).is_none();
+        self.key.is_lock |= copy.is_some_and(|it| {
+            it.is_token() && (it.has_attempt || it.ttl < NEVER || role == Role::Renew)
+        }) && (claim.outcome == Outcome::Done || is_no_chance);
+        // The token is in use again, and its acquisition is missing.
+        let is_reused = claim.outcome == Outcome::Done
+            && copy
+                .is_some_and(|it| !it.is_stored() && it.release.is_some_and(|it| it.has_succeeded));
+        let id = known.filter(|_| !is_reused).unwrap_or_else(|| self.new_lease(claim.token));
+        let trust = match claim.outcome {
+            Outcome::Done => Some(Trust::Proved),
+            Outcome::Refused => None,
+            Outcome::Unknown => self.predict(id, role),
+        };
+        let copy = self.copy(id);
+        copy.clients[1] = source.client;
+        copy.unknown_outcomes += u32::from(claim.outcome == Outcome::Unknown);
+        let is_proved = claim.outcome != Outcome::Unknown;
+        let attempt = Attempt {
+            mark,
+            script: source.script,
+            role,
+            has_succeeded: trust.is_some(),
+            is_proved,
+        };
+        match trust {
+            Some(trust) => self.succeed(id, claim, attempt, trust),
+            None => self.fail(id, attempt),
+        }
+        (id, attempt)
+    }
+
+    /// Whether the node has the token, if the command does not show it.
+    fn predict(&mut self, id: LeaseId, role: Role) -> Option<Trust> {
+        let now = self.mark.at;
+        let is_open_question =
+            !self.holders().any(NodeLease::is_proved) && self.slot().trust == Trust::Guessed;
+        let is_only_node = self.quorum == 1;
+        let copy = self.copy(id);
+        if copy.is_stored() {
+            let is_sure = copy.is_proved() && copy.expires - now > TOLERANCE;
+            return Some(if is_sure { Trust::Proved } else { copy.trust.min(Trust::Likely) });
+        }
+        if copy.release.is_some() || copy.was_stored && !copy.is_doubted {
+            let may_be_renewed = copy.mishaps().gap.is_some() || now - copy.expires < TOLERANCE;
+            let has_only_expired = copy.gone_at == Some(copy.expires) && copy.release.is_none();
+            return (may_be_renewed && has_only_expired && !copy.has_failed())
+                .then_some(Trust::Guessed);
+        }
+        // Only a holder renews. With several nodes, it may lack this one.
+        (role == Role::Renew && (is_open_question || is_only_node && copy.has_attempt))
+            .then_some(Trust::Likely)
+    }
+
+    fn succeed(&mut self, id: LeaseId, claim: Claim<'_>, attempt: Attempt, trust: Trust) {
+        let mark = self.mark;
+        let copy = self.copy(id);
+        if attempt.is_proved && !copy.is_acquired_late {
+            copy.release.take_if(|release| !release.has_succeeded);
+        }
+        let has_recovered = copy.has_failed();
+        if has_recovered {
+            let mishaps = copy.mishaps_mut();
+            let failure = mishaps.failure.take().map(|failure| (failure, attempt));
+            mishaps.refusal = mishaps.refusal.take().or(failure);
+        }
+        if attempt.role == Role::Renew && copy.release.is_none() {
+            copy.note_renewal(mark.at);
+        }
+        let since = if copy.was_stored && !copy.is_doubted { mark } else { copy.first };
+        self.leases.all[id].is_lost &= !has_recovered;
+        let form = if claim.form == Form::Shared { Form::Shared } else { Form::Exclusive };
+        self.store(id, Claim { form, ..claim }, trust, since);
+    }
+
+    pub(super) fn fail(&mut self, id: LeaseId, attempt: Attempt) {
+        let now = self.mark.at;
+        let is_lost = self.leases.all[id].is_lost;
+        let copy = self.copy(id);
+        if !copy.was_stored || copy.release.is_some() || copy.has_failed() {
+            return self.remove(id, Trust::Guessed);
+        }
+        let is_clean_up = attempt.role == Role::Release
+            && copy.renewals_sent == 0
+            && now - copy.first.at < CLEAN_UP_WITHIN.min(copy.ttl);
+        if is_clean_up && copy.trust < Trust::Proved && (copy.is_stored() || copy.is_doubted) {
+            return self.doubt(id);
+        }
+        copy.is_doubted = false;
+        let failure = Failure {
+            attempt,
+            last_write: copy.last_write,
+            expires: copy.expires,
+            gap: copy.mishaps().gap,
+            loss: copy.mishaps().loss.clone(),
+            trust: copy.trust,
+            is_repaired: false,
+        };
+        // The failure that has cost the majority stays.
+        let known = &mut copy.mishaps_mut().failure;
+        *known = known.take().filter(|_| is_lost).or(Some(failure));
+        self.remove(id, Trust::Guessed);
+        let lease = &mut self.leases.all[id];
+        let is_intact = |copy: &&NodeLease| {
+            !copy.has_failed() && (copy.release.is_some() || now <= copy.expires)
+        };
+        lease.is_lost |= lease.stored().filter(is_intact).count() < self.quorum;
+    }
+}
+
+impl NodeLease {
+    pub(super) fn note_renewal(&mut self, now: i64) {
+        if self.was_stored && self.expires < NEVER && self.mishaps().gap.is_none() {
+            self.renewals.add(now - self.last_write.at);
+            let left = (self.expires - now).max(0);
+            self.closest_to_expiry = Some(self.closest_to_expiry.map_or(left, |it| it.min(left)));
+        }
+    }
+}

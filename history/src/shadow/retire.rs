@@ -1,0 +1,120 @@
+//! Judges and forgets leases: the oldest when there are too many, and all at the end.
+
+use super::History;
+use super::slot::Place;
+use super::state::{Key, LeaseId, Trust};
+use crate::fingerprint;
+use crate::judge::Judge;
+use crate::names::pattern;
+use crate::report::Report;
+
+/// A late command is recognised if fewer attempts than this have begun since its lease did.
+const MAX_RECENT: usize = 16_384;
+/// So many leases that were not released are kept for longer, divided by the number of nodes.
+const MAX_OPEN: usize = 50_000;
+
+impl History {
+    /// Judges all leases.
+    pub fn finish(mut self) -> Report {
+        while let Some(id) = self.open.pop_front().or_else(|| self.leases.recent.pop_front()) {
+            self.retire(id);
+        }
+        self.tally.into_report(self.nodes.iter().map(|node| node.stats).collect())
+    }
+
+    pub(super) fn retire_old_leases(&mut self) {
+        while self.leases.recent.len() > MAX_RECENT {
+            let Some(id) = self.leases.recent.pop_front() else { return };
+            let lease = &self.leases.all[id];
+            let key = &self.keys[lease.key];
+            let is_deleted = lease
+                .copies
+                .iter()
+                .any(|it| it.mishaps().loss.as_ref().is_some_and(|it| it.is_own));
+            // A long lease may just have been released, and its last renewal be on its way.
+            let newer = self
+                .leases
+                .recent
+                .get(MAX_RECENT / 2)
+                .and_then(|id| self.leases.all[*id].copies.first());
+            let is_fresh = |at| newer.is_some_and(|newer| newer.first.at < at);
+            let has_just_ended = lease.copies.iter().filter_map(|it| it.gone_at).any(is_fresh);
+            if (lease.is_open() && !is_deleted || has_just_ended) && (key.is_lock || !key.is_data) {
+                self.open.push_back(id);
+            } else {
+                self.retire(id);
+            }
+        }
+        let limit = MAX_OPEN / self.nodes.len().clamp(1, 5);
+        if self.open.len() > limit {
+            self.thin_out(limit - limit / 4);
+        }
+    }
+
+    /// Keeps the open leases that are most likely to matter: those of locks, and the latest.
+    fn thin_out(&mut self, keep: usize) {
+        let mut open = Vec::from(std::mem::take(&mut self.open));
+        let now = self.nodes.iter().map(|node| node.stats.last).max().unwrap_or(0);
+        let worth = |history: &History, id: LeaseId| {
+            let lease = &history.leases.all[id];
+            let is_lock = history.is_lock(&history.keys[lease.key]);
+            let is_held = is_lock
+                && lease.is_open()
+                && lease.stored().any(|it| it.is_stored() && now < it.expires);
+            (
+                is_held,
+                is_lock,
+                lease.copies.iter().map(|it| it.gone_at.unwrap_or(it.last_write.at)).max(),
+            )
+        };
+        open.sort_by_cached_key(|id| worth(self, *id));
+        self.open = open.split_off(open.len() - keep).into();
+        for id in open {
+            self.tally.forgotten += u64::from(worth(self, id).0);
+            self.retire(id);
+        }
+    }
+
+    fn is_lock(&self, key: &Key) -> bool {
+        let is_like_one = || {
+            self.lock_patterns.contains_key(&fingerprint((key.database, &pattern(&key.name)[..])))
+        };
+        key.is_lock || !self.filter.is_empty() || !key.is_data && is_like_one()
+    }
+
+    fn retire(&mut self, id: LeaseId) {
+        let key_id = self.leases.all[id].key;
+        let quorum = self.keys[key_id].quorum(self.nodes.len());
+        for slot in 0..self.keys[key_id].slots.len() {
+            let state = &self.keys[key_id].slots[slot];
+            if state.holders.contains(&id) {
+                let mark = self.mark(state.node.into(), None, 0);
+                let (node, key) = (&self.nodes[usize::from(mark.node)], &mut self.keys[key_id]);
+                Place { id: key_id, key, slot, leases: &mut self.leases, node, quorum, mark }
+                    .catch_up();
+                let state = &mut self.keys[key_id].slots[slot];
+                if let Some(index) = state.holders.iter().position(|holder| *holder == id) {
+                    state.holders.remove(index);
+                    state.trust = Trust::Guessed;
+                }
+            }
+        }
+        let is_lock = self.is_lock(&self.keys[key_id]);
+        let key = &mut self.keys[key_id];
+        let lease = &self.leases.all[id];
+        if is_lock || self.assume_locks && !key.is_data && lease.stored().count() > 0 {
+            let row = self.tally.row(key);
+            let judge = Judge::new(lease, key, &self.leases, &self.nodes, &self.roles);
+            self.tally.lease(row, &judge, is_lock);
+        } else if lease.acquired_by.is_some() && !key.is_data {
+            self.tally.other_key(key);
+        }
+        self.leases.remove(id);
+        key.leases -= 1;
+        if key.leases == 0 {
+            self.tally.unclassified_of(key);
+            self.key_ids.remove(&key.fingerprint);
+            self.keys.remove(key_id);
+        }
+    }
+}

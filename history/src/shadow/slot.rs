@@ -1,0 +1,251 @@
+//! Who is stored in one key at one node, and how that changes.
+
+use super::node::{Gap, Loss, Node, Upheaval};
+use super::state::{Key, KeyId, LeaseId, Leases, NodeLease, Slot, Trust};
+use crate::NEVER;
+use crate::cause::Cause;
+use crate::classify::roles::ScriptId;
+use crate::classify::{Claim, Form, KeyFacts, TokenFacts};
+use crate::report::{Mark, SecondHolder};
+
+/// A set with more members is no semaphore. Its oldest members count as expired.
+const MAX_HOLDERS: usize = 256;
+
+/// One key at one node, at the time of a command.
+pub(crate) struct Place<'a> {
+    pub(crate) id: KeyId,
+    pub(crate) key: &'a mut Key,
+    /// The index in [`Key::slots`].
+    pub(crate) slot: usize,
+    pub(crate) leases: &'a mut Leases,
+    pub(crate) node: &'a Node,
+    pub(crate) quorum: usize,
+    pub(crate) mark: Mark,
+}
+
+/// Where a command comes from.
+#[derive(Clone, Copy)]
+pub(crate) struct Source<'a> {
+    pub(crate) address: &'a [u8],
+    pub(crate) client: u64,
+    pub(crate) script: ScriptId,
+}
+
+impl KeyFacts for Option<Place<'_>> {
+    fn token(&self, token: &[u8]) -> Option<TokenFacts> {
+        let place = self.as_ref()?;
+        let lease = &place.leases.all[place.leases.current(place.id, token, place.mark.node)?];
+        let copy = lease.at(place.mark.node);
+        Some(TokenFacts {
+            acquired_by: lease.acquired_by,
+            is_token: lease.copies.iter().any(NodeLease::is_token),
+            is_stored: copy.is_some_and(NodeLease::is_stored),
+            is_open: copy
+                .is_some_and(|it| it.was_stored && it.release.is_none() && !it.has_failed()),
+            ttl: copy.map_or(0, |it| it.ttl),
+        })
+    }
+
+    fn last_token(&self) -> Option<&[u8]> {
+        let place = self.as_ref()?;
+        Some(place.leases.all.get(place.key.slots[place.slot].last?)?.token.reveal())
+    }
+
+    fn is_known(&self) -> bool {
+        self.as_ref().is_some_and(|place| place.holders().any(NodeLease::is_proved))
+    }
+}
+
+impl Place<'_> {
+    pub(super) fn slot(&mut self) -> &mut Slot {
+        &mut self.key.slots[self.slot]
+    }
+
+    pub(super) fn copy(&mut self, id: LeaseId) -> &mut NodeLease {
+        self.leases.all[id].at_mut(self.mark)
+    }
+
+    pub(super) fn holders(&self) -> impl Iterator<Item = &NodeLease> {
+        self.key.slots[self.slot]
+            .holders
+            .iter()
+            .filter_map(|id| self.leases.all[*id].at(self.mark.node))
+    }
+
+    pub(super) fn new_lease(&mut self, token: &[u8]) -> LeaseId {
+        self.key.leases += 1;
+        self.leases.insert(self.id, token)
+    }
+
+    /// Applies what has happened since the last command on the key.
+    pub(crate) fn catch_up(&mut self) {
+        let node = self.node;
+        let known = std::mem::replace(&mut self.slot().known_upheavals, node.upheaval_count);
+        if known < node.upheaval_count {
+            let (upheavals, is_incomplete) = node.upheavals_after(known);
+            if is_incomplete {
+                self.gap(Gap { mark: self.mark, may_be_restart: false });
+            }
+            for upheaval in upheavals {
+                match upheaval {
+                    Upheaval::Gap(gap) => {
+                        self.expire(gap.mark.at);
+                        self.gap(*gap);
+                    }
+                    Upheaval::Emptied { database, loss }
+                        if database.is_none_or(|it| it == self.key.database) =>
+                    {
+                        self.expire(loss.mark.at);
+                        self.empty(loss, 0);
+                    }
+                    Upheaval::Emptied { .. } => {}
+                }
+            }
+        }
+        self.expire(self.mark.at);
+    }
+
+    pub(super) fn gap(&mut self, gap: Gap) {
+        self.slot().trust = Trust::Guessed;
+        for id in self.slot().holders.clone() {
+            let known = &mut self.copy(id).mishaps_mut().gap;
+            *known = known.filter(|it| it.may_be_restart).or(Some(gap));
+        }
+    }
+
+    fn expire(&mut self, now: i64) {
+        let Slot { holders, trust, expired, expired_at, .. } = &mut self.key.slots[self.slot];
+        holders.retain(|id| {
+            let copy = self.leases.all[*id].at_mut(self.mark);
+            if now <= copy.expires {
+                return true;
+            }
+            copy.gone_at = Some(copy.expires);
+            *trust =
+                if copy.mishaps().gap.is_some() { Trust::Guessed } else { copy.trust.min(*trust) };
+            *expired = Some(*id);
+            *expired_at = copy.expires;
+            false
+        });
+    }
+
+    /// The key is gone. `client` has removed it.
+    pub(crate) fn empty(&mut self, loss: &Loss, client: u64) {
+        for id in std::mem::take(&mut self.slot().holders) {
+            let copy = self.copy(id);
+            copy.gone_at = Some(loss.mark.at);
+            copy.mishaps_mut().loss =
+                Some(Loss { is_own: copy.clients.contains(&client), ..loss.clone() });
+        }
+        self.slot().trust = Trust::Proved;
+        self.slot().occupied_until = 0;
+    }
+
+    /// The node does not store this lease any more.
+    pub(super) fn remove(&mut self, id: LeaseId, trust: Trust) {
+        let now = self.mark.at;
+        if self.copy(id).is_stored() {
+            self.copy(id).gone_at = Some(now);
+            self.slot().holders.retain(|holder| *holder != id);
+            self.slot().trust = trust;
+        }
+    }
+
+    /// The attempt has probably been denied after all. If its client acts as a holder later, it was not.
+    pub(super) fn doubt(&mut self, id: LeaseId) {
+        self.remove(id, Trust::Guessed);
+        self.copy(id).is_doubted = true;
+        let lease = &self.leases.all[id];
+        if self.key.holder == Some(id) && lease.stored().count() < self.quorum {
+            self.key.holder = lease.predecessor;
+            if let Some(before) = self.key.holder.and_then(|it| self.leases.all.get_mut(it)) {
+                before.successor.take_if(|it| it.0 == id);
+            }
+        }
+    }
+
+    /// The node stores the token now, with the TTL of `claim` if it has one. It has done so `since`.
+    pub(super) fn store(&mut self, id: LeaseId, claim: Claim<'_>, trust: Trust, since: Mark) {
+        let mark = self.mark;
+        self.key.ttl = self.key.ttl.max(claim.ttl);
+        let copy = self.copy(id);
+        let is_new = !copy.is_stored();
+        match claim.ttl {
+            Some(ttl) => copy.set_ttl(mark, ttl),
+            None if !copy.was_stored => {
+                copy.set_ttl(since, if copy.has_attempt { copy.ttl } else { NEVER })
+            }
+            None => {}
+        }
+        copy.trust = trust;
+        copy.was_stored = true;
+        copy.is_doubted = false;
+        copy.is_shared |= claim.form == Form::Shared;
+        copy.gone_at = None;
+        if let Some(mishaps) = copy.existing_mishaps() {
+            mishaps.loss = None;
+            mishaps.gap.take_if(|_| trust == Trust::Proved);
+            mishaps.failure.iter_mut().for_each(|failure| failure.is_repaired = true);
+        }
+        if is_new {
+            if !copy.is_shared {
+                self.displace(claim.form, since);
+            } else if self.slot().holders.len() == MAX_HOLDERS {
+                let oldest = self.slot().holders[0];
+                self.remove(oldest, Trust::Guessed);
+            }
+            self.slot().holders.push(id);
+            self.slot().last = Some(id);
+            self.check_majority(id, since);
+        }
+        self.slot().trust = trust;
+    }
+
+    /// Another token has been stored, so those that were expected are not.
+    fn displace(&mut self, form: Form, mark: Mark) {
+        self.slot().occupied_until = 0;
+        while let Some(&id) = self.slot().holders.first() {
+            let cause = if form == Form::Unchecked { Cause::Overwritten } else { Cause::GoneEarly };
+            self.key.is_data |= form == Form::Unchecked;
+            let copy = self.copy(id);
+            copy.mishaps_mut().loss = Some(Loss::new(cause, mark));
+            if copy.trust < Trust::Proved && copy.renewals_sent == 0 {
+                self.doubt(id);
+            }
+            self.remove(id, Trust::Guessed);
+        }
+    }
+
+    fn check_majority(&mut self, id: LeaseId, mark: Mark) {
+        let now = self.mark.at;
+        let is_live = |copy: &&NodeLease| copy.is_stored() && now <= copy.expires;
+        let lease = &mut self.leases.all[id];
+        // The first that a node shows of its grant may be the release, when others have released already.
+        let is_late = mark != self.mark || lease.acquired_by.is_none();
+        let counts = |copy: &&NodeLease| is_live(copy) || is_late && copy.was_stored;
+        if self.key.holder == Some(id) || lease.copies.iter().filter(counts).count() < self.quorum {
+            return;
+        }
+        lease.had_majority = true;
+        lease.predecessor = self.key.holder.replace(id);
+        let before = lease.predecessor.map(|before| [id, before]);
+        if let Some([lease, before]) =
+            before.and_then(|both| self.leases.all.get_disjoint_mut(both))
+            && !before.is_released()
+            && before.token != lease.token
+            && !before.copies.iter().filter(is_live).any(|copy| copy.is_shared)
+        {
+            let second = SecondHolder { token: lease.token.clone(), mark };
+            before.successor.get_or_insert_with(|| Box::new((id, second)));
+        }
+    }
+}
+
+impl NodeLease {
+    pub(super) fn set_ttl(&mut self, mark: Mark, ttl: i64) {
+        self.is_shortened = self.was_stored && self.ttl < NEVER && ttl < self.ttl - self.ttl / 10;
+        self.last_write = mark;
+        self.ttl = ttl;
+        self.expires = (mark.at + ttl).min(NEVER);
+    }
+}

@@ -1,0 +1,180 @@
+//! Adds up judged leases, in bounded memory.
+
+use std::collections::BTreeMap;
+
+use crate::cause::Cause;
+use crate::judge::Judge;
+use crate::names::{pattern, text};
+use crate::report::{
+    Finding, Incident, KeyStats, LeaseSummary, Mark, NodeStats, Report, Unclassified,
+};
+use crate::shadow::state::{Key, Trust};
+use crate::{Map, NEVER, fingerprint};
+
+/// So many keys have an entry of their own, and as many patterns.
+const MAX_ROWS: usize = 2_000;
+const MAX_EXAMPLES: usize = 3;
+/// The entry for all that is left.
+const REST: &[u8] = b"*";
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Tally {
+    rows: Vec<KeyStats>,
+    /// By the fingerprint of database and name.
+    row_numbers: Map<u64, usize>,
+    findings: BTreeMap<(Cause, u32, String), Finding>,
+    unclassified: BTreeMap<(usize, String), (u64, Mark)>,
+    other_keys: BTreeMap<Vec<u8>, u64>,
+    /// Without and with incidents.
+    leases: [Vec<LeaseSummary>; 2],
+    max_leases: usize,
+    leases_left_out: u64,
+    pub(crate) forgotten: u64,
+}
+
+impl Tally {
+    pub(crate) fn new(max_leases: usize) -> Tally {
+        Tally { max_leases, ..Tally::default() }
+    }
+
+    pub(crate) fn row(&mut self, key: &mut Key) -> usize {
+        let row = key
+            .row
+            .or_else(|| self.find_row(key.database, &key.name, MAX_ROWS))
+            .or_else(|| self.find_row(key.database, &pattern(&key.name), 2 * MAX_ROWS))
+            .or_else(|| self.find_row(0, REST, usize::MAX));
+        *key.row.insert(row.unwrap_or(0))
+    }
+
+    fn find_row(&mut self, database: u32, name: &[u8], limit: usize) -> Option<usize> {
+        let id = fingerprint((database, name));
+        if self.rows.len() < limit && !self.row_numbers.contains_key(&id) {
+            self.row_numbers.insert(id, self.rows.len());
+            self.rows.push(KeyStats { key: text(name), database, ..KeyStats::default() });
+        }
+        self.row_numbers.get(&id).copied()
+    }
+
+    pub(crate) fn other_key(&mut self, key: &Key) {
+        let pattern = pattern(&key.name);
+        if let Some(count) = self.other_keys.get_mut(&pattern[..]) {
+            *count += 1;
+        } else {
+            let name = if self.other_keys.len() < MAX_ROWS { &pattern } else { REST };
+            *self.other_keys.entry(name.to_vec()).or_default() += 1;
+        }
+    }
+
+    pub(crate) fn unclassified_of(&mut self, key: &mut Key) {
+        let Some(row) = key.row else { return };
+        for (command, (count, mark)) in std::mem::take(&mut key.unclassified) {
+            self.unclassified(row, command, count, mark);
+        }
+    }
+
+    fn unclassified(&mut self, row: usize, command: String, count: u64, mark: Mark) {
+        let command = if self.unclassified.len() < 10 * MAX_ROWS {
+            command
+        } else {
+            "other commands".to_owned()
+        };
+        self.unclassified.entry((row, command)).or_insert((0, mark)).0 += count;
+    }
+
+    pub(crate) fn lease(&mut self, row: usize, judge: &Judge<'_>, is_lock: bool) {
+        let incidents = judge.incidents(is_lock);
+        add_stats(&mut self.rows[row], judge, &incidents);
+        incidents.iter().for_each(|incident| self.incident(row, judge.key, incident));
+        if let Some((what, mark)) = judge.unclassified().filter(|_| incidents.is_empty()) {
+            self.unclassified(row, format!("{} ({what})", mark.command()), 1, mark);
+        }
+        if judge.lease.stored().next().is_some() {
+            let leases = &mut self.leases[usize::from(!incidents.is_empty())];
+            if leases.len() < self.max_leases {
+                leases.push(judge.summary(incidents));
+            } else {
+                self.leases_left_out += 1;
+            }
+        }
+    }
+
+    fn incident(&mut self, row: usize, key: &Key, incident: &Incident) {
+        let mut id = (incident.cause, key.database, text(&key.name));
+        if self.findings.len() >= MAX_ROWS && !self.findings.contains_key(&id) {
+            id = (incident.cause, self.rows[row].database, self.rows[row].key.clone());
+        }
+        let finding =
+            self.findings.entry(id).or_insert_with_key(|(cause, database, key)| Finding {
+                key: key.clone(),
+                database: *database,
+                cause: *cause,
+                count: 0,
+                seen: 0,
+                second_holders: 0,
+                longest_silence: None,
+                examples: Vec::new(),
+            });
+        finding.count += 1;
+        finding.seen += u64::from(incident.is_seen);
+        finding.second_holders += u64::from(incident.second_holder.is_some());
+        finding.longest_silence = finding.longest_silence.max(incident.silence);
+        let place = finding.examples.partition_point(|it| it.is_seen >= incident.is_seen);
+        if place < MAX_EXAMPLES {
+            finding.examples.insert(place, incident.clone());
+            finding.examples.truncate(MAX_EXAMPLES);
+        }
+    }
+
+    pub(crate) fn into_report(self, nodes: Vec<NodeStats>) -> Report {
+        let describe = |((row, command), (count, example)): ((usize, String), (u64, Mark))| {
+            let KeyStats { key, database, .. } = self.rows[row].clone();
+            Unclassified { key, database, command, count, example }
+        };
+        let mut report = Report {
+            findings: self.findings.into_values().collect(),
+            unclassified: self.unclassified.into_iter().map(describe).collect(),
+            keys: self.rows,
+            leases: self.leases.into_iter().flatten().collect(),
+            leases_left_out: self.leases_left_out,
+            other_keys: self
+                .other_keys
+                .into_iter()
+                .map(|(pattern, count)| (text(&pattern), count))
+                .collect(),
+            forgotten: self.forgotten,
+            nodes,
+        };
+        report.keys.sort_by(|a, b| (&a.key, a.database).cmp(&(&b.key, b.database)));
+        report.leases.sort_by_key(|lease| lease.start);
+        report.other_keys.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
+        report
+    }
+}
+
+fn add_stats(stats: &mut KeyStats, judge: &Judge<'_>, incidents: &[Incident]) {
+    let lease = judge.lease;
+    stats.nodes = stats.nodes.max(judge.key.slots.len());
+    let Some(copy) =
+        lease.stored().max_by_key(|copy| copy.renewals.count).filter(|_| judge.is_held)
+    else {
+        stats.denials += u64::from(lease.acquired_by.is_some());
+        return;
+    };
+    stats.holds.add((judge.end().1 - judge.held_from()).max(0));
+    lease.waited.into_iter().for_each(|waited| stats.waits.add(waited));
+    stats.renewals.merge(copy.renewals);
+    stats.closest_to_expiry =
+        stats.closest_to_expiry.into_iter().chain(copy.closest_to_expiry).min();
+    if copy.ttl < NEVER && !copy.is_shortened {
+        stats.ttls.add(copy.ttl);
+    }
+    stats.unknown_outcomes += u64::from(copy.unknown_outcomes);
+    let copies = || lease.copies.iter();
+    stats.renewal_creates_key |= copies().any(|it| it.mishaps().is_stored_again);
+    let is_reported = incidents.iter().any(|it| it.cause == Cause::RenewalAfterOwnRelease);
+    stats.late_renewals_at_minority +=
+        u64::from(!is_reported && copies().any(|it| judge.late_renewal_at(it).is_some()));
+    let has_lost_key = copies()
+        .any(|it| it.mishaps().failure.as_ref().is_some_and(|it| it.trust > Trust::Guessed));
+    stats.losses_at_minority += u64::from(!lease.is_lost && has_lost_key);
+}
