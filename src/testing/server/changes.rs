@@ -1,9 +1,12 @@
-//! What commands and expiry have changed, for a program that observes a server.
+//! Which commands have run and which keys have changed, for a program that observes a server.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::Server;
+use super::arguments::is;
+use super::command_table::{Command, flag};
+use super::connection::{Connection, ConnectionId};
 use super::keyspace::Value;
 
 /// A key that was stored, changed or deleted, as it is now.
@@ -30,7 +33,58 @@ pub enum StoredValue {
     Stream,
 }
 
+/// A command that has run, with or without an error: one line of `MONITOR`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ExecutedCommand {
+    /// The number that `SELECT` takes.
+    pub database: u8,
+    /// Its name and arguments as they were sent, with `(redacted)` in place of credentials.
+    pub words: Vec<Vec<u8>>,
+    /// The connection that sent it, or that sent the script which called it.
+    pub connection: ConnectionId,
+    /// Whether a script called it.
+    pub is_from_script: bool,
+}
+
+/// Who has called a command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Caller {
+    Client,
+    Script,
+}
+
 impl Server {
+    /// Returns what `MONITOR` would have shown since the last call, in order. The first call returns
+    /// nothing and starts the recording, which goes on after a restart.
+    ///
+    /// A script comes before its calls. Queued commands appear when they run, just before their
+    /// `EXEC`. Administrative commands such as `CONFIG GET` do not appear, nor do commands that the
+    /// server refuses to run, except for an `EXEC`, since that ends a transaction.
+    pub fn take_commands(&mut self) -> Vec<ExecutedCommand> {
+        self.executed.replace(Vec::new()).unwrap_or_default()
+    }
+
+    /// Records a command for [`take_commands`](Self::take_commands).
+    pub(super) fn note_command(
+        &mut self,
+        connection: &Connection,
+        command: &Command,
+        arguments: &[&[u8]],
+        caller: Caller,
+    ) {
+        if let Some(executed) = &mut self.executed
+            && !command.is(flag::ADMIN)
+        {
+            executed.push(ExecutedCommand {
+                database: connection.database,
+                words: without_credentials(command, arguments),
+                connection: connection.id,
+                is_from_script: caller == Caller::Script,
+            });
+        }
+    }
+
     /// Returns the keys that have changed since the last call. The first call returns none, and so does
     /// the first after a restart without data.
     pub fn take_changes(&mut self) -> Vec<Change> {
@@ -49,6 +103,16 @@ impl Server {
         };
         changed.into_iter().map(describe).collect()
     }
+}
+
+fn without_credentials(command: &Command, arguments: &[&[u8]]) -> Vec<Vec<u8>> {
+    let is_secret = |index: usize| match command.name {
+        "auth" => index > 0,
+        "hello" => arguments[..index].iter().rev().take(2).any(|word| is(word, "AUTH")),
+        _ => false,
+    };
+    let shown = |index| if is_secret(index) { b"(redacted)".as_slice() } else { arguments[index] };
+    (0..arguments.len()).map(|index| shown(index).to_vec()).collect()
 }
 
 #[cfg(test)]

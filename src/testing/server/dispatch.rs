@@ -1,6 +1,7 @@
 //! From requests to commands: whether one may run, and where its reply goes.
 
 use super::acl::{Denied, User};
+use super::changes::Caller;
 use super::command_table::{Command, NotFound, Run, find, flag};
 use super::connection::Connection;
 use super::errors::{self, in_script};
@@ -57,7 +58,10 @@ impl Server {
             Ok(command) if command.name == "wait" => {
                 connection.wait = self.blocking_wait(connection, arguments);
                 match connection.wait {
-                    Some(_) => self.count_call(command),
+                    Some(_) => {
+                        self.count_call(command);
+                        self.note_command(connection, command, arguments, Caller::Client);
+                    }
                     None => self.execute(connection, command, arguments),
                 }
             }
@@ -81,14 +85,20 @@ impl Server {
         arguments: &[&[u8]],
     ) {
         self.count_call(command);
+        // MONITOR shows a script when it starts, and other commands when they have run.
+        let is_script = command.is(flag::SCRIPTING);
+        if is_script {
+            self.note_command(connection, command, arguments, Caller::Client);
+        }
         let result = match command.run {
-            Run::Reply(run) => run(self, connection, arguments),
-            Run::Write(run) => match run(self, connection, arguments) {
-                Ok(()) => return,
-                Err(error) => Err(error),
-            },
-            Run::Subcommands => Err(errors::SYNTAX),
+            Run::Reply(run) => Some(run(self, connection, arguments)),
+            Run::Write(run) => run(self, connection, arguments).err().map(Err),
+            Run::Subcommands => Some(Err(errors::SYNTAX)),
         };
+        if !is_script {
+            self.note_command(connection, command, arguments, Caller::Client);
+        }
+        let Some(result) = result else { return };
         write(connection, &result.unwrap_or_else(Reply::Error), command.shape);
         self.note_changes(Some(connection.id));
     }
@@ -184,6 +194,9 @@ impl Server {
     fn refuse(&mut self, connection: &mut Connection, arguments: &[&[u8]], error: Text) -> Text {
         if arguments.first().is_some_and(|name| name.eq_ignore_ascii_case(b"exec")) {
             transactions::end(self, connection);
+            if let Ok(exec) = find(&arguments[..1], self.version) {
+                self.note_command(connection, exec, arguments, Caller::Client);
+            }
             return errors::exec_refused(&error);
         }
         if let Some(transaction) = &mut connection.transaction {
@@ -220,10 +233,10 @@ impl Server {
         }
         *has_written |= command.is(flag::WRITE);
         self.count_call(command);
-        match command.run {
-            Run::Reply(run) => run(self, connection, arguments),
-            Run::Write(_) | Run::Subcommands => Err(in_script::not_allowed(self.version)),
-        }
+        let Run::Reply(run) = command.run else { return Err(in_script::not_allowed(self.version)) };
+        let result = run(self, connection, arguments);
+        self.note_command(connection, command, arguments, Caller::Script);
+        result
     }
 
     fn count_call(&mut self, command: &Command) {

@@ -50,7 +50,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 pub use acl::{UnknownRule, User};
-pub use changes::{Change, StoredValue};
+pub use changes::{Change, ExecutedCommand, StoredValue};
 pub use clock::ServerClock;
 pub use connection::ConnectionId;
 pub use own_scripts::OwnScripts;
@@ -157,6 +157,8 @@ pub struct Server {
     scripts: ScriptCache,
     /// How often each command has run.
     calls: BTreeMap<&'static str, u64>,
+    /// The commands since `take_commands`; `None` before its first call.
+    executed: Option<Vec<ExecutedCommand>>,
     process: Process,
     /// What the wall clock shows to the command that is running.
     wall_us: i64,
@@ -209,6 +211,7 @@ impl Server {
             trackers: BTreeMap::new(),
             scripts: ScriptCache::new(scripts),
             calls: BTreeMap::new(),
+            executed: None,
             process,
             wall_us,
         }
