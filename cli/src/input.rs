@@ -96,15 +96,23 @@ fn read_up_to(path: &Path, max_mib: u64) -> Result<String, Failure> {
     Ok(if text.contains('\r') { text.replace("\r\n", "\n").replace('\r', "\n") } else { text })
 }
 
-/// Every format begins with an ASCII character, so UTF-16 shows even without a byte order mark.
 fn decode(bytes: Vec<u8>) -> Result<String, String> {
-    match bytes[..] {
+    match utf16_unit(&bytes)? {
+        Some(unit) => decode_utf16(&bytes, unit),
+        None => decode_utf8(bytes),
+    }
+}
+
+/// How to read two bytes, if a file with this start is in UTF-16. Every format begins with an ASCII
+/// character, so that shows even without a byte order mark.
+pub(crate) fn utf16_unit(start: &[u8]) -> Result<Option<fn([u8; 2]) -> u16>, String> {
+    match start {
         [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => {
             Err("line 1: the encoding is UTF-32, but only UTF-8 and UTF-16 are read".to_owned())
         }
-        [0xff, 0xfe, ..] | [1..=0x7f, 0, ..] => decode_utf16(&bytes, u16::from_le_bytes),
-        [0xfe, 0xff, ..] | [0, 1..=0x7f, ..] => decode_utf16(&bytes, u16::from_be_bytes),
-        _ => decode_utf8(bytes),
+        [0xff, 0xfe, ..] | [1..=0x7f, 0, ..] => Ok(Some(u16::from_le_bytes)),
+        [0xfe, 0xff, ..] | [0, 1..=0x7f, ..] => Ok(Some(u16::from_be_bytes)),
+        _ => Ok(None),
     }
 }
 

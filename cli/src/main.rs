@@ -8,6 +8,7 @@ mod advise;
 mod check;
 mod ci;
 mod conform;
+mod diagnose;
 mod duration;
 mod exit;
 mod expected;
@@ -48,6 +49,8 @@ struct Cli {
 
 #[derive(Subcommand, Debug)]
 enum Command {
+    /// Explain the lock failures of any program from the output of `redis-cli monitor`
+    Diagnose(Box<diagnose::DiagnoseArgs>),
     /// Write a description of your lock, for check, sim and advise
     Init(init::InitArgs),
     /// Search every interleaving with the model checker and print which properties hold
@@ -79,6 +82,7 @@ fn main() -> ExitCode {
         Err(answer) => return exit::usage::<Cli>(&answer),
     };
     match cli.command {
+        Command::Diagnose(args) => exit::code(diagnose::run(&args)),
         Command::Init(args) => exit::code(init::run(&args)),
         Command::Check(args) => exit::code(check::run(&args)),
         Command::Conform(args) => exit::code(conform::run(&args)),

@@ -152,7 +152,7 @@ fn shown(text: impl Into<String>) -> String {
 }
 
 impl Level {
-    fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Level::Error => "error",
             Level::Warning => "warning",

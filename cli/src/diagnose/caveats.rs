@@ -1,0 +1,233 @@
+//! Everything that limits the verdict.
+
+use leasehold_history::monitor::LineCounts;
+use leasehold_history::{KeyStats, NodeStats};
+use leasehold_world::counted;
+use serde::Serialize;
+use wildmatch::WildMatch;
+
+use super::summary::Summary;
+use super::words::{duration, key_name, list};
+use crate::layout::printable;
+use crate::report::Level::{self, Note, Warning};
+
+#[derive(Debug, Serialize)]
+pub(super) struct Caveat {
+    pub(super) level: Level,
+    /// A name for programs.
+    kind: &'static str,
+    pub(super) text: String,
+}
+
+/// The warnings, then the notes. Each names up to `limit` logs or keys.
+pub(super) fn caveats(summary: &Summary<'_>, limit: usize) -> Vec<Caveat> {
+    let mut caveats = Caveats {
+        summary,
+        limit,
+        all: Vec::new(),
+    };
+    for text in &summary.observation.caveats {
+        caveats.add(Warning, "source", printable(text));
+    }
+    caveats.of_selection();
+    caveats.of_lines();
+    caveats.of_nodes();
+    caveats.of_keys();
+    caveats.all.sort_by_key(|caveat| caveat.level);
+    caveats.all
+}
+
+struct Caveats<'a> {
+    summary: &'a Summary<'a>,
+    limit: usize,
+    all: Vec<Caveat>,
+}
+
+impl Caveats<'_> {
+    fn add(&mut self, level: Level, kind: &'static str, text: impl Into<String>) {
+        self.all.push(Caveat {
+            level,
+            kind,
+            text: text.into(),
+        });
+    }
+
+    /// Adds "`text`: `items`", if there are any.
+    fn add_list(
+        &mut self,
+        (level, kind, text): (Level, &'static str, &str),
+        items: impl Iterator<Item = String>,
+    ) {
+        let items = list(items, self.limit);
+        if !items.is_empty() {
+            self.add(level, kind, format!("{text}: {items}"));
+        }
+    }
+
+    /// Lists the logs for which there is a detail.
+    fn add_logs(
+        &mut self,
+        caveat: (Level, &'static str, &str),
+        detail: impl Fn(&LineCounts, &NodeStats) -> Option<String>,
+    ) {
+        let summary = self.summary;
+        let logs = summary
+            .observation
+            .counts
+            .iter()
+            .zip(&summary.observation.report.nodes);
+        let items = logs.enumerate().filter_map(|(node, (counts, stats))| {
+            Some(format!(
+                "{} ({})",
+                summary.log_name(node),
+                detail(counts, stats)?
+            ))
+        });
+        self.add_list(caveat, items);
+    }
+
+    /// Lists the keys whose count is not 0.
+    fn add_keys(&mut self, caveat: (Level, &'static str, &str), count: impl Fn(&KeyStats) -> u64) {
+        let keys = self.summary.keys.iter().filter(|it| count(it) > 0);
+        let items = keys.map(|it| format!("{} ({})", key_name(&it.key, it.database), count(it)));
+        self.add_list(caveat, items);
+    }
+
+    fn of_selection(&mut self) {
+        let Summary {
+            args,
+            observation,
+            keys,
+            ..
+        } = self.summary;
+        let unmatched = args.keys.iter().filter(|pattern| {
+            let matcher = WildMatch::new(pattern);
+            // An entry such as `order:*` stands for many keys.
+            !keys
+                .iter()
+                .any(|it| matcher.matches(&it.key) || WildMatch::new(&it.key).matches(pattern))
+        });
+        let text = "--key matches no lock (it must match the whole key; * is any text)";
+        self.add_list(
+            (Warning, "unmatched_key", text),
+            unmatched.map(|it| key_name(it, 0)),
+        );
+        if keys.is_empty() {
+            let text = "nothing was checked. Capture on the primary (a replica's log shows no locks) \
+                        while a lock is acquired and released, or name its keys with --key PATTERN";
+            self.add(Warning, "no_locks", text);
+        }
+        let others = observation.report.other_keys.iter();
+        let others = others.map(|(pattern, count)| format!("{} ({count})", key_name(pattern, 0)));
+        let text = "not counted as locks without --key PATTERN";
+        self.add_list((Note, "other_keys", text), others);
+    }
+
+    fn of_lines(&mut self) {
+        let text = "unreadable lines were skipped";
+        self.add_logs((Warning, "unreadable", text), |it, _| {
+            Some(format!(
+                "{} of {}, first line {}",
+                it.unreadable, it.lines, it.first_unreadable?
+            ))
+        });
+        let text = "records have no time, so expiries are missed and durations are too short";
+        self.add_logs((Warning, "untimed", text), |it, _| unless_zero(it.untimed));
+        let text = "`lua` lines were skipped, because their script is missing or makes thousands";
+        self.add_logs((Warning, "skipped_calls", text), |it, _| {
+            unless_zero(it.skipped_calls)
+        });
+        let text = "gaps in the log may hide commands";
+        self.add_logs((Warning, "gaps", text), |_, it| unless_zero(it.gaps));
+        let text = "scripts have no `lua` lines, so their outcomes are unknown; capture without a \
+                    filter or a proxy";
+        self.add_logs((Warning, "no_lua_lines", text), |_, it| {
+            (it.scripts > 0 && it.scripts_with_calls == 0).then(|| counted(it.scripts, "script"))
+        });
+    }
+
+    fn of_nodes(&mut self) {
+        let text = "a log without a record counts as a server that got no command";
+        self.add_logs((Warning, "no_records", text), |counts, stats| {
+            (stats.requests == 0).then(|| counted(counts.lines, "line"))
+        });
+        let nodes = self
+            .summary
+            .observation
+            .report
+            .nodes
+            .iter()
+            .filter(|it| it.requests > 1);
+        let first_end = nodes.map(|it| it.last).min().unwrap_or(i64::MAX);
+        let text = "a log begins after another has ended; if they are parts of one server's log, \
+                    join them with cat";
+        self.add_logs((Warning, "no_overlap", text), |_, it| {
+            let is_later = it.requests > 0 && it.first > first_end;
+            is_later.then(|| format!("{} later", duration(it.first - first_end)))
+        });
+        let text = "times were corrected to the clock of the first server";
+        self.add_logs((Note, "clock_offset", text), |_, it| {
+            let direction = if it.clock_offset > 0 {
+                "ahead"
+            } else {
+                "behind"
+            };
+            (it.clock_offset != 0)
+                .then(|| format!("{} {direction}", duration(it.clock_offset.abs())))
+        });
+    }
+
+    fn of_keys(&mut self) {
+        let summary = self.summary;
+        let report = &summary.observation.report;
+        let commands = report.unclassified.iter().map(|it| {
+            let key = key_name(&it.key, it.database);
+            let place = summary.place(it.example);
+            format!(
+                "{} on {key} ({}, see {place})",
+                printable(&it.command),
+                it.count
+            )
+        });
+        let text = "unclassified commands on locks, whose effect is not known";
+        self.add_list((Warning, "unclassified", text), commands);
+        if report.forgotten > 0 {
+            let leases = counted(report.forgotten, "held lease");
+            let text = format!("memory is bounded, so it forgot {leases}; select fewer with --key");
+            self.add(Warning, "forgotten", text);
+        }
+        let text = "a renewal followed its release on a minority of the servers; wait for the \
+                    renewer to end before you release";
+        self.add_keys((Warning, "late_renewals_at_minority", text), |it| {
+            it.late_renewals_at_minority
+        });
+        let text = "leases lost their key on some servers, but kept a majority";
+        self.add_keys((Warning, "losses_at_minority", text), |it| {
+            it.losses_at_minority
+        });
+        let text = "renewals and releases with an unknown outcome may hide a lost key";
+        self.add_keys((Note, "unknown_outcomes", text), |it| it.unknown_outcomes);
+        let names = |is_listed: fn(&KeyStats) -> bool| {
+            summary
+                .keys
+                .iter()
+                .filter(move |it| is_listed(it))
+                .map(|it| key_name(&it.key, it.database))
+        };
+        let text = "renewals create a missing key, so the client does not notice a loss";
+        self.add_list(
+            (Note, "renewal_creates_key", text),
+            names(|it| it.renewal_creates_key),
+        );
+        let text = "no lease was seen to hold these locks; capture all their servers for longer";
+        self.add_list((Note, "no_holds", text), names(|it| it.holds.count == 0));
+        if report.nodes.len() > 1 {
+            let text = "seen on one server only, and judged without a majority";
+            self.add_list((Note, "single_node", text), names(|it| it.nodes == 1));
+        }
+    }
+}
+
+fn unless_zero(count: u64) -> Option<String> {
+    (count > 0).then(|| count.to_string())
+}

@@ -1,0 +1,165 @@
+//! The diagnosis as one page, without scripts or anything to load.
+
+use std::fs::File;
+use std::io::Read;
+use std::path::Path;
+
+use leasehold_world::counted;
+use quick_xml::escape::escape;
+
+use super::advice::advice;
+use super::caveats::caveats;
+use super::summary::{Group, KEY_COLUMNS, Summary, key_row};
+use super::timelines;
+use crate::layout::printable;
+
+const DOCTYPE: &str = "<!doctype html>";
+const LIST_ITEMS: usize = 20;
+const EXAMPLES: usize = 20;
+/// Further rows are folded.
+const OPEN_ROWS: usize = 10;
+
+/// Whether the file is empty or a page.
+pub(super) fn may_replace(path: &Path) -> bool {
+    let mut start = Vec::new();
+    let read = |file: File| file.take(DOCTYPE.len() as u64).read_to_end(&mut start);
+    path.is_file()
+        && File::open(path).and_then(read).is_ok()
+        && (start.is_empty() || start.eq_ignore_ascii_case(DOCTYPE.as_bytes()))
+}
+
+pub(super) fn page(summary: &Summary<'_>) -> String {
+    let (level, verdict) = summary.verdict();
+    let level = level.name();
+    let coverage = element("p", &summary.coverage());
+    let style = include_str!("page.css");
+    let causes: String = summary
+        .groups
+        .iter()
+        .map(|group| cause(summary, group))
+        .collect();
+    let limits = limits(summary);
+    let keys = keys(summary);
+    let timelines = timelines::of_keys(summary);
+    let logs = escaped(&summary.observation.names.join(", "));
+    let tokens = if summary.args.show_tokens {
+        "shown in full"
+    } else {
+        "hashed"
+    };
+    let version = env!("CARGO_PKG_VERSION");
+    format!(
+        r#"{DOCTYPE}
+<html lang="en">
+<head>
+<meta charset="utf-8">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'">
+<title>{verdict} · leasehold diagnose</title>
+<style>{style}</style>
+</head>
+<body>
+<header class="{level}"><h1>{verdict}</h1>{coverage}</header>
+<main>{causes}{limits}{keys}{timelines}</main>
+<footer><p>Seen: the log proves it. Inferred: it is the most likely explanation.</p>
+<p>Written by leasehold {version} from {logs}. Tokens are {tokens}.</p></footer>
+</body>
+</html>
+"#
+    )
+}
+
+/// Any text as the content of an element or an attribute.
+pub(super) fn escaped(text: &str) -> String {
+    escape(printable(text)).into_owned()
+}
+
+pub(super) fn element(name: &str, text: &str) -> String {
+    format!("<{name}>{}</{name}>", escaped(text))
+}
+
+/// The first `open` parts, and the others behind a click. `join` makes markup of each half.
+pub(super) fn folded(
+    parts: &[String],
+    open: usize,
+    noun: &str,
+    join: impl Fn(&[String]) -> String,
+) -> String {
+    match parts.split_at(open.min(parts.len())) {
+        (all, []) => join(all),
+        (first, rest) => {
+            let label = element("summary", &counted(rest.len(), &format!("more {noun}")));
+            format!("{}<details>{label}{}</details>\n", join(first), join(rest))
+        }
+    }
+}
+
+fn cause(summary: &Summary<'_>, group: &Group<'_>) -> String {
+    let examples = group
+        .examples()
+        .into_iter()
+        .take(EXAMPLES)
+        .map(|(finding, incident)| {
+            let caption = element("figcaption", &summary.caption(finding, incident));
+            let timeline = timelines::of_incident(summary, finding, incident);
+            format!("<figure>{caption}{timeline}</figure>\n")
+        });
+    format!(
+        "<section class=\"cause {level}\"><p class=\"level\">{level} · {}</p>{}{}\
+         <p><strong>What to change.</strong> {}</p>{}</section>\n",
+        element("code", &group.label()),
+        element("h2", group.cause.description()),
+        element("p", &group.extent(LIST_ITEMS)),
+        escaped(&advice(group.cause, &group.findings)),
+        folded(
+            &examples.collect::<Vec<_>>(),
+            1,
+            "example",
+            <[String]>::concat
+        ),
+        level = group.level().name(),
+    )
+}
+
+fn limits(summary: &Summary<'_>) -> String {
+    let mut items = String::new();
+    for caveat in caveats(summary, LIST_ITEMS) {
+        let level = caveat.level.name();
+        let text = escaped(&caveat.text);
+        items += &format!("<li><span class=\"level {level}\">{level}:</span> {text}</li>\n");
+    }
+    if items.is_empty() {
+        items
+    } else {
+        format!("<h2>Limits of this verdict</h2><ul>{items}</ul>")
+    }
+}
+
+fn keys(summary: &Summary<'_>) -> String {
+    if summary.keys.is_empty() {
+        return String::new();
+    }
+    let row = |cells: [String; 8]| {
+        // A narrow screen shows the name of the column in each cell.
+        let cell = |(name, text): (&&str, &String)| {
+            format!("<td data-column=\"{name}\">{}</td>", escaped(text))
+        };
+        format!(
+            "<tr>{}</tr>\n",
+            KEY_COLUMNS.iter().zip(&cells).map(cell).collect::<String>()
+        )
+    };
+    let rows: Vec<String> = summary
+        .keys
+        .iter()
+        .map(|stats| row(key_row(stats)))
+        .collect();
+    let header = KEY_COLUMNS.map(|name| element("th", name)).concat();
+    let table = |rows: &[String]| {
+        format!(
+            "<table><thead><tr>{header}</tr></thead><tbody>{}</tbody></table>",
+            rows.concat()
+        )
+    };
+    format!("<h2>Keys</h2>{}", folded(&rows, OPEN_ROWS, "key", table))
+}

@@ -1,0 +1,142 @@
+//! The diagnosis for programs. Within a version, fields are only added.
+
+use leasehold_history::{Evidence, Finding, Incident, KeyStats, Spread, Unclassified};
+use serde_json::{Value, json};
+
+use super::advice::advice;
+use super::caveats::caveats;
+use super::summary::Summary;
+
+const VERSION: u32 = 1;
+/// In the text of a caveat. Other fields have all of them.
+const LIST_ITEMS: usize = 10;
+
+pub(super) fn document(summary: &Summary<'_>) -> Value {
+    let report = &summary.observation.report;
+    let verdict = match summary.failures() {
+        0 if report.keys.is_empty() => "no_locks_seen",
+        0 => "passed",
+        _ => "failed",
+    };
+    let other_key =
+        |(pattern, count): &(String, u64)| json!({ "pattern": pattern, "count": count });
+    let mut document = json!({
+        "version": VERSION,
+        "verdict": verdict,
+        "failures": summary.failures(),
+        "forgotten": report.forgotten,
+        "caveats": caveats(summary, LIST_ITEMS),
+    });
+    // The macro would copy the long lists.
+    document["findings"] = report
+        .findings
+        .iter()
+        .map(|it| finding(summary, it))
+        .collect();
+    document["keys"] = report.keys.iter().map(key).collect();
+    document["unclassified"] = report
+        .unclassified
+        .iter()
+        .map(|it| command(summary, it))
+        .collect();
+    document["other_keys"] = report.other_keys.iter().map(other_key).collect();
+    document["logs"] = (0..report.nodes.len())
+        .map(|node| log(summary, node))
+        .collect();
+    document
+}
+
+fn finding(summary: &Summary<'_>, finding: &Finding) -> Value {
+    json!({
+        "key": finding.key,
+        "database": finding.database,
+        "cause": finding.cause,
+        "severity": finding.cause.severity(),
+        "allowed": summary.args.allow.contains(&finding.cause),
+        "count": finding.count,
+        "seen": finding.seen,
+        "inferred": finding.count - finding.seen,
+        "second_holders": finding.second_holders,
+        "longest_silence_us": finding.longest_silence,
+        "description": finding.cause.description(),
+        "advice": advice(finding.cause, &[finding]),
+        "examples": finding.examples.iter().map(|it| example(summary, it)).collect::<Value>(),
+    })
+}
+
+fn example(summary: &Summary<'_>, incident: &Incident) -> Value {
+    let line = |Evidence { mark, meaning }: &Evidence| {
+        json!({
+            "log": summary.observation.names[usize::from(mark.node)],
+            "line": mark.line,
+            "at_us": mark.at,
+            "command": mark.command(),
+            "meaning": meaning,
+        })
+    };
+    json!({
+        "seen": incident.is_seen,
+        "token": summary.token(&incident.token),
+        "nodes": incident.nodes,
+        "ttl_us": incident.ttl,
+        "silence_us": incident.silence,
+        "culprit": incident.culprit,
+        "second_holder": incident.second_holder.as_ref().map(|token| summary.token(token)),
+        "lines": incident.evidence.iter().map(line).collect::<Value>(),
+    })
+}
+
+fn key(stats: &KeyStats) -> Value {
+    json!({
+        "key": stats.key,
+        "database": stats.database,
+        "nodes": stats.nodes,
+        "holds": spread(stats.holds),
+        "waits": spread(stats.waits),
+        "denials": stats.denials,
+        "renewals": spread(stats.renewals),
+        "ttls": spread(stats.ttls),
+        "closest_to_expiry_us": stats.closest_to_expiry,
+        "renewal_creates_key": stats.renewal_creates_key,
+        "late_renewals_at_minority": stats.late_renewals_at_minority,
+        "losses_at_minority": stats.losses_at_minority,
+        "unknown_outcomes": stats.unknown_outcomes,
+    })
+}
+
+fn spread(spread: Spread) -> Value {
+    let [min, max] = [spread.min, spread.max].map(|it| (spread.count > 0).then_some(it));
+    json!({ "count": spread.count, "min_us": min, "mean_us": spread.mean(), "max_us": max })
+}
+
+fn command(summary: &Summary<'_>, command: &Unclassified) -> Value {
+    json!({
+        "key": command.key,
+        "database": command.database,
+        "command": command.command,
+        "count": command.count,
+        "log": summary.observation.names[usize::from(command.example.node)],
+        "line": command.example.line,
+    })
+}
+
+fn log(summary: &Summary<'_>, node: usize) -> Value {
+    let counts = summary.observation.counts[node];
+    let stats = summary.observation.report.nodes[node];
+    json!({
+        "name": summary.observation.names[node],
+        "lines": counts.lines,
+        "records": counts.records,
+        "untimed": counts.untimed,
+        "unreadable": counts.unreadable,
+        "first_unreadable": counts.first_unreadable,
+        "skipped_calls": counts.skipped_calls,
+        "commands": stats.requests,
+        "scripts": stats.scripts,
+        "scripts_with_calls": stats.scripts_with_calls,
+        "gaps": stats.gaps,
+        "first_us": (stats.requests > 0).then_some(stats.first),
+        "last_us": (stats.requests > 0).then_some(stats.last),
+        "clock_offset_us": stats.clock_offset,
+    })
+}

@@ -1,0 +1,236 @@
+//! The timelines of the page. Positions are percentages, so the text keeps its size on any screen.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, UNIX_EPOCH};
+
+use leasehold_history::{Finding, Incident, LeaseEnd, LeaseSummary, Meaning};
+use leasehold_world::counted;
+
+use super::html::{element, escaped, folded};
+use super::summary::Summary;
+use super::words::{duration, key_name};
+use crate::report::Level;
+
+/// So many leases with a finding are drawn, and as many without.
+pub(super) const MAX_LEASES: usize = 2_000;
+/// More could not be told apart on a phone.
+const LEASES_PER_ROW: usize = 50;
+/// For leases that overlap, such as those of a semaphore.
+const MAX_LANES: usize = 8;
+const OPEN_ROWS: usize = 3;
+const OPEN_KEYS: usize = 5;
+
+const LEGEND: &str = r#"<p class="legend"><span><i class="held"></i> held</span>
+<span><i class="error"></i> with a failure</span> <span><i class="warning"></i> with another finding</span>
+<span><i class="note"></i> attempt without a majority</span></p>"#;
+
+#[derive(Clone, Copy)]
+struct Scale {
+    from: i64,
+    until: i64,
+}
+
+impl Scale {
+    fn around(times: impl Iterator<Item = i64> + Clone) -> Scale {
+        Scale {
+            from: times.clone().min().unwrap_or(0),
+            until: times.max().unwrap_or(0),
+        }
+    }
+
+    fn percent(self, at: i64) -> f64 {
+        ((at - self.from) as f64 / (self.until - self.from).max(1) as f64).clamp(0.0, 1.0) * 100.0
+    }
+
+    fn bar(self, class: &str, from: i64, until: i64, title: &str) -> String {
+        let left = self.percent(from);
+        let width = (self.percent(until) - left).max(0.0);
+        let title = escaped(title);
+        format!(
+            r#"<i class="{class}" style="left:{left:.2}%;width:{width:.2}%" title="{title}"></i>"#
+        )
+    }
+
+    fn axis(self) -> String {
+        let start = match u64::try_from(self.from) {
+            Ok(micros @ 1..) => {
+                let time = UNIX_EPOCH + Duration::from_micros(micros);
+                humantime::format_rfc3339_millis(time).to_string()
+            }
+            Ok(0) | Err(_) => "time unknown".to_owned(),
+        };
+        let length = duration(self.until - self.from);
+        format!("<div class=\"axis\"><span>{start}</span><span>+{length}</span></div>\n")
+    }
+}
+
+fn track(bars: &str) -> String {
+    format!("<div class=\"track\">{bars}</div>")
+}
+
+fn row(label: &str, picture: &str) -> String {
+    format!("<div class=\"row\"><div>{label}</div>{picture}</div>\n")
+}
+
+/// When each node stored the lease, and below that the lines that show the incident.
+pub(super) fn of_incident(summary: &Summary<'_>, finding: &Finding, incident: &Incident) -> String {
+    let scale = Scale::around(incident.evidence.iter().map(|line| line.mark.at));
+    let leases = summary.observation.report.leases.iter().filter(|it| {
+        (&it.key, it.database) == (&finding.key, finding.database) && it.start <= scale.until
+    });
+    // Some libraries use a token for many leases.
+    let own = leases.clone().find(|it| {
+        it.incidents
+            .iter()
+            .any(|it| it.evidence == incident.evidence)
+    });
+    let second = leases
+        .clone()
+        .find(|it| Some(&it.token) == incident.second_holder.as_ref() && it.start >= scale.from);
+    let mut nodes: BTreeMap<usize, String> = BTreeMap::new();
+    for (lease, class) in [(own, "held"), (second, "second")] {
+        let Some(lease) = lease else { continue };
+        for node in &lease.nodes {
+            let Some(from) = node.stored_from else {
+                continue;
+            };
+            let until = node.stored_until.or(node.expires).unwrap_or(scale.until);
+            let bar = scale.bar(class, from, until, &title(summary, lease));
+            nodes.entry(node.node).or_default().push_str(&bar);
+        }
+    }
+    let mut html = String::new();
+    for (node, bars) in nodes {
+        let label = format!(
+            "the key is stored {}",
+            element("code", &summary.log_name(node))
+        );
+        html += &row(&label, &track(&bars));
+    }
+    for (line, cells) in incident.evidence.iter().zip(summary.evidence(incident)) {
+        let [place, distance, command, meaning] = cells;
+        let class = match line.meaning {
+            Meaning::Acquired | Meaning::Renewed | Meaning::Released => "point held",
+            Meaning::TakenByAnother => "point second",
+            Meaning::Interrupted => "point note",
+            Meaning::Removed
+            | Meaning::RenewalFailed
+            | Meaning::ReleaseFailed
+            | Meaning::StoredAgain => "point error",
+        };
+        let source = element("code", &format!("{place} {command}"));
+        let label = format!("{meaning} {}<br>{source}", element("strong", &distance));
+        html += &row(
+            &label,
+            &track(&scale.bar(class, line.mark.at, line.mark.at, &meaning)),
+        );
+    }
+    html + &row("", &scale.axis())
+}
+
+/// The leases of each key; first the keys with findings.
+pub(super) fn of_keys(summary: &Summary<'_>) -> String {
+    let report = &summary.observation.report;
+    if report.leases.is_empty() {
+        return String::new();
+    }
+    let mut keys: BTreeMap<_, Vec<&LeaseSummary>> = BTreeMap::new();
+    for lease in &report.leases {
+        keys.entry((&lease.key, lease.database))
+            .or_default()
+            .push(lease);
+    }
+    let mut keys: Vec<_> = keys.into_values().collect();
+    keys.sort_by_cached_key(|leases| (level(summary, leases), std::cmp::Reverse(leases.len())));
+    let timelines: Vec<String> = keys.iter().map(|leases| of_key(summary, leases)).collect();
+    let left_out = match report.leases_left_out {
+        0 => String::new(),
+        count => format!(
+            "<p>Not drawn: {}, so a lock may be held where a row is empty. The page has room for \
+             {MAX_LEASES} with a finding and as many without; select keys with --key.</p>",
+            counted(count, "lease")
+        ),
+    };
+    let timelines = folded(&timelines, OPEN_KEYS, "key", <[String]>::concat);
+    format!("<section id=\"timelines\"><h2>Timelines</h2>{LEGEND}{left_out}{timelines}</section>")
+}
+
+fn of_key(summary: &Summary<'_>, leases: &[&LeaseSummary]) -> String {
+    let mut rows: Vec<_> = leases.chunks(LEASES_PER_ROW).collect();
+    let mut heading = element("h3", &key_name(&leases[0].key, leases[0].database));
+    if rows.len() > OPEN_ROWS && !rows.is_sorted_by_key(|leases| level(summary, leases)) {
+        rows.sort_by_key(|leases| level(summary, leases));
+        heading += "<p>Rows with findings come first.</p>";
+    }
+    let rows: Vec<String> = rows
+        .into_iter()
+        .map(|leases| lanes(summary, leases))
+        .collect();
+    heading + &folded(&rows, OPEN_ROWS, "row", <[String]>::concat)
+}
+
+fn lanes(summary: &Summary<'_>, leases: &[&LeaseSummary]) -> String {
+    let scale = Scale::around(leases.iter().flat_map(|lease| [lease.start, lease.until]));
+    // When each lane is free again, and its bars.
+    let mut lanes = vec![(i64::MIN, String::new()); MAX_LANES];
+    for &lease in leases {
+        let class = match level(summary, &[lease]) {
+            Level::Error => "error",
+            Level::Warning | Level::Note => "warning",
+            Level::Ok if lease.held_from.is_some() => "held",
+            Level::Ok => "note",
+        };
+        let free = lanes
+            .iter()
+            .position(|(free_from, _)| *free_from <= lease.start);
+        let (free_from, bars) = &mut lanes[free.unwrap_or(MAX_LANES - 1)];
+        *free_from = lease.until;
+        *bars += &scale.bar(class, lease.start, lease.until, &title(summary, lease));
+    }
+    let tracks = lanes
+        .iter()
+        .filter(|(_, bars)| !bars.is_empty())
+        .map(|(_, bars)| track(bars));
+    tracks.chain([scale.axis()]).collect()
+}
+
+/// That of the worst incident.
+fn level(summary: &Summary<'_>, leases: &[&LeaseSummary]) -> Level {
+    let incidents = || leases.iter().flat_map(|lease| &lease.incidents);
+    let worst = summary
+        .groups
+        .iter()
+        .find(|group| incidents().any(|it| it.cause == group.cause));
+    worst.map_or(Level::Ok, |group| group.level())
+}
+
+fn title(summary: &Summary<'_>, lease: &LeaseSummary) -> String {
+    let end = match lease.end {
+        LeaseEnd::Held => "still held",
+        LeaseEnd::Released => "released",
+        LeaseEnd::Expired => "expired",
+        LeaseEnd::Removed => "gone",
+    };
+    let renewals = lease
+        .nodes
+        .iter()
+        .map(|node| node.renewals)
+        .max()
+        .unwrap_or(0);
+    let mut title = format!(
+        "lease {}: {end} after {} and {}",
+        summary.token(&lease.token),
+        duration((lease.until - lease.start).max(0)),
+        counted(renewals, "renewal")
+    );
+    for incident in &lease.incidents {
+        title += &format!("; {}", incident.cause.name());
+        title.extend(
+            incident
+                .evidence
+                .last()
+                .map(|it| format!(" at {}", summary.place(it.mark))),
+        );
+    }
+    title
+}
