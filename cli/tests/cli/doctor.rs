@@ -195,8 +195,11 @@ fn clients_should_wait_for_the_replicas_of_a_primary() {
     let deployment = &followed["deployment"];
     assert_eq!(deployment["topology"], "primary, clients wait for all replicas");
     // The primary may restart without its locks before a replica takes over.
-    assert_eq!(deployment["unsafe_after"], json!(["crash", "power loss", "clock step"]));
-    // This replica has no TCP port.
+    assert_eq!(
+        deployment["unsafe_after"],
+        json!(["failover", "crash", "power loss", "clock step"])
+    );
+    // A failover stays a risk because this replica has no TCP port, so its clock is unknown.
     assert!(clock_offsets(&followed)[0].contains("could not be read"), "{followed}");
     let (_, text, _) = doctor(&[primary.url()], &["--replicas", "2"]);
     assert!(text.contains("fewer replicas (1) than clients wait for (2)"), "{text}");

@@ -7,7 +7,7 @@ use leasehold_rig::Replica;
 use leasehold_tests::command::leasehold;
 use leasehold_tests::relay::Relay;
 use leasehold_tests::tls::{TlsServer, sign_certificate};
-use leasehold_tests::{Server, done, eventually, ms, programs};
+use leasehold_tests::{Server, done, eventually, ms, programs, servers, urls};
 
 const LOCKED: &str = "Acquired, renewed and released a lock.";
 
@@ -185,4 +185,80 @@ fn tls_files_are_used() {
         expect(&format!("{command} --node {url} {authority} {identity}"), 0, "");
         expect(&format!("{command} --node {}", url.replace("rediss", "redis")), code, "rediss://");
     }
+}
+
+#[test]
+fn every_shard_is_judged() {
+    let settings = ["--cluster-enabled", "yes", "--repl-diskless-sync-delay", "0"];
+    let [(first, port), (second, second_port), (replica, _)] =
+        [(); 3].map(|()| Server::start_on_free_port("--port", &settings));
+    let says = |server: &Server, command: &[&str], text: &str| {
+        assert!(eventually(|| server.query::<String>(command).contains(text)), "{text}");
+    };
+    run(&first, "CLUSTER ADDSLOTSRANGE 0 99");
+    run(&second, "CLUSTER ADDSLOTSRANGE 100 16383");
+    for server in [&first, &replica] {
+        run(server, &format!("CLUSTER MEET 127.0.0.1 {second_port}"));
+    }
+    for server in [&first, &second, &replica] {
+        says(server, &["CLUSTER", "INFO"], "state:ok");
+    }
+    let url = format!("redis+cluster://127.0.0.1:{port}");
+    for (shard, port) in [(&second, second_port), (&first, port)] {
+        run(shard, "CONFIG SET maxmemory 1gb maxmemory-policy allkeys-lru");
+        let text = doctor(&url, "", 5, &format!("shard 127.0.0.1:{port}: evicts locks"));
+        assert!(text.contains(" s yes ") && text.contains("every shard: loses locks"), "{text}");
+        run(shard, "CONFIG SET maxmemory-policy noeviction");
+    }
+    run(&first, "CONFIG SET appendonly yes appendfsync always");
+    assert!(doctor(&url, "", 0, "after: crash, power loss").contains("without AOF"));
+    run(&first, "ACL SETUSER default -time");
+    doctor(&url, "", 0, "after: slot move");
+    run(&first, "ACL SETUSER default +time");
+
+    run(&replica, &format!("CLUSTER REPLICATE {}", second.query::<String>(&["CLUSTER", "MYID"])));
+    says(&second, &["INFO"], "state=online");
+    let text = doctor(&url, "", 0, &format!("shard 127.0.0.1:{second_port}: has replicas"));
+    assert!(text.contains("after: failover"), "{text}");
+    assert_eq!(keys(&first) + keys(&second), 0);
+}
+
+#[test]
+fn missing_replicas_are_an_error_unless_a_lock_was_acquired() {
+    let servers = servers(3);
+    run(&servers[0], "ACL SETUSER app on >secret ~job +@all");
+    let url = format!("{}?user=app&pass=secret", servers[0].url());
+    doctor(&url, "--key job --replicas 1", 5, "error: node 1: reports fewer replicas");
+    let _replicas = [1, 2].map(|index| done(Replica::start(&servers[index])));
+    let all = urls(&servers).join(" --node ");
+    doctor(&all, "--replicas 1", 0, "warning: node 1: reports fewer replicas");
+}
+
+#[test]
+fn the_advice_for_a_user_with_one_key_works() {
+    let server = Server::start();
+    run(&server, "ACL SETUSER app on >secret ~job +@all");
+    let url = format!("{}?user=app&pass=secret", server.url());
+    let advice = "ACL SETUSER app ~job:leasehold-doctor:*";
+    doctor(&url, "--key job --json", 0, advice);
+    run(&server, advice);
+    doctor(&url, "--key job", 0, LOCKED);
+}
+
+#[test]
+fn without_time_a_failover_is_a_risk() {
+    let primary = Server::start();
+    run(&primary, "ACL SETUSER default -time");
+    doctor(&primary.url(), "--restart-guard", 0, "after: clock step");
+    let _replica = done(Replica::start(&primary));
+    doctor(&primary.url(), "--restart-guard --replicas 1", 0, "after: failover, clock step");
+}
+
+#[test]
+fn five_primaries_with_replicas_are_not_called_independent_servers() {
+    let servers = servers(5);
+    let all = urls(&servers).join(" --node ");
+    doctor(&all, "", 0, "In reports/topologies.md: 5 independent servers");
+    let _replica = done(Replica::start(&servers[4]));
+    doctor(&all, "", 0, "Not in reports/topologies.md: 5 primaries with replicas");
 }

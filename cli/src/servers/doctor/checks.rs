@@ -54,12 +54,21 @@ pub(super) fn finding(
     Finding { level, check, nodes: Vec::new(), text: text.into(), advice: advice.into() }
 }
 
-/// Runs all checks. The most serious findings come first.
+/// Runs the checks that do not depend on the trial lock. The most serious findings come first.
 pub(super) fn check(nodes: &[Node], settings: &Settings) -> Vec<Finding> {
     let mut findings: Vec<Finding> = distinct(nodes);
     findings.extend(count(nodes.len()));
+    findings.extend(check_each(nodes, |server| check_server(server, nodes, settings)));
+    findings.extend(uptime(nodes, settings));
+    findings.sort_by_key(|finding| finding.level);
+    findings
+}
+
+/// Checks every shard of every node, and merges equal findings.
+fn check_each(nodes: &[Node], check: impl Fn(&Node) -> Vec<Finding>) -> Vec<Finding> {
+    let mut findings: Vec<Finding> = Vec::new();
     for (number, node) in (1..).zip(nodes) {
-        for finding in check_node(node, nodes, settings) {
+        for finding in check_shards(node, &check) {
             let same =
                 |known: &&mut Finding| (known.check, &known.text) == (finding.check, &finding.text);
             match findings.iter_mut().find(same) {
@@ -68,12 +77,35 @@ pub(super) fn check(nodes: &[Node], settings: &Settings) -> Vec<Finding> {
             }
         }
     }
-    findings.extend(uptime(nodes, settings));
-    findings.sort_by_key(|finding| finding.level);
     findings
 }
 
-fn check_node(node: &Node, nodes: &[Node], settings: &Settings) -> Vec<Finding> {
+/// Each finding names the shards that it applies to, if the node has several.
+fn check_shards(node: &Node, check: impl Fn(&Node) -> Vec<Finding>) -> Vec<Finding> {
+    let mut found: Vec<(Finding, Vec<&str>)> = Vec::new();
+    for shard in node.shards() {
+        for finding in check(shard) {
+            // Findings about offsets name their servers themselves.
+            let name = shard.shard.as_deref().filter(|_| finding.check != "clock-offset");
+            match found.iter_mut().find(|(known, _)| *known == finding) {
+                Some((_, names)) => names.extend(name),
+                None => found.push((finding, name.into_iter().collect())),
+            }
+        }
+    }
+    let named = |(finding, names): (Finding, Vec<&str>)| {
+        let subject = match names.as_slice() {
+            [] => return finding,
+            [name] => format!("shard {name}"),
+            _ if names.len() == node.shards().count() => "every shard".to_owned(),
+            _ => format!("shards {}", names.join(", ")),
+        };
+        Finding { text: format!("{subject}: {}", finding.text), ..finding }
+    };
+    found.into_iter().map(named).collect()
+}
+
+fn check_server(node: &Node, nodes: &[Node], settings: &Settings) -> Vec<Finding> {
     // With one of these problems the others do not matter.
     if let Some(finding) = mode(node).or(reachable(node)).or(replica(node, nodes)) {
         return vec![finding];
@@ -173,19 +205,32 @@ fn replica(node: &Node, nodes: &[Node]) -> Option<Finding> {
     Some(finding(Level::Error, "replication", format!("is a replica of {primary}"), advice))
 }
 
-fn replicas(node: &Node, settings: &Settings) -> Option<Finding> {
-    let Some(Role::Primary { replicas }) = node.info.role else { return None };
-    // Only a warning, because a managed service may have more replicas than it reports.
-    if replicas < settings.replicas {
+/// Finds primaries with fewer replicas than clients wait for. If the trial lock has passed, that
+/// is only a warning: a managed service may have more replicas than it reports.
+pub(super) fn missing_replicas(
+    nodes: &[Node],
+    settings: &Settings,
+    has_locked: bool,
+) -> Vec<Finding> {
+    let level = if has_locked { Level::Warning } else { Level::Error };
+    check_each(nodes, |server| {
+        let replicas = match server.info.role {
+            Some(Role::Primary { replicas }) if replicas < settings.replicas => replicas,
+            Some(_) | None => return Vec::new(),
+        };
         let text = format!(
             "reports fewer replicas ({replicas}) than clients wait for ({}): without them, no lock \
              can be acquired or renewed",
             settings.replicas
         );
         let advice = "start the missing replicas, or let all clients wait for those that exist";
-        return Some(finding(Level::Warning, "replication", text, advice));
-    }
-    if replicas == settings.replicas {
+        vec![finding(level, "replication", text, advice)]
+    })
+}
+
+fn replicas(node: &Node, settings: &Settings) -> Option<Finding> {
+    let Some(Role::Primary { replicas }) = node.info.role else { return None };
+    if replicas <= settings.replicas {
         return None;
     }
     let text = "has replicas: after a failover, locks may be missing on the new primary";
@@ -331,8 +376,9 @@ fn round_trips(node: &Node, nodes: &[Node], node_timeout: Duration) -> Option<Fi
     let timeout_ms = node_timeout.as_secs_f64() * 1e3;
     let round_trips = node.round_trips.filter(|times| times.max_ms > timeout_ms)?;
     let is_usual = round_trips.median_ms > timeout_ms;
-    let is_timely = |it: &&Node| it.round_trips.is_some_and(|it| it.median_ms <= timeout_ms);
-    let has_timely_majority = nodes.iter().filter(is_timely).count() > nodes.len() / 2;
+    let is_timely = |it: &Node| it.round_trips.is_some_and(|it| it.median_ms <= timeout_ms);
+    let has_timely_majority =
+        nodes.iter().filter(|it| it.shards().all(is_timely)).count() > nodes.len() / 2;
     let level = if is_usual && !has_timely_majority { Level::Error } else { Level::Warning };
     let how_often = if is_usual { "usually" } else { "sometimes" };
     let text = format!("{how_often} answers later than the node timeout of {node_timeout:?}");
@@ -340,7 +386,7 @@ fn round_trips(node: &Node, nodes: &[Node], node_timeout: Duration) -> Option<Fi
     Some(finding(level, "latency", text, advice))
 }
 
-fn permit(node: &Node, rules: &str) -> String {
+pub(super) fn permit(node: &Node, rules: &str) -> String {
     format!("`ACL SETUSER {} {rules}`", node.user)
 }
 
@@ -394,7 +440,7 @@ fn refusals(node: &Node, settings: &Settings) -> Vec<Finding> {
 /// The seconds for which the restart guard still ignores this server.
 fn ignored_for_s(node: &Node, max_ttl: Duration) -> Option<i64> {
     let max_ttl_s = i64::try_from(max_ttl.as_millis().div_ceil(1_000)).unwrap_or(i64::MAX);
-    Some(max_ttl_s.saturating_sub(certain_uptime_s(node.info.uptime_s?)).max(0))
+    Some(max_ttl_s.saturating_sub(certain_uptime_s(node.uptime_s()?)).max(0))
 }
 
 /// The seconds until the restart guard accepts a majority of the servers. `None` without the

@@ -3,7 +3,7 @@
 
 use leasehold_model::sweeps::topologies::{
     ALWAYS, EVERYSEC, FIVE, PRIMARY, PRIMARY_ALL, PRIMARY_SOME, THREE, THREE_PRIMARIES,
-    THREE_PRIMARIES_ALL, Topology, WITHOUT_AOF,
+    THREE_PRIMARIES_ALL, WITHOUT_AOF,
 };
 use serde::Serialize;
 
@@ -12,10 +12,14 @@ use super::members::skews;
 use super::probe::Node;
 use super::server_info::{Persistence, Role};
 
+/// The report has no rows for these. Their risks are those of three primaries.
+const FIVE_PRIMARIES: &str = "5 primaries with replicas";
+const FIVE_PRIMARIES_ALL: &str = "5 primaries, clients wait for all replicas";
+
 /// What the model checker says about servers like these.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 pub(super) struct Deployment {
-    /// The row of the report.
+    /// The row of the report, if it has one.
     topology: &'static str,
     restart_guard: bool,
     /// The faults after which two clients can hold one lock.
@@ -25,21 +29,23 @@ pub(super) struct Deployment {
 }
 
 impl Deployment {
-    /// Returns `None` if the report has no such servers, or they do not say enough about themselves.
+    /// Returns `None` unless there are 1, 3 or 5 nodes that say enough about themselves.
     pub(super) fn new(nodes: &[Node], settings: &Settings) -> Option<Deployment> {
         let restart_guard = settings.restart_guard.is_some();
         let topology = topology(nodes, settings.replicas)?;
         let risks = risks(nodes, settings);
         let unsafe_after = risks.iter().map(|(fault, _)| *fault).collect();
         let (_, improvement) = risks.into_iter().next()?;
-        Some(Deployment { topology: topology.name, restart_guard, unsafe_after, improvement })
+        Some(Deployment { topology, restart_guard, unsafe_after, improvement })
     }
 
     /// One sentence for each field.
     pub(super) fn text(&self) -> String {
         let guard = if self.restart_guard { "with" } else { "without" };
+        let has_row = !matches!(self.topology, FIVE_PRIMARIES | FIVE_PRIMARIES_ALL);
+        let place = if has_row { "In" } else { "Not in" };
         format!(
-            "In reports/topologies.md: {}, {guard} the restart guard.\n\
+            "{place} reports/topologies.md: {}, {guard} the restart guard.\n\
              Two clients can hold a lock after: {}.\n\
              What would help most: {}.",
             self.topology,
@@ -50,62 +56,89 @@ impl Deployment {
 }
 
 /// `waits_for` is the number of replicas that the clients wait for.
-fn topology(nodes: &[Node], waits_for: u64) -> Option<Topology> {
-    match nodes {
-        [node] if replicas(node) > 0 => Some(match waits_for {
-            0 => PRIMARY,
-            _ if waits_for < replicas(node) => PRIMARY_SOME,
-            _ => PRIMARY_ALL,
-        }),
-        [node] => Some(match node.info.persistence? {
-            Persistence::Few => WITHOUT_AOF,
-            Persistence::Most => EVERYSEC,
-            Persistence::All => ALWAYS,
-        }),
-        [_, _, _] if nodes.iter().any(|node| replicas(node) > waits_for) => Some(THREE_PRIMARIES),
-        [_, _, _] if nodes.iter().any(|node| replicas(node) > 0) => Some(THREE_PRIMARIES_ALL),
-        [_, _, _] => Some(THREE),
-        [_, _, _, _, _] => Some(FIVE),
-        _ => None,
-    }
+fn topology(nodes: &[Node], waits_for: u64) -> Option<&'static str> {
+    let servers = nodes.iter().flat_map(Node::shards);
+    let most_replicas = servers.clone().map(replicas).max()?;
+    let waits_for_all = waits_for >= most_replicas;
+    Some(match (nodes.len(), most_replicas) {
+        (1, 0) => {
+            let each: Option<Vec<_>> = servers.map(|server| server.info.persistence).collect();
+            match each?.into_iter().max()? {
+                Persistence::Few => WITHOUT_AOF.name,
+                Persistence::Most => EVERYSEC.name,
+                Persistence::All => ALWAYS.name,
+            }
+        }
+        (1, _) if waits_for_all => PRIMARY_ALL.name,
+        (1, _) if waits_for > 0 => PRIMARY_SOME.name,
+        (1, _) => PRIMARY.name,
+        (3, 0) => THREE.name,
+        (3, _) if waits_for_all => THREE_PRIMARIES_ALL.name,
+        (3, _) => THREE_PRIMARIES.name,
+        (5, 0) => FIVE.name,
+        (5, _) if waits_for_all => FIVE_PRIMARIES_ALL,
+        (5, _) => FIVE_PRIMARIES,
+        _ => return None,
+    })
 }
 
 /// The faults after which two clients can hold a lock, each with its remedy. One node is enough: a
 /// lock may be stored by a bare majority.
 fn risks(nodes: &[Node], settings: &Settings) -> Vec<(&'static str, String)> {
     let mut risks = Vec::new();
-    let is_skewed = |node: &Node| !skews(&node.members, settings.drift_allowance_us()).is_empty();
-    let synchronise = "synchronise the clocks of all primaries and replicas";
-
-    let most_replicas = nodes.iter().map(replicas).max().unwrap_or(0);
+    let servers = || nodes.iter().flat_map(Node::shards);
+    let most_replicas = servers().map(replicas).max().unwrap_or(0);
     if most_replicas > settings.replicas {
-        let remedy = if nodes.iter().all(|node| replicas(node) == most_replicas) {
+        let remedy = if servers().all(|node| replicas(node) == most_replicas) {
             format!("let all clients wait for all replicas: `Builder::replicas({most_replicas})`")
         } else {
             // Clients wait for the same number at every node.
-            "disable failover, or give all nodes equally many replicas and wait for them".to_owned()
+            "disable failover, or give all primaries equally many replicas and wait for them"
+                .to_owned()
         };
         risks.push(("failover", remedy));
-    } else if nodes.iter().any(|it| is_skewed(it) && it.members.iter().any(|it| it.is_replica)) {
-        risks.push(("failover", synchronise.to_owned()));
+    } else {
+        let mut replicated = nodes.iter().filter(|node| count_replicas(node) > 0);
+        let remedy = replicated.find_map(|node| clock_remedy(node, settings));
+        risks.extend(remedy.map(|remedy| ("failover", remedy)));
     }
-    let shards = |node: &Node| node.members.iter().filter(|member| !member.is_replica).count();
-    if nodes.iter().any(|node| is_skewed(node) && shards(node) > 1) {
-        risks.push(("slot move", synchronise.to_owned()));
-    }
+    let mut sharded = nodes.iter().filter(|node| count_primaries(node) > 1);
+    let remedy = sharded.find_map(|node| clock_remedy(node, settings));
+    risks.extend(remedy.map(|remedy| ("slot move", remedy)));
 
     // Replicas do not help if their primary restarts before a failover: they copy what it has left.
     if settings.restart_guard.is_none() {
         let guard = "enable the restart guard in all clients: `Builder::restart_guard(true)`";
-        if nodes.iter().any(|node| node.info.persistence != Some(Persistence::All)) {
+        if servers().any(|node| node.info.persistence != Some(Persistence::All)) {
             risks.extend(["crash", "power loss"].map(|fault| (fault, guard.to_owned())));
-        } else if nodes.iter().any(|node| node.info.suspends_fsync) {
+        } else if servers().any(|node| node.info.suspends_fsync) {
             risks.push(("power loss", "`CONFIG SET no-appendfsync-on-rewrite no`".to_owned()));
         }
     }
     let slew = "let the time service slew the servers' clocks, never step them";
     risks.push(("clock step", slew.to_owned()));
     risks
+}
+
+/// What to do, unless the clocks of all servers of the node are known to agree.
+fn clock_remedy(node: &Node, settings: &Settings) -> Option<String> {
+    if !skews(&node.members, settings.drift_allowance_us()).is_empty() {
+        return Some("synchronise the clocks of all primaries and replicas".to_owned());
+    }
+    let read = node.members.iter().filter(|member| member.clock.is_some()).count();
+    let remedy = "check that the clocks of all primaries and replicas agree; some are unknown";
+    (read < count_primaries(node).saturating_add(count_replicas(node))).then(|| remedy.to_owned())
+}
+
+/// `members` includes shards without slots, but is incomplete without `TIME` or `CLUSTER NODES`.
+fn count_primaries(node: &Node) -> usize {
+    node.members.iter().filter(|member| !member.is_replica).count().max(node.shards().count())
+}
+
+fn count_replicas(node: &Node) -> usize {
+    let reported = node.shards().map(replicas).fold(0, u64::saturating_add);
+    let listed = node.members.iter().filter(|member| member.is_replica).count();
+    listed.max(usize::try_from(reported).unwrap_or(usize::MAX))
 }
 
 fn replicas(node: &Node) -> u64 {
@@ -121,6 +154,8 @@ mod tests {
 
     use leasehold_protocol::Drift;
 
+    use super::super::clock::Offset;
+    use super::super::members::Member;
     use super::*;
 
     #[test]
@@ -140,6 +175,9 @@ mod tests {
             let mut node = Node::default();
             node.info.persistence = Some(persistence);
             node.info.role = Some(Role::Primary { replicas });
+            let clock = Some(Offset::default());
+            let member = |index| Member { is_replica: index > 0, clock, ..Member::default() };
+            node.members = (0..=replicas).map(member).collect();
             for guard in [false, true] {
                 let settings = Settings {
                     ttl: 10_000_000,

@@ -125,7 +125,8 @@ pub(crate) fn run(args: &DoctorArgs) -> Result<ExitStatus, Failure> {
     let nodes = args.probe(&endpoints, &builder, &settings)?;
     let mut findings = checks::check(&nodes, &settings);
     let lock = Trial::run(builder, &nodes, &findings, &settings);
-    findings.extend(lock.finding(args.prefix.is_some()));
+    findings.extend(checks::missing_replicas(&nodes, &settings, matches!(lock, Trial::Passed)));
+    findings.extend(lock.finding(&nodes, &args.trial_name(), args.prefix.is_some()));
     findings.sort_by_key(|finding| finding.level);
     let fencing_works = lock.fencing_works(&nodes);
     let suitable = findings.iter().all(|finding| finding.level != Level::Error);
@@ -165,6 +166,12 @@ impl DoctorArgs {
         })
     }
 
+    /// The key of the trial lock, up to its random part.
+    fn trial_name(&self) -> String {
+        let prefix = self.prefix.clone().or(self.key.as_ref().map(|key| format!("{key}:")));
+        prefix.unwrap_or_default() + DEFAULT_KEY
+    }
+
     fn probe(
         &self,
         endpoints: &[Endpoint],
@@ -185,8 +192,7 @@ impl DoctorArgs {
             }
             Err(error) => return Err(Failure::Argument(with_shell_remedy(&error))),
         };
-        let prefix = self.prefix.clone().or(self.key.as_ref().map(|key| format!("{key}:")));
-        let name = prefix.unwrap_or_default() + DEFAULT_KEY;
+        let name = self.trial_name();
         let options = ProbeOptions {
             sample_for: self.sample_for,
             replica_timeout: settings.node_timeout.min(timeout / 2),
@@ -260,7 +266,8 @@ fn report(diagnosis: &Diagnosis) -> Report<&Diagnosis> {
         report.text(format!("{number}  {}", node.url));
     }
     let header = ["node", "server", "up", "evicts", "round trip ms", "clock drift ppm"];
-    let reachable = (1..).zip(&diagnosis.nodes).filter(|(_, node)| node.error.is_none());
+    let reachable =
+        (1..).zip(&diagnosis.nodes).filter(|(_, node)| node.shards().all(|it| it.error.is_none()));
     report.table(header, reachable.map(|(number, node)| row(number, node)));
     for Finding { level, nodes, text, advice, .. } in &diagnosis.findings {
         let numbers: Vec<String> = nodes.iter().map(usize::to_string).collect();
@@ -288,20 +295,29 @@ fn report(diagnosis: &Diagnosis) -> Report<&Diagnosis> {
     report
 }
 
+/// Of a cluster, each column shows the worst shard.
 fn row(number: usize, node: &Node) -> [String; 6] {
     let or_unknown = |text: Option<String>| text.unwrap_or_else(|| "?".to_owned());
-    let info = &node.info;
-    let evicts = info.evicts().map(|evicts| if evicts { "yes" } else { "no" }.to_owned());
-    let round_trip = node.round_trips.map(|times| format!("{:.2}", times.median_ms));
+    let infos = node.shards().map(|shard| &shard.info);
+    let oldest = infos.clone().min_by_key(|info| info.version_number());
+    let evicts = if infos.clone().any(|info| info.evicts() == Some(true)) {
+        Some("yes".to_owned())
+    } else {
+        infos.clone().all(|info| info.evicts().is_some()).then(|| "no".to_owned())
+    };
+    let medians = node.shards().filter_map(|shard| Some(shard.round_trips?.median_ms));
+    let round_trip = medians.max_by(f64::total_cmp).map(|ms| format!("{ms:.2}"));
+    let clocks = node.shards().filter_map(|shard| shard.clock);
+    let clock = clocks.max_by(|a, b| a.drift_ppm.abs().total_cmp(&b.drift_ppm.abs()));
     let drift = |clock: clock::Clock| {
         format!("{:+.0} ± {:.0}", clock.drift_ppm, clock.uncertainty_ppm.max(1.0))
     };
     [
         number.to_string(),
-        or_unknown(info.version.clone()),
-        or_unknown(info.uptime_s.map(|uptime| format!("{uptime} s"))),
+        or_unknown(oldest.and_then(|info| info.version.clone())),
+        or_unknown(node.uptime_s().map(|uptime| format!("{uptime} s"))),
         or_unknown(evicts),
         or_unknown(round_trip),
-        or_unknown(node.clock.map(drift)),
+        or_unknown(clock.map(drift)),
     ]
 }

@@ -1,5 +1,6 @@
-//! Queries one server for everything that the checks need.
+//! Queries the servers of one node for everything that the checks need.
 
+use std::thread;
 use std::time::{Duration, Instant};
 
 use leasehold::conformance::{
@@ -56,6 +57,22 @@ pub(super) struct Node {
     /// An unused key for each server that stores locks: one, except in a cluster.
     #[serde(skip)]
     pub(super) trial_keys: Vec<String>,
+    /// In a cluster with several shards, the address of the primary that gave these answers.
+    pub(super) shard: Option<String>,
+    /// The shards after the first. Their `members` and `trial_keys` are listed by the first.
+    pub(super) other_shards: Vec<Node>,
+}
+
+impl Node {
+    /// The servers that store locks: one, except in a cluster.
+    pub(super) fn shards(&self) -> impl Iterator<Item = &Node> + Clone {
+        [self].into_iter().chain(&self.other_shards)
+    }
+
+    /// The shortest uptime of the shards, if all report theirs.
+    pub(super) fn uptime_s(&self) -> Option<i64> {
+        self.shards().map(|shard| shard.info.uptime_s).min().flatten()
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
@@ -64,21 +81,42 @@ pub(super) struct RoundTrips {
     pub(super) max_ms: f64,
 }
 
-/// Queries the server at `endpoint`; of a cluster, the first shard.
+/// Queries the server at `endpoint`; of a cluster, all shards at the same time.
 pub(super) fn probe(endpoint: &Endpoint, locator: &Locator, options: &ProbeOptions) -> Node {
     let user = endpoint.connection_info().redis_settings().username().unwrap_or("default");
     let (url, user) = (endpoint.name().to_owned(), user.to_owned());
-    let mut node = Node { url, user, ..Node::default() };
-    let error = query_all(locator, options, &mut node).err();
-    node.error = error.map(|error| with_option_names(&error));
+    let blank = Node { url, user, ..Node::default() };
+    let failed = |error| Node { error: Some(with_option_names(&describe(error))), ..blank.clone() };
+    let servers = match locator.locate() {
+        Ok(servers) => servers,
+        Err(error) => return failed(error),
+    };
+    let Some((first, others)) = servers.split_first() else { return failed(NodeError::NoSlots) };
+    let query = |server: &Target, is_first| {
+        let shard = (!others.is_empty()).then(|| server.address());
+        let mut node = Node { shard, ..blank.clone() };
+        let error = query_server(server, is_first, options, &mut node).err();
+        Node { error: error.map(|error| with_option_names(&error)), ..node }
+    };
+    let mut node = thread::scope(|scope| {
+        let threads: Vec<_> =
+            others.iter().map(|it| scope.spawn(move || query(it, false))).collect();
+        let node = query(first, true);
+        // `join` fails only if a thread panics, which it does not.
+        let other_shards = threads.into_iter().map(|it| it.join().unwrap_or_default()).collect();
+        Node { other_shards, ..node }
+    });
+    node.trial_keys = servers.iter().map(|server| server.key(options.trial_name)).collect();
     node
 }
 
-fn query_all(locator: &Locator, options: &ProbeOptions, node: &mut Node) -> Result<(), String> {
-    let servers = locator.locate().map_err(describe)?;
-    node.trial_keys = servers.iter().map(|server| server.key(options.trial_name)).collect();
-    let (server, other_shards) =
-        servers.split_first().ok_or_else(|| describe(NodeError::NoSlots))?;
+/// Only the first shard compares the clocks of all members.
+fn query_server(
+    server: &Target,
+    is_first: bool,
+    options: &ProbeOptions,
+    node: &mut Node,
+) -> Result<(), String> {
     let mut prober = Prober::log_in(server, options)?;
     if let Err(refusal) = prober.try_query::<()>(&["PING"])?
         && !refusal.starts_with("NOPERM")
@@ -110,12 +148,10 @@ fn query_all(locator: &Locator, options: &ProbeOptions, node: &mut Node) -> Resu
         node.wait_error = prober.check_wait(&hello.capabilities, *replicas)?;
     }
     node.fencing_error = prober.check_fencing()?;
-    for shard in other_shards {
-        let checked = Prober::log_in(shard, options).and_then(|mut it| it.check_fencing());
-        let error = checked.map_err(|error| format!("shard {}: {error}", shard.address()))?;
-        node.fencing_error = node.fencing_error.take().or(error);
+    let mut sampled = prober.sample_clock(node);
+    if is_first {
+        sampled = sampled.and_then(|()| prober.compare_clocks(&info, node));
     }
-    let sampled = prober.sample_clock(node).and_then(|()| prober.compare_clocks(&info, node));
     node.refused = prober.refused;
     sampled
 }
@@ -318,7 +354,7 @@ impl<'a> Prober<'a> {
             if started.elapsed() >= self.options.sample_for {
                 break Ok(());
             }
-            std::thread::sleep(pause);
+            thread::sleep(pause);
         };
         node.clock = measure(&samples);
         let mut took: Vec<f64> = samples.iter().map(|sample| sample.round_trip() / 1e3).collect();

@@ -38,8 +38,8 @@ pub(super) enum Role {
     Replica { of: String },
 }
 
-/// Which writes survive a crash of the server's process.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+/// Which writes survive a crash of the server's process, from best to worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Persistence {
     /// All acknowledged writes: `appendfsync always`.

@@ -6,7 +6,7 @@ use leasehold::{AcquireError, Builder, Client, ReleaseError, Vote};
 use leasehold_protocol::quorum;
 use serde::Serialize;
 
-use super::checks::{Finding, Settings, finding, is_about_key};
+use super::checks::{Finding, Settings, finding, is_about_key, permit};
 use super::probe::Node;
 use crate::report::Level;
 use crate::servers::connection::with_shell_remedy;
@@ -54,8 +54,9 @@ impl Trial {
         }
     }
 
-    /// `has_prefix` is whether the user has chosen the beginning of the key.
-    pub(super) fn finding(&self, has_prefix: bool) -> Option<Finding> {
+    /// `has_prefix` is whether the user has chosen the beginning of the key, and `name` is the key
+    /// up to its random part.
+    pub(super) fn finding(&self, nodes: &[Node], name: &str, has_prefix: bool) -> Option<Finding> {
         match self {
             Trial::Passed | Trial::Skipped => None,
             Trial::Failed(text) => {
@@ -65,7 +66,13 @@ impl Trial {
             }
             Trial::Forbidden(text) => {
                 let level = if has_prefix { Level::Error } else { Level::Warning };
-                let advice = "pass the beginning of the keys that the user may access as --prefix";
+                // In a pattern, `?` matches these characters without a need for quotes.
+                let pattern = name.replace(['*', '[', '\\', ' '], "?");
+                let advice = format!(
+                    "permit the keys of the trial: {}; or, if the user may access all keys with \
+                     some beginning, pass that as --prefix",
+                    permit(nodes.first()?, &format!("~{pattern}:*"))
+                );
                 Some(finding(level, "lock", text, advice))
             }
         }
@@ -82,9 +89,10 @@ fn is_usable(node: &Node) -> bool {
     node.error.is_none() && node.hello.is_some()
 }
 
+/// A cluster passes the test if all its shards do.
 fn has_majority(nodes: &[Node], test: fn(&Node) -> bool) -> bool {
     let majority = quorum(u8::try_from(nodes.len()).unwrap_or(u8::MAX));
-    nodes.iter().filter(|node| test(node)).count() >= usize::from(majority)
+    nodes.iter().filter(|node| node.shards().all(test)).count() >= usize::from(majority)
 }
 
 async fn try_keys(builder: Builder, keys: &[String], patience: Duration) -> Result<(), Trial> {
