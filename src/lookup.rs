@@ -20,8 +20,8 @@ use crate::task::{Message, Task};
 use crate::token::short_hash;
 use crate::votes::{not_sent_reason, rounded};
 
-/// Two shards may refer to each other for a moment, and a new one must be connected first.
-const REDIRECTION_DELAY: Duration = Duration::from_millis(10);
+/// Two shards may refer to each other for a moment, and a node may not be connected yet.
+const RETRY_DELAY: Duration = Duration::from_millis(10);
 
 /// The caller's side of a lookup.
 pub(crate) struct Lookup<'a> {
@@ -75,12 +75,12 @@ impl<'a> Lookup<'a> {
     pub(crate) async fn answer(self) -> KeyAtNode {
         let Lookup { shared, node, key, started, mut reply } = self;
         let limit = shared.config.settings().node_timeout;
-        let mut redirected = None;
+        let mut last_answer = None;
         let follow = async {
             while let Ok(Reply { answer, next }) = reply.await {
                 let Some(route) = next else { return answer };
-                redirected = Some(answer);
-                tokio::time::sleep(REDIRECTION_DELAY).await;
+                last_answer = Some(answer);
+                tokio::time::sleep(RETRY_DELAY).await;
                 reply = send(shared, node, key, route);
             }
             KeyAtNode::unknown(if shared.messages.is_closed() {
@@ -91,7 +91,7 @@ impl<'a> Lookup<'a> {
         };
         let deadline = shared.clock.instant(started.plus(limit));
         let answer = tokio::time::timeout_at(deadline.into(), follow).await;
-        answer.ok().or(redirected).unwrap_or_else(|| {
+        answer.ok().or(last_answer).unwrap_or_else(|| {
             KeyAtNode::unknown(format!("no answer in {}", rounded(duration_of(limit))))
         })
     }
@@ -116,7 +116,9 @@ impl Task {
         // The shard may have no slots yet.
         node.connection.is_needed |= is_importer;
         if !node.connection.is_up() || node.is_overloaded() {
-            let next = Some(query.route).filter(|route| *route != Route::Direct);
+            // `connect` waits only for a majority, so the others may still be connecting.
+            let is_connecting = !node.connection.is_up() && node.error.is_none();
+            let next = (is_connecting || query.route != Route::Direct).then_some(query.route);
             return query.finish(KeyAtNode::unknown(not_sent_reason(node)), next);
         }
         for (request, command) in [(Request::HolderToken, "GET"), (Request::HolderTtl, "PTTL")] {

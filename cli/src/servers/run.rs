@@ -116,6 +116,10 @@ pub(crate) struct RunArgs {
     /// failover or a loss of data it can repeat or be smaller; docs/fencing.md says when
     #[arg(long)]
     fenced: bool,
+    /// Each server runs the commands of a connection in order, which saves --fenced a round trip.
+    /// True of Redis and Valkey; NOT safe with a proxy that hides several shards
+    #[arg(long, requires = "fenced")]
+    ordered_commands: bool,
     /// The counter of --fenced is the key <PREFIX>fencing. Another prefix starts a new counter, so
     /// all clients must use the same [default: leasehold:]
     #[arg(long, value_name = "PREFIX")]
@@ -168,7 +172,8 @@ impl RunArgs {
 
     fn builder(&self, nodes: &[Endpoint]) -> Result<Builder, Failure> {
         let builder = self.connection.builder(nodes).map_err(Failure::Argument)?;
-        let builder = builder.ttl(self.ttl).max_ttl(self.max_ttl);
+        let builder =
+            builder.ttl(self.ttl).max_ttl(self.max_ttl).ordered_commands(self.ordered_commands);
         let mut builder = builder.replicas(self.replicas).fresh_servers(self.fresh_servers);
         if let Some(prefix) = &self.internal_prefix {
             builder = builder.internal_prefix(prefix);
@@ -339,7 +344,8 @@ async fn run_holding(
     let started = now();
     signals.add(&SUSPENDING).map_err(Failure::System)?;
     let job = Job::start(&args.command, name, args.fenced.then(|| guard.fencing_token()));
-    // Another host may be able to run the command.
+    // Another host may be able to run the command. No exit code shows that nothing has run: a script
+    // can end with 126 or 127 after it has done its work.
     let job = job.inspect_err(|_| guard.cancel_min_hold())?;
     let mut supervisor = Supervisor { job, guard: &guard, signals, grace: args.grace() };
     let mut outcome = supervisor.watch().await;
@@ -366,10 +372,6 @@ async fn run_holding(
              them, or pass --stop-leftovers",
             supervisor.process_names()
         ));
-    }
-    if matches!(status.code(), Some(126 | 127)) {
-        // The command could not be executed.
-        guard.cancel_min_hold();
     }
     drop(supervisor);
     match guard.release().await {

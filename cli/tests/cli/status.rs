@@ -2,8 +2,10 @@
 
 use std::io::{BufRead, BufReader};
 use std::process::Command;
+use std::sync::Once;
 
-use leasehold_tests::{Server, binary, programs, servers, urls};
+use leasehold_tests::relay::Relay;
+use leasehold_tests::{Server, binary, ms, programs, servers, urls};
 
 use crate::run::{finish, run};
 
@@ -38,7 +40,6 @@ fn a_minimum_hold_outlasts_run_and_status_shows_it() {
         let servers = [Server::start_program(program)];
         let options = ["--no-wait", "--min-hold", "1h"];
         assert_eq!(finish(run(&servers, &["--min-hold", "25h"], &["true"])).0, 2);
-        assert_eq!(finish(run(&servers, &options, &["/no/such/program"])).0, 127);
         let folder = tempfile::tempdir().unwrap();
         let mut first = run(&servers, &options, &["false"]);
         first.env("LEASEHOLD_RECORD", folder.path());
@@ -71,4 +72,40 @@ fn the_prefix_names_the_counter() {
     assert_eq!(finish(run(&servers, &["--fenced", "--internal-prefix", "shop:"], &["true"])).0, 0);
     assert_eq!(servers[0].query::<Vec<String>>(&["KEYS", "*"]), ["shop:fencing"]);
     assert_eq!(finish(run(&servers, &["--fenced", "--internal-prefix", ""], &["true"])).0, 2);
+}
+
+#[test]
+fn no_exit_code_cancels_a_minimum_hold() {
+    for (script, code) in [("echo WORK; /no/such/program", 127), ("echo WORK; /dev/null", 126)] {
+        let servers = servers(1);
+        let options = ["--no-wait", "--min-hold", "1h"];
+        assert_eq!(finish(run(&servers, &options, &["sh", "-c", script])).0, code);
+        assert_eq!(finish(run(&servers, &options, &["true"])).0, 73);
+    }
+}
+
+#[test]
+fn status_waits_for_a_server_that_is_still_connecting() {
+    let servers = servers(3);
+    servers[1..].iter().for_each(|server| server.query(&["SET", "k", "data"]));
+    let delay = Once::new();
+    let slow =
+        Relay::start(&servers[2], move |_| delay.call_once(|| std::thread::sleep(ms(1_000))));
+    let mut command = Command::new(binary());
+    command.args(["status", "--key", "k", "--node-timeout", "7s", "--connect-timeout", "30s"]);
+    for url in [servers[0].url(), servers[1].url(), slow.url()] {
+        command.args(["--node", &url]);
+    }
+    assert_eq!(finish(command), (73, String::new()));
+}
+
+#[test]
+fn with_ordered_commands_a_token_is_counted_only_once() {
+    for (options, calls) in [(&["--fenced"][..], 2), (&["--fenced", "--ordered-commands"], 1)] {
+        let servers = servers(1);
+        let options = [options, &["--ttl", "30s", "--node-timeout", "7s"]].concat();
+        assert_eq!(finish(run(&servers, &options, &["true"])), (0, String::new()));
+        let stats: String = servers[0].query(&["INFO", "commandstats"]);
+        assert!(stats.contains(&format!("cmdstat_xadd:calls={calls},")), "{stats}");
+    }
 }
