@@ -129,7 +129,11 @@ impl User {
                 let denied = arguments.iter().skip(1).find(|name| !permitted(name));
                 denied.map_or(Ok(()), |name| Err(Denied::Channel(name)))
             }
-            Access::Key | Access::Keys | Access::CountedKeys { .. } => {
+            Access::Key
+            | Access::Keys
+            | Access::KeysAndTimeout
+            | Access::KeysAndValues
+            | Access::CountedKeys { .. } => {
                 let denied =
                     command.access.keys(arguments).find(|key| !matches_any(&self.keys, key));
                 denied.map_or(Ok(()), |key| Err(Denied::Key(key)))

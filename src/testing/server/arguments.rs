@@ -1,5 +1,7 @@
 //! Arguments that several commands have in common: integers, options, times of expiry and patterns.
 
+use std::ops::Range;
+
 use super::errors;
 use super::reply::Text;
 
@@ -22,6 +24,15 @@ pub(super) fn parse_integer(text: &[u8]) -> Option<i64> {
 
 pub(super) fn integer(text: &[u8]) -> Result<i64, Text> {
     parse_integer(text).ok_or(errors::NOT_AN_INTEGER)
+}
+
+/// The indices from `first` to `last` that are below `length`. Negative ones count from the end.
+pub(super) fn index_range(first: i64, last: i64, length: usize) -> Range<usize> {
+    let length = length as i64;
+    let from_start = |index: i64| if index < 0 { index + length } else { index };
+    let start = from_start(first).clamp(0, length);
+    let end = from_start(last).saturating_add(1).clamp(start, length);
+    start as usize..end as usize
 }
 
 /// Whether an argument is this option, in whatever case.

@@ -8,8 +8,8 @@ use super::errors;
 use super::reply::{Reply, Shape, Text};
 use super::version::{Since, Version};
 use super::{
-    Server, clients, expiry, hashes, info, keys, pubsub, scripts, streams, strings, tracking,
-    transactions,
+    Server, blocking, clients, expiry, hashes, info, keys, lists, pubsub, scripts, streams,
+    strings, tracking, transactions,
 };
 
 pub(super) struct Command {
@@ -24,7 +24,7 @@ pub(super) struct Command {
     pub(super) access: Access,
     since: Since,
     pub(super) run: Run,
-    pub(super) shape: Shape,
+    shape: Shape,
 }
 
 /// What a command does.
@@ -45,6 +45,10 @@ pub(super) enum Access {
     Key,
     /// All arguments are keys.
     Keys,
+    /// All arguments but the last are keys.
+    KeysAndTimeout,
+    /// Keys and values alternate.
+    KeysAndValues,
     /// The number of keys, then the keys, of which there is one in every `step` arguments.
     CountedKeys {
         count_at: usize,
@@ -61,6 +65,8 @@ impl Access {
             Access::Nothing | Access::Channel | Access::Channels | Access::Patterns => (1, 1, 0),
             Access::Key => (1, 1, 1),
             Access::Keys => (1, 1, usize::MAX),
+            Access::KeysAndTimeout => (1, 1, arguments.len().saturating_sub(2)),
+            Access::KeysAndValues => (1, 2, usize::MAX),
             Access::CountedKeys { count_at, step } => {
                 let rest = arguments.len().saturating_sub(count_at + 1);
                 let count = arguments.get(count_at).and_then(|count| parse_integer(count));
@@ -102,6 +108,7 @@ pub(super) mod flag {
     pub(in super::super) const TRANSACTION: u32 = 1 << 19;
     pub(in super::super) const SCRIPTING: u32 = 1 << 20;
     pub(in super::super) const BLOCKING: u32 = 1 << 21;
+    pub(in super::super) const LIST: u32 = 1 << 22;
 }
 use flag::*;
 
@@ -117,13 +124,14 @@ pub(super) fn category(name: &str) -> Option<impl Fn(&Command) -> bool + use<>> 
         "keyspace" => (KEYSPACE, true),
         "string" => (STRING, true),
         "hash" => (HASH, true),
+        "list" => (LIST, true),
         "stream" => (STREAM, true),
         "pubsub" => (PUBSUB, true),
         "connection" => (CONNECTION, true),
         "transaction" => (TRANSACTION, true),
         "scripting" => (SCRIPTING, true),
         "blocking" => (BLOCKING, true),
-        "set" | "sortedset" | "list" | "bitmap" | "hyperloglog" | "geo" => (0, true),
+        "set" | "sortedset" | "bitmap" | "hyperloglog" | "geo" => (0, true),
         _ => return None,
     };
     Some(move |command: &Command| (command.flags & flags != 0) == expected)
@@ -147,6 +155,12 @@ impl Command {
 
     pub(super) fn is_in(&self, version: Version) -> bool {
         version.has(self.since)
+    }
+
+    /// The shape of its reply to these arguments.
+    pub(super) fn shape(&self, arguments: &[&[u8]]) -> Shape {
+        let pops_several = arguments.len() > 2 && matches!(self.name, "lpop" | "rpop");
+        if pops_several { Shape::Array } else { self.shape }
     }
 
     fn has_subcommands(&self) -> bool {
@@ -207,6 +221,10 @@ pub(super) static COMMANDS: &[Command] = &[
     command("acl|whoami", 2, LOADING | STALE | NO_SCRIPT, Nothing, Answer(clients::whoami)),
     command("asking", 1, CONNECTION | FAST, Nothing, Answer(clients::asking)),
     command("auth", -2, CLIENT | FAST | BUSY | NO_AUTH, Nothing, Answer(clients::auth)),
+    command("blpop", -3, WRITE | LIST | BLOCKING, KeysAndTimeout, Answer(blocking::pop))
+        .shaped(Shape::Array),
+    command("brpop", -3, WRITE | LIST | BLOCKING, KeysAndTimeout, Answer(blocking::pop))
+        .shaped(Shape::Array),
     command("client", -2, 0, Nothing, Run::Subcommands),
     command("client|getname", 2, CLIENT, Nothing, Answer(clients::get_name))
         .later(Since::VALKEY_9_1, BUSY),
@@ -259,6 +277,7 @@ pub(super) static COMMANDS: &[Command] = &[
     command("flushdb", -1, WRITE | DANGEROUS | KEYSPACE, Nothing, Answer(keys::flushdb)),
     command("get", 2, READ | FAST | STRING, Key, Answer(strings::get)),
     command("getdel", 2, WRITE | FAST | STRING, Key, Answer(strings::getdel)),
+    command("getrange", 4, READ | STRING, Key, Answer(strings::getrange)),
     command("getset", 3, WRITE | DENY_OOM | FAST | STRING, Key, Answer(strings::getset)),
     command("hdel", -3, WRITE | FAST | HASH, Key, Answer(hashes::hdel)),
     command("hello", -1, CLIENT | FAST | BUSY | NO_AUTH, Nothing, Answer(clients::hello))
@@ -275,7 +294,12 @@ pub(super) static COMMANDS: &[Command] = &[
     command("info", -1, DANGEROUS | LOADING | STALE, Nothing, Answer(info::info))
         .shaped(Shape::Verbatim),
     command("keys", 2, READ | DANGEROUS | KEYSPACE, Nothing, Answer(keys::keys)),
+    command("llen", 2, READ | FAST | LIST, Key, Answer(lists::llen)),
+    command("lpop", -2, WRITE | FAST | LIST, Key, Answer(lists::lpop)),
+    command("lpush", -3, WRITE | DENY_OOM | FAST | LIST, Key, Answer(lists::lpush)),
+    command("lrange", 4, READ | LIST, Key, Answer(lists::lrange)),
     command("mget", -2, READ | FAST | STRING, Keys, Answer(strings::mget)),
+    command("mset", -3, WRITE | DENY_OOM | STRING, KeysAndValues, Answer(strings::mset)),
     command(
         "msetex",
         -4,
@@ -284,6 +308,7 @@ pub(super) static COMMANDS: &[Command] = &[
         Answer(strings::msetex),
     )
     .since(Since::MSETEX),
+    command("msetnx", -3, WRITE | DENY_OOM | STRING, KeysAndValues, Answer(strings::msetnx)),
     command("multi", 1, MULTI, Nothing, Answer(transactions::multi)),
     command("persist", 2, WRITE | FAST | KEYSPACE, Key, Answer(expiry::persist)),
     command("pexpire", -3, WRITE | FAST | KEYSPACE, Key, Answer(expiry::pexpire)),
@@ -310,6 +335,8 @@ pub(super) static COMMANDS: &[Command] = &[
         Answer(clients::reset),
     ),
     command("role", 1, ADMIN | FAST | LOADING | STALE | NO_SCRIPT, Nothing, Answer(info::role)),
+    command("rpop", -2, WRITE | FAST | LIST, Key, Answer(lists::rpop)),
+    command("rpush", -3, WRITE | DENY_OOM | FAST | LIST, Key, Answer(lists::rpush)),
     command("scan", -2, READ | KEYSPACE, Nothing, Answer(keys::scan)),
     command("script", -2, 0, Nothing, Run::Subcommands),
     command("script|exists", -3, SCRIPTING | NO_SCRIPT, Nothing, Answer(scripts::exists))

@@ -35,7 +35,7 @@ pub(super) struct Connection {
     /// The replication offset after its last write.
     pub(super) offset: u64,
     pub(super) wait: Option<Wait>,
-    /// The beginning of a request, or the requests behind a `WAIT`.
+    /// The beginning of a request, or the requests behind one that blocks.
     pub(super) inbox: Vec<u8>,
     pub(super) outbox: Vec<u8>,
     /// Messages that follow the reply to the command that is running.

@@ -21,7 +21,10 @@ impl Server {
         };
         let mut at = 0;
         let mut arguments = Vec::with_capacity(8);
-        while connection.is_open && connection.wait.is_none() {
+        while connection.is_open
+            && connection.wait.is_none()
+            && !self.blocked.contains(connection.id)
+        {
             match request::parse(&input[at..], &mut arguments) {
                 Ok(None) => break,
                 Ok(Some(length)) => at += length,
@@ -55,17 +58,14 @@ impl Server {
                 transactions::queue(self, connection, command, arguments);
                 connection.outbox.extend_from_slice(b"+QUEUED\r\n");
             }
-            Ok(command) if command.name == "wait" => {
-                connection.wait = self.blocking_wait(connection, arguments);
-                match connection.wait {
-                    Some(_) => {
-                        self.count_call(command);
-                        self.note_command(connection, command, arguments, Caller::Client);
-                    }
-                    None => self.execute(connection, command, arguments),
+            Ok(command) => {
+                if command.is(flag::BLOCKING) && self.block(connection, command, arguments) {
+                    self.count_call(command);
+                    self.note_command(connection, command, arguments, Caller::Client);
+                } else {
+                    self.execute(connection, command, arguments);
                 }
             }
-            Ok(command) => self.execute(connection, command, arguments),
             Err(error) => {
                 let error = self.refuse(connection, arguments, error);
                 write(connection, &Reply::Error(error), Shape::Plain);
@@ -75,6 +75,22 @@ impl Server {
             connection.offset = self.offset();
         }
         connection.outbox.append(&mut connection.after_reply);
+        self.answer_blocked();
+    }
+
+    /// Blocks a connection in a command. Returns `false` if that is answered at once.
+    fn block(
+        &mut self,
+        connection: &mut Connection,
+        command: &Command,
+        arguments: &[&[u8]],
+    ) -> bool {
+        if command.name == "wait" {
+            connection.wait = self.blocking_wait(connection, arguments);
+            connection.wait.is_some()
+        } else {
+            self.block_in_pop(connection, arguments)
+        }
     }
 
     /// Runs a command and writes its reply.
@@ -99,7 +115,7 @@ impl Server {
             self.note_command(connection, command, arguments, Caller::Client);
         }
         let Some(result) = result else { return };
-        write(connection, &result.unwrap_or_else(Reply::Error), command.shape);
+        write(connection, &result.unwrap_or_else(Reply::Error), command.shape(arguments));
         self.note_changes(Some(connection.id));
     }
 
@@ -217,7 +233,10 @@ impl Server {
         let product = self.version.product();
         let command = find(arguments, self.version).map_err(|why| match why {
             NotFound::Arity { .. } => in_script::wrong_arity(product),
-            NotFound::Command | NotFound::Subcommand { .. } => in_script::unknown_command(product),
+            NotFound::Command => {
+                in_script::unknown_command(product, arguments.get(..1).unwrap_or_default())
+            }
+            NotFound::Subcommand { .. } => in_script::unknown_command(product, &arguments[..2]),
         })?;
         if command.is(flag::NO_SCRIPT) {
             return Err(in_script::not_allowed(self.version));

@@ -56,6 +56,12 @@ pub(super) const NO_REPLICAS: Text = constant("NOREPLICAS Not enough good replic
 
 pub(super) const TIMEOUT_NOT_AN_INTEGER: Text =
     constant("ERR timeout is not an integer or out of range");
+pub(super) const TIMEOUT_NOT_A_FLOAT: Text = constant("ERR timeout is not a float or out of range");
+pub(super) const TIMEOUT_OUT_OF_RANGE: Text = constant("ERR timeout is out of range");
+pub(super) const NOT_POSITIVE: Text = constant("ERR value is out of range, must be positive");
+pub(super) const UNBLOCKED: Text = constant(
+    "UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)",
+);
 pub(super) const NEGATIVE_TIMEOUT: Text = constant("ERR timeout is negative");
 
 pub(super) const NESTED_MULTI: Text = constant("ERR MULTI calls can not be nested");
@@ -235,13 +241,15 @@ pub(super) fn hello_without_auth(version: Version) -> Text {
 
 /// Errors of commands that scripts call.
 pub(super) mod in_script {
-    use super::{Product, Since, Text, Version, constant};
+    use super::{Product, Since, Text, Version, constant, error, quoted};
 
-    pub(in super::super) fn unknown_command(product: Product) -> Text {
-        match product {
-            Product::Redis => constant("ERR Unknown Redis command called from script"),
-            Product::Valkey => constant("ERR Unknown command called from script"),
-        }
+    /// Real servers do not name the command. Here the script may be right and the server lacking.
+    pub(in super::super) fn unknown_command(product: Product, name: &[&[u8]]) -> Text {
+        let start = match product {
+            Product::Redis => "ERR Unknown Redis command called from script",
+            Product::Valkey => "ERR Unknown command called from script",
+        };
+        error(format!("{start} (this simulated server has no '{}')", quoted(&name.join(&b' '))))
     }
 
     pub(in super::super) fn wrong_arity(product: Product) -> Text {

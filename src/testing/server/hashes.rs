@@ -18,7 +18,7 @@ fn fields<'s>(
     match server.keys.get(connection.database, key) {
         None => Ok(&[]),
         Some(Value::Hash(fields)) => Ok(fields),
-        Some(Value::String(_) | Value::Stream(_)) => Err(errors::WRONG_TYPE),
+        Some(Value::String(_) | Value::List(_) | Value::Stream(_)) => Err(errors::WRONG_TYPE),
     }
 }
 
@@ -54,7 +54,9 @@ fn update(
             let (reply, is_changed) = change(fields)?;
             (reply, is_changed, fields.is_empty())
         }
-        Some(Value::String(_) | Value::Stream(_)) => return Err(errors::WRONG_TYPE),
+        Some(Value::String(_) | Value::List(_) | Value::Stream(_)) => {
+            return Err(errors::WRONG_TYPE);
+        }
     };
     if is_empty {
         server.keys.remove(database, key);

@@ -75,6 +75,10 @@ impl Server {
         )
     }
 
+    fn cluster_section(&self) -> String {
+        format!("# Cluster\r\ncluster_enabled:{}\r\n", u8::from(self.slots.is_some()))
+    }
+
     fn keyspace_section(&self) -> String {
         let database = |database| {
             let expires = self.keys.iter(database).filter(|(.., at_ms)| at_ms.is_some()).count();
@@ -87,11 +91,12 @@ impl Server {
 }
 
 /// The sections in the order in which they are written.
-const SECTIONS: [(&str, fn(&Server) -> String); 5] = [
+const SECTIONS: [(&str, fn(&Server) -> String); 6] = [
     ("server", Server::server_section),
     ("memory", Server::memory_section),
     ("persistence", Server::persistence_section),
     ("replication", Server::replication_section),
+    ("cluster", Server::cluster_section),
     ("keyspace", Server::keyspace_section),
 ];
 

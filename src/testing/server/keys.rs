@@ -28,6 +28,7 @@ fn type_of(value: &Value) -> &'static str {
     match value {
         Value::String(_) => "string",
         Value::Hash(_) => "hash",
+        Value::List(_) => "list",
         Value::Stream(_) => "stream",
     }
 }

@@ -1,6 +1,6 @@
 //! The keys of all databases, their expiry, and who wants to know about changes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::errors;
 use super::reply::Text;
@@ -13,6 +13,8 @@ pub(super) enum Value {
     String(Vec<u8>),
     /// Fields in the order in which they were added, as Redis keeps them in small hashes.
     Hash(Vec<(Vec<u8>, Vec<u8>)>),
+    /// Never empty between commands.
+    List(VecDeque<Vec<u8>>),
     Stream(Stream),
 }
 
@@ -79,7 +81,7 @@ impl Keyspace {
         match self.get(database, key) {
             None => Ok(None),
             Some(Value::String(value)) => Ok(Some(value)),
-            Some(Value::Hash(_) | Value::Stream(_)) => Err(errors::WRONG_TYPE),
+            Some(Value::Hash(_) | Value::List(_) | Value::Stream(_)) => Err(errors::WRONG_TYPE),
         }
     }
 

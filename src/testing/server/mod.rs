@@ -19,6 +19,7 @@
 
 mod acl;
 mod arguments;
+mod blocking;
 mod changes;
 mod clients;
 mod clock;
@@ -31,6 +32,7 @@ mod hashes;
 mod info;
 mod keys;
 mod keyspace;
+mod lists;
 mod own_scripts;
 mod pubsub;
 mod replication;
@@ -59,6 +61,7 @@ pub use request::parse as parse_request;
 pub use scripts::{Script, ScriptContext, ScriptEngine};
 pub use version::{Product, Version};
 
+use blocking::Blocked;
 use connection::Connection;
 use keyspace::{DATABASES, Keyspace, Value};
 use replication::Replication;
@@ -153,6 +156,7 @@ pub struct Server {
     connections: BTreeMap<ConnectionId, Box<Connection>>,
     /// Connections with output, and those that were closed.
     ready: BTreeSet<ConnectionId>,
+    blocked: Blocked,
     trackers: BTreeMap<ConnectionId, Tracker>,
     scripts: ScriptCache,
     /// How often each command has run.
@@ -208,6 +212,7 @@ impl Server {
             replication: Replication::default(),
             connections: BTreeMap::new(),
             ready: BTreeSet::new(),
+            blocked: Blocked::default(),
             trackers: BTreeMap::new(),
             scripts: ScriptCache::new(scripts),
             calls: BTreeMap::new(),
@@ -240,6 +245,12 @@ impl Server {
     /// complete command.
     pub fn receive(&mut self, now: Duration, id: ConnectionId, bytes: &[u8]) {
         self.set_time(now);
+        self.answer_blocked();
+        self.serve(id, bytes);
+        self.resume_answered();
+    }
+
+    fn serve(&mut self, id: ConnectionId, bytes: &[u8]) {
         // Taken out, so that commands can change it and the server.
         let Some(mut connection) = self.connections.remove(&id) else { return };
         self.run_requests(&mut connection, bytes);
@@ -278,10 +289,12 @@ impl Server {
 
     // ---- time and faults ---------------------------------------------------------------------
 
-    /// Deletes the keys that have expired at `now`, which notifies connections that track them.
-    /// Otherwise this happens with the next command.
+    /// Deletes the keys that have expired at `now`, which notifies connections that track them, and
+    /// ends each `BLPOP` or `BRPOP` whose timeout is over. Otherwise this happens with the next command.
     pub fn advance(&mut self, now: Duration) {
         self.set_time(now);
+        self.answer_blocked();
+        self.resume_answered();
         self.send_invalidations();
     }
 
@@ -300,6 +313,9 @@ impl Server {
     /// Changes which commands it refuses, until the next call.
     pub fn set_state(&mut self, state: State) {
         self.state = state;
+        if self.is_replica() {
+            self.close_blocked();
+        }
     }
 
     /// Sets the reply, in RESP, to requests that begin with these arguments. They are not run. This
@@ -327,6 +343,7 @@ impl Server {
     pub fn restart(&mut self, now: Duration, keep_data: bool) {
         self.connections.clear();
         self.ready.clear();
+        self.blocked = Blocked::default();
         self.trackers.clear();
         if !keep_data || self.version.has(Since::REDIS_7) {
             self.scripts.clear();
@@ -359,7 +376,7 @@ impl Server {
                 name,
                 value: match value {
                     Value::String(value) => Some(value),
-                    Value::Hash(_) | Value::Stream(_) => None,
+                    Value::Hash(_) | Value::List(_) | Value::Stream(_) => None,
                 },
                 ttl: expires_ms
                     .map(|at_ms| Duration::from_millis(u64::try_from(at_ms - now_ms).unwrap_or(0))),
@@ -407,6 +424,7 @@ impl Server {
         connection.patterns.clear();
         connection.transaction = None;
         self.untrack(connection.id);
+        self.blocked.remove(connection.id);
     }
 
     /// Calls `visit` with every open connection but the one whose command is running. It may write

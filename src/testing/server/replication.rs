@@ -70,6 +70,7 @@ impl Server {
     /// Like Redis, it closes the connections that are blocked.
     pub(in crate::testing) fn become_replica(&mut self) {
         self.replication.is_replica = true;
+        self.close_blocked();
         let blocked = self.connections.values_mut().filter_map(|it| it.wait.take().map(|_| it.id));
         for id in Vec::from_iter(blocked) {
             self.close(id);

@@ -1,6 +1,8 @@
 //! Commands on strings, which are what most locks are.
 
-use super::arguments::{TimeOption, integer, is};
+use std::slice::ChunksExact;
+
+use super::arguments::{TimeOption, index_range, integer, is};
 use super::connection::Connection;
 use super::keyspace::Value;
 use super::reply::{Reply, Text};
@@ -86,6 +88,21 @@ pub(super) fn mget(
         value.map_or(Reply::Nil, Reply::optional)
     };
     Ok(Reply::Array(arguments[1..].iter().map(value).collect()))
+}
+
+pub(super) fn getrange(
+    server: &mut Server,
+    connection: &mut Connection,
+    arguments: &[&[u8]],
+) -> Result<Reply, Text> {
+    let (first, last) = (integer(arguments[2])?, integer(arguments[3])?);
+    let value = server.keys.string(connection.database, arguments[1])?.unwrap_or_default();
+    if last < first && first < 0 {
+        return Ok(Reply::bulk(""));
+    }
+    // Unlike in a list, an end before the beginning stands for the first byte.
+    let last = last.max(-(value.len() as i64));
+    Ok(Reply::bulk(&value[index_range(first, last, value.len())]))
 }
 
 pub(super) fn set(
@@ -180,6 +197,37 @@ pub(super) fn getdel(
     let old = Reply::optional(server.keys.string(database, key)?);
     server.keys.remove(database, key);
     Ok(old)
+}
+
+pub(super) fn mset(
+    server: &mut Server,
+    connection: &mut Connection,
+    arguments: &[&[u8]],
+) -> Result<Reply, Text> {
+    for pair in pairs(arguments, "mset")? {
+        server.keys.set(connection.database, pair[0], Value::String(pair[1].to_vec()), None);
+    }
+    Ok(Reply::OK)
+}
+
+pub(super) fn msetnx(
+    server: &mut Server,
+    connection: &mut Connection,
+    arguments: &[&[u8]],
+) -> Result<Reply, Text> {
+    let database = connection.database;
+    let are_missing =
+        pairs(arguments, "msetnx")?.all(|pair| !server.keys.contains(database, pair[0]));
+    if are_missing {
+        mset(server, connection, arguments)?;
+    }
+    Ok(Reply::boolean(are_missing))
+}
+
+/// The keys of a command, each with its value.
+fn pairs<'a>(arguments: &'a [&'a [u8]], command: &str) -> Result<ChunksExact<'a, &'a [u8]>, Text> {
+    let pairs = arguments[1..].chunks_exact(2);
+    if pairs.remainder().is_empty() { Ok(pairs) } else { Err(errors::wrong_arity(command)) }
 }
 
 pub(super) fn msetex(

@@ -8,6 +8,8 @@ pub struct Version {
     product: Product,
     /// Major, minor and patch.
     number: (u8, u8, u8),
+    /// See [`Version::with_conditional_commands`].
+    has_conditional_commands: bool,
 }
 
 /// A server program.
@@ -24,28 +26,38 @@ pub enum Product {
 pub(super) struct Since {
     redis: (u8, u8, u8),
     valkey: (u8, u8, u8),
+    /// Whether [`Version::with_conditional_commands`] adds it to other versions.
+    is_conditional_command: bool,
 }
 
 const NEVER: (u8, u8, u8) = (u8::MAX, 0, 0);
 
 impl Since {
-    pub(super) const ALWAYS: Since = Since { redis: (0, 0, 0), valkey: (0, 0, 0) };
+    pub(super) const ALWAYS: Since = Since::new((0, 0, 0), (0, 0, 0));
     /// Scripts are lost when the process ends, and are not sent to replicas.
-    pub(super) const REDIS_7: Since = Since { redis: (7, 0, 0), valkey: (0, 0, 0) };
+    pub(super) const REDIS_7: Since = Since::new((7, 0, 0), (0, 0, 0));
     /// Also of the wording that Valkey inherited.
-    pub(super) const REDIS_7_2: Since = Since { redis: (7, 2, 0), valkey: (0, 0, 0) };
-    pub(super) const SET_IFEQ: Since = Since { redis: (8, 4, 0), valkey: (8, 1, 0) };
-    pub(super) const DELEX: Since = Since { redis: (8, 4, 0), valkey: NEVER };
-    pub(super) const DELIFEQ: Since = Since { redis: NEVER, valkey: (9, 0, 0) };
-    pub(super) const MSETEX: Since = Since { redis: (8, 4, 0), valkey: (9, 1, 0) };
+    pub(super) const REDIS_7_2: Since = Since::new((7, 2, 0), (0, 0, 0));
+    pub(super) const SET_IFEQ: Since = Since::new((8, 4, 0), (8, 1, 0)).conditional_command();
+    pub(super) const DELEX: Since = Since::new((8, 4, 0), NEVER).conditional_command();
+    pub(super) const DELIFEQ: Since = Since::new(NEVER, (9, 0, 0)).conditional_command();
+    pub(super) const MSETEX: Since = Since::new((8, 4, 0), (9, 1, 0));
     /// Active expiry deletes a key in the last millisecond of its TTL.
-    pub(super) const EARLY_EXPIRY: Since = Since { redis: (8, 0, 0), valkey: NEVER };
-    pub(super) const SHORT_UNKNOWN_COMMAND: Since = Since { redis: (8, 4, 0), valkey: NEVER };
+    pub(super) const EARLY_EXPIRY: Since = Since::new((8, 0, 0), NEVER);
+    pub(super) const SHORT_UNKNOWN_COMMAND: Since = Since::new((8, 4, 0), NEVER);
     /// Also in late patches of earlier versions.
-    pub(super) const SUBSCRIBE_DENIED_BY_OOM: Since = Since { redis: (8, 6, 3), valkey: NEVER };
+    pub(super) const SUBSCRIBE_DENIED_BY_OOM: Since = Since::new((8, 6, 3), NEVER);
     /// A connection that tracks keys gets the message about its own `FLUSHALL` before the reply.
-    pub(super) const FLUSH_BEFORE_REPLY: Since = Since { redis: (8, 0, 0), valkey: NEVER };
-    pub(super) const VALKEY_9_1: Since = Since { redis: NEVER, valkey: (9, 1, 0) };
+    pub(super) const FLUSH_BEFORE_REPLY: Since = Since::new((8, 0, 0), NEVER);
+    pub(super) const VALKEY_9_1: Since = Since::new(NEVER, (9, 1, 0));
+
+    const fn new(redis: (u8, u8, u8), valkey: (u8, u8, u8)) -> Since {
+        Since { redis, valkey, is_conditional_command: false }
+    }
+
+    const fn conditional_command(self) -> Since {
+        Since { is_conditional_command: true, ..self }
+    }
 }
 
 impl Version {
@@ -62,7 +74,14 @@ impl Version {
 
     /// Any other version.
     pub const fn new(product: Product, major: u8, minor: u8, patch: u8) -> Version {
-        Version { product, number: (major, minor, patch) }
+        Version { product, number: (major, minor, patch), has_conditional_commands: false }
+    }
+
+    /// Adds `SET IFEQ`, `DELEX` and `DELIFEQ`. No real server has all three, but one that does serves
+    /// libraries for either product.
+    #[must_use]
+    pub const fn with_conditional_commands(self) -> Version {
+        Version { has_conditional_commands: true, ..self }
     }
 
     pub(super) fn has(self, feature: Since) -> bool {
@@ -70,7 +89,7 @@ impl Version {
             Product::Redis => feature.redis,
             Product::Valkey => feature.valkey,
         };
-        self.number >= since
+        self.number >= since || (self.has_conditional_commands && feature.is_conditional_command)
     }
 
     /// `UNSUBSCRIBE` without a subscription is an error only here.
