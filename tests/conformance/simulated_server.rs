@@ -1,6 +1,8 @@
 //! Compares the server of `leasehold::testing` with real ones: random commands must give the same
 //! bytes on every connection.
 
+mod scenarios;
+
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::io::{ErrorKind, Read, Write};
@@ -51,7 +53,10 @@ const COMMANDS: &[&str] = &[
     "get K",
     "getset K V",
     "getdel K",
+    "getrange K R R",
     "mget K K",
+    "mset K V K V",
+    "msetnx K V K V",
     "msetex 2 K V K V O",
     "msetex N K V",
     "del K K",
@@ -92,6 +97,14 @@ const COMMANDS: &[&str] = &[
     "hincrby K F N",
     "hlen K",
     "hgetall K",
+    "lpush K V V",
+    "rpush K V V V",
+    "lpop K",
+    "lpop K N",
+    "rpop K",
+    "rpop K R",
+    "llen K",
+    "lrange K R R",
     "xadd K * F V",
     "xadd K I F V F V",
     "xadd K maxlen N I F V",
@@ -158,6 +171,7 @@ fn words(kind: &str) -> &'static [&'static str] {
         "E" => &["NX", "XX", "GT", "LT", "x"],
         "T" => &["1", "2", "10", "1000", "60000"],
         "N" => &["0", "1", "-1", "7", "3000000000000", "9223372036854775807", "01", "x", ""],
+        "R" => &["0", "1", "2", "-1", "-2", "-7", "-9", "9223372036854775807", "x"],
         "I" => &["*", "5", "5-1", "5-*", "9-9", "+", "-", "0-0", "x", "3000000000000"],
         _ => &[],
     }
