@@ -17,7 +17,9 @@ pub(crate) fn wrapped(text: &str, indent: usize) -> String {
         }
     });
     let options = textwrap::Options::new(WIDTH).subsequent_indent(&indent).word_splitter(splitter);
-    textwrap::fill(text, options)
+    let Some((first, rest)) = text.split_once('\n') else { return textwrap::fill(text, options) };
+    // The library measures the line after a break with the initial indent.
+    textwrap::fill(first, &options) + "\n" + &textwrap::fill(rest, options.initial_indent(&indent))
 }
 
 /// `text` on one line, with an escape like `\u001b` for each character that would control the
@@ -34,15 +36,25 @@ pub(crate) fn printable_lines(text: &str) -> String {
 /// A path as one word of a command that can be copied into a shell.
 pub(crate) fn shell_word(path: &std::path::Path) -> String {
     let path = printable(&path.to_string_lossy());
-    let path = if path.starts_with('-') { format!("./{path}") } else { path };
-    shlex::try_quote(&path).map_or_else(|_| path.clone(), Into::into)
+    if path.starts_with('-') { shell_argument(&format!("./{path}")) } else { shell_argument(&path) }
+}
+
+/// Like [`shell_word`], for any argument: an option or a script stays as it is.
+pub(crate) fn shell_argument(text: &str) -> String {
+    let escaped = printable(text);
+    if escaped != text {
+        // In these quotes, bash and zsh turn the escapes back into their characters.
+        return format!("$'{}'", printable(&text.replace('\\', "\\\\").replace('\'', "\\'")));
+    }
+    shlex::try_quote(text).map_or(escaped, Into::into)
 }
 
 fn escaped(text: &str, kept: &[char]) -> String {
     let mut escaped = String::with_capacity(text.len());
     for character in text.chars() {
         let reorders = matches!(character, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-        if (character.is_control() || reorders) && !kept.contains(&character) {
+        let breaks_xml = matches!(character, '\u{fffe}' | '\u{ffff}');
+        if (character.is_control() || reorders || breaks_xml) && !kept.contains(&character) {
             escaped += &format!("\\u{:04x}", u32::from(character));
         } else {
             escaped.push(character);

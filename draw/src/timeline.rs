@@ -132,9 +132,19 @@ fn draw_row(row: &TimelineRow, top: f64, x: impl Fn(f64) -> f64) -> Group {
     group
 }
 
+/// Also escapes the characters that XML forbids, and those that change the direction of writing.
 fn shortened(text: &str, columns: usize) -> String {
+    let escape = |it: char| {
+        let reorders = matches!(it, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+        if it.is_control() || reorders || matches!(it, '\u{fffe}' | '\u{ffff}') {
+            format!("\\u{:04x}", u32::from(it))
+        } else {
+            it.to_string()
+        }
+    };
+    let text: String = text.chars().map(escape).collect();
     if text.chars().count() <= columns {
-        return text.to_owned();
+        return text;
     }
     text.chars().take(columns.saturating_sub(1)).chain(['\u{2026}']).collect()
 }

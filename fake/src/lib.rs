@@ -5,11 +5,16 @@
 //! which clients send like any other, causes faults. [`LockReport`] tells who held which lock when.
 
 mod commands;
-mod history;
+mod delays;
 mod lua;
+mod observer;
 mod report;
 mod servers;
+mod summary;
 
 pub use lua::LuaScripts;
-pub use report::{KeyLeft, LateRenewal, LeaseEnd, LeaseReport, LockReport, NodeLease, Overlap};
+pub use report::{
+    Finding, KeyLeft, LateRenewal, LeaseEnd, LeaseReport, LockReport, NodeLease, Overlap, Step,
+    Unclassified,
+};
 pub use servers::{Servers, StartError};

@@ -1,11 +1,7 @@
 //! The report: leases, and what went wrong with them.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
-
+use leasehold_history::{Cause, Meaning};
 use serde::Serialize;
-
-use crate::history::{History, Lease, Lock, LockName, Stray};
 
 /// Who has held which lock when, in milliseconds since the start of the servers.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -22,6 +18,16 @@ pub struct LockReport {
     pub late_renewals: Vec<LateRenewal>,
     /// The keys of locks that are still stored.
     pub keys_left: Vec<KeyLeft>,
+    /// What went wrong, for each cause and key. The worst cause comes first.
+    pub findings: Vec<Finding>,
+    /// Commands on locks whose effect is not known.
+    pub unclassified: Vec<Unclassified>,
+    /// Locks that were used on only one of several servers, which then decides alone.
+    pub locks_on_one_node: Vec<String>,
+    /// Leases that were not followed to their end, because too many were held at once.
+    pub forgotten: u64,
+    /// How many commands of clients the servers have run.
+    pub requests: u64,
 }
 
 /// A client has stored its token under the key of a lock.
@@ -35,7 +41,9 @@ pub struct LeaseReport {
     pub held_from_ms: Option<f64>,
     /// When the client released the lock or its TTL was over; `None` if it still holds the lock.
     pub held_until_ms: Option<f64>,
-    /// How it ended.
+    /// When it lost its majority, if that was before its release and the end of its TTL.
+    pub removed_ms: Option<f64>,
+    /// How it ended for its client.
     pub end: LeaseEnd,
     /// How often it was renewed.
     pub renewals: u32,
@@ -83,6 +91,8 @@ pub struct Overlap {
     pub until_ms: Option<f64>,
     /// The last `FAKE` command since the first lease began.
     pub fault: Option<String>,
+    /// Why the first client lost its key, if that is known.
+    pub cause: Option<Cause>,
 }
 
 /// A renewal arrived after the release of the same lease. Some libraries report that another client
@@ -118,127 +128,47 @@ pub struct KeyLeft {
     pub is_released: bool,
 }
 
-fn ms(time: Duration) -> f64 {
-    (time.as_secs_f64() * 10_000.0).round() / 10.0
+/// One cause on one key.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct Finding {
+    /// The key.
+    pub key: String,
+    /// Its database.
+    pub database: u32,
+    /// What went wrong.
+    pub cause: Cause,
+    /// With how many leases.
+    pub count: u64,
+    /// For how many of them the commands prove it.
+    pub seen: u64,
+    /// For how many it is the most likely explanation.
+    pub inferred: u64,
+    /// After an expiry: the longest time for which a holder sent nothing.
+    pub longest_silence_ms: Option<f64>,
+    /// What happened to one of the leases.
+    pub example: Vec<Step>,
 }
 
-fn text(bytes: &[u8]) -> String {
-    String::from_utf8_lossy(bytes).into_owned()
+/// A part of the example of a [`Finding`].
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct Step {
+    /// When it happened.
+    pub at_ms: f64,
+    /// The number of the server.
+    pub node: usize,
+    /// The command without its arguments; empty for the effect of a `FAKE` command.
+    pub command: String,
+    /// What it shows.
+    pub meaning: Meaning,
 }
 
-fn display(lock: &LockName) -> String {
-    match lock {
-        (key, 0) => text(key),
-        (key, database) => format!("{} (database {database})", text(key)),
-    }
-}
-
-impl History {
-    pub(crate) fn report(&self, now: Duration) -> LockReport {
-        let leases = self.locks.iter().flat_map(|(name, lock)| {
-            lock.leases.iter().map(|lease| self.describe_lease(name, lease, now))
-        });
-        let mut leases: Vec<LeaseReport> = leases.collect();
-        let first_ms = |lease: &LeaseReport| lease.stored.first().map_or(0.0, |it| it.from_ms);
-        leases.sort_by(|a, b| first_ms(a).total_cmp(&first_ms(b)));
-        let overlaps = self.overlaps.iter().map(|overlap| {
-            let [first, second] =
-                overlap.leases.map(|index| &self.locks[&overlap.lock].leases[index]);
-            let end = |lease: &Lease| {
-                let promised = lease.promised(self.quorum);
-                lease.released.map_or(promised, |at| at.min(promised))
-            };
-            let until = end(first).min(end(second));
-            Overlap {
-                lock: display(&overlap.lock),
-                holder: text(&first.token),
-                other: text(&second.token),
-                from_ms: ms(overlap.at),
-                until_ms: (until < Duration::MAX).then(|| ms(until)),
-                fault: overlap.fault.clone(),
-            }
-        });
-        LockReport {
-            nodes: self.nodes,
-            at_ms: ms(now),
-            leases,
-            overlaps: overlaps.collect(),
-            late_renewals: self.late_renewals(),
-            keys_left: self
-                .locks
-                .iter()
-                .flat_map(|(name, lock)| keys_left(name, lock, now))
-                .collect(),
-        }
-    }
-
-    fn describe_lease(&self, name: &LockName, lease: &Lease, now: Duration) -> LeaseReport {
-        let promised = lease.promised(self.quorum);
-        let (end, until) = match lease.released {
-            Some(at) if at <= promised => (LeaseEnd::Released, Some(at)),
-            _ if promised <= now => (LeaseEnd::Expired, Some(promised)),
-            _ => (LeaseEnd::Held, None),
-        };
-        let stored = lease.stays.iter().map(|stay| NodeLease {
-            node: stay.node,
-            from_ms: ms(stay.from),
-            until_ms: stay.end.map(ms),
-        });
-        LeaseReport {
-            lock: display(name),
-            holder: text(&lease.token),
-            held_from_ms: lease.held_from.map(ms),
-            held_until_ms: until.filter(|_| lease.held_from.is_some()).map(ms),
-            end,
-            renewals: lease.stays.iter().map(|stay| stay.renewals).max().unwrap_or(0),
-            stored: stored.collect(),
-        }
-    }
-
-    /// One for each lease, with all nodes.
-    fn late_renewals(&self) -> Vec<LateRenewal> {
-        let mut found: BTreeMap<(&LockName, usize), Vec<&Stray>> = BTreeMap::new();
-        for stray in self.strays.iter().filter(|stray| self.is_renewal(&stray.script)) {
-            found.entry((&stray.lock, stray.lease)).or_default().push(stray);
-        }
-        let describe = |((name, lease), strays): ((&LockName, usize), Vec<&Stray>)| {
-            let lease = &self.locks[name].leases[lease];
-            let mut nodes: Vec<usize> = strays.iter().map(|stray| stray.node).collect();
-            nodes.sort_unstable();
-            nodes.dedup();
-            LateRenewal {
-                lock: display(name),
-                holder: text(&lease.token),
-                released_ms: ms(lease.released.unwrap_or_default()),
-                renewed_ms: ms(strays[0].at),
-                nodes,
-                stores_key: strays.iter().any(|stray| stray.stores),
-            }
-        };
-        let mut late: Vec<LateRenewal> = found.into_iter().map(describe).collect();
-        late.sort_by(|a, b| a.renewed_ms.total_cmp(&b.renewed_ms));
-        late
-    }
-}
-
-fn keys_left(name: &LockName, lock: &Lock, now: Duration) -> Vec<KeyLeft> {
-    let mut nodes: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
-    for (node, index) in lock.stored.iter().enumerate() {
-        if let Some(index) = index {
-            nodes.entry(*index).or_default().push(node);
-        }
-    }
-    let describe = |(index, nodes): (usize, Vec<usize>)| {
-        let lease = &lock.leases[index];
-        let stays = lease.stays.iter().filter(|stay| stay.end.is_none());
-        let until = stays.map(|stay| stay.promised).max().unwrap_or_default();
-        KeyLeft {
-            lock: display(name),
-            holder: text(&lease.token),
-            nodes,
-            ttl_ms: (until < Duration::MAX).then(|| ms(until.saturating_sub(now))),
-            is_released: lease.released.is_some(),
-        }
-    };
-    nodes.into_iter().map(describe).collect()
+/// Commands of one kind on the key of a lock, whose effect is not known.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Unclassified {
+    /// The key.
+    pub lock: String,
+    /// The command without its arguments.
+    pub command: String,
+    /// How many there were.
+    pub count: u64,
 }

@@ -11,18 +11,24 @@ use leasehold::testing::server::{
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::task::JoinHandle;
 
-use crate::history::History;
+use crate::delays::Delays;
+use crate::observer::Observer;
 use crate::{LockReport, LuaScripts, commands};
 
 /// How often keys expire without a command, as in Redis.
 const EXPIRY_INTERVAL: Duration = Duration::from_millis(100);
+/// Requests that are read together share one delay, so the delays of a pipeline do not add up.
+const READ_SIZE: usize = 64 << 10;
 
-/// Simulated servers, one at each address. They answer as long as the tokio runtime runs.
+/// Simulated servers, one at each address. They answer until [`stop`](Self::stop), or as long as the
+/// tokio runtime runs.
 #[derive(Debug)]
 pub struct Servers {
     addresses: Vec<SocketAddr>,
     nodes: Arc<Mutex<Nodes>>,
+    tasks: Vec<JoinHandle<()>>,
 }
 
 /// The servers could not be started.
@@ -57,12 +63,12 @@ impl Servers {
         }
         let nodes = Arc::new(Mutex::new(Nodes::new(addresses.len(), seed)?));
         let mut bound = Vec::new();
+        let mut tasks = vec![tokio::spawn(expire(Arc::clone(&nodes)))];
         for (node, (address, listener)) in listeners.into_iter().enumerate() {
-            tokio::spawn(accept(Arc::clone(&nodes), node, listener));
+            tasks.push(tokio::spawn(accept(Arc::clone(&nodes), node, listener)));
             bound.push(address);
         }
-        tokio::spawn(expire(Arc::clone(&nodes)));
-        Ok(Servers { addresses: bound, nodes })
+        Ok(Servers { addresses: bound, nodes, tasks })
     }
 
     /// The addresses of the servers.
@@ -73,6 +79,32 @@ impl Servers {
     /// Returns who has held which lock so far.
     pub fn report(&self) -> LockReport {
         lock(&self.nodes).report()
+    }
+
+    /// From now on, commands on locks are delayed by up to 1 % of the TTL and at most 10 ms, so that those
+    /// on different connections overtake each other. `seed` decides which.
+    pub fn delay_lock_commands(&self, seed: u64) {
+        lock(&self.nodes).delays = Some(Delays::new(seed));
+    }
+
+    /// How many commands were delayed; `None` without [`delay_lock_commands`](Self::delay_lock_commands).
+    pub fn delayed(&self) -> Option<u64> {
+        lock(&self.nodes).delays.as_ref().map(|delays| delays.count)
+    }
+
+    /// The number of connections that are open, or whose last requests have not run yet.
+    pub fn open_connections(&self) -> usize {
+        lock(&self.nodes).clients.len()
+    }
+
+    /// Frees the addresses and closes all connections.
+    pub async fn stop(self) {
+        for task in self.tasks {
+            task.abort();
+            // The error says that it was aborted.
+            let _ = task.await;
+        }
+        lock(&self.nodes).clients.clear();
     }
 }
 
@@ -102,13 +134,23 @@ async fn serve(nodes: Arc<Mutex<Nodes>>, node: usize, mut stream: TcpStream) {
     let _ = stream.set_nodelay(true);
     let mut received = Vec::new();
     loop {
+        received.reserve(READ_SIZE);
         tokio::select! {
+            // A reply must not wait for the delay of a later request.
+            biased;
             reply = replies.recv() => match reply {
-                Some(bytes) if stream.write_all(&bytes).await.is_ok() => {}
-                Some(_) | None => break,
+                // If the client is gone, the requests that it has sent still run.
+                Some(bytes) => drop(stream.write_all(&bytes).await),
+                None => break,
             },
             length = stream.read_buf(&mut received) => match length {
-                Ok(1..) => lock(&nodes).receive(client, &mut received),
+                Ok(1..) => {
+                    let delay = lock(&nodes).delay(&received);
+                    if let Some(delay) = delay {
+                        tokio::time::sleep(delay).await;
+                    }
+                    lock(&nodes).receive(client, &mut received);
+                }
                 Ok(0) | Err(_) => break,
             },
         }
@@ -130,11 +172,14 @@ type Client = (usize, usize, ConnectionId);
 #[derive(Debug)]
 pub(crate) struct Nodes {
     started: Instant,
+    /// The same moment, since 1970.
+    started_us: i64,
     seed: u64,
     nodes: Vec<Node>,
     /// Where the replies to each client go. Without its entry here, a connection is closed.
     clients: BTreeMap<Client, UnboundedSender<Vec<u8>>>,
-    history: History,
+    observer: Observer,
+    delays: Option<Delays>,
 }
 
 #[derive(Debug)]
@@ -153,12 +198,15 @@ fn now() -> (Instant, i64) {
 
 impl Nodes {
     fn new(count: usize, seed: u64) -> Result<Nodes, mlua::Error> {
+        let (started, started_us) = now();
         let mut nodes = Nodes {
-            started: now().0,
+            started,
+            started_us,
             seed,
             nodes: Vec::new(),
             clients: BTreeMap::new(),
-            history: History::new(count),
+            observer: Observer::new(count, started_us),
+            delays: None,
         };
         for _ in 0..count {
             let servers = vec![nodes.new_server()?];
@@ -168,16 +216,17 @@ impl Nodes {
     }
 
     fn new_server(&mut self) -> Result<Server, mlua::Error> {
-        let started_us = now().1 - i64::try_from(self.now().as_micros()).unwrap_or(0);
         self.seed = self.seed.wrapping_add(1);
         let mut server = Server::new(Options {
-            clock: ServerClock::new(started_us),
+            version: Options::default().version.with_conditional_commands(),
+            clock: ServerClock::new(self.started_us),
             seed: self.seed,
             scripts: Box::new(LuaScripts::new()?),
             ..Options::default()
         });
-        // Changes are recorded from the first call on.
+        // Both are recorded from the first call on.
         server.take_changes();
+        server.take_commands();
         Ok(server)
     }
 
@@ -191,7 +240,7 @@ impl Nodes {
     }
 
     pub(crate) fn report(&self) -> LockReport {
-        self.history.report(self.now())
+        self.observer.report(self.now())
     }
 
     // ---- connections -------------------------------------------------------------------------
@@ -212,6 +261,18 @@ impl Nodes {
         self.clients.remove(&client);
         let (node, server, connection) = client;
         self.nodes[node].servers[server].disconnect(connection);
+    }
+
+    /// How long the complete requests in `received` wait before they run.
+    fn delay(&mut self, mut received: &[u8]) -> Option<Duration> {
+        let delays = self.delays.as_mut()?;
+        let mut words = Vec::new();
+        let mut longest = None;
+        while let Ok(Some(length)) = parse_request(received, &mut words) {
+            longest = longest.max(delays.of(&words));
+            received = &received[length..];
+        }
+        longest
     }
 
     /// Runs the complete requests in `received` and removes them.
@@ -244,7 +305,13 @@ impl Nodes {
         let server = &mut self.nodes[node].servers[index];
         server.receive(now, connection, request);
         if is_primary {
-            self.history.ran(node, now, words, server.take_changes());
+            let changes = server.take_changes();
+            self.observer.ran(node, now, &format!("{index}/{connection:?}"), server, &changes);
+            if let Some(delays) = &mut self.delays {
+                delays.learn(words, &changes);
+            }
+        } else {
+            server.take_commands();
         }
         self.send_replies(node, index);
     }
@@ -283,7 +350,7 @@ impl Nodes {
         let server = &mut self.nodes[node].servers[index];
         server.advance(now);
         if is_primary {
-            self.history.expired(node, now, server.take_changes());
+            self.observer.expired(node, now, &server.take_changes());
         }
         self.send_replies(node, index);
     }
@@ -293,7 +360,7 @@ impl Nodes {
     /// Notes a command that may explain what happens to locks afterwards.
     pub(crate) fn note_fault(&mut self, command: String) {
         let now = self.now();
-        self.history.note_fault(now, command);
+        self.observer.note_fault(now, command);
     }
 
     /// Moves the clock of a server.
@@ -312,10 +379,11 @@ impl Nodes {
         for server in &mut self.nodes[node].servers {
             server.restart(now, keep_data);
             server.take_changes();
+            server.take_commands();
         }
         self.clients.retain(|client, _| client.0 != node);
         if !keep_data {
-            self.history.lost(node, now);
+            self.observer.emptied(node, now);
         }
     }
 
@@ -328,7 +396,7 @@ impl Nodes {
         }
         self.nodes[node].servers.push(primary);
         let now = self.now();
-        self.history.lost(node, now);
+        self.observer.emptied(node, now);
         Ok(())
     }
 }

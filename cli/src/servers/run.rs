@@ -24,12 +24,13 @@ use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
 
 pub(crate) use child::{ChildArgs, become_command};
+pub(crate) use process::Job;
+pub(crate) use signals::Signals;
 pub(crate) use suspend::{WakerArgs, wake_parent};
 
 use failure::{Cause, Failure, Stop, exit_code};
 use nesting::LockName;
-use process::Job;
-use signals::{SUSPENDING, Signals};
+use signals::SUSPENDING;
 use supervisor::Supervisor;
 
 use crate::check::now;

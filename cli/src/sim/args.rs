@@ -98,7 +98,7 @@ pub(crate) fn parse_property(name: &str) -> Result<Property, String> {
 
 /// A range of seeds, written as `A..B`. `B` is not part of it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Seeds(pub(super) Range<u64>);
+pub(crate) struct Seeds(pub(crate) Range<u64>);
 
 impl FromStr for Seeds {
     type Err = String;

@@ -17,9 +17,8 @@ mod report;
 
 #[cfg(feature = "servers")]
 pub(crate) use args::OPTION_NAMES;
-pub(crate) use args::{SeedOptions, lifecycle_help, parse_property};
+pub(crate) use args::{SeedOptions, Seeds, lifecycle_help, parse_property};
 
-use args::Seeds;
 
 use crate::check::{now, stop_on_ctrl_c};
 use crate::ci::{self, TestCase};

@@ -40,16 +40,8 @@ impl Fake {
 
     /// Runs a workload of `interop/README.md` for a second. Returns its events; `None` if the library is
     /// not available.
-    #[expect(clippy::print_stderr, reason = "reports that a test is skipped")]
     fn run(&self, library: Library, workload: &str) -> Option<Vec<Value>> {
-        let program = match library_paths(Vec::new()).program(library) {
-            Ok(program) => program,
-            Err(why) => {
-                assert!(std::env::var_os("REQUIRE_ALL").is_none(), "{why}");
-                eprintln!("SKIPPED: {why}");
-                return None;
-            }
-        };
+        let program = available(library_paths(Vec::new()).program(library))?;
         let (program, words) = program.split_first().unwrap();
         let mut command = Command::new(program);
         command.args(words).args([workload, "lock", "200", "8", "1000", "7", "plain"]);
@@ -57,6 +49,16 @@ impl Fake {
         let lines = String::from_utf8(output.stdout).unwrap();
         Some(lines.lines().map(|line| serde_json::from_str(line).unwrap()).collect())
     }
+}
+
+/// `None` means that the test is skipped.
+#[expect(clippy::print_stderr, reason = "reports that a test is skipped")]
+pub(crate) fn available<T>(program: Result<T, String>) -> Option<T> {
+    if let Err(why) = &program {
+        assert!(std::env::var_os("REQUIRE_ALL").is_none(), "{why}");
+        eprintln!("SKIPPED: {why}");
+    }
+    program.ok()
 }
 
 fn count(report: &Value, what: &str) -> usize {
@@ -95,12 +97,9 @@ fn competing_clients_of_other_libraries_exclude_each_other() {
 /// The example in the documentation.
 #[test]
 fn redis_py_works() {
-    let has_redis =
-        Command::new("python3").args(["-c", "import redis"]).stderr(Stdio::null()).status();
-    if !has_redis.is_ok_and(|status| status.success()) {
-        eprintln!("SKIPPED: redis-py is missing; install it: pip install redis");
+    let Some(python) = available(library_paths(Vec::new()).redis_py_program("steps.py")) else {
         return;
-    }
+    };
     let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/fake.md");
     let page = std::fs::read_to_string(page).unwrap();
     let example = page.split("```python\n").nth(1).unwrap().split("```").next().unwrap();
@@ -109,7 +108,7 @@ fn redis_py_works() {
     let port = fake.urls[0].rsplit(':').next().unwrap();
     assert!(example.contains("port=7000"), "{example}");
     let example = example.replace("port=7000", &format!("port={port}"));
-    assert!(Command::new("python3").args(["-c", &example]).status().unwrap().success());
+    assert!(Command::new(&python[0]).args(["-c", &example]).status().unwrap().success());
     let (code, report) = fake.end();
     assert!(code == 0 && count(&report, "leases") > 0, "{report}");
 }

@@ -1,7 +1,8 @@
 // Runs bug.go or fix.go many times, and prints their log and a summary in JSON:
 //
-//	tutorial bug|fix LEASES URL...
+//	tutorial bug|fix LEASES [URL...]
 //
+// Without URLs, it uses those in REDIS_URLS, which `leasehold fake` sets.
 // Every lease has its own key and a long TTL, so no lock is ever taken by another or expires.
 package main
 
@@ -11,6 +12,7 @@ import (
 	"log"
 	"os"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -22,7 +24,7 @@ import (
 )
 
 const (
-	usage      = "usage: tutorial bug|fix LEASES URL..."
+	usage      = "usage: tutorial bug|fix LEASES [URL...]"
 	ttl        = 10 * time.Minute
 	renewEvery = 10 * time.Millisecond
 	// The work ends just when a renewal is due.
@@ -34,16 +36,20 @@ type lifecycle func(*redsync.Mutex, time.Duration, func()) error
 
 func main() {
 	log.SetFlags(0)
-	if len(os.Args) < 4 {
+	if len(os.Args) < 3 {
 		log.Fatal(usage)
 	}
 	withLock := map[string]lifecycle{"bug": withLockBug, "fix": withLockFix}[os.Args[1]]
 	leases, err := strconv.Atoi(os.Args[2])
-	if withLock == nil || err != nil || leases < 1 {
+	urls := os.Args[3:]
+	if len(urls) == 0 {
+		urls = strings.Split(os.Getenv("REDIS_URLS"), ",")
+	}
+	if withLock == nil || err != nil || leases < 1 || urls[0] == "" {
 		log.Fatal(usage)
 	}
 	var pools []rsredis.Pool
-	for _, url := range os.Args[3:] {
+	for _, url := range urls {
 		options, err := redis.ParseURL(url)
 		if err != nil {
 			log.Fatal(err)

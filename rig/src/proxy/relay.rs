@@ -173,7 +173,7 @@ impl Relay<'_> {
         let words = words(&message.value);
         let decision = self.network.decide(&words, rng);
         if !decision.applied.is_empty() {
-            let command = String::from_utf8_lossy(words.first().copied().unwrap_or_default());
+            let command = words.first().copied().unwrap_or_default().escape_ascii();
             tracing::info!(connection = self.number, %command, "{}", decision.applied.join(", "));
         }
         let is = |name: &[u8]| words.first().is_some_and(|word| word.eq_ignore_ascii_case(name));

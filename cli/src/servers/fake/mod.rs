@@ -1,25 +1,41 @@
 //! `leasehold fake`: simulated Redis servers for programs in any language.
 
+mod campaign;
+mod command;
+mod nodes;
 mod report;
+mod verdict;
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use leasehold_draw::timeline;
-use leasehold_fake::{Servers, StartError};
-use leasehold_rig::proxy::{Rule, SYNTAX, Upstream};
-use leasehold_rig::{Proxy, RigError};
+use clap::builder::ArgPredicate::IsPresent;
+use leasehold_history::Cause;
+use leasehold_rig::RigError;
+use leasehold_rig::proxy::{Rule, SYNTAX};
 
-use crate::duration::parse_duration;
-use crate::exit::{ExitStatus, Failure, check_writable, write};
+use crate::ci::{TestCase, publishing};
+use crate::duration::{parse_duration, positive_duration};
+use crate::exit::{ExitStatus, Failure, check_writable};
 use crate::servers::proxy::{Signals, log_faults, parse_rules, wait};
+use crate::sim::Seeds;
+use nodes::Nodes;
+
+const DEFAULT_NODES: u16 = 3;
+/// For each run of a campaign.
+const DEFAULT_TIMEOUT: &str = "5m";
 
 const HELP: &str = "\
 Examples:
+  leasehold fake --seeds 0..20 -- ./my-tests     20 runs with delays that provoke lock races
+  leasehold fake --nodes 1 -- pytest             one run that is only observed
   leasehold fake                                 three servers, at the ports 7000, 7001 and 7002
   leasehold fake --nodes 1 --port 6379           for libraries that use one server
   leasehold fake --fault 'delay 1ms..5ms' --fault 'drop-reply SET 5%' --svg locks.svg
+
+The command finds all servers in REDIS_URLS, separated by commas, and the first in REDIS_URL, or
+REDIS_HOST and REDIS_PORT. A seed decides the faults; the program's own timing is not controlled.
 
 Any client can cause faults while the servers run, for instance with redis-cli -p 7000:
   FAKE ADVANCE 10s      the clocks of all servers jump, so keys expire
@@ -27,23 +43,27 @@ Any client can cause faults while the servers run, for instance with redis-cli -
   FAKE HELP             the other commands
 
 The servers run in real time, and the clocks of the clients stay as they are: after FAKE ADVANCE a
-client may still believe that it holds a lock. The servers run until Ctrl-C, SIGTERM or --for, and then
-print who has held which lock. See docs/fake.md.
+client may still believe that it holds a lock. Without a command, the servers run until Ctrl-C,
+SIGTERM or --for, and then print who has held which lock.
 
 Exit codes:
-  0  no lock had two holders without a FAKE command, and no renewal came after the release
-  1  one of these happened
-  2  an argument is invalid
-  4  a port is in use, or the file of --svg cannot be written";
+  0  no error
+  1  two holders without a FAKE command, a renewal after the release, a release of another's lock,
+     or the command failed or timed out; with --seeds also a lost lease, no lock or no fault
+  2  an argument is invalid, or the command cannot be run
+  3  the command was interrupted before any error
+  4  a port is in use, or a file cannot be written";
 
 /// Options of `leasehold fake`.
 #[derive(clap::Args, Debug)]
 #[command(after_help = HELP, after_long_help = format!("{SYNTAX}\n\n{HELP}"))]
 pub(crate) struct FakeArgs {
     /// The number of servers
-    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=99))]
+    #[arg(long, default_value_t = DEFAULT_NODES, value_parser = clap::value_parser!(u16).range(1..=99))]
     nodes: u16,
-    /// The port of the first server; the others have the ports after it. 0 selects free ports
+    /// The port of the first server; the others have the ports after it. 0 selects free ports, and
+    /// is the default with a command
+    #[arg(default_value_if("command", IsPresent, "0"))]
     #[arg(long, default_value_t = 7000, value_parser = clap::value_parser!(u16).range(..=65_000))]
     port: u16,
     /// A network fault, such as 'delay 50ms SET'; repeat for each. --help shows the syntax
@@ -52,77 +72,86 @@ pub(crate) struct FakeArgs {
     /// The seed for faults with a probability or a time range
     #[arg(long, default_value_t = 0)]
     seed: u64,
+    /// Run the command once for each seed from A to B-1, with short delays or else with --fault
+    #[arg(long, value_name = "A..B", requires = "command", conflicts_with_all = ["seed", "duration"])]
+    seeds: Option<Seeds>,
+    /// Fail if a run of the command takes longer [default: 5m with --seeds]
+    #[arg(long, value_name = "TIME", value_parser = positive_duration, requires = "command")]
+    #[arg(default_value_if("seeds", IsPresent, DEFAULT_TIMEOUT), conflicts_with = "duration")]
+    timeout: Option<Duration>,
+    /// Accept a cause, such as expired_nobody_holds; repeat for each
+    #[arg(long, value_name = "CAUSE", value_parser = parse_cause, value_delimiter = ',')]
+    allow: Vec<Cause>,
     /// Stop after this time: 500ms, 10s, 2m
-    #[arg(long = "for", value_name = "TIME", value_parser = parse_duration)]
+    #[arg(long = "for", value_name = "TIME", value_parser = parse_duration, conflicts_with = "command")]
     duration: Option<Duration>,
-    /// Draw who has held which lock, as SVG
+    /// Draw who has held which lock, as SVG; with --seeds, in the first run that failed
     #[arg(long, value_name = "FILE")]
     svg: Option<PathBuf>,
-    /// Do not log injected faults and what scripts log
+    /// Write the results as JUnit XML, with a test for each seed
+    #[arg(long, value_name = "FILE")]
+    junit: Option<PathBuf>,
+    /// Do not show progress, injected faults and what scripts log
     #[arg(long)]
     quiet: bool,
     /// Print JSON
     #[arg(long)]
     json: bool,
+    /// A program or test suite to run on the servers, and its arguments
+    #[arg(last = true, value_name = "COMMAND")]
+    command: Vec<OsString>,
+}
+
+impl FakeArgs {
+    /// How often the command runs. The output of a single run is passed on.
+    fn runs(&self) -> u64 {
+        self.seeds.as_ref().map_or(1, |seeds| seeds.0.end - seeds.0.start)
+    }
+}
+
+fn parse_cause(text: &str) -> Result<Cause, String> {
+    let names: Vec<&str> = Cause::ALL.iter().map(|cause| cause.name()).collect();
+    let cause = Cause::ALL.iter().copied().find(|cause| cause.name() == text);
+    cause.ok_or_else(|| format!("choose one of {}", names.join(", ")))
 }
 
 /// Runs the command.
 pub(crate) fn run(args: &FakeArgs) -> Result<ExitStatus, Failure> {
-    let rules = parse_rules(&args.faults)?;
-    if let Some(folder) = args.svg.as_ref().and_then(|file| file.parent()) {
-        check_writable(folder)?;
-    }
-    if !args.quiet {
-        log_faults();
-    }
-    let failed = |error| Failure::from(RigError::System { what: "signals", error });
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let locks = runtime.map_err(failed)?.block_on(async {
-        let signals = Signals::new()?;
-        let (servers, proxies) = start(args, rules).await?;
-        let mut urls: Vec<String> = proxies.iter().map(Proxy::url).collect();
-        if urls.is_empty() {
-            urls = servers.addresses().iter().map(|address| format!("redis://{address}")).collect();
+    publishing("fake", args.junit.as_deref(), args.json, |cases| {
+        let rules = parse_rules(&args.faults)?;
+        if let Some(folder) = args.svg.as_ref().and_then(|file| file.parent()) {
+            check_writable(folder)?;
         }
-        anstream::eprintln!("leasehold fake: {}", urls.join(" "));
-        wait(signals, args.duration.unwrap_or(Duration::MAX)).await;
-        Ok::<_, Failure>(servers.report())
-    })?;
-    if let Some(file) = &args.svg {
-        write(file, &timeline(&report::picture(&locks)))?;
-    }
-    let is_wrong = !locks.late_renewals.is_empty()
-        || locks.overlaps.iter().any(|overlap| overlap.fault.is_none());
-    report::report(locks).print(args.json)?;
-    Ok(if is_wrong { ExitStatus::Failed } else { ExitStatus::Success })
+        if !args.quiet && args.runs() == 1 {
+            log_faults();
+        }
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let runtime = runtime.map_err(|error| RigError::System { what: "signals", error })?;
+        if args.command.is_empty() {
+            runtime.block_on(serve(args, &rules, cases))
+        } else {
+            runtime.block_on(campaign::run(args, &rules, cases))
+        }
+    })
 }
 
-/// Starts the servers. With faults, clients connect to a proxy in front of each.
-async fn start(args: &FakeArgs, rules: Vec<Rule>) -> Result<(Servers, Vec<Proxy>), Failure> {
-    let address = |port| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-    let offset = |node| if args.port == 0 { 0 } else { node };
-    let addresses: Vec<SocketAddr> =
-        (0..args.nodes).map(|node| address(args.port + offset(node))).collect();
-    if rules.is_empty() {
-        return Ok((Servers::start(&addresses, args.seed).await?, Vec::new()));
-    }
-    let servers = Servers::start(&vec![address(0); addresses.len()], args.seed).await?;
-    let mut proxies = Vec::new();
-    for ((address, server), seed) in addresses.iter().zip(servers.addresses()).zip(args.seed..) {
-        let upstream = Upstream::Tcp(server.ip().to_string(), server.port());
-        let proxy = Proxy::listen(*address, upstream, rules.clone(), seed);
-        proxies.push(proxy.map_err(|error| {
-            if let RigError::Listen { address, error } = error {
-                return Failure::from(StartError::Listen { address, error });
-            }
-            error.into()
-        })?);
-    }
-    Ok((servers, proxies))
-}
-
-impl From<StartError> for Failure {
-    fn from(error: StartError) -> Self {
-        Failure::Server(error.to_string())
-    }
+/// Serves any client until a signal or the end of `--for`.
+async fn serve(
+    args: &FakeArgs,
+    rules: &[Rule],
+    cases: &mut Vec<TestCase>,
+) -> Result<ExitStatus, Failure> {
+    let signals = Signals::new()?;
+    let nodes = Nodes::start(args, rules, args.seed).await?;
+    anstream::eprintln!("leasehold fake: {}", nodes.urls().join(" "));
+    wait(signals, args.duration.unwrap_or(Duration::MAX)).await;
+    let observed = nodes.stop().await;
+    let mut messages = verdict::of_locks(&observed.locks, args);
+    messages.extend(verdict::no_lock(&observed.locks, args));
+    messages.extend(verdict::of_faults(&observed.faults, args));
+    messages.sort_by_key(|message| message.level);
+    cases.push(verdict::test_case("locks", &messages));
+    report::draw(&observed.locks, args)?;
+    report::report(&observed, &messages).print(args.json)?;
+    Ok(ExitStatus::of(!verdict::has_error(&messages), false))
 }

@@ -1,110 +1,70 @@
 //! The report of `leasehold fake`: as text and as a picture.
 
-use leasehold_draw::{Timeline, TimelineBar, TimelineColor, TimelineRow};
-use leasehold_fake::{KeyLeft, LateRenewal, LeaseEnd, LeaseReport, LockReport, Overlap};
+use leasehold_draw::{Timeline, TimelineBar, TimelineColor, TimelineRow, timeline};
+use leasehold_fake::{LeaseEnd, LeaseReport, LockReport};
 
-use crate::report::{Level, Report};
+use super::FakeArgs;
+use super::nodes::Observed;
+use super::verdict::Message;
+use crate::exit::{Failure, write};
+use crate::layout::printable;
+use crate::report::Report;
 
-/// The maximum number of lines about one subject.
+/// The maximum number of leases in the table.
 const LINES: usize = 20;
 /// The number of characters of a token that are printed.
 const TOKEN_WIDTH: usize = 24;
 
 /// Returns the report as text. `--json` prints all of it.
-pub(super) fn report(locks: LockReport) -> Report<LockReport> {
-    let mut report = Report::new(locks.clone());
-    let held: Vec<&LeaseReport> =
-        locks.leases.iter().filter(|lease| lease.held_from_ms.is_some()).collect();
+pub(super) fn report<'a>(observed: &'a Observed, messages: &[Message]) -> Report<&'a Observed> {
+    let mut report = Report::new(observed);
+    let held = held(&observed.locks);
     let row = |lease: &&LeaseReport| {
         let end = match lease.end {
+            _ if lease.removed_ms.is_some() => "key removed",
             LeaseEnd::Held => "still held",
             LeaseEnd::Released => "released",
             LeaseEnd::Expired => "expired",
         };
         let ms = |time: Option<f64>| time.map_or("-".to_owned(), |ms| format!("{ms:.1}"));
-        let (from, until) = (ms(lease.held_from_ms), ms(lease.held_until_ms));
+        let (from, until) = (ms(lease.held_from_ms), ms(lease.removed_ms.or(lease.held_until_ms)));
         let renewals = lease.renewals.to_string();
-        [lease.lock.clone(), short(&lease.holder), from, until, end.to_owned(), renewals]
+        [
+            printable(&lease.lock),
+            printable(&short(&lease.holder)),
+            from,
+            until,
+            end.to_owned(),
+            renewals,
+        ]
     };
     let header = ["lock", "holder", "from ms", "until ms", "end", "renewals"];
     report.table(header, held[held.len().saturating_sub(LINES)..].iter().map(row));
-    report.text(format!("{} in {:.1} s", leases(held.len()), locks.at_ms / 1_000.0));
-    count_hidden(&mut report, held.len(), "earlier leases");
-
-    for overlap in locks.overlaps.iter().take(LINES) {
-        let (level, text) = describe_overlap(overlap);
-        report.finding(level, text, "");
+    let leases = counted(held.len() as u64, "lease");
+    report.text(format!("{leases} in {:.1} s", observed.locks.at_ms / 1_000.0));
+    if held.len() > LINES {
+        report.text(format!("The last {LINES} are shown; --json has all"));
     }
-    count_hidden(&mut report, locks.overlaps.len(), "leases with two holders");
-    report_late_renewals(&mut report, &locks.late_renewals);
-    for key in locks.keys_left.iter().take(LINES) {
-        let (level, text) = describe_key(key);
-        report.finding(level, text, "");
-    }
-    count_hidden(&mut report, locks.keys_left.len(), "stored locks");
+    messages.iter().for_each(|message| message.add_to(&mut report, ""));
     report
 }
 
-fn leases(count: usize) -> String {
-    if count == 1 { "1 lease".to_owned() } else { format!("{count} leases") }
+/// The leases that had a majority.
+pub(super) fn held(locks: &LockReport) -> Vec<&LeaseReport> {
+    locks.leases.iter().filter(|lease| lease.held_from_ms.is_some()).collect()
 }
 
-fn count_hidden(report: &mut Report<LockReport>, count: usize, what: &str) {
-    if count > LINES {
-        report.text(format!("{} {what} are not shown; --json has all", count - LINES));
-    }
+pub(super) fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
-fn describe_overlap(overlap: &Overlap) -> (Level, String) {
-    let Overlap { lock, from_ms, .. } = overlap;
-    let (holder, other) = (short(&overlap.holder), short(&overlap.other));
-    let both = match overlap.until_ms {
-        Some(until_ms) => format!("both have it for {:.1} ms", until_ms - from_ms),
-        None => "neither has a TTL".to_owned(),
-    };
-    let text = format!("{other} got {lock} at {from_ms:.1} ms, while {holder} held it; {both}");
-    match &overlap.fault {
-        Some(fault) => (Level::Warning, format!("after {fault}, {text}")),
-        None => (Level::Error, text),
-    }
-}
-
-fn report_late_renewals(report: &mut Report<LockReport>, late: &[LateRenewal]) {
-    let Some(first) = late.first() else { return };
-    let text = format!(
-        "{} renewed after the release; first {} of {} at {:.1} ms, {:.1} ms too late",
-        leases(late.len()),
-        first.lock,
-        short(&first.holder),
-        first.renewed_ms,
-        first.renewed_ms - first.released_ms,
-    );
-    let advice = "the client may report that the lock is taken; it must end its renewals before the \
-                  release (docs/causes.md)";
-    report.finding(Level::Error, text, advice);
-    let stored = late.iter().filter(|renewal| renewal.stores_key).count();
-    if stored > 0 {
-        let text = format!("{} stored again by such a renewal", leases(stored));
-        report.finding(Level::Error, text, "nobody gets the lock until the key expires");
-    }
-}
-
-fn describe_key(key: &KeyLeft) -> (Level, String) {
-    let nodes: Vec<String> = key.nodes.iter().map(usize::to_string).collect();
-    let (lock, holder, nodes) = (&key.lock, short(&key.holder), nodes.join(", "));
-    let expiry = match key.ttl_ms {
-        Some(ttl_ms) => format!("it expires in {ttl_ms:.0} ms"),
-        None => "it does not expire".to_owned(),
-    };
-    let text = format!("{lock} of {holder} is still stored on node {nodes}");
-    if key.is_released {
-        return (Level::Warning, format!("{text}, although it was released; {expiry}"));
-    }
-    (Level::Note, format!("{text}; {expiry}"))
+/// Writes the file of `--svg`, if there is one.
+pub(super) fn draw(locks: &LockReport, args: &FakeArgs) -> Result<(), Failure> {
+    args.svg.as_ref().map_or(Ok(()), |file| write(file, &timeline(&picture(locks))))
 }
 
 /// The end of a token, in which the holders of one process differ.
-fn short(token: &str) -> String {
+pub(super) fn short(token: &str) -> String {
     let length = token.chars().count();
     if length <= TOKEN_WIDTH {
         return token.to_owned();
@@ -113,7 +73,7 @@ fn short(token: &str) -> String {
 }
 
 /// For each lock a row with its holders, and a row for each server.
-pub(super) fn picture(locks: &LockReport) -> Timeline {
+fn picture(locks: &LockReport) -> Timeline {
     let mut names: Vec<&str> = locks.leases.iter().map(|lease| lease.lock.as_str()).collect();
     names.sort_unstable();
     names.dedup();

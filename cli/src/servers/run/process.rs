@@ -19,7 +19,7 @@ use super::signals::Received;
 use super::tree::{self, Entry};
 
 /// The running command and its descendants.
-pub(super) struct Job {
+pub(crate) struct Job {
     command: Pid,
     /// Set when the command has ended. Its id may then be reused.
     status: Option<ExitStatus>,
@@ -41,18 +41,30 @@ impl Job {
         lock: &LockName,
         fencing_token: Option<u64>,
     ) -> Result<Job, Failure> {
-        let Some((program, arguments)) = command.split_first() else {
-            return Err(Failure::System(io::ErrorKind::InvalidInput.into()));
-        };
-        let child_ended = unix::signal(SignalKind::child()).map_err(Failure::System)?;
+        let started = Job::start_with(command, lock.line(), |command| {
+            command.env(nesting::VARIABLE, lock.with_outer_locks());
+            command.envs(fencing_token.map(|token| ("FENCING_TOKEN", token.to_string())));
+            Ok(())
+        });
+        let command = command.first().cloned().unwrap_or_default();
+        started.map_err(|error| Failure::Start { command, error })
+    }
+
+    /// `prepare` sets the streams and the environment, which must contain the text `mark`.
+    pub(crate) fn start_with(
+        command: &[OsString],
+        mark: String,
+        prepare: impl Fn(&mut Command) -> io::Result<()>,
+    ) -> io::Result<Job> {
+        let (program, arguments) = command.split_first().ok_or(io::ErrorKind::InvalidInput)?;
+        let child_ended = unix::signal(SignalKind::child())?;
         let adopts_orphans = tree::adopt_orphans();
         let has_other_children = getpid().is_init() || reap(|_, _| ());
         // Where only a group can reach the descendants, that matters more than prompts on /dev/tty.
         let may_prompt = adopts_orphans && File::open("/dev/tty").is_ok();
         let leads_group = !io::stdin().is_terminal() && !may_prompt;
         let start = |mut command: Command| {
-            command.env(nesting::VARIABLE, lock.with_outer_locks());
-            command.envs(fencing_token.map(|token| ("FENCING_TOKEN", token.to_string())));
+            prepare(&mut command)?;
             if leads_group {
                 command.process_group(0);
             }
@@ -65,8 +77,7 @@ impl Job {
             None => {
                 let mut direct = Command::new(program);
                 direct.args(arguments);
-                let failed = |error| Failure::Start { command: program.clone(), error };
-                start(direct).map_err(failed)?
+                start(direct)?
             }
         };
         Ok(Job {
@@ -76,12 +87,12 @@ impl Job {
             leads_group,
             adopts_orphans,
             has_other_children,
-            mark: lock.line(),
+            mark,
         })
     }
 
     /// Waits until the command itself ends. This is cancel safe.
-    pub(super) async fn command_ended(&mut self) -> ExitStatus {
+    pub(crate) async fn command_ended(&mut self) -> ExitStatus {
         loop {
             self.reap();
             if let Some(status) = self.status {
@@ -92,7 +103,7 @@ impl Job {
     }
 
     /// Whether the command or a process that it has started still exists.
-    pub(super) fn is_running(&mut self) -> bool {
+    pub(crate) fn is_running(&mut self) -> bool {
         let has_children = self.reap();
         if self.status.is_none() {
             true
@@ -123,7 +134,7 @@ impl Job {
     }
 
     /// Sends a signal to every process of the job, once.
-    pub(super) fn send(&self, signal: Signal) {
+    pub(crate) fn send(&self, signal: Signal) {
         self.send_to(&self.processes(), signal);
     }
 

@@ -19,7 +19,7 @@ pub(super) const SUSPENDING: [Signal; 3] = [Signal::TSTP, Signal::TTIN, Signal::
 
 /// A signal, and where it came from.
 #[derive(Clone, Copy)]
-pub(super) struct Received {
+pub(crate) struct Received {
     pub(super) signal: Signal,
     /// Whether the terminal has sent it, and so to the whole process group of `run`.
     pub(super) from_terminal: bool,
@@ -27,7 +27,7 @@ pub(super) struct Received {
 
 /// The signals that are forwarded. Those that were ignored when `run` started, as with `nohup`,
 /// remain ignored.
-pub(super) struct Signals {
+pub(crate) struct Signals {
     delivery: SignalDelivery<UnixStream, WithRawSiginfo>,
     pending: VecDeque<Received>,
     ignored: u64,
@@ -35,7 +35,7 @@ pub(super) struct Signals {
 
 impl Signals {
     /// Starts to listen. From now on these signals no longer end this process.
-    pub(super) fn listen() -> io::Result<Signals> {
+    pub(crate) fn listen() -> io::Result<Signals> {
         let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
         let (read, write) = UnixStream::pair()?;
         let write = write.into_std()?;
@@ -63,7 +63,7 @@ impl Signals {
     }
 
     /// Waits for the next signal. This is cancel safe.
-    pub(super) async fn next(&mut self) -> Received {
+    pub(crate) async fn next(&mut self) -> Received {
         loop {
             self.collect();
             if let Some(received) = self.pending.pop_front() {

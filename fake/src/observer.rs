@@ -1,0 +1,91 @@
+//! Tells a [`History`] what the servers do.
+
+use std::time::Duration;
+
+use leasehold::testing::server::{Change, Server};
+use leasehold_history::{Event, History, Options, Request};
+
+use crate::LockReport;
+use crate::summary::Summary;
+
+/// Its times are real ones, as the clients have them: `FAKE ADVANCE` does not move them.
+#[derive(Debug)]
+pub(crate) struct Observer {
+    history: History,
+    /// Since 1970, because commands may name absolute times.
+    started_us: i64,
+    /// Orders what happens in the same microsecond.
+    line: u64,
+    faults: Vec<(i64, String)>,
+}
+
+impl Observer {
+    pub(crate) fn new(nodes: usize, started_us: i64) -> Observer {
+        let options = Options { assume_locks: true, leases: usize::MAX, ..Options::default() };
+        Observer { history: History::new(nodes, options), started_us, line: 0, faults: Vec::new() }
+    }
+
+    fn at(&self, now: Duration) -> i64 {
+        self.started_us.saturating_add(i64::try_from(now.as_micros()).unwrap_or(i64::MAX))
+    }
+
+    /// The primary of a node has run a request of `client`, which made these changes.
+    pub(crate) fn ran(
+        &mut self,
+        node: usize,
+        now: Duration,
+        client: &str,
+        server: &mut Server,
+        changes: &[Change],
+    ) {
+        let mut requests: Vec<Request> = Vec::new();
+        for command in server.take_commands() {
+            self.line += 1;
+            let is = |name| command.words.first().is_some_and(|it| it.eq_ignore_ascii_case(name));
+            if is(b"MULTI".as_slice()) || is(b"EXEC") {
+                continue;
+            }
+            if !command.is_from_script {
+                let mut request = Request::default();
+                request.at = self.at(now);
+                request.line = self.line;
+                request.client = client.into();
+                requests.push(request);
+            }
+            if let Some(request) = requests.last_mut() {
+                request.push(command.database.into(), &command.words);
+            }
+        }
+        // Any command of a transaction may have made a change.
+        let is_known = requests.len() == 1 || changes.is_empty();
+        for mut request in requests {
+            request.changed_keys =
+                is_known.then(|| changes.iter().map(|change| change.key.clone()).collect());
+            self.history.request(node, &request);
+        }
+    }
+
+    /// Time has passed on a node, which made these changes.
+    pub(crate) fn expired(&mut self, node: usize, now: Duration, changes: &[Change]) {
+        for change in changes.iter().filter(|change| change.value.is_none()) {
+            self.history.expired(node, change.database.into(), &change.key, self.at(now));
+        }
+    }
+
+    /// A node has lost all keys.
+    pub(crate) fn emptied(&mut self, node: usize, now: Duration) {
+        self.line += 1;
+        self.history.event(node, Event::Emptied, Some(self.at(now)), self.line);
+    }
+
+    pub(crate) fn note_fault(&mut self, now: Duration, command: String) {
+        self.faults.push((self.at(now), command));
+    }
+
+    pub(crate) fn report(&self, now: Duration) -> LockReport {
+        let now_us = self.at(now);
+        let mut history = self.history.clone();
+        history.advance(now_us);
+        Summary { started_us: self.started_us, now_us, faults: &self.faults }.of(&history.finish())
+    }
+}
