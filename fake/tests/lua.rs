@@ -32,6 +32,8 @@ const SCRIPTS: &[&str] = &[
     "return redis.call('get', KEYS[1])",
     "local reply = redis.pcall('get', KEYS[1]) return { reply.err, type(reply.ok), #reply }",
     "redis.replicate_commands() return redis.call('del', KEYS[1], KEYS[2])",
+    "return { redis.call('lpush', 'l', 1), redis.call('lpop', 'l'), redis.call('lpop', 'l') }",
+    "return redis.call('blpop', 'l', 0)",
     // Values.
     "return { 1, 2.9, -2.9, 'a', true, false, { ok = 'fine' }, { err = 'NO way' } }",
     "return { 1, nil, 3 }",
@@ -57,11 +59,10 @@ const SCRIPTS: &[&str] = &[
     // Errors.
     "retrn 1",
     "return redis.call()",
-    "return redis.call('nonsense', 1)",
     "return redis.call('get')",
     "return redis.call('get', true)",
     "return redis.call('subscribe', 'a')",
-    "return redis.pcall('nonsense')",
+    "return redis.pcall('nonsense').err:sub(1, 44)",
     "
      local function set() return redis.call('set', KEYS[1], 1, 'px', 'x') end
      return set()",
@@ -74,7 +75,7 @@ const SCRIPTS: &[&str] = &[
     "error({ err = 'MY x' })",
     "error(redis.error_reply('MY x'))",
     "error()",
-    "return { pcall(redis.call, 'nonsense') }",
+    "return { pcall(redis.call, 'get') }",
     "return { pcall(error, 'x') }",
     "return { pcall(function() return 1, 2 end) }",
     "return redis.sha1hex()",
@@ -149,4 +150,14 @@ fn scripts_have_the_replies_of_redis() {
 fn an_endless_script_is_ended() {
     let reply = ask_fake(&mut fake(), &request("while true do end"));
     assert!(reply.starts_with("-ERR this simulated server ends scripts"), "{reply}");
+}
+
+#[test]
+fn an_error_names_the_missing_command() {
+    for (words, name) in [("'zadd', 'k', 1, 'a'", "zadd"), ("'client', 'pause', 1", "client pause")]
+    {
+        let reply = ask_fake(&mut fake(), &request(&format!("return redis.call({words})")));
+        assert!(reply.starts_with("-ERR Unknown Redis command called from script"), "{reply}");
+        assert!(reply.contains(&format!("this simulated server has no '{name}'")), "{reply}");
+    }
 }

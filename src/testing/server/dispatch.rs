@@ -238,7 +238,8 @@ impl Server {
             }
             NotFound::Subcommand { .. } => in_script::unknown_command(product, &arguments[..2]),
         })?;
-        if command.is(flag::NO_SCRIPT) {
+        let refuses_blocking = !self.version.has(Since::REDIS_7_2);
+        if command.is(flag::NO_SCRIPT) || (command.is(flag::BLOCKING) && refuses_blocking) {
             return Err(in_script::not_allowed(self.version));
         }
         self.check_user(connection, command, arguments).map_err(|(denied, user)| {
