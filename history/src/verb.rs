@@ -49,6 +49,7 @@ verbs! {
     Incr b"INCR", IncrBy b"INCRBY", Decr b"DECR", DecrBy b"DECRBY",
     FlushAll b"FLUSHALL", FlushDb b"FLUSHDB", SwapDb b"SWAPDB",
     Type b"TYPE", Watch b"WATCH", StrLen b"STRLEN", ZRange b"ZRANGE", Keys b"KEYS", Echo b"ECHO",
+    ZRevRange b"ZREVRANGE", ZRangeByScore b"ZRANGEBYSCORE", SMembers b"SMEMBERS", Time b"TIME",
     Publish b"PUBLISH", SPublish b"SPUBLISH", Subscribe b"SUBSCRIBE", Unsubscribe b"UNSUBSCRIBE",
 }
 

@@ -162,7 +162,7 @@ pub(crate) fn accesses<'a>(
         ZRemRangeByScore => {}
         Eval | EvalSha | Fcall | EvalRo | EvalShaRo | FcallRo | Script | FlushAll | FlushDb
         | SwapDb | Type | Watch | StrLen | ZRange | Keys | Echo | Publish | SPublish
-        | Subscribe | Unsubscribe => {}
+        | Subscribe | Unsubscribe | ZRevRange | ZRangeByScore | SMembers | Time => {}
     }
 }
 

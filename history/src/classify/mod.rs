@@ -7,7 +7,7 @@ pub(crate) mod script;
 use access::{Access, Condition};
 
 /// Longer values are data.
-const MAX_TOKEN: usize = 512;
+pub(crate) const MAX_TOKEN: usize = 512;
 /// Shorter values, such as `1` or `locked`, are equal by chance.
 pub(crate) const MIN_UNIQUE_TOKEN: usize = 8;
 
@@ -86,7 +86,7 @@ pub(crate) struct TokenFacts {
     pub(crate) is_token: bool,
     /// Whether the node should be storing it now.
     pub(crate) is_stored: bool,
-    /// Whether it was stored and has not been released.
+    /// Whether it was stored, here or by a majority, and has not been released.
     pub(crate) is_open: bool,
     pub(crate) ttl: i64,
 }
@@ -98,6 +98,8 @@ pub(crate) trait KeyFacts {
     fn last_token(&self) -> Option<&[u8]>;
     /// Whether the log proves which token it has.
     fn is_known(&self) -> bool;
+    /// Whether a script has released it.
+    fn has_release_script(&self) -> bool;
 }
 
 /// The operation of a command outside a script.

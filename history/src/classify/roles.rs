@@ -20,12 +20,20 @@ pub(crate) enum Role {
     Query,
 }
 
+/// What a script has done when the key had its token. If it does something else, the token was gone.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Habits {
+    pub(crate) only_sets_ttl: bool,
+    pub(crate) only_reads: bool,
+}
+
 /// What a script has been seen to do.
 #[derive(Clone, Copy, Debug, Default)]
 struct Known {
     acquires: bool,
     renews: bool,
     releases: bool,
+    habits: Habits,
     /// What its text allows, if that is only one thing.
     by_text: Option<Role>,
 }
@@ -55,7 +63,7 @@ impl Roles {
         if let Some(&id) = self.ids.get(&key) {
             return id;
         }
-        let id = fingerprint(sha1_smol::Sha1::from(text).digest().to_string().as_bytes());
+        let id = fingerprint(digest(text).as_bytes());
         if self.ids.len() < MAX_SCRIPTS {
             self.ids.insert(key, id);
             self.known.entry(id).or_default().by_text = role_by_text(text);
@@ -63,15 +71,37 @@ impl Roles {
         id
     }
 
-    pub(crate) fn learn(&mut self, script: ScriptId, role: Role) {
-        if script != PLAIN
-            && (self.known.len() < 2 * MAX_SCRIPTS || self.known.contains_key(&script))
-        {
-            let known = self.known.entry(script).or_default();
-            known.acquires |= role == Role::Acquire;
-            known.renews |= role == Role::Renew;
-            known.releases |= role == Role::Release;
+    /// A short word such as `yes` or `unlock` may choose what a script does. Then it counts as another script.
+    pub(crate) fn variant(&self, script: ScriptId, arguments: &[&[u8]]) -> ScriptId {
+        let is_mode = |word: &&&[u8]| {
+            (1..super::MIN_UNIQUE_TOKEN).contains(&word.len())
+                && word.iter().all(u8::is_ascii_alphabetic)
+        };
+        let has_token = || arguments.iter().any(|word| word.len() >= super::MIN_UNIQUE_TOKEN);
+        match arguments.iter().find(is_mode) {
+            Some(mode)
+                if has_token() && self.known.get(&script).is_none_or(|it| it.by_text.is_none()) =>
+            {
+                fingerprint((script, mode))
+            }
+            Some(_) | None => script,
         }
+    }
+
+    /// Returns the habits of the script, unless there are too many scripts.
+    pub(crate) fn learn(&mut self, script: ScriptId, role: Role) -> Option<&mut Habits> {
+        if self.known.len() >= 2 * MAX_SCRIPTS && !self.known.contains_key(&script) {
+            return None;
+        }
+        let known = self.known.entry(script).or_default();
+        known.acquires |= role == Role::Acquire;
+        known.renews |= role == Role::Renew;
+        known.releases |= role == Role::Release;
+        Some(&mut known.habits)
+    }
+
+    pub(crate) fn habits(&self, script: ScriptId) -> Habits {
+        self.known.get(&script).map(|it| it.habits).unwrap_or_default()
     }
 
     /// The role of a script, if it is known. One that has another role too acquires unless `is_holder`.
@@ -86,6 +116,26 @@ impl Roles {
             Known { renews: true, .. } => Some(Role::Renew),
             Known { by_text, .. } => by_text,
         }
+    }
+}
+
+const OUTLINE: &str = "-- outline of ";
+
+/// Stands for a script whose text may contain secrets. It has the same id and the same role.
+pub(crate) fn outline(text: &[u8]) -> String {
+    let call = match role_by_text(text) {
+        Some(Role::Release) => " call('DEL')",
+        Some(Role::Renew) => " call('PEXPIRE')",
+        Some(Role::Query) => " call('GET')",
+        Some(Role::Acquire) | None => "",
+    };
+    format!("{OUTLINE}{}{call}", digest(text))
+}
+
+fn digest(text: &[u8]) -> String {
+    match text.strip_prefix(OUTLINE.as_bytes()).and_then(|rest| rest.get(..40)) {
+        Some(digest) => String::from_utf8_lossy(digest).into_owned(),
+        None => sha1_smol::Sha1::from(text).digest().to_string(),
     }
 }
 
@@ -104,7 +154,17 @@ fn role_by_text(text: &[u8]) -> Option<Role> {
             Role::Renew
         } else if matches!(
             verb,
-            Get | MGet | HGet | HExists | ZScore | Exists | Ttl | PTtl | Publish
+            Get | MGet
+                | HGet
+                | HExists
+                | ZScore
+                | Exists
+                | Ttl
+                | PTtl
+                | Publish
+                | Type
+                | Time
+                | ZRemRangeByScore
         ) {
             Role::Query
         } else {

@@ -7,6 +7,9 @@ use super::{
 };
 use crate::request::number;
 
+/// A token that is part of an argument is searched for in so many bytes of it.
+const MAX_SEARCH: usize = 2 * MAX_TOKEN;
+
 /// One run of a script, as one of its keys sees it.
 pub(crate) struct Run<'a, 'b> {
     pub(crate) script: ScriptId,
@@ -22,11 +25,18 @@ fn looks_like_token(word: &[u8]) -> bool {
     // Numbers of up to 13 digits are TTLs and times.
     (MIN_UNIQUE_TOKEN..=MAX_TOKEN).contains(&word.len())
         && (word.len() > 13 || number(word).is_none())
+        && !is_time(word)
+}
+
+/// Seconds since 1970, with a fraction.
+pub(crate) fn is_time(word: &[u8]) -> bool {
+    word.get(10) == Some(&b'.') && number(word).is_some()
 }
 
 fn find<'a>(word: &'a [u8], part: &[u8]) -> Option<&'a [u8]> {
     let is_possible = part.len() >= MIN_UNIQUE_TOKEN && word.len() > part.len();
-    let start = is_possible.then(|| memchr::memmem::find(word, part))??;
+    let start =
+        is_possible.then(|| memchr::memmem::find(&word[..word.len().min(MAX_SEARCH)], part))??;
     Some(&word[start..start + part.len()])
 }
 
@@ -65,17 +75,20 @@ impl<'a> Run<'a, '_> {
             return plain(write, facts);
         };
         let claim = Claim { token, outcome: Outcome::Done, ttl, form };
-        let (role, operation) =
-            if matches!(write, Access::Delete(_)) || write == Access::RemoveMember(token) {
-                (Role::Release, Operation::Release(claim))
-            } else if matches!(write, Access::Decrement(_)) {
-                (Role::Release, Operation::Leave(claim))
-            } else if matches!(write, Access::Expire(_)) {
-                (Role::Renew, Operation::Renew(claim))
-            } else {
-                return plain(write, facts);
-            };
-        roles.learn(self.script, role);
+        let (role, operation) = if matches!(write, Access::Delete(_))
+            || self.accesses.contains(&Access::RemoveMember(token))
+        {
+            (Role::Release, Operation::Release(claim))
+        } else if matches!(write, Access::Decrement(_)) {
+            (Role::Release, Operation::Leave(claim))
+        } else if matches!(write, Access::Expire(_)) {
+            (Role::Renew, Operation::Renew(claim))
+        } else {
+            return plain(write, facts);
+        };
+        if let Some(habits) = roles.learn(self.script, role) {
+            habits.only_sets_ttl |= role == Role::Renew;
+        }
         Some(operation)
     }
 
@@ -152,15 +165,19 @@ impl<'a> Run<'a, '_> {
     fn numbers(&self) -> impl Iterator<Item = i64> {
         self.words[..self.arguments]
             .iter()
-            .filter(|word| !looks_like_token(word))
+            .filter(|word| !looks_like_token(word) && !is_time(word))
             .filter_map(|word| number(word))
     }
 
     fn store(&self, claim: Claim<'a>, facts: &impl KeyFacts, roles: &mut Roles) -> Operation<'a> {
         let known = facts.token(claim.token);
-        let has_compared = self.accesses.first().is_some_and(|first| {
-            [Access::ReadValue, Access::ReadMember(claim.token)].contains(first)
-        });
+        let has_compared = self
+            .accesses
+            .iter()
+            .find(|it| **it != Access::ReadSize || claim.form == Form::Shared)
+            .is_some_and(|first| {
+                [Access::ReadValue, Access::ReadMember(claim.token)].contains(first)
+            });
         let is_other_script =
             known.and_then(|it| it.acquired_by).is_some_and(|it| it != self.script);
         let role = roles.of(self.script, is_other_script);
@@ -170,15 +187,25 @@ impl<'a> Run<'a, '_> {
             Some(known) if is_other_script => has_compared && (known.is_stored || role.is_none()),
             Some(known) => {
                 let is_value = claim.form == Form::Exclusive && looks_like_token(claim.token);
-                has_compared && known.is_stored && is_value && claim.outcome == Outcome::Done
+                // A cache stores the same value again after an eviction.
+                let is_cache = || {
+                    roles.habits(self.script).only_reads
+                        || matches!(claim.token, [b'{' | b'[' | b'<', ..])
+                };
+                has_compared
+                    && known.is_stored
+                    && is_value
+                    && claim.outcome == Outcome::Done
+                    && !is_cache()
             }
             None => false,
         };
         if renews {
-            if claim.outcome == Outcome::Done {
-                roles.learn(self.script, Role::Renew);
-            }
-            return Operation::Restore { claim, has_failed: claim.outcome != Outcome::Done };
+            let has_failed = claim.outcome != Outcome::Done
+                || roles
+                    .learn(self.script, Role::Renew)
+                    .is_some_and(|it| it.only_sets_ttl && claim.form != Form::Shared);
+            return Operation::Restore { claim, has_failed };
         }
         let is_old_value =
             |word: &&[u8]| *word != claim.token && facts.token(word).is_some_and(|it| it.is_stored);
@@ -216,13 +243,24 @@ impl<'a> Run<'a, '_> {
         &self,
         claim: Claim<'a>,
         facts: &impl KeyFacts,
-        roles: &Roles,
+        roles: &mut Roles,
     ) -> Option<Operation<'a>> {
         let known = facts.token(claim.token);
         let is_holder = known
             .is_some_and(|it| it.is_open || it.acquired_by.is_some_and(|by| by != self.script));
-        match roles.of(self.script, is_holder).unwrap_or_else(|| self.guess(claim.token, known)) {
-            Role::Acquire => Some(Operation::Acquire(claim)),
+        let is_stored = known.is_some_and(|it| it.is_stored);
+        let role = roles.of(self.script, is_holder);
+        match role.unwrap_or_else(|| self.guess(claim.token, known)) {
+            Role::Acquire => {
+                if is_stored && let Some(habits) = roles.learn(self.script, Role::Query) {
+                    habits.only_reads = true;
+                }
+                Some(Operation::Acquire(claim))
+            }
+            // Another script releases this key, so this one may only ask whether the lock is held.
+            Role::Release if role.is_none() && is_stored && facts.has_release_script() => {
+                Some(Operation::Unknown(b""))
+            }
             Role::Query => None,
             _ if claim.token.is_empty() => None,
             Role::Renew => Some(Operation::Renew(claim)),
@@ -233,7 +271,8 @@ impl<'a> Run<'a, '_> {
     /// The role of a script that has never succeeded.
     fn guess(&self, token: &[u8], known: Option<TokenFacts>) -> Role {
         // A 0 or 1 is a flag, unless that is the TTL in seconds.
-        let is_ttl = |it: i64| it > 1 || known.is_some_and(|known| known.ttl == it * 1_000_000);
+        let is_ttl =
+            |it: i64| it > 1 || it == 1 && known.is_some_and(|known| known.ttl == 1_000_000);
         let has_ttl = self.numbers().filter(|it| Some(*it) != number(token)).any(is_ttl);
         let is_open = known.is_some_and(|it| it.is_open);
         match (self.accesses, has_ttl) {

@@ -2,7 +2,7 @@
 
 use super::Judge;
 use crate::cause::Cause;
-use crate::classify::roles::Role;
+use crate::classify::roles::{PLAIN, Role};
 use crate::report::{Incident, Meaning, SecondHolder};
 use crate::shadow::node::Loss;
 use crate::shadow::state::{Failure, NodeLease, TOLERANCE, Trust};
@@ -13,7 +13,7 @@ const USUAL_DELETIONS: u32 = 3;
 impl Judge<'_> {
     pub(super) fn loss(&self) -> Option<Incident> {
         if !self.is_held {
-            return self.loss_of_earlier_lease();
+            return self.loss_of_earlier_lease().or_else(|| self.loss_after_hidden_grant());
         }
         if self.lease.is_lost {
             let at_node = |copy: &NodeLease| self.failure(copy, copy.mishaps().failure.as_ref()?);
@@ -77,9 +77,10 @@ impl Judge<'_> {
                 (Cause::TakenAfterExpiry, is_proved && second.mark.at > expires)
             }
             // An attempt that seemed to be denied may have had the lock.
-            (None, None) => {
-                (Cause::ExpiredNobodyHolds, !copy.has_denied && !node.has_gap_after(last_write))
-            }
+            (None, None) => (
+                Cause::ExpiredNobodyHolds,
+                failure.was_last && !copy.has_denied && !node.has_gap_after(last_write),
+            ),
         };
         let is_timed = last_write.at < at && (gone_at - expires).abs() > TOLERANCE;
         Some(Incident {
@@ -132,12 +133,33 @@ impl Judge<'_> {
         })
     }
 
+    /// The attempt seemed to be denied, but only a holder renews, and that has failed.
+    fn loss_after_hidden_grant(&self) -> Option<Incident> {
+        if self.lease.acquired_by != Some(PLAIN) || self.lease.reuses_token {
+            return None;
+        }
+        let at_node = |copy: &NodeLease| {
+            let failure = copy.mishaps().failure.as_ref().map(|it| it.attempt);
+            let renewal = copy.mishaps().unexplained.or(failure)?;
+            let (from, at) = (copy.first.at, renewal.mark.at);
+            let cause = if at - from > copy.ttl {
+                Cause::ExpiredNobodyHolds
+            } else {
+                self.gone_early(copy, from, at)
+            };
+            (copy.has_attempt && renewal.is_proved && self.role(&renewal) == (Role::Renew, true))
+                .then(|| self.incident(cause, copy, &[(renewal.mark, Meaning::RenewalFailed)]))
+        };
+        let incidents: Vec<_> = self.lease.copies.iter().filter_map(at_node).collect();
+        (incidents.len() >= self.quorum).then(|| self.join(incidents))?
+    }
+
     /// The lease began before the log, which shows no renewal of it for a whole TTL and then a failed one.
     fn loss_of_earlier_lease(&self) -> Option<Incident> {
         let ttl = self
             .key
             .ttl
-            .filter(|_| self.lease.acquired_by.is_none() && self.lease.earlier.is_none())?;
+            .filter(|_| self.lease.acquired_by.is_none() && !self.lease.reuses_token)?;
         let at_node = |copy: &NodeLease| {
             let renewal = copy
                 .mishaps()

@@ -94,6 +94,22 @@ impl<'a> Judge<'a> {
         nodes > 0 && self.lease.stored().count() < self.quorum + nodes
     }
 
+    /// How many nodes may store the lease without their logs showing it.
+    fn unknown_nodes(&self) -> usize {
+        let is_known = |copy: &&NodeLease| {
+            let refusal = copy.mishaps().unexplained.or(copy.release);
+            copy.was_stored && !copy.is_doubted
+                || refusal.is_some_and(|it| it.is_proved)
+                    && !self.node(copy).has_gap_after(copy.first)
+                    && copy.has_attempt
+        };
+        if self.quorum == 1 {
+            0
+        } else {
+            self.nodes.len() - self.lease.copies.iter().filter(is_known).count()
+        }
+    }
+
     /// One incident for those at single nodes: the most frequent. It is seen if enough of them are.
     fn join(&self, mut incidents: Vec<Incident>) -> Option<Incident> {
         let like = |cause| incidents.iter().filter(move |it| it.cause == cause);
@@ -106,8 +122,14 @@ impl<'a> Judge<'a> {
             )
         };
         let best = (0..incidents.len()).max_by_key(rank)?;
-        let is_seen =
-            self.costs_majority(like(incidents[best].cause).filter(|it| it.is_seen).count());
+        let seen = like(incidents[best].cause).filter(|it| it.is_seen).count();
+        // A renewal after the release is a fact even if other nodes accept it.
+        let others = if incidents[best].cause == Cause::RenewalAfterOwnRelease {
+            0
+        } else {
+            self.unknown_nodes()
+        };
+        let is_seen = self.costs_majority(seen.saturating_sub(others));
         let mut nodes: Vec<usize> = incidents.iter().flat_map(|it| it.nodes.clone()).collect();
         nodes.sort_unstable();
         Some(Incident { is_seen, nodes, ..incidents.swap_remove(best) })
@@ -122,7 +144,9 @@ impl<'a> Judge<'a> {
 
     fn late_renewal(&self) -> Option<Incident> {
         let at_node = |copy: &NodeLease| {
-            let (release, renewal) = self.late_renewal_at(copy)?;
+            // After a release, an acquisition and a renewal may be the next lease with this token.
+            let (release, renewal) =
+                self.late_renewal_at(copy).filter(|_| !copy.is_acquired_late)?;
             let meaning = if copy.mishaps().is_stored_again {
                 Meaning::StoredAgain
             } else {

@@ -78,7 +78,7 @@ impl Place<'_> {
 
     /// Many clients use a token for all attempts of one call, and some for all their leases.
     fn lease_of_attempt(&mut self, claim: Claim<'_>, is_granted: bool) -> LeaseId {
-        let Some(id) = self.leases.current(self.id, claim.token, self.mark.node) else {
+        let Some(id) = self.current(claim.token) else {
             return self.new_lease(claim.token);
         };
         let lease = &self.leases.all[id];
@@ -96,7 +96,10 @@ impl Place<'_> {
         if copy.is_stored() && copy.release.is_none() || is_repair {
             return id;
         }
-        let is_late = !copy.has_attempt && !copy.was_stored && copy.release.is_some();
+        let is_late = !copy.has_attempt
+            && !copy.was_stored
+            && !lease.reuses_token
+            && copy.release.is_some_and(|it| !self.node.has_gap_after(it.mark));
         let id = if is_late { id } else { self.new_lease(claim.token) };
         self.copy(id).is_acquired_late = is_late && is_granted;
         id

@@ -22,7 +22,10 @@ impl Place<'_> {
                 self.present(claim, Role::Release, source);
             }
             Operation::Delete => self.delete(source),
-            Operation::Expire(ttl) => self.set_ttl(ttl),
+            Operation::Expire(ttl) => {
+                self.follows_read();
+                self.set_ttl(ttl);
+            }
             Operation::Overwrite { ttl, always } => self.overwrite(ttl, always, source),
             Operation::Count => {
                 self.key.is_data = true;
@@ -63,9 +66,12 @@ impl Place<'_> {
             self.key.is_lock = self.key.is_lock || says_lock(&self.key.name);
         }
         let Some(late) = late else {
-            self.key.deletions += u32::from(!holders.is_empty());
+            let is_checked = self.follows_read() && !self.key.checks_token;
+            self.key.is_read_before_release |= is_checked;
+            self.key.deletions += u32::from(!holders.is_empty() && !is_checked);
             self.key.is_pooled |= !is_holder && self.holders().any(|copy| copy.is_proved());
-            return self.empty(&self.loss(Cause::DeletedByThirdParty, source), source.client);
+            let loss = Loss { is_own: is_checked, ..self.loss(Cause::DeletedByThirdParty, source) };
+            return self.empty(&loss, source.client);
         };
         let attempt = Attempt {
             mark: self.mark,

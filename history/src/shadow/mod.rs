@@ -4,6 +4,7 @@ mod acquire;
 mod apply;
 pub(crate) mod node;
 mod present;
+mod read;
 mod retire;
 mod slot;
 pub(crate) mod state;
@@ -20,6 +21,7 @@ use crate::classify::roles::{PLAIN, Roles};
 use crate::classify::script::Run;
 use crate::classify::{Form, Operation, Outcome, plain};
 use crate::names::{pattern, text};
+use crate::note::Note;
 use crate::report::Mark;
 use crate::request::{Command, Request, number};
 use crate::tally::Tally;
@@ -121,6 +123,10 @@ impl History {
     pub fn request(&mut self, node: usize, request: &Request) -> bool {
         let Some(command) = request.commands().next() else { return false };
         let mut mark = self.mark(node, Some(request.at), request.line);
+        if let Some(note) = Note::of(request) {
+            self.nodes[node].note(note, mark.at);
+            return false;
+        }
         mark.verbs[0] = Some(command.verb);
         let source = Source {
             address: &request.client,
@@ -131,6 +137,17 @@ impl History {
         let mut concerns_lock = self.on_server(command, mark, source);
         if command.verb.is_script() {
             concerns_lock |= self.script(request, command, mark, source);
+        } else if matches!(command.verb, Verb::Get | Verb::Watch) {
+            if let (Some(mut place), _) =
+                self.place((command.database, command.word(1)), mark, false)
+            {
+                if command.verb == Verb::Get {
+                    place.read(source.client);
+                } else {
+                    place.key.is_watched = true;
+                }
+                concerns_lock = true;
+            }
         } else {
             accesses(command, request.at, |key, access| {
                 if !matches!(
@@ -172,6 +189,8 @@ impl History {
         if let (Some(mut place), _) = self.place((database, key), mark, false)
             && place.holders().any(|copy| copy.expires - mark.at > state::TOLERANCE)
         {
+            // Its holder may yet delete the lock of the next one.
+            place.slot().expired = place.slot().holders.first().copied();
             place.empty(&Loss::new(Cause::ClockJumped, mark), 0);
         }
     }
@@ -252,6 +271,7 @@ impl History {
         let mut words: SmallVec<[&[u8]; 16]> =
             command.words_from(3 + command.count(2)).take(MAX_ARGUMENTS).collect();
         let arguments = words.len();
+        let source = Source { script: self.roles.variant(source.script, &words), ..source };
         words.extend(keys.skip(1));
         for group in touches.chunk_by(|a, b| (a.database, a.key) == (b.database, b.key)) {
             let mut mark = mark;

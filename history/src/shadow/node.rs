@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use crate::cause::Cause;
+use crate::note::Note;
 use crate::report::{Mark, NodeStats};
 
 /// How many of each kind of event are remembered.
@@ -57,6 +58,8 @@ pub(crate) struct Node {
     pub(crate) upheaval_count: usize,
     /// An unusual silence, and the client that ended it.
     silence: Option<(i64, i64, u64)>,
+    /// Whether the log has notes. Then they tell the stalls.
+    has_notes: bool,
     stalls: VecDeque<(i64, i64)>,
     evictions: VecDeque<(i64, i64)>,
 }
@@ -71,11 +74,14 @@ fn remember<T>(events: &mut VecDeque<T>, event: T) {
 impl Node {
     pub(crate) fn request(&mut self, at: i64, client: u64) {
         let NodeStats { first, last, requests, .. } = self.stats;
-        if requests == 0 {
+        if requests == 0 && !self.has_notes {
             self.stats.first = at;
         }
-        let is_unusual =
-            || requests > 3 && at - last > STALL_FACTOR * ((last - first) / requests as i64);
+        let is_unusual = || {
+            !self.has_notes
+                && requests > 3
+                && at - last > STALL_FACTOR * ((last - first) / requests as i64)
+        };
         if at - last > MIN_STALL && self.complete_since.is_some() && is_unusual() {
             self.silence = Some((last, at, client));
         } else if let Some((from, until, _)) = self.silence.take_if(|it| it.2 != client)
@@ -87,6 +93,23 @@ impl Node {
         self.complete_since.get_or_insert(at);
         self.stats.requests += 1;
         self.stats.last = last.max(at);
+    }
+
+    pub(crate) fn note(&mut self, note: Note, at: i64) {
+        if self.stats.requests == 0 && !self.has_notes {
+            self.stats.first = at;
+        }
+        self.has_notes = true;
+        match note {
+            Note::Watching => {
+                self.complete_since.get_or_insert(at);
+                self.stats.last = self.stats.last.max(at);
+            }
+            Note::Stalled { from, until } => {
+                let offset = self.stats.clock_offset;
+                remember(&mut self.stalls, (from - offset, until - offset));
+            }
+        }
     }
 
     /// Whether every key with this TTL must have been stored by a command in the log.

@@ -4,7 +4,7 @@ use super::slot::{Place, Source};
 use super::state::{Attempt, Failure, LeaseId, NodeLease, TOLERANCE, Trust};
 use crate::NEVER;
 use crate::cause::Cause;
-use crate::classify::roles::Role;
+use crate::classify::roles::{PLAIN, Role};
 use crate::classify::{Claim, Form, MIN_UNIQUE_TOKEN, Outcome};
 use crate::request::number;
 
@@ -40,7 +40,7 @@ impl Place<'_> {
                 && !self.node.has_gap_after(copy.last_write)
                 && (is_removed || is_released || has_expired)
         };
-        let known = self.leases.current(self.id, claim.token, self.mark.node);
+        let known = self.current(claim.token);
         if !has_failed
             && !known.and_then(|id| self.leases.all[id].at(self.mark.node)).is_some_and(is_gone)
         {
@@ -57,6 +57,7 @@ impl Place<'_> {
 
     pub(super) fn release(&mut self, claim: Claim<'_>, source: Source<'_>) {
         self.key.checks_token = true;
+        self.key.has_release_script |= claim.outcome == Outcome::Done && source.script != PLAIN;
         let (id, attempt) = self.present(Claim { ttl: None, ..claim }, Role::Release, source);
         let copy = self.copy(id);
         copy.release.get_or_insert(attempt);
@@ -72,16 +73,20 @@ impl Place<'_> {
         source: Source<'_>,
     ) -> (LeaseId, Attempt) {
         let mark = self.mark;
-        let known = self.leases.current(self.id, claim.token, mark.node);
+        let known = self.current(claim.token);
         let copy = known.and_then(|id| self.leases.all[id].at(mark.node));
         let is_no_chance = claim.token.len() >= MIN_UNIQUE_TOKEN || number(claim.token).is_none();
         self.key.is_lock |= copy.is_some_and(|it| {
             it.is_token() && (it.has_attempt || it.ttl < NEVER || role == Role::Renew)
         }) && (claim.outcome == Outcome::Done || is_no_chance);
         // The token is in use again, and its acquisition is missing.
-        let is_reused = claim.outcome == Outcome::Done
-            && copy
-                .is_some_and(|it| !it.is_stored() && it.release.is_some_and(|it| it.has_succeeded));
+        let release = copy.filter(|it| !it.is_stored()).and_then(|it| it.release);
+        let is_reused = release.is_some_and(|release| {
+            let may_be_held = claim.outcome != Outcome::Refused
+                || known.is_some_and(|id| self.leases.all[id].reuses_token);
+            claim.outcome == Outcome::Done && release.has_succeeded
+                || may_be_held && self.node.has_gap_after(release.mark)
+        });
         let id = known.filter(|_| !is_reused).unwrap_or_else(|| self.new_lease(claim.token));
         let trust = match claim.outcome {
             Outcome::Done => Some(Trust::Proved),
@@ -152,8 +157,16 @@ impl Place<'_> {
     pub(super) fn fail(&mut self, id: LeaseId, attempt: Attempt) {
         let now = self.mark.at;
         let is_lost = self.leases.all[id].is_lost;
+        let was_last = self.slot().last == Some(id);
+        let releases = self.leases.all[id].copies.iter().filter_map(|it| it.release);
+        let released = releases.filter(|it| it.has_succeeded).map(|it| it.mark.at).min();
         let copy = self.copy(id);
-        if !copy.was_stored || copy.release.is_some() || copy.has_failed() {
+        // The holder had let go before this node lost the key: its release is slow, or missing in the log.
+        let was_over = released.is_some_and(|at| {
+            let is_missing = copy.mishaps().gap.is_some() && now - at > CLEAN_UP_WITHIN;
+            is_missing || copy.gone_at.is_some_and(|gone_at| at < gone_at)
+        });
+        if !copy.was_stored || copy.release.is_some() || copy.has_failed() || was_over {
             return self.remove(id, Trust::Guessed);
         }
         let is_clean_up = attempt.role == Role::Release
@@ -170,6 +183,7 @@ impl Place<'_> {
             gap: copy.mishaps().gap,
             loss: copy.mishaps().loss.clone(),
             trust: copy.trust,
+            was_last,
             is_repaired: false,
         };
         // The failure that has cost the majority stays.
@@ -180,7 +194,14 @@ impl Place<'_> {
         let is_intact = |copy: &&NodeLease| {
             !copy.has_failed() && (copy.release.is_some() || now <= copy.expires)
         };
-        lease.is_lost |= lease.stored().filter(is_intact).count() < self.quorum;
+        // A renewal that stores the key again has repaired each node before the next one shows its loss.
+        let failures = || lease.stored().filter_map(|copy| copy.mishaps().failure.as_ref());
+        let lacked_majority = |failure: &Failure| {
+            let lacking = failures().filter(|it| it.covers(failure.attempt.mark.at)).count();
+            lease.stored().count() < self.quorum + lacking
+        };
+        lease.is_lost |= lease.stored().filter(is_intact).count() < self.quorum
+            || failures().any(lacked_majority);
     }
 }
 

@@ -34,14 +34,15 @@ pub(crate) struct Source<'a> {
 impl KeyFacts for Option<Place<'_>> {
     fn token(&self, token: &[u8]) -> Option<TokenFacts> {
         let place = self.as_ref()?;
-        let lease = &place.leases.all[place.leases.current(place.id, token, place.mark.node)?];
+        let lease = &place.leases.all[place.current(token)?];
         let copy = lease.at(place.mark.node);
         Some(TokenFacts {
             acquired_by: lease.acquired_by,
             is_token: lease.copies.iter().any(NodeLease::is_token),
             is_stored: copy.is_some_and(NodeLease::is_stored),
-            is_open: copy
-                .is_some_and(|it| it.was_stored && it.release.is_none() && !it.has_failed()),
+            is_open: copy.is_some_and(|it| {
+                (it.was_stored || lease.is_open()) && it.release.is_none() && !it.has_failed()
+            }),
             ttl: copy.map_or(0, |it| it.ttl),
         })
     }
@@ -49,6 +50,10 @@ impl KeyFacts for Option<Place<'_>> {
     fn last_token(&self) -> Option<&[u8]> {
         let place = self.as_ref()?;
         Some(place.leases.all.get(place.key.slots[place.slot].last?)?.token.reveal())
+    }
+
+    fn has_release_script(&self) -> bool {
+        self.as_ref().is_some_and(|place| place.key.has_release_script)
     }
 
     fn is_known(&self) -> bool {
@@ -70,6 +75,17 @@ impl Place<'_> {
             .holders
             .iter()
             .filter_map(|id| self.leases.all[*id].at(self.mark.node))
+    }
+
+    /// The lease that a command with this token belongs to. A node may be behind the others.
+    pub(super) fn current(&self, token: &[u8]) -> Option<LeaseId> {
+        let id = self.leases.latest(self.id, token)?;
+        let lease = &self.leases.all[id];
+        if !lease.reuses_token || lease.at(self.mark.node).is_some() {
+            return Some(id);
+        }
+        let mut holders = self.key.slots[self.slot].holders.iter().copied();
+        Some(holders.find(|it| self.leases.all[*it].token == lease.token).unwrap_or(id))
     }
 
     pub(super) fn new_lease(&mut self, token: &[u8]) -> LeaseId {
@@ -134,8 +150,10 @@ impl Place<'_> {
         for id in std::mem::take(&mut self.slot().holders) {
             let copy = self.copy(id);
             copy.gone_at = Some(loss.mark.at);
-            copy.mishaps_mut().loss =
-                Some(Loss { is_own: copy.clients.contains(&client), ..loss.clone() });
+            copy.mishaps_mut().loss = Some(Loss {
+                is_own: loss.is_own || copy.clients.contains(&client),
+                ..loss.clone()
+            });
         }
         self.slot().trust = Trust::Proved;
         self.slot().occupied_until = 0;
@@ -243,7 +261,10 @@ impl Place<'_> {
 
 impl NodeLease {
     pub(super) fn set_ttl(&mut self, mark: Mark, ttl: i64) {
-        self.is_shortened = self.was_stored && self.ttl < NEVER && ttl < self.ttl - self.ttl / 10;
+        self.is_shortened = self.was_stored
+            && !self.is_shared
+            && self.ttl < NEVER
+            && ttl < self.ttl - self.ttl / 10;
         self.last_write = mark;
         self.ttl = ttl;
         self.expires = (mark.at + ttl).min(NEVER);

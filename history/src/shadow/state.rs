@@ -47,6 +47,13 @@ pub(crate) struct Key {
     pub(crate) is_data: bool,
     /// Whether a release has named its token.
     pub(crate) checks_token: bool,
+    pub(crate) has_release_script: bool,
+    /// Whether clients read it and then renew or delete it, without a script.
+    pub(crate) is_read_first: bool,
+    /// Whether a holder has released it in that way.
+    pub(crate) is_read_before_release: bool,
+    /// Whether a client has sent `WATCH` for it.
+    pub(crate) is_watched: bool,
     /// How often a holder's key was deleted without a token.
     pub(crate) deletions: u32,
     /// Whether that has happened on another connection than the holder's.
@@ -88,6 +95,8 @@ pub(crate) struct Slot {
     pub(crate) expired_at: i64,
     pub(crate) expired: Option<LeaseId>,
     pub(crate) last: Option<LeaseId>,
+    /// When a client last sent `GET`, unless a write has followed.
+    pub(crate) last_read: Option<i64>,
     pub(crate) known_upheavals: usize,
     pub(crate) waiters: Vec<Waiter>,
 }
@@ -107,8 +116,8 @@ pub(crate) struct Lease {
     pub(crate) token: Token,
     pub(crate) acquired_by: Option<ScriptId>,
     pub(crate) copies: SmallVec<[NodeLease; 1]>,
-    /// The lease before it with the same token.
-    pub(crate) earlier: Option<LeaseId>,
+    /// Whether an earlier lease had the same token.
+    pub(crate) reuses_token: bool,
     /// The holder before it.
     pub(crate) predecessor: Option<LeaseId>,
     pub(crate) successor: Option<Box<(LeaseId, SecondHolder)>>,
@@ -214,8 +223,25 @@ pub(crate) struct Failure {
     pub(crate) gap: Option<Gap>,
     pub(crate) loss: Option<Loss>,
     pub(crate) trust: Trust,
+    /// Whether the node had stored no other token after it.
+    pub(crate) was_last: bool,
     /// Whether the token has been stored again since.
     pub(crate) is_repaired: bool,
+}
+
+impl Failure {
+    /// Whether the node lacked the token at this time.
+    pub(crate) fn covers(&self, at: i64) -> bool {
+        /// The commands of one round reach all nodes within this time.
+        const ROUND: i64 = 20_000;
+        let noticed = self.attempt.mark.at;
+        let since = match &self.loss {
+            Some(loss) => loss.mark.at,
+            None if self.expires < noticed => self.expires,
+            None => self.last_write.at.max(noticed - ROUND),
+        };
+        since <= at && (at <= noticed || !self.is_repaired)
+    }
 }
 
 static NO_MISHAPS: Mishaps = Mishaps {
@@ -280,21 +306,11 @@ impl Leases {
         self.by_token.get(&crate::fingerprint((key, token))).copied()
     }
 
-    /// The lease that a command with this token belongs to. A node may be behind the others.
-    pub(crate) fn current(&self, key: KeyId, token: &[u8], node: u8) -> Option<LeaseId> {
-        let id = self.latest(key, token)?;
-        let is_stored = |id: &LeaseId| {
-            self.all.get(*id).and_then(|it| it.at(node)).is_some_and(NodeLease::is_stored)
-        };
-        let lease = &self.all[id];
-        Some(lease.earlier.filter(|_| lease.at(node).is_none()).filter(is_stored).unwrap_or(id))
-    }
-
     pub(crate) fn insert(&mut self, key: KeyId, token: &[u8]) -> LeaseId {
         let id = self.all.insert_with_key(|id| Lease {
             key,
             token: Token(SmallVec::from_slice(token)),
-            earlier: self.by_token.insert(crate::fingerprint((key, token)), id),
+            reuses_token: self.by_token.insert(crate::fingerprint((key, token)), id).is_some(),
             ..Lease::default()
         });
         self.recent.push_back(id);

@@ -2,9 +2,13 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "these are tests")]
 
 mod causes;
+mod doubts;
 mod not_locks;
 mod parser;
+mod redacted;
 mod several_nodes;
+mod simulated;
+mod styles;
 
 use leasehold_history::monitor::Logs;
 use leasehold_history::{Cause, Options, Report};
@@ -49,7 +53,12 @@ fn read(logs: &[String], options: Options) -> Report {
 }
 
 fn report(steps: &str) -> Report {
-    read(&[log(steps)], Options { leases: 100, ..Options::default() })
+    let logs = [log(steps)];
+    let report = read(&logs, Options { leases: 100, ..Options::default() });
+    // Whatever the analysis asks of a word, its hash must keep.
+    let hashed = redacted::redact(&logs, leasehold_history::Redactor::new(1, false), false);
+    assert_eq!(found(&read(&hashed, Options::default())), found(&report), "{}", hashed[0]);
+    report
 }
 
 /// Each cause, how often it was found, and how often seen.
