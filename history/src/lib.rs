@@ -19,6 +19,8 @@ mod classify;
 mod judge;
 pub mod monitor;
 mod names;
+mod note;
+mod redact;
 mod report;
 mod request;
 mod shadow;
@@ -27,6 +29,8 @@ mod verb;
 
 pub use cause::{Cause, Severity};
 pub use names::Token;
+pub use note::Note;
+pub use redact::Redactor;
 pub use report::{
     Evidence, Finding, Incident, KeyStats, LeaseEnd, LeaseSummary, Mark, Meaning, NodeStats,
     NodeSummary, Report, SecondHolder, Spread, Unclassified,

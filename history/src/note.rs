@@ -1,0 +1,49 @@
+//! What a live capture knows about a server, apart from its commands.
+
+use crate::request::{Request, number};
+
+/// No connection has this address. The number is the version of the format.
+const CLIENT: &[u8] = b"leasehold-1";
+
+/// A note in a log. It has the form of a request, but does not count as one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Note {
+    /// The server is being watched. So the log reaches this time, and a silence in it is no sign of a stall.
+    Watching,
+    /// The server has kept a command waiting, and ran no other.
+    Stalled {
+        /// The start, on the server's clock.
+        from: i64,
+        /// The end.
+        until: i64,
+    },
+}
+
+impl Note {
+    /// The request that stands for this note `at` a time of the server.
+    pub fn request(self, at: i64) -> Request {
+        let mut request = Request::default();
+        request.at = at;
+        request.client.extend_from_slice(CLIENT);
+        match self {
+            Note::Watching => request.push(0, ["WATCHING"]),
+            Note::Stalled { from, until } => {
+                request.push(0, ["STALLED", &from.to_string(), &until.to_string()])
+            }
+        }
+        request
+    }
+
+    /// The note that a request stands for.
+    pub fn of(request: &Request) -> Option<Note> {
+        let command = (request.client == CLIENT).then(|| request.commands().next())??;
+        match command.word(0) {
+            b"WATCHING" => Some(Note::Watching),
+            b"STALLED" => Some(Note::Stalled {
+                from: number(command.word(1))?,
+                until: number(command.word(2))?,
+            }),
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,215 @@
+//! Writes requests without their secrets, such that they have the same history.
+//!
+//! Commands, keys, options and TTLs stay. Any other word becomes a salted hash that keeps what `classify` asks
+//! of it: what it equals, which token it contains, whether it is short or long, and whether it is a number, a
+//! time, a plain word or a document.
+
+use crate::classify::access::{Access, accesses};
+use crate::classify::roles::outline;
+use crate::classify::script::is_time;
+use crate::classify::{MAX_TOKEN, MIN_UNIQUE_TOKEN};
+use crate::monitor::write;
+use crate::request::{Command, Request, number};
+use crate::verb::Verb;
+use crate::{Map, fingerprint};
+
+const TTL_OPTIONS: [&str; 4] = ["PX", "EX", "PXAT", "EXAT"];
+const OTHER_OPTIONS: [&str; 9] = ["NX", "XX", "GET", "IFEQ", "KEEPTTL", "", "0", "1", "-1"];
+/// Their arguments may be passwords.
+const WITH_PASSWORDS: [&str; 6] = ["AUTH", "HELLO", "ACL", "CONFIG", "MIGRATE", "SENTINEL"];
+/// How many TTLs, tokens and scripts are remembered.
+const MAX_REMEMBERED: usize = 100_000;
+
+/// Writes the requests of all nodes of one capture.
+pub struct Redactor {
+    salt: u128,
+    keeps_values: bool,
+    /// Fingerprints of words that were a TTL. They also stay as the arguments of scripts.
+    ttls: Map<u64, ()>,
+    /// Fingerprints of values that were stored.
+    tokens: Map<u64, ()>,
+    /// The lengths of these values, by the fingerprint of their start.
+    token_lengths: Map<u64, usize>,
+    /// Fingerprints of the texts that [`new_script`](Self::new_script) has seen.
+    scripts: Map<u64, ()>,
+}
+
+impl Redactor {
+    /// `salt` must be random and secret. With `keeps_values`, only passwords are removed.
+    pub fn new(salt: u128, keeps_values: bool) -> Redactor {
+        Redactor {
+            salt,
+            keeps_values,
+            ttls: Map::default(),
+            tokens: Map::default(),
+            token_lengths: Map::default(),
+            scripts: Map::default(),
+        }
+    }
+
+    /// The lines of a request, one for each command.
+    pub fn write(&mut self, request: &Request) -> String {
+        let commands: Vec<_> = request.commands().collect();
+        let mut keys = Vec::new();
+        for &command in commands.iter().filter(|it| !is_any(it.word(0), &WITH_PASSWORDS)) {
+            self.learn(command, &mut keys);
+        }
+        keys.sort_unstable();
+        write(request, |index, position, word| {
+            let command = commands[index];
+            if position > 0 && is_any(command.word(0), &WITH_PASSWORDS) {
+                if is_migrated_key(command, position) { word } else { b"(redacted)" }.to_vec()
+            } else if self.keeps_values
+                || is_syntax(command, position)
+                || keys.binary_search(&word).is_ok()
+            {
+                word.to_vec()
+            } else if matches!(
+                (command.verb, position),
+                (Verb::Eval | Verb::EvalRo, 1) | (Verb::Script, 2)
+            ) {
+                outline(word).into_bytes()
+            } else if let Some(token) =
+                command.verb.is_script().then(|| self.token_in(word)).flatten()
+            {
+                [self.hash(token), self.hash(word)].concat()
+            } else {
+                self.hash(word)
+            }
+        })
+    }
+
+    /// What must be written of a request that concerns no lock: a `SCRIPT LOAD` if it has the text of a new
+    /// script, which tells what later calls by digest try to do.
+    pub fn new_script(&mut self, request: &Request) -> Option<Request> {
+        let command =
+            request.commands().next().filter(|it| matches!(it.verb, Verb::Eval | Verb::EvalRo))?;
+        let text = command.word(1);
+        if self.scripts.len() >= MAX_REMEMBERED
+            || self.scripts.insert(fingerprint(text), ()).is_some()
+        {
+            return None;
+        }
+        let mut load = request.clone();
+        load.truncate(0);
+        load.push(command.database, [&b"SCRIPT"[..], b"LOAD", outline(text).as_bytes()]);
+        Some(load)
+    }
+
+    /// Remembers the TTLs and tokens of a command, and adds its keys.
+    fn learn<'a>(&mut self, command: Command<'a>, keys: &mut Vec<&'a [u8]>) {
+        for (position, word) in command.words().enumerate() {
+            if is_ttl(command, position) && self.ttls.len() < MAX_REMEMBERED {
+                self.ttls.insert(fingerprint(word), ());
+            }
+        }
+        if self.tokens.len() >= MAX_REMEMBERED {
+            self.tokens.clear();
+            self.token_lengths.clear();
+        }
+        accesses(command, 0, |key, access| {
+            keys.push(key);
+            if let Access::Store { value, .. } | Access::AddMember { value, .. } = access {
+                self.learn_token(value);
+            }
+            if let Access::AddMember { member, .. } | Access::ReadMember(member) = access {
+                self.learn_token(member);
+            }
+        });
+    }
+
+    fn learn_token(&mut self, token: &[u8]) {
+        if (MIN_UNIQUE_TOKEN..=MAX_TOKEN).contains(&token.len()) {
+            self.tokens.insert(fingerprint(token), ());
+            self.token_lengths.insert(fingerprint(&token[..MIN_UNIQUE_TOKEN]), token.len());
+        }
+    }
+
+    /// The token in a word that is none itself.
+    fn token_in<'a>(&self, word: &'a [u8]) -> Option<&'a [u8]> {
+        let is_token = |word: &&[u8]| self.tokens.contains_key(&fingerprint(word));
+        if is_token(&word) {
+            return None;
+        }
+        word.windows(MIN_UNIQUE_TOKEN).enumerate().find_map(|(index, start)| {
+            word.get(index..index + self.token_lengths.get(&fingerprint(start))?).filter(is_token)
+        })
+    }
+
+    fn hash(&self, word: &[u8]) -> Vec<u8> {
+        if is_any(word, &TTL_OPTIONS)
+            || is_any(word, &OTHER_OPTIONS)
+            || self.ttls.contains_key(&fingerprint(word))
+        {
+            return word.to_vec();
+        }
+        let mut sha = sha1_smol::Sha1::from(self.salt.to_le_bytes());
+        sha.update(word);
+        let digest = sha.digest();
+        let length = match word.len() {
+            ..MIN_UNIQUE_TOKEN => MIN_UNIQUE_TOKEN - 1,
+            // A longer number is a token rather than a time.
+            MIN_UNIQUE_TOKEN..=13 => 13,
+            14..=MAX_TOKEN => 18,
+            _ => MAX_TOKEN + 1,
+        };
+        let digits = |start: &str| {
+            start.bytes().chain(digest.bytes().map(|byte| b'0' + byte % 10)).collect()
+        };
+        let mut hash: Vec<u8> = match number(word) {
+            None if length < MIN_UNIQUE_TOKEN && word.iter().all(u8::is_ascii_alphabetic) => {
+                digest.bytes().map(|byte| b'a' + byte % 26).to_vec()
+            }
+            None => {
+                let start = if matches!(word, [b'{' | b'[' | b'<', ..]) { '{' } else { '#' };
+                format!("{start}{}", &digest.to_string()[..17]).into_bytes()
+            }
+            Some(..0) => digits("-9"),
+            Some(0) => digits("0."),
+            Some(1) => digits("1."),
+            Some(2..) => digits("9"),
+        };
+        hash.resize(length, b'.');
+        if is_time(word) {
+            hash[10] = b'.';
+        }
+        hash
+    }
+}
+
+fn is_any(word: &[u8], names: &[&str]) -> bool {
+    names.iter().any(|name| word.eq_ignore_ascii_case(name.as_bytes()))
+}
+
+fn is_ttl(command: Command<'_>, position: usize) -> bool {
+    use Verb::*;
+    let is_its_place = match (command.verb, position) {
+        (SetEx | PSetEx | Expire | PExpire | ExpireAt | PExpireAt, 2) => true,
+        (Set | MSetEx, 4..) => is_any(command.word(position - 1), &TTL_OPTIONS),
+        _ => false,
+    };
+    is_its_place && number(command.word(position)).is_some()
+}
+
+/// Whether a word is a name, a count or a TTL, or the first key of a script. Later keys may be tokens.
+fn is_syntax(command: Command<'_>, position: usize) -> bool {
+    use Verb::*;
+    match (command.verb, position) {
+        (_, 0)
+        | (Watch | SwapDb | FlushAll | FlushDb, _)
+        | (EvalSha | EvalShaRo | Fcall | FcallRo | Script | MSetEx, 1) => true,
+        (verb, 2) if verb.is_script() => true,
+        (verb, 3) if verb.is_script() => command.count(2) > 0,
+        _ => is_ttl(command, position),
+    }
+}
+
+/// `MIGRATE host port key db timeout [COPY] [REPLACE] [AUTH password | AUTH2 user password] [KEYS key…]`
+fn is_migrated_key(command: Command<'_>, position: usize) -> bool {
+    let mut option = 6;
+    while option < position && !is_any(command.word(option), &["KEYS"]) {
+        let is = |name| usize::from(is_any(command.word(option), &[name]));
+        option += 1 + is("AUTH") + 2 * is("AUTH2");
+    }
+    is_any(command.word(0), &["MIGRATE"]) && (position == 3 || option < position)
+}
