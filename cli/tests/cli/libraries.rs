@@ -39,6 +39,7 @@ fn this_library_is_correct_under_all_faults() {
     for trial in &comparison.trials {
         let counts = trial.counts;
         assert!(counts.acquired > 0, "{trial:?}");
+        assert!(trial.blind_spots.is_empty(), "{trial:?}");
         let wrong = [counts.strays, counts.zombies, counts.orphans, counts.ended_badly];
         assert_eq!((wrong, counts.false_taken), ([0; 4], 0), "{trial:?}");
         if trial.library == Library::Leasehold {

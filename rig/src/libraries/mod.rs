@@ -6,7 +6,7 @@
 //! A [`Proxy`](crate::Proxy) between each program and each server injects faults. `MONITOR` shows
 //! which commands a server has run.
 
-mod commands;
+mod counting;
 mod leasehold;
 mod library;
 mod monitor;

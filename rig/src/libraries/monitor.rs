@@ -12,21 +12,10 @@ use std::time::Duration;
 
 use crate::{RigError, Server, TIMEOUT};
 
-/// A command that a server has run.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Command {
-    /// The time on the server's clock, in microseconds.
-    pub(super) at_us: i64,
-    /// Whether it was called by a script, which is the last command before it that was not.
-    pub(super) is_in_script: bool,
-    /// The name and the arguments, escaped as in the output of `MONITOR`.
-    pub(super) words: Vec<String>,
-}
-
 /// Records the commands of one server until the recording is stopped or the server ends.
 #[derive(Debug)]
 pub(super) struct Monitor {
-    thread: JoinHandle<Vec<Command>>,
+    thread: JoinHandle<Vec<u8>>,
     is_stopped: Arc<AtomicBool>,
 }
 
@@ -37,7 +26,11 @@ impl Monitor {
         stream.write_all(b"MONITOR\r\n").map_err(failed())?;
         stream.set_read_timeout(Some(TIMEOUT)).map_err(failed())?;
         let mut reader = BufReader::new(stream);
-        reader.read_line(&mut String::new()).map_err(failed())?;
+        let mut reply = String::new();
+        reader.read_line(&mut reply).map_err(failed())?;
+        if reply.trim_end() != "+OK" {
+            return Err(RigError::Unexpected(format!("{reply:?} to MONITOR")));
+        }
         // A short timeout, so that the thread regularly checks whether it is stopped.
         let poll_interval = Duration::from_millis(50);
         reader.get_ref().set_read_timeout(Some(poll_interval)).map_err(failed())?;
@@ -47,24 +40,22 @@ impl Monitor {
         Ok(Monitor { thread, is_stopped })
     }
 
-    /// Stops the recording and returns all commands.
-    pub(super) fn stop(self) -> Vec<Command> {
+    /// Stops the recording and returns its lines.
+    pub(super) fn stop(self) -> Vec<u8> {
         self.is_stopped.store(true, Ordering::SeqCst);
         // `join` only fails if the thread has panicked, and `record` does not panic.
         self.thread.join().unwrap_or_default()
     }
 }
 
-fn record(mut reader: BufReader<UnixStream>, is_stopped: &AtomicBool) -> Vec<Command> {
+fn record(mut reader: BufReader<UnixStream>, is_stopped: &AtomicBool) -> Vec<u8> {
     let mut commands = Vec::new();
     let mut line = Vec::new();
     loop {
         match reader.read_until(b'\n', &mut line) {
-            Ok(0) => return commands,
-            Ok(_) => {
-                commands.extend(parse(&String::from_utf8_lossy(&line)));
-                line.clear();
-            }
+            Ok(_) if line.ends_with(b"\n") => commands.append(&mut line),
+            // A server that is killed may not finish its last line.
+            Ok(_) => return commands,
             Err(error) if error.kind() == ErrorKind::Interrupted => {}
             Err(error) => {
                 let is_idle = error.kind() == ErrorKind::WouldBlock;
@@ -74,15 +65,4 @@ fn record(mut reader: BufReader<UnixStream>, is_stopped: &AtomicBool) -> Vec<Com
             }
         }
     }
-}
-
-/// Parses a line of `MONITOR`, such as `+1700000000.123456 [0 lua] "GET" "k"`.
-pub(super) fn parse(line: &str) -> Option<Command> {
-    let (time, rest) = line.strip_prefix('+')?.split_once(' ')?;
-    let (seconds, micros) = time.split_once('.')?;
-    let at_us = seconds.parse::<i64>().ok()? * 1_000_000 + micros.parse::<i64>().ok()?;
-    let (source, words) = rest.strip_prefix('[')?.split_once("] \"")?;
-    // Quotation marks inside a word are escaped, so this separator cannot occur there.
-    let words = words.trim_end().strip_suffix('"')?.split("\" \"").map(str::to_owned).collect();
-    Some(Command { at_us, is_in_script: source.ends_with(" lua"), words })
 }

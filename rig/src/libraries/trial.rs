@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use super::commands::{ServerCounts, count};
+use super::counting::count;
 use super::monitor::Monitor;
 use super::{Faults, Library, Options, Workload};
 use crate::clock::monotonic_us;
@@ -25,6 +25,8 @@ const END_TIMEOUT: Duration = Duration::from_secs(5);
 const RESTART_INTERVAL: Duration = Duration::from_millis(3_500);
 /// An attempt that takes longer counts as hung. Shorter delays may be due to a busy machine.
 const HANGS_AFTER_US: i64 = 2_000_000;
+/// Enough for a trial of several hours.
+const MAX_LEASES: usize = 1_000_000;
 
 /// The result of one trial.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -39,6 +41,8 @@ pub struct Trial {
     pub counts: Counts,
     /// How often each fault rule of the proxies was injected.
     pub injected: BTreeMap<String, u64>,
+    /// Why the counts of commands cannot be trusted. Empty if they can.
+    pub blind_spots: Vec<String>,
 }
 
 /// The counts of one trial, from the events of the programs and the commands of the servers.
@@ -123,16 +127,20 @@ pub(super) fn run(
         let longest = overlaps.iter().map(|overlap| overlap.duration_us).max();
         counts.longest_overlap_ms = longest.unwrap_or(0) / 1_000;
     }
-    let mut servers = ServerCounts::default();
-    nodes.into_iter().for_each(|node| servers.add(node.stop()));
-    let ServerCounts { renewals, strays, zombies, orphans, unreleased } = servers;
+    let logs: Vec<_> = nodes.into_iter().map(Node::stop).collect();
+    let (Counts { renewals, strays, zombies, orphans, unreleased, .. }, mut blind_spots) =
+        count(&logs, KEY, MAX_LEASES);
+    // Under worse faults, another library may never get as far as a renewal.
+    if renewals == 0 && (library.is_leasehold() || faults == Faults::Delays) {
+        blind_spots.push("no renewal was seen; choose a longer --trial".to_owned());
+    }
     let counts = Counts { renewals, strays, zombies, orphans, unreleased, ..counts };
 
     let mut injected: BTreeMap<String, u64> = BTreeMap::new();
     for fault in proxies.iter().flat_map(|proxy| proxy.counts().faults) {
         *injected.entry(fault.fault).or_default() += fault.injected;
     }
-    Ok(Trial { library, workload, faults, counts, injected })
+    Ok(Trial { library, workload, faults, counts, injected, blind_spots })
 }
 
 /// Waits for `duration`. With [`Faults::Restarts`], two servers restart after each interval.
@@ -181,27 +189,26 @@ impl Counts {
 struct Node {
     server: Server,
     monitor: Monitor,
-    /// The counts up to the last restart.
-    counts: ServerCounts,
+    /// One for each process before the last restart.
+    logs: Vec<Vec<u8>>,
 }
 
 impl Node {
     fn start() -> Result<Node, RigError> {
         let server = Server::start(Program::Redis, &[])?;
         let monitor = Monitor::start(&server)?;
-        Ok(Node { server, monitor, counts: ServerCounts::default() })
+        Ok(Node { server, monitor, logs: Vec::new() })
     }
 
     fn restart(&mut self) -> Result<(), RigError> {
         self.server.restart()?;
         let before = std::mem::replace(&mut self.monitor, Monitor::start(&self.server)?);
-        // The restart has deleted all keys, so none of them remains unreleased.
-        self.counts.add(ServerCounts { unreleased: 0, ..count(&before.stop(), KEY) });
+        self.logs.push(before.stop());
         Ok(())
     }
 
-    fn stop(mut self) -> ServerCounts {
-        self.counts.add(count(&self.monitor.stop(), KEY));
-        self.counts
+    fn stop(mut self) -> Vec<Vec<u8>> {
+        self.logs.push(self.monitor.stop());
+        self.logs
     }
 }

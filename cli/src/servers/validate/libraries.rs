@@ -37,8 +37,9 @@ pub(super) fn run(args: &ValidateArgs) -> Result<ExitStatus, Failure> {
     let report = report(&comparison);
     report.print(args.json)?;
     write_report(args, "libraries.md", &report)?;
-    let ours = comparison.trials.iter().filter(|trial| trial.library.is_leasehold());
-    Ok(if ours.into_iter().all(is_correct) { ExitStatus::Success } else { ExitStatus::Failed })
+    let mut ours = comparison.trials.iter().filter(|trial| trial.library.is_leasehold());
+    let is_counted = comparison.trials.iter().all(|trial| trial.blind_spots.is_empty());
+    Ok(ExitStatus::of(is_counted && ours.all(is_correct), false))
 }
 
 fn is_correct(trial: &Trial) -> bool {
@@ -51,6 +52,12 @@ fn is_correct(trial: &Trial) -> bool {
 fn report(comparison: &LibraryComparison) -> Report<&LibraryComparison> {
     let mut report = Report::new(comparison);
     report.heading(1, "Lock libraries under the same faults");
+    for Trial { library, workload, faults, blind_spots, .. } in &comparison.trials {
+        let trial = [library.name(), workload.name(), faults.name()].join(", ");
+        for spot in blind_spots {
+            report.text(format!("FAILED to count ({trial}): {spot}."));
+        }
+    }
     report.text(format!(
         "Written by `leasehold validate --libraries`. There are three servers, and a proxy that \
          injects network faults between each program and each server. A trial takes {} s, or twice \

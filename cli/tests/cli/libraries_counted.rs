@@ -1,0 +1,36 @@
+//! `validate --libraries` passes only if it has counted what the servers ran.
+
+use leasehold_tests::command::{Ended, command};
+use leasehold_tests::{Program, is_installed, program_path};
+use serde_json::Value;
+
+/// The exit code, and the trials of this library.
+fn validate(program: Program, trial: &str) -> (i32, Vec<Value>) {
+    let folder = tempfile::tempdir().unwrap();
+    let mut command = command(
+        folder.path(),
+        &["validate", "--libraries", "--json", "--trial", trial, "--interop", "none"],
+    );
+    command.env("LEASEHOLD_REDIS_SERVER", program_path(program).unwrap()).env_remove("REQUIRE_ALL");
+    let (code, json) = Ended::from(command.output().unwrap()).quiet();
+    (code, serde_json::from_str::<Value>(&json).unwrap()["trials"].as_array().unwrap().clone())
+}
+
+#[test]
+fn renewals_without_scripts_are_counted_and_a_trial_without_any_fails() {
+    for program in
+        [Program::Redis8_6, Program::Valkey9_1].into_iter().filter(|it| is_installed(*it))
+    {
+        // Too short for the restart guard to admit the new servers.
+        let (code, trials) = validate(program, "400ms");
+        let (blind, counted): (Vec<_>, Vec<_>) =
+            trials.iter().partition(|it| it["counts"]["renewals"] == 0);
+        assert!(!counted.is_empty(), "{trials:?}");
+        assert!(counted.iter().all(|it| it["blind_spots"][0].is_null()), "{counted:?}");
+        assert!(
+            blind.iter().all(|it| it["blind_spots"].to_string().contains("no renewal")),
+            "{blind:?}"
+        );
+        assert_eq!(code, i32::from(!blind.is_empty()), "{trials:?}");
+    }
+}

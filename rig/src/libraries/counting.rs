@@ -1,0 +1,184 @@
+//! Counts late or missing renewals and releases in the history of a trial.
+
+use leasehold_history::monitor::{Item, Parser};
+use leasehold_history::{Event, History, Options, Report, Request};
+
+use super::Counts;
+
+/// Evaluates up to `leases` leases on the keys that start with `prefix`. Each node has one log for each of
+/// its processes. Also returns the [blind spots](super::Trial::blind_spots).
+pub(super) fn count(nodes: &[Vec<Vec<u8>>], prefix: &str, leases: usize) -> (Counts, Vec<String>) {
+    let options = Options { keys: vec![format!("{prefix}*")], leases, ..Options::default() };
+    let mut history = History::new(nodes.len(), options);
+    let mut restarted = vec![i64::MIN; nodes.len()];
+    let (steps, unreadable) = steps(nodes);
+    for Step { at, node, request } in steps {
+        if let Some(request) = request {
+            history.request(node, &request);
+        } else {
+            history.event(node, Event::Emptied, Some(at), 0);
+            restarted[node] = at;
+        }
+    }
+    let report = history.finish();
+    let mut counts = Counts::default();
+    for lease in report.leases.iter().flat_map(|lease| &lease.nodes) {
+        counts.renewals += lease.renewals_sent;
+        counts.strays += lease.late_renewals;
+        counts.zombies += u64::from(lease.is_stored_again);
+        counts.orphans += u64::from(lease.is_acquired_late);
+        // A restart deletes all keys, so none of them remains unreleased.
+        let remained = lease.stored_from.is_some_and(|at| at > restarted[lease.node]);
+        counts.unreleased += u64::from(remained && lease.released.is_none());
+    }
+    (counts, blind_spots(&report, unreadable))
+}
+
+struct Step {
+    at: i64,
+    node: usize,
+    /// `None` for a restart.
+    request: Option<Request>,
+}
+
+/// What all nodes did, by time, and the number of lines that could not be read.
+fn steps(nodes: &[Vec<Vec<u8>>]) -> (Vec<Step>, u64) {
+    let mut steps = Vec::new();
+    let mut unreadable = 0;
+    for (node, logs) in nodes.iter().enumerate() {
+        let mut at = 0;
+        for (process, log) in logs.iter().enumerate() {
+            if process > 0 {
+                steps.push(Step { at, node, request: None });
+            }
+            let mut add = |item: Item<'_>| {
+                if let Item::Request(request) = item {
+                    // A node's order stays, even if the clock is set back.
+                    at = at.max(request.at);
+                    steps.push(Step { at, node, request: Some(request.clone()) });
+                }
+            };
+            let mut parser = Parser::default();
+            log.split(|&byte| byte == b'\n').for_each(|line| parser.line(line, &mut add));
+            parser.flush(&mut add);
+            unreadable += parser.counts().unreadable + parser.counts().skipped_calls;
+        }
+    }
+    steps.sort_by_key(|step| step.at);
+    (steps, unreadable)
+}
+
+fn blind_spots(report: &Report, unreadable: u64) -> Vec<String> {
+    let mut spots = Vec::new();
+    if unreadable > 0 {
+        spots.push(format!("lines of MONITOR that could not be read: {unreadable}"));
+    }
+    let left_out = report.leases_left_out + report.forgotten;
+    if left_out > 0 {
+        spots.push(format!("leases that were left out: {left_out}; choose a shorter --trial"));
+    }
+    if let Some(first) = report.unclassified.first() {
+        let count: u64 = report.unclassified.iter().map(|it| it.count).sum();
+        spots.push(format!(
+            "commands whose effect is not known: {count}, such as {} on {}",
+            first.command, first.key
+        ));
+    }
+    spots
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SET: &str = "SET lock:1 token-one PX 200 NX";
+    const OTHER: &str = "SET lock:1 token-two PX 200 NX";
+    const TOUCH: [&str; 3] =
+        ["EVALSHA x 1 lock:1 token-one 200", "lua GET lock:1", "lua PEXPIRE lock:1 200"];
+    const TOUCH_MISSING: [&str; 2] = ["EVALSHA x 1 lock:1 token-one 200", "lua GET lock:1"];
+    const TOUCH_OR_SET: [&str; 3] = [
+        "EVALSHA x 1 lock:1 token-one 200",
+        "lua GET lock:1",
+        "lua SET lock:1 token-one PX 200 NX",
+    ];
+    const DELETE: [&str; 3] = ["EVAL text 1 lock:1 token-one", "lua get lock:1", "lua del lock:1"];
+    const DELETE_MISSING: [&str; 2] = ["EVAL text 1 lock:1 token-one", "lua get lock:1"];
+
+    /// Commands that run one millisecond apart.
+    fn log(second: u32, parts: &[&[&str]]) -> Vec<u8> {
+        let line = |(number, line): (usize, &&str)| {
+            let (source, words) =
+                line.strip_prefix("lua ").map_or(("unix:s", *line), |it| ("lua", it));
+            let words = words.replace(' ', "\" \"");
+            format!("+{second}.{number:03}000 [0 {source}] \"{words}\"\r\n").into_bytes()
+        };
+        parts.concat().iter().enumerate().flat_map(line).collect()
+    }
+
+    fn counts(parts: &[&[&str]]) -> Counts {
+        count(&[vec![log(1, parts)]], "lock", 10).0
+    }
+
+    #[test]
+    fn a_late_extension_is_a_stray_and_if_it_sets_the_key_a_zombie() {
+        let clean = Counts { renewals: 1, ..Counts::default() };
+        assert_eq!(counts(&[&[SET], &TOUCH, &DELETE]), clean);
+        let stray = Counts { strays: 1, ..clean };
+        assert_eq!(counts(&[&[SET], &DELETE, &TOUCH_MISSING]), stray);
+        let zombie = Counts { zombies: 1, ..stray };
+        assert_eq!(counts(&[&[SET], &DELETE, &TOUCH_OR_SET]), zombie);
+        // Another client holds the lock, so the key is not set.
+        let unreleased = Counts { unreleased: 1, ..stray };
+        assert_eq!(counts(&[&[SET], &DELETE, &[OTHER], &TOUCH_OR_SET]), unreleased);
+        // The script is unknown and does nothing.
+        assert_eq!(counts(&[&[SET], &DELETE, &TOUCH[..1]]), Counts::default());
+    }
+
+    #[test]
+    fn a_late_acquisition_is_an_orphan() {
+        let orphan = Counts { orphans: 1, ..Counts::default() };
+        assert_eq!(counts(&[&DELETE_MISSING, &[SET]]), orphan);
+        assert_eq!(counts(&[&DELETE_MISSING, &[SET], &DELETE]), orphan);
+        let by_script = [
+            "EVALSHA x 1 lock:1 token-one 200",
+            "lua exists lock:1",
+            "lua set lock:1 token-one PX 200",
+        ]
+        .as_slice();
+        assert_eq!(counts(&[&DELETE_MISSING, by_script]), orphan);
+        // The last acquisition is denied, so it stores nothing.
+        let unreleased = Counts { unreleased: 1, ..Counts::default() };
+        assert_eq!(counts(&[&[OTHER], &DELETE_MISSING, &[SET]]), unreleased);
+        assert_eq!(counts(&[&[SET]]), unreleased);
+        let others = ["SET other token-one PX 200 NX", "SET lock:1 token-one"];
+        assert_eq!(counts(&[&others]), Counts::default());
+    }
+
+    #[test]
+    fn commands_without_scripts_are_counted() {
+        let renew = "SET lock:1 token-one IFEQ token-one PX 200";
+        for release in ["DELEX lock:1 IFEQ token-one", "DELIFEQ lock:1 token-one"] {
+            let expected = Counts { renewals: 2, strays: 1, ..Counts::default() };
+            assert_eq!(counts(&[&[SET, renew, release, renew]]), expected);
+        }
+    }
+
+    #[test]
+    fn a_restart_leaves_nothing_unreleased() {
+        let logs = vec![log(1, &[&[SET]]), log(2, &[&[OTHER]])];
+        assert_eq!(count(&[logs], "lock", 10).0.unreleased, 1);
+    }
+
+    #[test]
+    fn what_could_not_be_counted_is_reported() {
+        let blind_spots = |log, leases| count(&[vec![log]], "lock", leases).1.concat();
+        let healthy = log(1, &[&[SET], &TOUCH, &DELETE]);
+        assert_eq!(blind_spots(healthy.clone(), 1), "");
+        assert!(blind_spots(healthy.clone(), 0).contains("left out: 1"));
+        assert!(blind_spots([&healthy[..], b"noise\n"].concat(), 1).contains("not be read: 1"));
+        assert!(
+            blind_spots(log(1, &[&[SET, "PROLONG lock:1 token-one"]]), 1)
+                .contains("PROLONG on lock:1")
+        );
+    }
+}
