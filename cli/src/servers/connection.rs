@@ -1,4 +1,4 @@
-//! The options that say how to connect to the nodes, shared by `run`, `doctor` and `validate`.
+//! The options that say how to connect to the nodes, shared by `run`, `doctor`, `diagnose` and `validate`.
 
 mod tls;
 
@@ -15,11 +15,11 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 // A doc comment would become the help of the command.
 #[derive(clap::Args, Debug)]
-pub(super) struct ConnectionArgs {
+pub(crate) struct ConnectionArgs {
     /// How long an attempt or a renewal waits for a server [default: a twentieth of the TTL, from
     /// 50ms to 500ms]
     #[arg(long, value_name = "TIME", value_parser = positive_duration)]
-    pub(super) node_timeout: Option<Duration>,
+    pub(crate) node_timeout: Option<Duration>,
     /// How long to wait for connections to a majority of the servers [default: 3s]
     #[arg(long, value_name = "TIME", value_parser = positive_duration)]
     pub(super) connect_timeout: Option<Duration>,
@@ -33,7 +33,7 @@ pub(super) struct ConnectionArgs {
 
 impl ConnectionArgs {
     /// Whether any of the options is on the command line.
-    pub(super) fn is_given(&self) -> bool {
+    pub(crate) fn is_given(&self) -> bool {
         self.node_timeout.or(self.connect_timeout).is_some()
             || !self.mappings.is_empty()
             || self.tls.is_given()
@@ -44,7 +44,7 @@ impl ConnectionArgs {
     }
 
     /// A builder with these options and nodes. The error names the invalid option.
-    pub(super) fn builder(&self, nodes: &[Endpoint]) -> Result<Builder, String> {
+    pub(crate) fn builder(&self, nodes: &[Endpoint]) -> Result<Builder, String> {
         let mut builder =
             Client::builder().nodes(nodes.to_vec()).connect_timeout(self.connect_timeout());
         if let Some(timeout) = self.node_timeout {
@@ -76,7 +76,7 @@ pub(super) fn with_option_names(text: &str) -> String {
 }
 
 /// The library's message, with remedies for a shell instead of those for Rust code.
-pub(super) fn with_shell_remedy(error: &impl ToString) -> String {
+pub(crate) fn with_shell_remedy(error: &impl ToString) -> String {
     let text = with_option_names(&error.to_string());
     let remedy = shell_remedy(&text);
     text + remedy

@@ -1,7 +1,7 @@
 //! Commands for real Redis servers, behind the cargo feature `servers`: the other commands compile in
 //! half the time without them.
 
-mod connection;
+pub(crate) mod connection;
 mod doctor;
 mod fake;
 mod proxy;
@@ -70,7 +70,7 @@ impl From<RigError> for Failure {
 
 /// Parses the URLs of Redis servers. Those without a password get that of `REDISCLI_AUTH`, the
 /// variable that redis-cli reads.
-fn endpoints(urls: &[String]) -> Result<Vec<Endpoint>, BadUrl> {
+pub(crate) fn endpoints(urls: &[String]) -> Result<Vec<Endpoint>, BadUrl> {
     let password = std::env::var("REDISCLI_AUTH").ok().filter(|password| !password.is_empty());
     let with_password = |endpoint: Endpoint| match &password {
         Some(password) => endpoint.with_password(password),

@@ -63,7 +63,7 @@ fn run(server: &Server, command: &str) {
     server.query::<()>(&command.split(' ').collect::<Vec<_>>());
 }
 
-fn on_port(settings: &[&str]) -> (Server, u16) {
+pub(crate) fn on_port(settings: &[&str]) -> (Server, u16) {
     Server::start_on_free_port("--port", &[&["--bind", "127.0.0.1"], settings].concat())
 }
 
