@@ -191,6 +191,12 @@ pub(crate) fn coloured(level: Level, text: &str) -> String {
     words.join(" ")
 }
 
+/// Escapes the characters in a user's text that would be taken for marks of [`coloured`].
+pub(crate) fn uncoloured(text: &str) -> String {
+    let escape = |text: String, mark| text.replace(mark, &format!("\\u{:04x}", u32::from(mark)));
+    MARKS.into_iter().fold(text.to_owned(), escape)
+}
+
 /// Replaces the marks of [`coloured`] by escape sequences.
 fn paint(text: &str) -> String {
     let mut text = text.replace(END, &format!("{:#}", Level::Error.style()));

@@ -20,16 +20,13 @@ pub(super) fn advice(cause: Cause, findings: &[&Finding]) -> String {
         text += &format!("A TTL of {ttl} would have sufficed: the longest silence was {silence}. ");
     }
     text += remedy(cause);
-    let mut evidence = findings
-        .iter()
-        .flat_map(|it| &it.examples)
-        .flat_map(|it| &it.evidence);
+    let mut evidence = findings.iter().flat_map(|it| &it.examples).flat_map(|it| &it.evidence);
     if evidence.any(|it| it.meaning == Meaning::StoredAgain) {
         text += " Do not let a renewal create a missing key: that hides a loss, and after a release \
                  it blocks others for a TTL.";
     } else if cause == Cause::RenewalAfterOwnRelease {
-        text += " If it is the library's own harmless watchdog, as in Redisson: --allow ";
-        text += cause.name();
+        text += " If it is the library's own harmless watchdog, as in Redisson: \
+                 `--allow renewal_after_own_release`.";
     }
     text
 }

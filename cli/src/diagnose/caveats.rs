@@ -21,11 +21,7 @@ pub(super) struct Caveat {
 
 /// The warnings, then the notes. Each names up to `limit` logs or keys.
 pub(super) fn caveats(summary: &Summary<'_>, limit: usize) -> Vec<Caveat> {
-    let mut caveats = Caveats {
-        summary,
-        limit,
-        all: Vec::new(),
-    };
+    let mut caveats = Caveats { summary, limit, all: Vec::new() };
     for text in &summary.observation.caveats {
         caveats.add(Warning, "source", printable(text));
     }
@@ -45,11 +41,7 @@ struct Caveats<'a> {
 
 impl Caveats<'_> {
     fn add(&mut self, level: Level, kind: &'static str, text: impl Into<String>) {
-        self.all.push(Caveat {
-            level,
-            kind,
-            text: text.into(),
-        });
+        self.all.push(Caveat { level, kind, text: text.into() });
     }
 
     /// Adds "`text`: `items`", if there are any.
@@ -71,17 +63,9 @@ impl Caveats<'_> {
         detail: impl Fn(&LineCounts, &NodeStats) -> Option<String>,
     ) {
         let summary = self.summary;
-        let logs = summary
-            .observation
-            .counts
-            .iter()
-            .zip(&summary.observation.report.nodes);
+        let logs = summary.observation.counts.iter().zip(&summary.observation.report.nodes);
         let items = logs.enumerate().filter_map(|(node, (counts, stats))| {
-            Some(format!(
-                "{} ({})",
-                summary.log_name(node),
-                detail(counts, stats)?
-            ))
+            Some(format!("{} ({})", summary.log_name(node), detail(counts, stats)?))
         });
         self.add_list(caveat, items);
     }
@@ -94,12 +78,7 @@ impl Caveats<'_> {
     }
 
     fn of_selection(&mut self) {
-        let Summary {
-            args,
-            observation,
-            keys,
-            ..
-        } = self.summary;
+        let Summary { args, observation, keys, .. } = self.summary;
         let unmatched = args.keys.iter().filter(|pattern| {
             let matcher = WildMatch::new(pattern);
             // An entry such as `order:*` stands for many keys.
@@ -108,10 +87,7 @@ impl Caveats<'_> {
                 .any(|it| matcher.matches(&it.key) || WildMatch::new(&it.key).matches(pattern))
         });
         let text = "--key matches no lock (it must match the whole key; * is any text)";
-        self.add_list(
-            (Warning, "unmatched_key", text),
-            unmatched.map(|it| key_name(it, 0)),
-        );
+        self.add_list((Warning, "unmatched_key", text), unmatched.map(|it| key_name(it, 0)));
         if keys.is_empty() {
             let text = "nothing was checked. Capture on the primary (a replica's log shows no locks) \
                         while a lock is acquired and released, or name its keys with --key PATTERN";
@@ -126,17 +102,12 @@ impl Caveats<'_> {
     fn of_lines(&mut self) {
         let text = "unreadable lines were skipped";
         self.add_logs((Warning, "unreadable", text), |it, _| {
-            Some(format!(
-                "{} of {}, first line {}",
-                it.unreadable, it.lines, it.first_unreadable?
-            ))
+            Some(format!("{} of {}, first line {}", it.unreadable, it.lines, it.first_unreadable?))
         });
         let text = "records have no time, so expiries are missed and durations are too short";
         self.add_logs((Warning, "untimed", text), |it, _| unless_zero(it.untimed));
         let text = "`lua` lines were skipped, because their script is missing or makes thousands";
-        self.add_logs((Warning, "skipped_calls", text), |it, _| {
-            unless_zero(it.skipped_calls)
-        });
+        self.add_logs((Warning, "skipped_calls", text), |it, _| unless_zero(it.skipped_calls));
         let text = "gaps in the log may hide commands";
         self.add_logs((Warning, "gaps", text), |_, it| unless_zero(it.gaps));
         let text = "scripts have no `lua` lines, so their outcomes are unknown; capture without a \
@@ -151,13 +122,7 @@ impl Caveats<'_> {
         self.add_logs((Warning, "no_records", text), |counts, stats| {
             (stats.requests == 0).then(|| counted(counts.lines, "line"))
         });
-        let nodes = self
-            .summary
-            .observation
-            .report
-            .nodes
-            .iter()
-            .filter(|it| it.requests > 1);
+        let nodes = self.summary.observation.report.nodes.iter().filter(|it| it.requests > 1);
         let first_end = nodes.map(|it| it.last).min().unwrap_or(i64::MAX);
         let text = "a log begins after another has ended; if they are parts of one server's log, \
                     join them with cat";
@@ -167,11 +132,7 @@ impl Caveats<'_> {
         });
         let text = "times were corrected to the clock of the first server";
         self.add_logs((Note, "clock_offset", text), |_, it| {
-            let direction = if it.clock_offset > 0 {
-                "ahead"
-            } else {
-                "behind"
-            };
+            let direction = if it.clock_offset > 0 { "ahead" } else { "behind" };
             (it.clock_offset != 0)
                 .then(|| format!("{} {direction}", duration(it.clock_offset.abs())))
         });
@@ -183,11 +144,7 @@ impl Caveats<'_> {
         let commands = report.unclassified.iter().map(|it| {
             let key = key_name(&it.key, it.database);
             let place = summary.place(it.example);
-            format!(
-                "{} on {key} ({}, see {place})",
-                printable(&it.command),
-                it.count
-            )
+            format!("{} on {key} ({}, see {place})", printable(&it.command), it.count)
         });
         let text = "unclassified commands on locks, whose effect is not known";
         self.add_list((Warning, "unclassified", text), commands);
@@ -202,9 +159,7 @@ impl Caveats<'_> {
             it.late_renewals_at_minority
         });
         let text = "leases lost their key on some servers, but kept a majority";
-        self.add_keys((Warning, "losses_at_minority", text), |it| {
-            it.losses_at_minority
-        });
+        self.add_keys((Warning, "losses_at_minority", text), |it| it.losses_at_minority);
         let text = "renewals and releases with an unknown outcome may hide a lost key";
         self.add_keys((Note, "unknown_outcomes", text), |it| it.unknown_outcomes);
         let names = |is_listed: fn(&KeyStats) -> bool| {
@@ -215,10 +170,7 @@ impl Caveats<'_> {
                 .map(|it| key_name(&it.key, it.database))
         };
         let text = "renewals create a missing key, so the client does not notice a loss";
-        self.add_list(
-            (Note, "renewal_creates_key", text),
-            names(|it| it.renewal_creates_key),
-        );
+        self.add_list((Note, "renewal_creates_key", text), names(|it| it.renewal_creates_key));
         let text = "no lease was seen to hold these locks; capture all their servers for longer";
         self.add_list((Note, "no_holds", text), names(|it| it.holds.count == 0));
         if report.nodes.len() > 1 {

@@ -17,22 +17,22 @@ pub(super) fn of(summary: &Summary<'_>) -> Result<(String, String), String> {
     let stats = stats.ok_or_else(|| format!("no lease with a TTL was seen; {REMEDY}"))?;
     let key = key_name(&stats.key, stats.database);
     let library = summary.args.library.unwrap_or(Library::GoRedsync);
-    let is_fixed = library
-        .preset()
-        .built_in
-        .as_ref()
-        .is_some_and(|it| it.has_fixed_schedule);
+    let is_fixed = library.preset().built_in.as_ref().is_some_and(|it| it.has_fixed_schedule);
     let late_renewal = late_renewal(summary, stats);
+    let renews = stats.renewals.count > 0 || late_renewal.is_some();
     let fill_in = |line: &str| match line.trim_start_matches("# ").split(" = ").next() {
         Some("library") if summary.args.library.is_none() => {
             format!("{line}    # ASSUMED; name yours with --library")
         }
         Some("nodes") => nodes(summary, stats),
         Some("ttl") => ttl(stats),
-        Some("renew_every") if is_fixed && stats.renewals.count > 0 => {
+        Some("renew_every") if is_fixed && renews => {
             format!("# {}; needs [lifecycle]", interval(stats, late_renewal))
         }
         Some("renew_every") => interval(stats, late_renewal),
+        Some("[lifecycle]" | "stop" | "renewer" | "on_failure") if !renews => {
+            format!("# {}", line.trim_start_matches("# "))
+        }
         Some("stop") if late_renewal.is_some() => {
             format!("{line}    # ASSUMED; it would explain the renewals after a release")
         }
@@ -42,10 +42,7 @@ pub(super) fn of(summary: &Summary<'_>) -> Result<(String, String), String> {
         }
         _ => line.to_owned(),
     };
-    let fields: String = template(library)
-        .lines()
-        .map(|line| fill_in(line) + "\n")
-        .collect();
+    let fields: String = template(library).lines().map(|line| fill_in(line) + "\n").collect();
     let text = format!(
         "# Written by `leasehold diagnose` from {} of {key}.\n\
          # Only what is marked as observed comes from the log. A log does not show the library, the\n\
@@ -64,11 +61,7 @@ pub(super) fn of(summary: &Summary<'_>) -> Result<(String, String), String> {
 }
 
 fn nodes(summary: &Summary<'_>, stats: &KeyStats) -> String {
-    let nodes = if stats.nodes > 1 {
-        summary.observation.names.len()
-    } else {
-        1
-    };
+    let nodes = if stats.nodes > 1 { summary.observation.names.len() } else { 1 };
     if nodes > MAX_NODES {
         format!("nodes = {MAX_NODES}    # observed: {nodes}, which is more than `check` takes")
     } else {
@@ -78,7 +71,7 @@ fn nodes(summary: &Summary<'_>, stats: &KeyStats) -> String {
 
 fn ttl(stats: &KeyStats) -> String {
     let mut line = format!("ttl = \"{}\"    # observed", rounded(stats.ttls.max));
-    if stats.ttls.min < stats.ttls.max {
+    if duration(stats.ttls.min) != duration(stats.ttls.max) {
         line += &format!("; the shortest was {}", duration(stats.ttls.min));
     }
     line

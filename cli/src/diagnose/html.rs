@@ -33,20 +33,12 @@ pub(super) fn page(summary: &Summary<'_>) -> String {
     let level = level.name();
     let coverage = element("p", &summary.coverage());
     let style = include_str!("page.css");
-    let causes: String = summary
-        .groups
-        .iter()
-        .map(|group| cause(summary, group))
-        .collect();
+    let causes: String = summary.groups.iter().map(|group| cause(summary, group)).collect();
     let limits = limits(summary);
     let keys = keys(summary);
     let timelines = timelines::of_keys(summary);
     let logs = escaped(&summary.observation.names.join(", "));
-    let tokens = if summary.args.show_tokens {
-        "shown in full"
-    } else {
-        "hashed"
-    };
+    let tokens = if summary.args.show_tokens { "shown in full" } else { "hashed" };
     let version = env!("CARGO_PKG_VERSION");
     format!(
         r#"{DOCTYPE}
@@ -78,6 +70,14 @@ pub(super) fn element(name: &str, text: &str) -> String {
     format!("<{name}>{}</{name}>", escaped(text))
 }
 
+/// Text in which backticks enclose code.
+fn with_code(text: &str) -> String {
+    let parts = text.split('`').zip([false, true].into_iter().cycle());
+    parts
+        .map(|(part, is_code)| if is_code { element("code", part) } else { escaped(part) })
+        .collect()
+}
+
 /// The first `open` parts, and the others behind a click. `join` makes markup of each half.
 pub(super) fn folded(
     parts: &[String],
@@ -95,28 +95,19 @@ pub(super) fn folded(
 }
 
 fn cause(summary: &Summary<'_>, group: &Group<'_>) -> String {
-    let examples = group
-        .examples()
-        .into_iter()
-        .take(EXAMPLES)
-        .map(|(finding, incident)| {
-            let caption = element("figcaption", &summary.caption(finding, incident));
-            let timeline = timelines::of_incident(summary, finding, incident);
-            format!("<figure>{caption}{timeline}</figure>\n")
-        });
+    let examples = group.examples().into_iter().take(EXAMPLES).map(|(finding, incident)| {
+        let caption = element("figcaption", &summary.caption(finding, incident));
+        let timeline = timelines::of_incident(summary, finding, incident);
+        format!("<figure>{caption}{timeline}</figure>\n")
+    });
     format!(
         "<section class=\"cause {level}\"><p class=\"level\">{level} · {}</p>{}{}\
          <p><strong>What to change.</strong> {}</p>{}</section>\n",
         element("code", &group.label()),
         element("h2", group.cause.description()),
         element("p", &group.extent(LIST_ITEMS)),
-        escaped(&advice(group.cause, &group.findings)),
-        folded(
-            &examples.collect::<Vec<_>>(),
-            1,
-            "example",
-            <[String]>::concat
-        ),
+        with_code(&advice(group.cause, &group.findings)),
+        folded(&examples.collect::<Vec<_>>(), 1, "example", <[String]>::concat),
         level = group.level().name(),
     )
 }
@@ -144,22 +135,12 @@ fn keys(summary: &Summary<'_>) -> String {
         let cell = |(name, text): (&&str, &String)| {
             format!("<td data-column=\"{name}\">{}</td>", escaped(text))
         };
-        format!(
-            "<tr>{}</tr>\n",
-            KEY_COLUMNS.iter().zip(&cells).map(cell).collect::<String>()
-        )
+        format!("<tr>{}</tr>\n", KEY_COLUMNS.iter().zip(&cells).map(cell).collect::<String>())
     };
-    let rows: Vec<String> = summary
-        .keys
-        .iter()
-        .map(|stats| row(key_row(stats)))
-        .collect();
+    let rows: Vec<String> = summary.keys.iter().map(|stats| row(key_row(stats))).collect();
     let header = KEY_COLUMNS.map(|name| element("th", name)).concat();
     let table = |rows: &[String]| {
-        format!(
-            "<table><thead><tr>{header}</tr></thead><tbody>{}</tbody></table>",
-            rows.concat()
-        )
+        format!("<table><thead><tr>{header}</tr></thead><tbody>{}</tbody></table>", rows.concat())
     };
     format!("<h2>Keys</h2>{}", folded(&rows, OPEN_ROWS, "key", table))
 }

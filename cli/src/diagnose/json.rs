@@ -1,6 +1,7 @@
 //! The diagnosis for programs. Within a version, fields are only added.
 
 use leasehold_history::{Evidence, Finding, Incident, KeyStats, Spread, Unclassified};
+use serde::ser::{Serialize, SerializeMap, Serializer};
 use serde_json::{Value, json};
 
 use super::advice::advice;
@@ -11,39 +12,46 @@ const VERSION: u32 = 1;
 /// In the text of a caveat. Other fields have all of them.
 const LIST_ITEMS: usize = 10;
 
-pub(super) fn document(summary: &Summary<'_>) -> Value {
-    let report = &summary.observation.report;
-    let verdict = match summary.failures() {
-        0 if report.keys.is_empty() => "no_locks_seen",
-        0 => "passed",
-        _ => "failed",
-    };
-    let other_key =
-        |(pattern, count): &(String, u64)| json!({ "pattern": pattern, "count": count });
-    let mut document = json!({
-        "version": VERSION,
-        "verdict": verdict,
-        "failures": summary.failures(),
-        "forgotten": report.forgotten,
-        "caveats": caveats(summary, LIST_ITEMS),
-    });
-    // The macro would copy the long lists.
-    document["findings"] = report
-        .findings
-        .iter()
-        .map(|it| finding(summary, it))
-        .collect();
-    document["keys"] = report.keys.iter().map(key).collect();
-    document["unclassified"] = report
-        .unclassified
-        .iter()
-        .map(|it| command(summary, it))
-        .collect();
-    document["other_keys"] = report.other_keys.iter().map(other_key).collect();
-    document["logs"] = (0..report.nodes.len())
-        .map(|node| log(summary, node))
-        .collect();
-    document
+pub(super) struct Document<'a>(pub(super) &'a Summary<'a>);
+
+/// Builds one item at a time: thousands of findings as [`Value`]s would take more memory than the history.
+struct List<I>(I);
+
+impl<I: Iterator<Item = Value> + Clone> Serialize for List<I> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(self.0.clone())
+    }
+}
+
+impl Serialize for Document<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let summary = self.0;
+        let report = &summary.observation.report;
+        let verdict = match summary.failures() {
+            0 if report.keys.is_empty() => "no_locks_seen",
+            0 => "passed",
+            _ => "failed",
+        };
+        let findings = report.findings.iter().map(|it| finding(summary, it));
+        let logs = (0..report.nodes.len()).map(|node| log(summary, node));
+        let unclassified = report.unclassified.iter().map(|it| command(summary, it));
+        let other_keys = report
+            .other_keys
+            .iter()
+            .map(|(pattern, count)| json!({ "pattern": pattern, "count": count }));
+        let mut map = serializer.serialize_map(None)?;
+        map.serialize_entry("version", &VERSION)?;
+        map.serialize_entry("verdict", verdict)?;
+        map.serialize_entry("failures", &summary.failures())?;
+        map.serialize_entry("findings", &List(findings))?;
+        map.serialize_entry("keys", &List(report.keys.iter().map(key)))?;
+        map.serialize_entry("caveats", &caveats(summary, LIST_ITEMS))?;
+        map.serialize_entry("logs", &List(logs))?;
+        map.serialize_entry("unclassified", &List(unclassified))?;
+        map.serialize_entry("other_keys", &List(other_keys))?;
+        map.serialize_entry("forgotten", &report.forgotten)?;
+        map.end()
+    }
 }
 
 fn finding(summary: &Summary<'_>, finding: &Finding) -> Value {

@@ -32,19 +32,9 @@ impl Lines {
         let mut line_end = b'\n';
         if !start.trim_ascii_end().contains(&b'\n') && start.contains(&b'\r') {
             line_end = b'\r';
-            start
-                .iter_mut()
-                .filter(|byte| **byte == b'\r')
-                .for_each(|byte| *byte = b'\n');
+            start.iter_mut().filter(|byte| **byte == b'\r').for_each(|byte| *byte = b'\n');
         }
-        Ok((
-            Lines {
-                reader: BufReader::with_capacity(BUFFER, text),
-                line_end,
-                too_long: 0,
-            },
-            start,
-        ))
+        Ok((Lines { reader: BufReader::with_capacity(BUFFER, text), line_end, too_long: 0 }, start))
     }
 
     /// Passes on the next line, or returns false at the end. Only a line that crosses the end of the
@@ -67,18 +57,14 @@ impl Lines {
     fn copy_line(&mut self) -> io::Result<Vec<u8>> {
         let limit = MAX_LINE_MIB << 20;
         let mut line = Vec::new();
-        (&mut self.reader)
-            .take(limit as u64)
-            .read_until(self.line_end, &mut line)?;
+        (&mut self.reader).take(limit as u64).read_until(self.line_end, &mut line)?;
         if line.len() < limit || line.ends_with(&[self.line_end]) {
             return Ok(line);
         }
         let mut rest = (&mut self.reader).take(ENDLESS_LINE);
         rest.skip_until(self.line_end)?;
         if rest.limit() == 0 {
-            return Err(invalid(
-                "a line is longer than 4 GiB; check that it is the right file",
-            ));
+            return Err(invalid("a line is longer than 4 GiB; check that it is the right file"));
         }
         self.too_long += 1;
         // A part of the line could pass for another command. This counts as unreadable.
@@ -102,20 +88,13 @@ fn peek(mut source: impl Read + 'static, bytes: usize) -> io::Result<(Vec<u8>, B
 /// The text in UTF-8. A byte order mark stays, for the parser to skip.
 fn decoded(source: impl Read + 'static) -> io::Result<Box<dyn Read>> {
     let (start, source) = peek(source, 8)?;
-    if let Some((_, unpack)) = COMPRESSED
-        .iter()
-        .find(|(magic, _)| start.starts_with(magic))
-    {
+    if let Some((_, unpack)) = COMPRESSED.iter().find(|(magic, _)| start.starts_with(magic)) {
         return Err(invalid(&format!(
             "it is compressed; unpack it, or run: {unpack} FILE | leasehold diagnose -"
         )));
     }
     Ok(match crate::input::utf16_unit(&start) {
-        Ok(Some(unit)) => Box::new(Utf16 {
-            source,
-            unit,
-            text: Cursor::default(),
-        }),
+        Ok(Some(unit)) => Box::new(Utf16 { source, unit, text: Cursor::default() }),
         Ok(None) => source,
         Err(reason) => return Err(invalid(&format!("{reason}; save the file as UTF-8 text"))),
     })
@@ -131,9 +110,7 @@ struct Utf16 {
 impl Utf16 {
     fn units(&mut self, count: usize) -> io::Result<Vec<u16>> {
         let mut bytes = Vec::with_capacity(2 * count);
-        (&mut self.source)
-            .take(2 * count as u64)
-            .read_to_end(&mut bytes)?;
+        (&mut self.source).take(2 * count as u64).read_to_end(&mut bytes)?;
         Ok(bytes.as_chunks().0.iter().copied().map(self.unit).collect())
     }
 }

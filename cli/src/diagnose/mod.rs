@@ -9,6 +9,7 @@ mod description;
 mod html;
 mod json;
 mod lines;
+mod live;
 mod read;
 mod summary;
 mod text;
@@ -33,7 +34,8 @@ Exit codes:
   0  no lock failure, apart from those allowed; also if no locks were seen
   1  a lease was lost, had a second holder, or was renewed after its release
   2  invalid input, or no record could be read
-  4  a file could not be read or written";
+  3  no lock failure, but a live capture was cut short
+  4  a file could not be read or written, or a server could not be captured";
 
 /// Options of `leasehold diagnose`.
 #[derive(clap::Args, Debug)]
@@ -73,6 +75,8 @@ pub(crate) struct DiagnoseArgs {
     /// Print JSON instead of text
     #[arg(long)]
     json: bool,
+    #[command(flatten)]
+    live: live::LiveArgs,
 }
 
 /// What some logs show, wherever they come from.
@@ -90,28 +94,24 @@ struct Observation {
 /// Runs the command.
 pub(crate) fn run(args: &DiagnoseArgs) -> Result<ExitStatus, Failure> {
     check_outputs(args)?;
-    present(args, &observe(args)?)
-}
-
-fn observe(args: &DiagnoseArgs) -> Result<Observation, Failure> {
     let options = Options {
         keys: args.keys.clone(),
-        leases: if args.html.is_some() {
-            timelines::MAX_LEASES
-        } else {
-            0
-        },
+        leases: if args.html.is_some() { timelines::MAX_LEASES } else { 0 },
         ..Options::default()
     };
-    if args.example {
-        return Ok(read::example(options));
+    if let Some(captured) = args.live.capture(options.clone())? {
+        let status = present(args, &captured.observation)?;
+        return captured.saved.map(|()| status.and(ExitStatus::of(true, captured.is_cut_short)));
     }
-    read::files(&args.files, options)
+    if args.example {
+        return present(args, &read::example(options));
+    }
+    present(args, &read::files(&args.files, options)?)
 }
 
 fn present(args: &DiagnoseArgs, observation: &Observation) -> Result<ExitStatus, Failure> {
     let summary = Summary::new(args, observation);
-    let mut output = crate::report::Report::new(args.json.then(|| json::document(&summary)));
+    let mut output = crate::report::Report::new(json::Document(&summary));
     text::add(&mut output, &summary);
     // A capture cannot be repeated, so its verdict is printed even if a file cannot be written.
     let written = write_files(&summary, |line| output.text(line));
@@ -157,9 +157,7 @@ fn check_outputs(args: &DiagnoseArgs) -> Result<(), Failure> {
             continue;
         };
         let path = path.display();
-        return Err(Failure::Argument(format!(
-            "{option} {path}: {problem}; name another file"
-        )));
+        return Err(Failure::Argument(format!("{option} {path}: {problem}; name another file")));
     }
     Ok(())
 }

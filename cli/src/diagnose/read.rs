@@ -24,12 +24,7 @@ static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
 /// The log with which the tutorial begins.
 pub(super) fn example(options: Options) -> Observation {
     let (report, counts) = Logs::read(&[include_bytes!("example.log")], options);
-    Observation {
-        report,
-        counts,
-        names: vec!["example.log".to_owned()],
-        caveats: Vec::new(),
-    }
+    Observation { report, counts, names: vec!["example.log".to_owned()], caveats: Vec::new() }
 }
 
 /// Reads one log for each node, side by side.
@@ -53,10 +48,7 @@ pub(super) fn files(paths: &[PathBuf], options: Options) -> Result<Observation, 
     });
     let (mut lines, starts): (Vec<Lines>, Vec<Vec<u8>>) = opened.collect::<Result<_, _>>()?;
 
-    let mut logs = Logs::new(
-        &starts.iter().map(Vec::as_slice).collect::<Vec<_>>(),
-        options,
-    );
+    let mut logs = Logs::new(&starts.iter().map(Vec::as_slice).collect::<Vec<_>>(), options);
     while let Some(node) = logs.next_node() {
         match lines[node].read(|line| logs.line(node, line)) {
             Ok(true) => {}
@@ -69,35 +61,21 @@ pub(super) fn files(paths: &[PathBuf], options: Options) -> Result<Observation, 
 
     let names: Vec<String> = paths.iter().map(|path| name(path)).collect();
     let mut caveats = Vec::new();
-    let copy = (0..paths.len())
-        .filter(|&node| counts[node].records > 0)
-        .find_map(|node| {
-            let original = starts[..node]
-                .iter()
-                .position(|start| *start == starts[node])?;
-            Some((&names[node], &names[original]))
-        });
+    let copy = (0..paths.len()).filter(|&node| counts[node].records > 0).find_map(|node| {
+        let original = starts[..node].iter().position(|start| *start == starts[node])?;
+        Some((&names[node], &names[original]))
+    });
     if let Some((copy, original)) = copy {
-        caveats.push(format!(
-            "{copy} looks like a copy of {original}, but counts as a server"
-        ));
+        caveats.push(format!("{copy} looks like a copy of {original}, but counts as a server"));
     }
     let too_long: u64 = lines.iter().map(|lines| lines.too_long).sum();
     if too_long > 0 {
-        caveats.push(format!(
-            "{} over the limit of {MAX_LINE_MIB} MiB",
-            counted(too_long, "line")
-        ));
+        caveats.push(format!("{} over the limit of {MAX_LINE_MIB} MiB", counted(too_long, "line")));
     }
     if IS_INTERRUPTED.load(Ordering::Relaxed) {
         caveats.push("Ctrl-C was pressed: the verdict covers what had arrived".to_owned());
     }
-    Ok(Observation {
-        report,
-        counts,
-        names,
-        caveats,
-    })
+    Ok(Observation { report, counts, names, caveats })
 }
 
 pub(super) fn is_same_file(a: &Path, b: &Path) -> bool {
@@ -109,24 +87,13 @@ fn is_stdin(path: &Path) -> bool {
 }
 
 fn name(path: &Path) -> String {
-    if is_stdin(path) {
-        "stdin".to_owned()
-    } else {
-        path.to_string_lossy().into_owned()
-    }
+    if is_stdin(path) { "stdin".to_owned() } else { path.to_string_lossy().into_owned() }
 }
 
 /// `None` for a pipe.
 fn size(path: &Path) -> Option<u64> {
-    let path = if is_stdin(path) {
-        Path::new("/dev/stdin")
-    } else {
-        path
-    };
-    path.metadata()
-        .ok()
-        .filter(|it| it.is_file())
-        .map(|it| it.len())
+    let path = if is_stdin(path) { Path::new("/dev/stdin") } else { path };
+    path.metadata().ok().filter(|it| it.is_file()).map(|it| it.len())
 }
 
 /// Ctrl-C is how `redis-cli monitor | leasehold diagnose -` ends, and the verdict comes after it.
@@ -141,29 +108,20 @@ fn outlive_first_interrupt() {
 }
 
 fn open(path: &Path, progress: &ProgressBar, preview: usize) -> io::Result<(Lines, Vec<u8>)> {
-    let source: Box<dyn Read> = if is_stdin(path) {
-        Box::new(io::stdin())
-    } else {
-        Box::new(File::open(path)?)
-    };
+    let source: Box<dyn Read> =
+        if is_stdin(path) { Box::new(io::stdin()) } else { Box::new(File::open(path)?) };
     Lines::new(progress.wrap_read(source), preview)
 }
 
 fn invalid(path: &Path, reason: impl Into<String>) -> Failure {
-    Failure::Input {
-        path: name(path).into(),
-        reason: reason.into(),
-    }
+    Failure::Input { path: name(path).into(), reason: reason.into() }
 }
 
 fn failure(path: &Path, error: io::Error) -> Failure {
     if error.kind() == io::ErrorKind::InvalidData {
         invalid(path, error.to_string())
     } else {
-        Failure::Read {
-            path: name(path).into(),
-            error,
-        }
+        Failure::Read { path: name(path).into(), error }
     }
 }
 
@@ -191,10 +149,7 @@ fn check_paths(paths: &[PathBuf]) -> Result<(), Failure> {
             let reason = format!("it is a directory; name the logs in it: {}", logs.display());
             return Err(invalid(path, reason));
         }
-        if paths[..index]
-            .iter()
-            .any(|earlier| is_same_file(earlier, path))
-        {
+        if paths[..index].iter().any(|earlier| is_same_file(earlier, path)) {
             let reason = "it is named twice, but each file stands for a server; name it once";
             return Err(invalid(path, reason));
         }
@@ -210,9 +165,7 @@ fn check_records(
     starts: &[Vec<u8>],
 ) -> Result<(), Failure> {
     let has_no_record = counts.iter().all(|it| it.records == 0);
-    let other_text = counts
-        .iter()
-        .position(|it| it.records == 0 && it.unreadable > 0);
+    let other_text = counts.iter().position(|it| it.records == 0 && it.unreadable > 0);
     let Some(node) = other_text.or(has_no_record.then_some(0)) else {
         return Ok(());
     };
@@ -227,8 +180,5 @@ fn check_records(
     };
     let lines = counted(counts[node].lines, "line");
     let record = r#"1700000000.123456 [0 10.0.0.1:5000] "GET" "k""#;
-    Err(invalid(
-        &paths[node],
-        format!("no record like `{record}` in {lines}; {remedy}"),
-    ))
+    Err(invalid(&paths[node], format!("no record like `{record}` in {lines}; {remedy}")))
 }

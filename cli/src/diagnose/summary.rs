@@ -3,7 +3,9 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use leasehold_history::{Cause, Finding, Incident, KeyStats, Mark, Severity, Spread, Token};
+use leasehold_history::{
+    Cause, Finding, Incident, KeyStats, Mark, Meaning, Severity, Spread, Token,
+};
 use leasehold_world::counted;
 
 use super::words::{duration, key_name, list, meaning};
@@ -15,9 +17,9 @@ use crate::report::Level;
 pub(super) const KEY_COLUMNS: [&str; 8] = [
     "key",
     "holds",
-    "longest",
+    "longest hold",
     "waits",
-    "longest",
+    "longest wait",
     "denials",
     "TTL",
     "closest to expiry",
@@ -47,54 +49,31 @@ impl<'a> Summary<'a> {
             let cause = findings[0].cause;
             let mut findings: Vec<_> = findings.iter().collect();
             findings.sort_by_key(|it| Reverse((it.count, it.seen)));
-            Group {
-                cause,
-                is_allowed: args.allow.contains(&cause),
-                findings,
-            }
+            Group { cause, is_allowed: args.allow.contains(&cause), findings }
         };
-        let mut groups: Vec<_> = report
-            .findings
-            .chunk_by(|a, b| a.cause == b.cause)
-            .map(group)
-            .collect();
+        let mut groups: Vec<_> =
+            report.findings.chunk_by(|a, b| a.cause == b.cause).map(group).collect();
         groups.sort_by_key(Group::level);
         let mut ranks = BTreeMap::new();
         for (rank, finding) in groups.iter().flat_map(|group| &group.findings).enumerate() {
-            ranks
-                .entry((&finding.key, finding.database))
-                .or_insert(rank);
+            ranks.entry((&finding.key, finding.database)).or_insert(rank);
         }
         let mut keys: Vec<_> = report.keys.iter().collect();
         keys.sort_by_cached_key(|it| {
             let rank = ranks.get(&(&it.key, it.database)).copied();
             (rank.unwrap_or(usize::MAX), Reverse(it.holds.count))
         });
-        Summary {
-            args,
-            observation,
-            groups,
-            keys,
-        }
+        Summary { args, observation, groups, keys }
     }
 
     /// How many incidents make the command exit with 1.
     pub(super) fn failures(&self) -> u64 {
-        self.groups
-            .iter()
-            .filter(|it| it.level() == Level::Error)
-            .map(Group::count)
-            .sum()
+        self.groups.iter().filter(|it| it.level() == Level::Error).map(Group::count).sum()
     }
 
     /// The answer in a few words.
     pub(super) fn verdict(&self) -> (Level, String) {
-        let allowed: u64 = self
-            .groups
-            .iter()
-            .filter(|it| it.is_allowed)
-            .map(Group::count)
-            .sum();
+        let allowed: u64 = self.groups.iter().filter(|it| it.is_allowed).map(Group::count).sum();
         match self.failures() {
             0 if self.keys.is_empty() => (Level::Warning, "no locks seen".to_owned()),
             0 if allowed > 0 => (Level::Ok, format!("no lock failure but {allowed} allowed")),
@@ -105,13 +84,7 @@ impl<'a> Summary<'a> {
 
     /// The times of the first and the last command.
     pub(super) fn period(&self) -> (i64, i64) {
-        let nodes = || {
-            self.observation
-                .report
-                .nodes
-                .iter()
-                .filter(|it| it.requests > 0)
-        };
+        let nodes = || self.observation.report.nodes.iter().filter(|it| it.requests > 0);
         let first = nodes().map(|it| it.first).min().unwrap_or(0);
         (first, nodes().map(|it| it.last).max().unwrap_or(first))
     }
@@ -128,19 +101,10 @@ impl<'a> Summary<'a> {
         if self.keys.is_empty() {
             return text;
         }
-        let leases = counted(
-            self.keys.iter().map(|it| it.holds.count).sum::<u64>(),
-            "lease",
-        );
-        let at_least = if self.keys.iter().any(|it| it.key.contains('*')) {
-            "at least "
-        } else {
-            ""
-        };
-        format!(
-            "{leases} of {at_least}{}; {text}",
-            counted(self.keys.len(), "key")
-        )
+        let leases = counted(self.keys.iter().map(|it| it.holds.count).sum::<u64>(), "lease");
+        let at_least =
+            if self.keys.iter().any(|it| it.key.contains('*')) { "at least " } else { "" };
+        format!("{leases} of {at_least}{}; {text}", counted(self.keys.len(), "key"))
     }
 
     pub(super) fn token(&self, token: &Token) -> String {
@@ -158,31 +122,19 @@ impl<'a> Summary<'a> {
     /// `FILE:LINE`
     pub(super) fn place(&self, mark: Mark) -> String {
         let name = self.log_name(mark.node.into());
-        if mark.line == 0 {
-            name
-        } else {
-            format!("{name}:{}", mark.line)
-        }
+        if mark.line == 0 { name } else { format!("{name}:{}", mark.line) }
     }
 
     /// Which lease an example is about.
     pub(super) fn caption(&self, finding: &Finding, incident: &Incident) -> String {
         let basis = if incident.is_seen { "seen" } else { "inferred" };
         let key = key_name(&finding.key, finding.database);
-        let mut parts = vec![format!(
-            "{basis}: lease {} of {key}",
-            self.token(&incident.token)
-        )];
+        let mut parts = vec![format!("{basis}: lease {} of {key}", self.token(&incident.token))];
         parts.extend(incident.ttl.map(|ttl| format!("TTL {}", duration(ttl))));
         if let nodes @ 2.. = self.observation.names.len() {
             parts.push(format!("on {} of {nodes} servers", incident.nodes.len()));
         }
-        parts.extend(
-            incident
-                .culprit
-                .iter()
-                .map(|it| format!("removed by {}", printable(it))),
-        );
+        parts.extend(incident.culprit.iter().map(|it| format!("removed by {}", printable(it))));
         let second = incident.second_holder.iter();
         parts.extend(second.map(|token| format!("second holder {}", self.token(token))));
         parts.join(", ")
@@ -192,18 +144,11 @@ impl<'a> Summary<'a> {
     pub(super) fn evidence(&self, incident: &Incident) -> Vec<[String; 4]> {
         let mut before = None;
         let rows = incident.evidence.iter().map(|line| {
-            // In a log without times, all are 0.
-            let micros = before
-                .replace(line.mark.at)
-                .filter(|&at| at > 0)
-                .map(|at| line.mark.at - at);
+            let has_time = line.mark.at > 0 && line.meaning != Meaning::Interrupted;
+            let micros =
+                has_time.then_some(line.mark.at).and_then(|at| Some(at - before.replace(at)?));
             let distance = micros.map_or(String::new(), |it| format!("{:+.3} ms", it as f64 / 1e3));
-            [
-                self.place(line.mark),
-                distance,
-                line.mark.command(),
-                meaning(line.meaning).to_owned(),
-            ]
+            [self.place(line.mark), distance, line.mark.command(), meaning(line.meaning).to_owned()]
         });
         rows.collect()
     }
@@ -225,11 +170,7 @@ impl Group<'_> {
 
     /// The name that `--allow` takes, and whether it was given.
     pub(super) fn label(&self) -> String {
-        format!(
-            "{}{}",
-            self.cause.name(),
-            if self.is_allowed { ", allowed" } else { "" }
-        )
+        format!("{}{}", self.cause.name(), if self.is_allowed { ", allowed" } else { "" })
     }
 
     /// How often it happened, and on which keys.
@@ -242,20 +183,11 @@ impl Group<'_> {
         };
         let keys = self.findings.iter().map(|it| {
             let key = key_name(&it.key, it.database);
-            if self.findings.len() > 1 {
-                format!("{key} ({})", it.count)
-            } else {
-                key
-            }
+            if self.findings.len() > 1 { format!("{key} ({})", it.count) } else { key }
         });
         let times = counted(self.count(), "time");
         let text = format!("{times} ({basis}) on {}", list(keys, max_keys));
-        match self
-            .findings
-            .iter()
-            .map(|it| it.second_holders)
-            .sum::<u64>()
-        {
+        match self.findings.iter().map(|it| it.second_holders).sum::<u64>() {
             0 => text,
             count => format!("{text}; {count} with a second holder"),
         }

@@ -15,18 +15,10 @@ const LIST_ITEMS: usize = 3;
 
 pub(super) fn add(output: &mut Report<impl Serialize>, summary: &Summary<'_>) {
     let limit = |limit| {
-        if summary.args.verbose {
-            usize::MAX
-        } else {
-            limit
-        }
+        if summary.args.verbose { usize::MAX } else { limit }
     };
     let (level, verdict) = summary.verdict();
-    output.text(format!(
-        "{}: {}",
-        coloured(level, &verdict),
-        summary.coverage()
-    ));
+    output.text(format!("{}: {}", coloured(level, &verdict), summary.coverage()));
     for (index, group) in summary.groups.iter().enumerate() {
         let label = group.label();
         if index >= limit(EXPLAINED_CAUSES) {
@@ -41,25 +33,16 @@ pub(super) fn add(output: &mut Report<impl Serialize>, summary: &Summary<'_>) {
             output.code(aligned(&summary.evidence(incident)));
         }
     }
-    output.table(
-        KEY_COLUMNS,
-        summary
-            .keys
-            .iter()
-            .take(limit(TABLE_ROWS))
-            .map(|it| key_row(it)),
-    );
+    // On two lines, to leave room for long keys.
+    let header = KEY_COLUMNS.map(|name| name.replacen(' ', "\n", 1));
+    output.table(header, summary.keys.iter().take(limit(TABLE_ROWS)).map(|it| key_row(it)));
     for caveat in caveats(summary, limit(LIST_ITEMS)) {
         output.finding(caveat.level, caveat.text, "");
     }
     let mut hidden = Vec::new();
     if summary.groups.len() > limit(EXPLAINED_CAUSES) {
         hidden.push("lines and remedies for all causes".to_owned());
-    } else if summary
-        .groups
-        .iter()
-        .any(|group| group.examples().len() > limit(1))
-    {
+    } else if summary.groups.iter().any(|group| group.examples().len() > limit(1)) {
         hidden.push("more examples".to_owned());
     }
     if summary.keys.len() > limit(TABLE_ROWS) {

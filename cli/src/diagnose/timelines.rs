@@ -32,10 +32,7 @@ struct Scale {
 
 impl Scale {
     fn around(times: impl Iterator<Item = i64> + Clone) -> Scale {
-        Scale {
-            from: times.clone().min().unwrap_or(0),
-            until: times.max().unwrap_or(0),
-        }
+        Scale { from: times.clone().min().unwrap_or(0), until: times.max().unwrap_or(0) }
     }
 
     fn percent(self, at: i64) -> f64 {
@@ -79,11 +76,8 @@ pub(super) fn of_incident(summary: &Summary<'_>, finding: &Finding, incident: &I
         (&it.key, it.database) == (&finding.key, finding.database) && it.start <= scale.until
     });
     // Some libraries use a token for many leases.
-    let own = leases.clone().find(|it| {
-        it.incidents
-            .iter()
-            .any(|it| it.evidence == incident.evidence)
-    });
+    let own =
+        leases.clone().find(|it| it.incidents.iter().any(|it| it.evidence == incident.evidence));
     let second = leases
         .clone()
         .find(|it| Some(&it.token) == incident.second_holder.as_ref() && it.start >= scale.from);
@@ -101,10 +95,7 @@ pub(super) fn of_incident(summary: &Summary<'_>, finding: &Finding, incident: &I
     }
     let mut html = String::new();
     for (node, bars) in nodes {
-        let label = format!(
-            "the key is stored {}",
-            element("code", &summary.log_name(node))
-        );
+        let label = format!("the key is stored {}", element("code", &summary.log_name(node)));
         html += &row(&label, &track(&bars));
     }
     for (line, cells) in incident.evidence.iter().zip(summary.evidence(incident)) {
@@ -120,10 +111,7 @@ pub(super) fn of_incident(summary: &Summary<'_>, finding: &Finding, incident: &I
         };
         let source = element("code", &format!("{place} {command}"));
         let label = format!("{meaning} {}<br>{source}", element("strong", &distance));
-        html += &row(
-            &label,
-            &track(&scale.bar(class, line.mark.at, line.mark.at, &meaning)),
-        );
+        html += &row(&label, &track(&scale.bar(class, line.mark.at, line.mark.at, &meaning)));
     }
     html + &row("", &scale.axis())
 }
@@ -136,9 +124,7 @@ pub(super) fn of_keys(summary: &Summary<'_>) -> String {
     }
     let mut keys: BTreeMap<_, Vec<&LeaseSummary>> = BTreeMap::new();
     for lease in &report.leases {
-        keys.entry((&lease.key, lease.database))
-            .or_default()
-            .push(lease);
+        keys.entry((&lease.key, lease.database)).or_default().push(lease);
     }
     let mut keys: Vec<_> = keys.into_values().collect();
     keys.sort_by_cached_key(|leases| (level(summary, leases), std::cmp::Reverse(leases.len())));
@@ -162,10 +148,7 @@ fn of_key(summary: &Summary<'_>, leases: &[&LeaseSummary]) -> String {
         rows.sort_by_key(|leases| level(summary, leases));
         heading += "<p>Rows with findings come first.</p>";
     }
-    let rows: Vec<String> = rows
-        .into_iter()
-        .map(|leases| lanes(summary, leases))
-        .collect();
+    let rows: Vec<String> = rows.into_iter().map(|leases| lanes(summary, leases)).collect();
     heading + &folded(&rows, OPEN_ROWS, "row", <[String]>::concat)
 }
 
@@ -180,27 +163,19 @@ fn lanes(summary: &Summary<'_>, leases: &[&LeaseSummary]) -> String {
             Level::Ok if lease.held_from.is_some() => "held",
             Level::Ok => "note",
         };
-        let free = lanes
-            .iter()
-            .position(|(free_from, _)| *free_from <= lease.start);
+        let free = lanes.iter().position(|(free_from, _)| *free_from <= lease.start);
         let (free_from, bars) = &mut lanes[free.unwrap_or(MAX_LANES - 1)];
         *free_from = lease.until;
         *bars += &scale.bar(class, lease.start, lease.until, &title(summary, lease));
     }
-    let tracks = lanes
-        .iter()
-        .filter(|(_, bars)| !bars.is_empty())
-        .map(|(_, bars)| track(bars));
+    let tracks = lanes.iter().filter(|(_, bars)| !bars.is_empty()).map(|(_, bars)| track(bars));
     tracks.chain([scale.axis()]).collect()
 }
 
 /// That of the worst incident.
 fn level(summary: &Summary<'_>, leases: &[&LeaseSummary]) -> Level {
     let incidents = || leases.iter().flat_map(|lease| &lease.incidents);
-    let worst = summary
-        .groups
-        .iter()
-        .find(|group| incidents().any(|it| it.cause == group.cause));
+    let worst = summary.groups.iter().find(|group| incidents().any(|it| it.cause == group.cause));
     worst.map_or(Level::Ok, |group| group.level())
 }
 
@@ -211,12 +186,7 @@ fn title(summary: &Summary<'_>, lease: &LeaseSummary) -> String {
         LeaseEnd::Expired => "expired",
         LeaseEnd::Removed => "gone",
     };
-    let renewals = lease
-        .nodes
-        .iter()
-        .map(|node| node.renewals)
-        .max()
-        .unwrap_or(0);
+    let renewals = lease.nodes.iter().map(|node| node.renewals).max().unwrap_or(0);
     let mut title = format!(
         "lease {}: {end} after {} and {}",
         summary.token(&lease.token),
@@ -225,12 +195,7 @@ fn title(summary: &Summary<'_>, lease: &LeaseSummary) -> String {
     );
     for incident in &lease.incidents {
         title += &format!("; {}", incident.cause.name());
-        title.extend(
-            incident
-                .evidence
-                .last()
-                .map(|it| format!(" at {}", summary.place(it.mark))),
-        );
+        title.extend(incident.evidence.last().map(|it| format!(" at {}", summary.place(it.mark))));
     }
     title
 }

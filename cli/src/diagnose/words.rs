@@ -3,6 +3,7 @@
 use leasehold_history::Meaning;
 
 use crate::layout::printable;
+use crate::report::uncoloured;
 
 /// Microseconds, rounded for reading.
 pub(super) fn duration(micros: i64) -> String {
@@ -20,16 +21,8 @@ pub(super) fn duration(micros: i64) -> String {
 
 /// A key on one line, with its database unless that is 0.
 pub(super) fn key_name(key: &str, database: u32) -> String {
-    let key = if key.is_empty() {
-        "\"\"".to_owned()
-    } else {
-        printable(key)
-    };
-    if database == 0 {
-        key
-    } else {
-        format!("{key} (db {database})")
-    }
+    let key = if key.is_empty() { "\"\"".to_owned() } else { uncoloured(&printable(key)) };
+    if database == 0 { key } else { format!("{key} (db {database})") }
 }
 
 /// Up to `limit` items, and how many more there are.

@@ -9,14 +9,25 @@ mod client_sim;
 mod command_line;
 mod conform;
 mod counterexamples;
+mod diagnose;
+#[cfg(feature = "servers")]
+mod diagnose_live;
+#[cfg(unix)]
+mod diagnose_page;
 mod doctor;
 #[cfg(feature = "servers")]
 mod doctor_advice;
 #[cfg(feature = "servers")]
 mod doctor_lock;
 mod fake;
+#[cfg(feature = "servers")]
+mod fake_command;
+#[cfg(feature = "servers")]
+mod fake_findings;
 mod input_files;
 mod libraries;
+#[cfg(feature = "servers")]
+mod libraries_counted;
 mod output;
 mod own_lock;
 mod parsers;

@@ -74,7 +74,8 @@ impl Folder {
 
 #[test]
 fn the_tutorial_shows_real_output_and_tested_code() {
-    let shown = blocks(TUTORIAL, "console");
+    let mut shown = blocks(TUTORIAL, "console");
+    shown.retain(|block| block.starts_with("$ leasehold check"));
     for (lock, code, shown) in [(bug().to_owned(), 1, shown[0]), (fix(), 0, shown[1])] {
         let output = Folder::with("lock.toml", lock).run("check lock.toml", code);
         let shown = shown.strip_prefix("$ leasehold check lock.toml\n").unwrap();

@@ -1,0 +1,88 @@
+//! The page of `diagnose --html` in a browser. Without Chromium the test is skipped, or fails with
+//! `REQUIRE_ALL=1`.
+
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::process::Command;
+
+use quick_xml::escape::{escape, unescape};
+use serde_json::{Value, json};
+
+use crate::diagnose::{Folder, ODD_KEY, ODD_KEY_SHOWN, healthy, race};
+
+/// Replaces the frames by what a reader would find in each.
+const MEASURE: &str = r"<script>onload = () => {
+  document.body.textContent = JSON.stringify([...document.querySelectorAll('iframe')].map(frame => {
+    const page = frame.contentDocument.documentElement;
+    const all = selector => [...page.querySelectorAll(selector)];
+    const isShort = page.scrollHeight < 3000;
+    all('summary').forEach(summary => summary.click());
+    const isDrawn = bar => bar.checkVisibility() && bar.offsetWidth >= 3 && bar.offsetHeight >= 10;
+    const bars = all('#timelines .track i').filter(isDrawn);
+    const isBeside = bar => !bar.previousSibling || bar.offsetLeft > bar.previousSibling.offsetLeft;
+    return {
+      verdict: all('h1')[0].textContent,
+      keys: [all('td')[0].textContent, all('h3')[0].textContent],
+      bars: bars.filter(isBeside).length,
+      failures: bars.filter(bar => bar.matches('.error')).length,
+      foreign: all('script, [src], [href]').length,
+      fits: isShort && page.scrollWidth <= page.clientWidth,
+    };
+  }));
+}</script>";
+
+fn measure(browser: &str, folder: &Path, frames: &str) -> Value {
+    let file = folder.join("frames.html");
+    std::fs::write(&file, format!("<!doctype html><meta charset=utf-8>{MEASURE}{frames}")).unwrap();
+    let is_root = file.metadata().unwrap().uid() == 0;
+    let output = Command::new(browser)
+        .args(["--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-sync"])
+        .args(["--disable-background-networking", "--disable-component-update", "--dump-dom"])
+        .arg("--host-resolver-rules=MAP * ~NOTFOUND")
+        .arg(format!("--user-data-dir={}", folder.join("profile").display()))
+        .args(is_root.then_some("--no-sandbox"))
+        .arg(file)
+        .output()
+        .unwrap();
+    let page = String::from_utf8_lossy(&output.stdout);
+    let body = page.split_once("<body>").and_then(|(_, rest)| rest.split_once("</body>"));
+    serde_json::from_str(&unescape(body.unwrap_or_else(|| panic!("{output:?}")).0).unwrap())
+        .unwrap()
+}
+
+#[test]
+fn the_page_shows_one_or_thousands_of_leases_on_wide_and_narrow_screens() {
+    let works = |name: &&str| {
+        Command::new(name).arg("--version").output().is_ok_and(|it| it.status.success())
+    };
+    let Some(browser) = ["chromium", "chromium-browser", "google-chrome"].into_iter().find(works)
+    else {
+        assert!(!std::env::var("REQUIRE_ALL").is_ok_and(|all| all == "1"), "chromium is missing");
+        eprintln!("skipped: chromium is not installed");
+        return;
+    };
+    let tail = "x".repeat(200);
+    let odd = race(&format!("{ODD_KEY}{tail}"), 0).replace("secret", r#"\"><img src=y>"#);
+    let mut busy: String = (0..2_100).map(|number| healthy("job", number * 1_000)).collect();
+    busy += &race("job", 2_100_000);
+    let folder = Folder::with(&[odd, busy]);
+    let mut frames = String::new();
+    let mut expected = Vec::new();
+    for (input, verdict, key, bars, failures) in [
+        ("--example", "14 lock failures", "orders:42", 30, 14),
+        ("0.log --show-tokens", "1 lock failure", &format!("{ODD_KEY_SHOWN}{tail}"), 1, 1),
+        ("1.log", "1 lock failure", "job", 2_001, 1),
+    ] {
+        folder.run(&format!("{input} --html page.html"), 1);
+        let page = escape(folder.read("page.html"));
+        for width in [1400, 390] {
+            frames += &format!("<iframe width={width} height=800 srcdoc=\"{page}\"></iframe>");
+            expected.push(json!({
+                "verdict": verdict, "keys": [key, key], "bars": bars, "failures": failures,
+                "foreign": 0, "fits": true,
+            }));
+        }
+    }
+    assert!(folder.read("page.html").contains("Not drawn: 100 leases"));
+    assert_eq!(measure(browser, folder.0.path(), &frames), json!(expected));
+}
