@@ -88,6 +88,8 @@ pub(crate) struct TokenFacts {
     pub(crate) is_stored: bool,
     /// Whether it was stored, here or by a majority, and has not been released.
     pub(crate) is_open: bool,
+    /// Whether the log proves that the node has stored it.
+    pub(crate) is_proved: bool,
     pub(crate) ttl: i64,
 }
 

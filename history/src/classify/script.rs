@@ -180,7 +180,10 @@ impl<'a> Run<'a, '_> {
             });
         let is_other_script =
             known.and_then(|it| it.acquired_by).is_some_and(|it| it != self.script);
-        let role = roles.of(self.script, is_other_script);
+        // A script that both acquires and renews does the latter for a holder.
+        let is_holder =
+            claim.form == Form::Exclusive && known.is_some_and(|it| it.is_open && it.is_proved);
+        let role = roles.of(self.script, is_other_script || is_holder);
         let renews = match known {
             _ if role == Some(Role::Renew) => true,
             // Two scripts for one lease: the second does not acquire, unless it is known to.

@@ -148,15 +148,22 @@ impl Place<'_> {
         if attempt.role == Role::Renew && copy.release.is_none() {
             copy.note_renewal(mark.at);
         }
-        let since = if copy.was_stored && !copy.is_doubted { mark } else { copy.first };
+        let is_expected = copy.was_stored && !copy.is_doubted;
+        let since = if is_expected { mark } else { copy.first };
         self.leases.all[id].is_lost &= !has_recovered;
         let form = if claim.form == Form::Shared { Form::Shared } else { Form::Exclusive };
         self.store(id, Claim { form, ..claim }, trust, since);
+        if !is_expected && self.leases.all[id].is_lost {
+            // This node has had the token all along.
+            self.leases.all[id].is_lost = self.has_lost_majority(id);
+        }
     }
 
     pub(super) fn fail(&mut self, id: LeaseId, attempt: Attempt) {
         let now = self.mark.at;
         let is_lost = self.leases.all[id].is_lost;
+        let attempts = self.leases.all[id].copies.iter().filter(|it| it.has_attempt);
+        let last_attempt = attempts.map(|it| it.first.at).filter(|&at| at <= now).max();
         let was_last = self.slot().last == Some(id);
         let releases = self.leases.all[id].copies.iter().filter_map(|it| it.release);
         let released = releases.filter(|it| it.has_succeeded).map(|it| it.mark.at).min();
@@ -171,7 +178,7 @@ impl Place<'_> {
         }
         let is_clean_up = attempt.role == Role::Release
             && copy.renewals_sent == 0
-            && now - copy.first.at < CLEAN_UP_WITHIN.min(copy.ttl);
+            && now - last_attempt.unwrap_or(copy.first.at) < CLEAN_UP_WITHIN.min(copy.ttl);
         if is_clean_up && copy.trust < Trust::Proved && (copy.is_stored() || copy.is_doubted) {
             return self.doubt(id);
         }
@@ -190,7 +197,12 @@ impl Place<'_> {
         let known = &mut copy.mishaps_mut().failure;
         *known = known.take().filter(|_| is_lost).or(Some(failure));
         self.remove(id, Trust::Guessed);
-        let lease = &mut self.leases.all[id];
+        self.leases.all[id].is_lost = is_lost || self.has_lost_majority(id);
+    }
+
+    fn has_lost_majority(&self, id: LeaseId) -> bool {
+        let now = self.mark.at;
+        let lease = &self.leases.all[id];
         let is_intact = |copy: &&NodeLease| {
             !copy.has_failed() && (copy.release.is_some() || now <= copy.expires)
         };
@@ -200,8 +212,7 @@ impl Place<'_> {
             let lacking = failures().filter(|it| it.covers(failure.attempt.mark.at)).count();
             lease.stored().count() < self.quorum + lacking
         };
-        lease.is_lost |= lease.stored().filter(is_intact).count() < self.quorum
-            || failures().any(lacked_majority);
+        lease.stored().filter(is_intact).count() < self.quorum || failures().any(lacked_majority)
     }
 }
 

@@ -43,6 +43,7 @@ impl KeyFacts for Option<Place<'_>> {
             is_open: copy.is_some_and(|it| {
                 (it.was_stored || lease.is_open()) && it.release.is_none() && !it.has_failed()
             }),
+            is_proved: copy.is_some_and(|it| it.trust == Trust::Proved),
             ttl: copy.map_or(0, |it| it.ttl),
         })
     }
@@ -139,6 +140,10 @@ impl Place<'_> {
             copy.gone_at = Some(copy.expires);
             *trust =
                 if copy.mishaps().gap.is_some() { Trust::Guessed } else { copy.trust.min(*trust) };
+            if copy.has_denied {
+                // If the key was evicted, an attempt that seemed to be denied has it.
+                *trust = Trust::Likely.min(*trust);
+            }
             *expired = Some(*id);
             *expired_at = copy.expires;
             false

@@ -34,6 +34,12 @@ fn a_token_may_have_been_acquired_again_in_a_gap() {
 }
 
 #[test]
+fn nodes_whose_logs_begin_later_may_show_that_the_majority_was_kept() {
+    let late = "...; 400 a renew; 500 a unlock";
+    assert_eq!(findings(["...; 100 a lock; 300 a renew!", late, late]), []);
+}
+
+#[test]
 fn a_client_that_renews_has_had_the_lock() {
     assert_eq!(findings(["100 a lock; 200 b lock; 300 b renew!"]), [(GoneEarly, 1, 0)]);
 }

@@ -32,6 +32,17 @@ fn an_argument_chooses_between_acquiring_and_renewing() {
     check(&names, "0 a take; 100 a keep", &cases);
 }
 
+#[test]
+fn one_script_acquires_and_renews_with_the_same_arguments() {
+    let names = [("hold", "EVALSHA s 1 k $ 1000 | GET k | SET k $ PX 1000")];
+    let cases = [
+        ("200 a unlock; 300 a hold; 400 a unlock", None),
+        ("200 x FLUSHDB; 300 a hold; 400 a unlock", Some((Flushed, 0))),
+        ("1300 a hold; 1400 a unlock", Some((ExpiredNobodyHolds, 0))),
+    ];
+    check(&names, "0 a hold; 100 a hold", &cases);
+}
+
 const RESTORE: &str = "EVALSHA r 1 k $ 1000 | GET k | SET k $ PX 1000";
 
 #[test]
