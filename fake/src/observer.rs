@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use leasehold::testing::server::{Change, Server};
-use leasehold_history::{Event, History, Options, Request};
+use leasehold_history::{Event, History, Note, Options, Request};
 
 use crate::LockReport;
 use crate::summary::Summary;
@@ -22,7 +22,12 @@ pub(crate) struct Observer {
 impl Observer {
     pub(crate) fn new(nodes: usize, started_us: i64) -> Observer {
         let options = Options { assume_locks: true, leases: usize::MAX, ..Options::default() };
-        Observer { history: History::new(nodes, options), started_us, line: 0, faults: Vec::new() }
+        let mut history = History::new(nodes, options);
+        for node in 0..nodes {
+            // These servers never stall, so a silence is that of the clients.
+            history.request(node, &Note::Watching.request(started_us));
+        }
+        Observer { history, started_us, line: 0, faults: Vec::new() }
     }
 
     fn at(&self, now: Duration) -> i64 {

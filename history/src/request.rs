@@ -120,6 +120,7 @@ impl<'a> Command<'a> {
 }
 
 /// A decimal number, without its fraction.
+#[inline]
 pub(crate) fn number(word: &[u8]) -> Option<i64> {
     let (sign, digits) = word.strip_prefix(b"-").map_or((1, word), |digits| (-1, digits));
     let mut value: i64 = 0;

@@ -1,5 +1,15 @@
 //! The commands that matter to locks.
 
+/// A name of up to 16 letters in upper case, as a number: that compares faster.
+const fn packed(mut word: &[u8]) -> u128 {
+    let mut number = 0;
+    while let [letter, rest @ ..] = word {
+        number = number << 8 | (*letter & !0x20) as u128;
+        word = rest;
+    }
+    number
+}
+
 macro_rules! verbs {
     ($($verb:ident $name:literal,)*) => {
         /// The name of a command.
@@ -12,12 +22,11 @@ macro_rules! verbs {
 
         impl Verb {
             pub(crate) fn of(word: &[u8]) -> Verb {
-                let mut buffer = [0; 16];
-                let Some(upper) = buffer.get_mut(..word.len()) else { return Verb::Other };
-                upper.copy_from_slice(word);
-                buffer.make_ascii_uppercase();
-                match &buffer[..word.len()] {
-                    $($name => Verb::$verb,)*
+                if word.len() > 16 {
+                    return Verb::Other;
+                }
+                match packed(word) {
+                    $(word if word == const { packed($name) } => Verb::$verb,)*
                     _ => Verb::Other,
                 }
             }

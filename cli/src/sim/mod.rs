@@ -19,7 +19,6 @@ mod report;
 pub(crate) use args::OPTION_NAMES;
 pub(crate) use args::{SeedOptions, Seeds, lifecycle_help, parse_property};
 
-
 use crate::check::{now, stop_on_ctrl_c};
 use crate::ci::{self, TestCase};
 use crate::duration::positive_duration;

@@ -29,7 +29,7 @@ fn two_shards(first: &str, second: &str) -> Nodes {
     let nodes = Nodes::start(2);
     for node in 0..2 {
         let shards = [(0, 9_999, first.to_owned()), (10_000, 16_383, second.to_owned())];
-        nodes.server(node, |server, _| server.announce_shards(shards.into_iter()));
+        nodes.server(node, |server, _| server.announce_shards(shards));
     }
     nodes
 }

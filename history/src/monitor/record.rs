@@ -40,6 +40,15 @@ pub(super) fn head(text: &[u8]) -> Option<Head<'_>> {
 
 /// The seconds at the end of `text`.
 fn time(text: &[u8]) -> Option<i64> {
+    // As the server writes it.
+    if let Ok(usual) = <&[u8; 17]>::try_from(text)
+        && let (seconds, [b'.', micros @ ..]) = usual.split_at(10)
+        && seconds.iter().chain(micros).fold(true, |all, byte| all & byte.is_ascii_digit())
+    {
+        let value =
+            |digits: &[u8]| digits.iter().fold(0, |sum, byte| sum * 10 + i64::from(byte - b'0'));
+        return Some(value(seconds) * 1_000_000 + value(micros));
+    }
     let digits = |text: &[u8]| text.iter().rev().take_while(|byte| byte.is_ascii_digit()).count();
     let (before, fraction) = text.split_at(text.len() - digits(text));
     let before = before.strip_suffix(b".")?;
@@ -66,6 +75,7 @@ pub(super) fn command<'a>(
 }
 
 /// Copies `text` up to its first bare quotation mark, and returns what follows that.
+#[inline]
 pub(super) fn unescape<'a>(mut text: &'a [u8], out: &mut Vec<u8>) -> Option<&'a [u8]> {
     loop {
         let (plain, special) = text.split_at(memchr2(b'"', b'\\', text)?);

@@ -21,6 +21,7 @@ fn seeds() -> Range<u64> {
     variable("HISTORY_SEED").map_or(0..variable("HISTORY_SEEDS").unwrap_or(250), |it| it..it + 1)
 }
 
+#[allow(clippy::print_stdout, reason = "shows the logs of a single seed")]
 fn incidents(run: &Run) -> Vec<Incident> {
     let text = |node: &node::Node| node.log.iter().flat_map(|it| [&it.1, "\n"]).collect();
     let logs: Vec<String> = run.nodes.iter().map(text).collect();
