@@ -1,6 +1,6 @@
 //! The report: leases, and what went wrong with them.
 
-use leasehold_history::{Cause, Meaning};
+use leasehold_history::{Cause, Meaning, Token};
 use serde::Serialize;
 
 /// Who has held which lock when, in milliseconds since the start of the servers.
@@ -28,6 +28,22 @@ pub struct LockReport {
     pub forgotten: u64,
     /// How many commands of clients the servers have run.
     pub requests: u64,
+    /// Whether some key was used as only locks are. Otherwise all of them may be cache entries.
+    pub has_confirmed_lock: bool,
+}
+
+impl LockReport {
+    /// Replaces each token by its hash.
+    pub fn hash_tokens(&mut self) {
+        let tokens = self
+            .leases
+            .iter_mut()
+            .map(|it| &mut it.holder)
+            .chain(self.overlaps.iter_mut().flat_map(|it| [&mut it.holder, &mut it.other]))
+            .chain(self.late_renewals.iter_mut().map(|it| &mut it.holder))
+            .chain(self.keys_left.iter_mut().map(|it| &mut it.holder));
+        tokens.for_each(|token| *token = Token::from(token.as_bytes()).to_string());
+    }
 }
 
 /// A client has stored its token under the key of a lock.

@@ -65,6 +65,7 @@ impl Summary<'_> {
             findings: report.findings.iter().map(|finding| self.finding(finding)).collect(),
             unclassified: unclassified.collect(),
             locks_on_one_node: on_one_node.map(|it| lock(&it.key, it.database)).collect(),
+            has_confirmed_lock: report.keys.iter().any(|key| key.is_confirmed),
             forgotten: report.forgotten,
         }
     }

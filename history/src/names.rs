@@ -16,6 +16,12 @@ impl Token {
     }
 }
 
+impl From<&[u8]> for Token {
+    fn from(value: &[u8]) -> Token {
+        Token(SmallVec::from_slice(value))
+    }
+}
+
 impl fmt::Display for Token {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let fnv = |hash: u32, byte: &u8| (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193);

@@ -210,6 +210,11 @@ pub struct KeyStats {
     pub late_renewals_at_minority: u64,
     /// Leases that lost their key at some nodes, but kept a majority.
     pub losses_at_minority: u64,
+    /// Leases whose key was removed and taken within its TTL, and whose holder did not come back. That is a
+    /// clean-up after a crash, or two holders.
+    pub replaced: u64,
+    /// Whether it counts as a lock even without [`Options::assume_locks`](crate::Options::assume_locks).
+    pub is_confirmed: bool,
     /// Renewals and releases whose outcome the log does not show. A lost key may hide behind them.
     pub unknown_outcomes: u64,
 }

@@ -83,6 +83,7 @@ impl Tally {
 
     pub(crate) fn lease(&mut self, row: usize, judge: &Judge<'_>, is_lock: bool) {
         let incidents = judge.incidents(is_lock);
+        self.rows[row].is_confirmed |= is_lock;
         add_stats(&mut self.rows[row], judge, &incidents);
         incidents.iter().for_each(|incident| self.incident(row, judge.key, incident));
         if let Some((what, mark)) = judge.unclassified().filter(|_| incidents.is_empty()) {
@@ -168,6 +169,7 @@ fn add_stats(stats: &mut KeyStats, judge: &Judge<'_>, incidents: &[Incident]) {
     if copy.ttl < NEVER && !copy.is_shortened {
         stats.ttls.add(copy.ttl);
     }
+    stats.replaced += u64::from(incidents.is_empty() && judge.is_replaced());
     stats.unknown_outcomes += u64::from(copy.unknown_outcomes);
     let copies = || lease.copies.iter();
     stats.renewal_creates_key |= copies().any(|it| it.mishaps().is_stored_again);

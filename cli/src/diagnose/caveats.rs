@@ -160,6 +160,9 @@ impl Caveats<'_> {
         });
         let text = "leases lost their key on some servers, but kept a majority";
         self.add_keys((Warning, "losses_at_minority", text), |it| it.losses_at_minority);
+        let text =
+            "a held lock was removed and taken; if its holder was still working, there were two";
+        self.add_keys((Warning, "replaced", text), |it| it.replaced);
         let text = "renewals and releases with an unknown outcome may hide a lost key";
         self.add_keys((Note, "unknown_outcomes", text), |it| it.unknown_outcomes);
         let names = |is_listed: fn(&KeyStats) -> bool| {

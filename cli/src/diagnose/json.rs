@@ -28,6 +28,7 @@ impl Serialize for Document<'_> {
         let summary = self.0;
         let report = &summary.observation.report;
         let verdict = match summary.failures() {
+            0 if summary.observation.is_truncated() => "truncated",
             0 if report.keys.is_empty() => "no_locks_seen",
             0 => "passed",
             _ => "failed",

@@ -91,6 +91,17 @@ struct Observation {
     caveats: Vec<String>,
 }
 
+/// Begins the caveat of a capture that was cut short.
+const TRUNCATED: &str = "TRUNCATED: ";
+/// Begins a caveat in a saved log.
+const SAVED_CAVEAT: &str = "# leasehold 1 warns: ";
+
+impl Observation {
+    fn is_truncated(&self) -> bool {
+        self.caveats.iter().any(|caveat| caveat.starts_with(TRUNCATED))
+    }
+}
+
 /// Runs the command.
 pub(crate) fn run(args: &DiagnoseArgs) -> Result<ExitStatus, Failure> {
     check_outputs(args)?;
@@ -101,7 +112,7 @@ pub(crate) fn run(args: &DiagnoseArgs) -> Result<ExitStatus, Failure> {
     };
     if let Some(captured) = args.live.capture(options.clone())? {
         let status = present(args, &captured.observation)?;
-        return captured.saved.map(|()| status.and(ExitStatus::of(true, captured.is_cut_short)));
+        return captured.saved.map(|()| status);
     }
     if args.example {
         return present(args, &read::example(options));
@@ -116,7 +127,7 @@ fn present(args: &DiagnoseArgs, observation: &Observation) -> Result<ExitStatus,
     // A capture cannot be repeated, so its verdict is printed even if a file cannot be written.
     let written = write_files(&summary, |line| output.text(line));
     output.print(args.json)?;
-    written.map(|()| ExitStatus::of(summary.failures() == 0, false))
+    written.map(|()| ExitStatus::of(summary.failures() == 0, observation.is_truncated()))
 }
 
 fn write_files(summary: &Summary<'_>, mut say: impl FnMut(String)) -> Result<(), Failure> {

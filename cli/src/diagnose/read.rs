@@ -10,14 +10,18 @@ use leasehold_history::monitor::{LineCounts, Logs};
 use leasehold_history::{MAX_NODES, Options};
 use leasehold_world::counted;
 
-use super::Observation;
 use super::lines::{Lines, MAX_LINE_MIB};
+use super::{Observation, SAVED_CAVEAT};
 use crate::exit::{Failure, print_warning};
 use crate::layout::bar;
 
 const CAPTURE: &str = "redis-cli monitor > node0.log";
 /// So many bytes of all logs together are searched for the offsets of their clocks.
 const PREVIEW: usize = 3 << 20;
+
+/// More than a capture saves.
+const MAX_CAVEATS: usize = 10 * MAX_NODES;
+const MAX_CAVEAT_CHARS: usize = 1_000;
 
 static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
@@ -49,8 +53,19 @@ pub(super) fn files(paths: &[PathBuf], options: Options) -> Result<Observation, 
     let (mut lines, starts): (Vec<Lines>, Vec<Vec<u8>>) = opened.collect::<Result<_, _>>()?;
 
     let mut logs = Logs::new(&starts.iter().map(Vec::as_slice).collect::<Vec<_>>(), options);
+    let mut caveats = Vec::new();
     while let Some(node) = logs.next_node() {
-        match lines[node].read(|line| logs.line(node, line)) {
+        let read = |line: &[u8]| {
+            if let Some(caveat) = line.strip_prefix(SAVED_CAVEAT.as_bytes()) {
+                let caveat =
+                    String::from_utf8_lossy(caveat).trim().chars().take(MAX_CAVEAT_CHARS).collect();
+                if caveats.len() < MAX_CAVEATS && !caveats.contains(&caveat) {
+                    caveats.push(caveat);
+                }
+            }
+            logs.line(node, line);
+        };
+        match lines[node].read(read) {
             Ok(true) => {}
             Ok(false) => logs.end(node),
             Err(error) => return Err(failure(&paths[node], error)),
@@ -60,7 +75,6 @@ pub(super) fn files(paths: &[PathBuf], options: Options) -> Result<Observation, 
     check_records(paths, &counts, &starts)?;
 
     let names: Vec<String> = paths.iter().map(|path| name(path)).collect();
-    let mut caveats = Vec::new();
     let copy = (0..paths.len()).filter(|&node| counts[node].records > 0).find_map(|node| {
         let original = starts[..node].iter().position(|start| *start == starts[node])?;
         Some((&names[node], &names[original]))

@@ -351,3 +351,12 @@ fn the_description_has_what_was_observed() {
         "{text}"
     );
 }
+
+#[test]
+fn a_saved_capture_that_was_cut_short_does_not_pass() {
+    let folder = tempfile::tempdir().unwrap();
+    let log = "1.0 [0 h:1] \"PING\"\n# leasehold 1 warns: TRUNCATED: ended by Ctrl-C\n";
+    std::fs::write(folder.path().join("a.log"), log).unwrap();
+    let ended = leasehold(folder.path(), &["diagnose", "--json", "a.log"]);
+    assert!(ended.code == 3 && ended.stdout.contains("\"truncated\""), "{ended:?}");
+}

@@ -3,7 +3,7 @@
 use super::Judge;
 use crate::cause::Cause;
 use crate::classify::roles::{PLAIN, Role};
-use crate::report::{Incident, Meaning, SecondHolder};
+use crate::report::{Incident, LeaseEnd, Meaning, SecondHolder};
 use crate::shadow::node::Loss;
 use crate::shadow::state::{Failure, NodeLease, TOLERANCE, Trust};
 
@@ -101,13 +101,29 @@ impl Judge<'_> {
         if self.node(copy).has_evicted(from, until) { Cause::Evicted } else { Cause::GoneEarly }
     }
 
+    /// Whether another client got the lock within its TTL, because someone had removed the key.
+    pub(crate) fn is_replaced(&self) -> bool {
+        self.lease.successor.is_some()
+            && self.end().0 == LeaseEnd::Removed
+            && self.second_holder(self.promised_until() - TOLERANCE).is_some()
+            && self
+                .lease
+                .stored()
+                .any(|it| it.mishaps().loss.as_ref().is_some_and(|it| it.culprit.is_some()))
+    }
+
     /// The holder has not come back. If its key was deleted or flushed, that may be a clean-up after it.
     fn unnoticed_loss(&self, copy: &NodeLease) -> Option<Incident> {
         let loss =
             copy.mishaps().loss.as_ref().filter(|_| copy.release.is_none() || copy.has_failed())?;
         let second = self.second_holder(self.promised_until() - TOLERANCE);
-        let is_accident =
-            matches!(loss.cause, Cause::GoneEarly | Cause::RestartedEmpty | Cause::ClockJumped);
+        // The value that was written over it is the token of the next holder.
+        let is_forced = self.lease.successor.as_deref().is_some_and(|(id, second)| {
+            second.mark == loss.mark
+                || self.leases.all.get(*id).is_some_and(|it| it.acquired_by.is_none())
+        });
+        let is_accident = loss.cause == Cause::Overwritten && is_forced
+            || matches!(loss.cause, Cause::GoneEarly | Cause::RestartedEmpty | Cause::ClockJumped);
         // Without times, it may have expired.
         let is_early =
             copy.is_proved() && copy.last_write.at < loss.mark.at && !self.lease.is_released();

@@ -41,7 +41,8 @@ impl<'a> Judge<'a> {
         let mut incidents = Vec::new();
         let is_plain = |it: &NodeLease| !it.has_mishaps() && !it.is_acquired_late;
         if !self.lease.copies.iter().all(is_plain) {
-            incidents.extend(self.loss().or_else(|| self.refusal()));
+            let loss = self.loss().filter(|it| is_lock || it.cause != Cause::ExpiredNobodyHolds);
+            incidents.extend(loss.or_else(|| self.refusal()));
             incidents.extend(self.late_renewal());
             incidents.extend(self.late_acquisition());
         }

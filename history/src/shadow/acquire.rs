@@ -1,7 +1,7 @@
 //! Attempts to acquire a lock: which lease they begin, and whether they succeed.
 
 use super::slot::{Place, Source};
-use super::state::{LeaseId, TOLERANCE, Trust, Waiter};
+use super::state::{Attempt, LeaseId, TOLERANCE, Trust, Waiter};
 use crate::classify::{Claim, Outcome};
 use crate::{NEVER, fingerprint};
 
@@ -9,6 +9,8 @@ use crate::{NEVER, fingerprint};
 const MAX_DELAY: i64 = 1_000_000;
 /// A client that has not tried for this long, or for a TTL, has stopped waiting.
 const MAX_RETRY_DELAY: i64 = 5_000_000;
+/// A client that finds nothing to renew acquires within this time.
+const ACQUIRE_WITHIN: i64 = 100_000;
 const MAX_WAITERS: usize = 32;
 
 impl Place<'_> {
@@ -100,9 +102,25 @@ impl Place<'_> {
             && !copy.was_stored
             && !lease.reuses_token
             && copy.release.is_some_and(|it| !self.node.has_gap_after(it.mark));
+        self.excuse_renewal(id);
         let id = if is_late { id } else { self.new_lease(claim.token) };
         self.copy(id).is_acquired_late = is_late && is_granted;
         id
+    }
+
+    /// "Renew, or else acquire" with a fixed token: the failed renewal belongs to this attempt, if clients
+    /// have been seen to begin like that.
+    fn excuse_renewal(&mut self, before: LeaseId) {
+        let is_recent = |it: &mut Attempt| self.mark.at - it.mark.at < ACQUIRE_WITHIN;
+        let copy = self.leases.all[before].at_mut(self.mark);
+        let is_first_use = !copy.has_attempt && self.quorum == 1;
+        let Some(mishaps) = copy.existing_mishaps() else { return };
+        self.key.renews_first |= is_first_use && mishaps.unexplained.take_if(is_recent).is_some();
+        if let Some(late) = mishaps.late_renewal.take_if(is_recent)
+            && !self.key.renews_first
+        {
+            mishaps.late_renewal = Some(Attempt { is_proved: false, ..late });
+        }
     }
 
     fn note_wait(&mut self, id: LeaseId, claim: Claim<'_>, client: u64, is_granted: bool) {

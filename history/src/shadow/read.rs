@@ -32,7 +32,13 @@ impl Place<'_> {
     pub(super) fn read(&mut self, client: u64) {
         let mark = self.mark;
         self.slot().last_read = Some(mark.at);
-        if !self.key.is_read_first && !self.key.is_watched {
+        let may_compare = || {
+            !self.key.checks_token
+                && self.key.deletions == 0
+                && self.key.slots[self.slot].expired.is_some()
+                && says_lock(&self.key.name)
+        };
+        if !self.key.is_read_first && !self.key.is_watched && !may_compare() {
             return;
         }
         let last = self.slot().last;

@@ -5,7 +5,7 @@ use super::state::{Key, KeyId, LeaseId, Leases, NodeLease, Slot, Trust};
 use crate::NEVER;
 use crate::cause::Cause;
 use crate::classify::roles::ScriptId;
-use crate::classify::{Claim, Form, KeyFacts, TokenFacts};
+use crate::classify::{Claim, Form, KeyFacts, MIN_UNIQUE_TOKEN, TokenFacts};
 use crate::report::{Mark, SecondHolder};
 
 /// A set with more members is no semaphore. Its oldest members count as expired.
@@ -255,7 +255,7 @@ impl Place<'_> {
         if let Some([lease, before]) =
             before.and_then(|both| self.leases.all.get_disjoint_mut(both))
             && !before.is_released()
-            && before.token != lease.token
+            && (before.token != lease.token || lease.token.reveal().len() < MIN_UNIQUE_TOKEN)
             && !before.copies.iter().filter(is_live).any(|copy| copy.is_shared)
         {
             let second = SecondHolder { token: lease.token.clone(), mark };

@@ -60,6 +60,8 @@ pub(crate) struct Key {
     pub(crate) is_pooled: bool,
     /// The longest that a holder has asked for.
     pub(crate) ttl: Option<i64>,
+    /// Whether clients try a renewal before they acquire it.
+    pub(crate) renews_first: bool,
     /// Its entry in the tally.
     pub(crate) row: Option<usize>,
     pub(crate) unclassified: BTreeMap<String, (u64, Mark)>,

@@ -101,3 +101,32 @@ fn a_lease_is_remembered_among_many_other_keys() {
     let report = report(&format!("{HEALTHY}; 100 a lock; {noise} 1300 a renew!"));
     assert_eq!((found(&report), report.forgotten), (vec![(ExpiredNobodyHolds, 1, 1)], 0));
 }
+
+#[test]
+fn a_lock_that_is_taken_by_force_is_reported_before_its_holder_comes_back() {
+    let after = |steps| report(&format!("{HEALTHY}; 100 a lock; {steps}; 300 b unlock"));
+    assert_eq!(found(&after("200 b SET k $ PX 1000")), [(Overwritten, 1, 1)]);
+    let deleted = after("200 x DEL k; 201 b lock");
+    assert_eq!((found(&deleted), deleted.keys[0].replaced), (vec![], 1));
+}
+
+#[test]
+fn locks_without_scripts_have_second_holders() {
+    for steps in [
+        "2000 a SET lock 1 NX EX 1; 3200 b SET lock 1 NX EX 1; 3300 a DEL lock",
+        "2000 a SET lock $ NX EX 1; 3200 b SET lock $ NX EX 1; 3300 a GET lock; 3500 b GET lock; 3501 b DEL lock",
+    ] {
+        assert_eq!(
+            found(&report(&format!("0 x PING; {steps}")))[0],
+            (TakenAfterExpiry, 1, 0),
+            "{steps}"
+        );
+    }
+}
+
+#[test]
+fn a_client_may_try_to_renew_before_it_acquires() {
+    let steps = "1 a lock; 10 a renew; 20 a unlock; 30 a renew!; 31 a lock; 40 a unlock";
+    assert_eq!(found(&report(&format!("0 a renew!; {steps}"))), []);
+    assert_eq!(found(&report(steps)), [(RenewalAfterOwnRelease, 1, 0)]);
+}

@@ -9,6 +9,7 @@ fn other_uses_of_the_same_commands_are_no_locks() {
     for steps in [
         "0 a SET k 0 NX EX 1; 1 a INCR k; 2 b SET k 0 NX EX 1; 3 b INCR k",
         "0 a SET k $ NX EX 1; 1 a SET k result XX EX 1",
+        "0 a SET k html NX EX 1; 1 a GET k; 1500 a DEL k",
         "0 a SET k $ NX EX 1; 1500 b SET k $ NX EX 1",
         "0 a EVALSHA s 1 k $ | HGET k $ | HINCRBY k $ 1 | EXPIRE k 1; 1 a EVALSHA s 1 k $ | HGET k $",
         "0 a EVALSHA s 1 k version-1 version-2 | GET k | SET k version-2 EX 1

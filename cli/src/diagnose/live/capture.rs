@@ -17,6 +17,7 @@ use super::server::{self, Server};
 use super::watcher::{Coverage, watch};
 use super::{Captured, LiveArgs};
 use crate::diagnose::Observation;
+use crate::diagnose::TRUNCATED;
 use crate::exit::Failure;
 use crate::layout::{bar, printable, shell_word};
 
@@ -46,22 +47,17 @@ pub(super) fn run(args: &LiveArgs, options: Options) -> Result<Captured, Failure
     }
     let reasons =
         control.reason().into_iter().chain(coverage.iter().filter_map(|it| it.absence.clone()));
-    let mut caveats: Vec<_> = reasons.map(|reason| format!("TRUNCATED: {reason}")).collect();
-    let is_cut_short = !caveats.is_empty();
+    let mut caveats: Vec<_> = reasons.map(|reason| format!("{TRUNCATED}{reason}")).collect();
     caveats.extend(coverage.iter().zip(&names).flat_map(|(it, name)| it.caveats(name)));
     let names = saver.as_ref().map_or(names, Saver::file_names);
     let saved = saver.map_or(Ok(()), |saver| saver.finish(&caveats));
     if let (Some(folder), Ok(())) = (&args.save, &saved) {
         say(&format!(
-            "Saved the lock traffic. To read it again: leasehold diagnose {}/*",
+            "Saved the lock traffic. To read it again: leasehold diagnose {}/*.log",
             shell_word(folder)
         ));
     }
-    Ok(Captured {
-        observation: Observation { report, counts, names, caveats },
-        is_cut_short,
-        saved,
-    })
+    Ok(Captured { observation: Observation { report, counts, names, caveats }, saved })
 }
 
 fn record(

@@ -61,8 +61,6 @@ pub(super) struct LiveArgs {
 /// What a capture has shown.
 pub(super) struct Captured {
     pub(super) observation: Observation,
-    /// Whether some server was not watched until the end.
-    pub(super) is_cut_short: bool,
     /// The verdict is printed even if the logs could not be saved.
     pub(super) saved: Result<(), Failure>,
 }

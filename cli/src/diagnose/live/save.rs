@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use leasehold_history::monitor::eviction_line;
 use leasehold_history::{Event, Note, Redactor, Request, monitor};
 
+use crate::diagnose::SAVED_CAVEAT;
 use crate::exit::{Failure, check_writable};
 use crate::layout::printable;
 
@@ -89,7 +90,9 @@ impl Saver {
     /// Ends each log with the caveats of the capture.
     pub(super) fn finish(self, caveats: &[String]) -> Result<(), Failure> {
         self.logs.into_iter().try_for_each(|mut log| {
-            caveats.iter().for_each(|caveat| log.comment(caveat));
+            caveats
+                .iter()
+                .for_each(|caveat| log.write(&format!("{SAVED_CAVEAT}{}\n", printable(caveat))));
             log.file
                 .and_then(|mut file| file.flush())
                 .map_err(|error| Failure::Write { path: log.path, error })

@@ -87,7 +87,10 @@ pub(super) async fn run(
             messages.push(Message::new(Level::Warning, text, "use shorter faults"));
         },
     }
-    let observed = nodes.stop().await;
+    let mut observed = nodes.stop().await;
+    if !args.show_tokens {
+        observed.locks.hash_tokens();
+    }
     let output = timeout(GRACE, output).await.ok().and_then(Result::ok).unwrap_or_default();
 
     let exit_code = if let End::Exited(status) = end { status.code() } else { None };

@@ -94,6 +94,9 @@ pub(crate) struct FakeArgs {
     /// Do not show progress, injected faults and what scripts log
     #[arg(long)]
     quiet: bool,
+    /// Show the tokens of the command's locks instead of their hashes
+    #[arg(long, requires = "command")]
+    show_tokens: bool,
     /// Print JSON
     #[arg(long)]
     json: bool,

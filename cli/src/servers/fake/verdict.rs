@@ -124,10 +124,14 @@ fn first_of(kind: &str, messages: impl Iterator<Item = Message>) -> Vec<Message>
 pub(super) fn no_lock(locks: &LockReport, args: &FakeArgs) -> Option<Message> {
     let held = held(locks);
     // A key that is only created may be a cache entry, and has no race.
-    let is_used = held.iter().any(|it| it.renewals > 0 || it.end == LeaseEnd::Released)
-        || locks.findings.iter().any(|it| it.cause.severity() == Severity::Error);
+    let is_used = held.iter().any(|it| it.renewals > 0 || it.end == LeaseEnd::Released);
+    let has_failure = locks.findings.iter().any(|it| it.cause.severity() == Severity::Error);
     let (reason, advice) = match (locks.requests, held.len()) {
-        _ if is_used => return None,
+        _ if has_failure || is_used && locks.has_confirmed_lock => return None,
+        _ if is_used => (
+            "keys were created and deleted without a token, as in a cache",
+            "if they are locks, release them with their token, or put \"lock\" into their names",
+        ),
         (0, _) if args.command.is_empty() => ("no command reached the servers", ""),
         (0, _) => (
             "no command reached the servers",
@@ -176,7 +180,10 @@ fn overlap(overlap: &Overlap, args: &FakeArgs) -> Message {
     let is_allowed = overlap.cause.is_some_and(|cause| args.allow.contains(&cause));
     match &overlap.fault {
         _ if is_allowed => Message::new(Level::Note, text, ""),
-        Some(fault) => Message::new(Level::Warning, format!("after {fault}, {text}"), ""),
+        Some(fault) => {
+            let level = if args.seeds.is_some() { Level::Error } else { Level::Warning };
+            Message::new(level, format!("after {fault}, {text}"), "")
+        }
         None => Message::new(Level::Error, text, ""),
     }
 }
