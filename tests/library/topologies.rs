@@ -9,7 +9,7 @@ use std::os::unix::fs::symlink;
 use std::time::Duration;
 use std::{fs, iter, thread};
 
-use leasehold::Client;
+use leasehold::{Client, Guard};
 use leasehold_model::sweeps::topologies::{DURABLE, Fault, TOPOLOGIES, Topology};
 use leasehold_rig::{Clock, Program, Replica, Server};
 use leasehold_tests::{TIMEOUT, done, eventually, ms};
@@ -78,10 +78,9 @@ async fn is_exclusive(topology: &Topology, fault: Fault, guard: bool, ttl: Durat
         builder.connect().await.unwrap()
     };
     let (holder, second) = (connect().await, connect().await);
-    let held = holder.lock(KEY).no_renewal().acquire().await.unwrap();
+    let awaited = replicas[..confirmations.into()].iter().map(Replica::server);
+    let held = acquire_on_all(&holder, &servers.iter().chain(awaited).collect::<Vec<_>>()).await;
     // A majority of the servers is enough for a lock. The others may have missed it.
-    let has_lock = |server| done(Server::query::<bool>(server, &["EXISTS", KEY]));
-    assert!(eventually(|| servers.iter().all(has_lock)));
     for server in &servers[servers.len() / 2 + 1..] {
         done(server.query::<()>(&["DEL", KEY]));
     }
@@ -116,6 +115,21 @@ async fn is_exclusive(topology: &Topology, fault: Fault, guard: bool, ttl: Durat
     let is_exclusive = !held.is_held();
     assert!(other.is_ok(), "{}, restart guard: {guard}: {other:?}", topology.name);
     is_exclusive
+}
+
+/// Returns a lease that all of `servers` store, so that any majority of them could have granted it. While new
+/// replicas are slow to confirm, a server may still have the key of a denied attempt.
+async fn acquire_on_all(client: &Client, servers: &[&Server]) -> Guard {
+    let value = |server: &Server| done(server.query::<Option<String>>(&["GET", KEY]));
+    for _ in 0..100 {
+        let guard = client.lock(KEY).no_renewal().acquire().await.unwrap();
+        tokio::time::sleep(ms(100)).await;
+        let first = value(servers[0]);
+        if first.is_some() && servers.iter().all(|server| value(server) == first) {
+            return guard;
+        }
+    }
+    panic!("no lease has reached all servers");
 }
 
 /// Starts a server whose clock stands still, and that has been running for an hour according to it.
