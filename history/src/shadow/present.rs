@@ -117,6 +117,7 @@ impl Place<'_> {
         let is_open_question =
             !self.holders().any(NodeLease::is_proved) && self.slot().trust == Trust::Guessed;
         let is_only_node = self.quorum == 1;
+        let has_majority = self.leases.all[id].stored().count() >= self.quorum;
         let copy = self.copy(id);
         if copy.is_stored() {
             let is_sure = copy.is_proved() && copy.expires - now > TOLERANCE;
@@ -129,8 +130,12 @@ impl Place<'_> {
                 .then_some(Trust::Guessed);
         }
         // Only a holder renews. With several nodes, it may lack this one.
-        (role == Role::Renew && (is_open_question || is_only_node && copy.has_attempt))
-            .then_some(Trust::Likely)
+        let is_needed = if copy.has_attempt {
+            is_only_node || is_open_question && !has_majority
+        } else {
+            is_open_question
+        };
+        (role == Role::Renew && is_needed).then_some(Trust::Likely)
     }
 
     fn succeed(&mut self, id: LeaseId, claim: Claim<'_>, attempt: Attempt, trust: Trust) {

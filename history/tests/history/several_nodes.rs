@@ -52,3 +52,21 @@ fn a_key_on_one_of_several_servers_needs_no_majority() {
     let logs = ["0 x PING", "0 a lock; 1200 a unlock!", "0 x PING"].map(log);
     assert_eq!(found(&read(&logs, Options::default())), [(ExpiredNobodyHolds, 1, 0)]);
 }
+
+/// Each lease lacks another node, and sends it no release. A renewal there says nothing about that node.
+#[test]
+fn a_renewal_without_a_script_is_no_grant_at_a_node_that_was_taken() {
+    let logs = [
+        "0 b lock; 1 a lock; 20 b unlock; 200 a renew; 401 c lock; 402 d lock; 600 c renew; \
+         700 c unlock; 801 e lock; 1000 e renew; 1100 e unlock",
+        "1 a lock; 2 b lock; 200 a renew; 300 a unlock; 400 d lock; 401 c lock; 420 d unlock; \
+         600 c renew; 801 e lock; 1000 e renew; 1100 e unlock",
+        "1 a lock; 2 b lock; 200 a renew; 300 a unlock; 401 c lock; 402 d lock; 600 c renew; \
+         700 c unlock; 800 f lock; 801 e lock; 820 f unlock; 1000 e renew",
+    ];
+    let logs = logs.map(|steps| {
+        log(&steps.replace("renew", "SET k $ IFEQ $ PX 1000").replace("unlock", "DELEX k IFEQ $"))
+    });
+    let report = read(&logs, Options::default());
+    assert_eq!((report.keys[0].holds.count, report.unclassified.len()), (3, 0));
+}
