@@ -320,7 +320,14 @@ impl FaultyNodes {
                 // Every server process has its own identity.
                 let number = (self.is_restricted.len() + number) as u64;
                 let seed = monitor.plan().seed.wrapping_add(number);
-                nodes.fail_over(node, server_options(self.is_restricted[node], seed), true);
+                let mut options = server_options(self.is_restricted[node], seed);
+                // Clients that connect later notice neither this nor the loss of the counter. Then
+                // fencing assumes that the clocks agree.
+                let loses_counter = |it: &Fault| it.node == node && it.kind == FaultKind::Amnesia;
+                if monitor.plan().faults.iter().any(loses_counter) {
+                    options.clock = nodes.server(node, |server, _| *server.clock());
+                }
+                nodes.fail_over(node, options, true);
             }
             // The server has started this way.
             FaultKind::Restricted => {}

@@ -207,6 +207,10 @@ impl LeaseTable {
         self.leases.get(&id).map(|lease| &lease.placement)
     }
 
+    pub(crate) fn believes(&self, id: LeaseId, now: Micros) -> bool {
+        self.leases.get(&id).is_some_and(|lease| lease.machine.believes(now))
+    }
+
     pub(crate) fn placement_mut(&mut self, id: LeaseId) -> Option<&mut Placement> {
         self.leases.get_mut(&id).map(|lease| &mut lease.placement)
     }

@@ -328,8 +328,10 @@ impl Task {
             Some(_) => std::slice::from_ref(self.nodes.get(self.leases.first_node(id)?)?),
         };
         let is_up = |at: usize| self.nodes.get(at).is_some_and(|node| node.connection.is_up());
-        let is_unchecked =
-            matches!(input, Input::Renew) && !self.leases.placement(id)?.may_renew(is_up);
+        // A lease that has expired sends its release instead of the renewal.
+        let is_unchecked = matches!(input, Input::Renew)
+            && !self.leases.placement(id)?.may_renew(is_up)
+            && self.leases.believes(id, now);
         let starts = matches!(input, Input::Start(_));
         // If two shards refer to each other, a release must not go back and forth without a delay.
         let avoids_refusal = self.cluster.is_some() && matches!(input, Input::Connected { .. });

@@ -145,3 +145,20 @@ fn a_lock_follows_its_slot_to_a_shard_that_has_failed_over() {
         assert_eq!(causes(&plan), []);
     }
 }
+
+/// No renewal is sent while the owner is down. The last one is due just when the lease ends.
+#[test]
+fn a_lease_that_expires_at_an_importer_is_released_there() {
+    let plan = r#"{"seed":293059,"nodes":1,"delay_ms":1,"ttl_ms":1468,
+        "deployment":{"topology":{"shards":2},"replicas":1,"down_after_ms":870},
+        "clients":[{"requests":[{"at_ms":17860,"keys":[0],"hold_ms":1500}]}],"faults":[
+        {"kind":"cancelled_slot_move","node":1,"key":1,"at_ms":17860,"lasts_ms":13},
+        {"kind":"unplanned_failover","node":3,"at_ms":18000,"lasts_ms":0}]}"#;
+    assert_eq!(causes(&plan.parse().unwrap()), []);
+}
+
+/// A replica takes over from a primary that has lost its counter, and then a client connects.
+#[test]
+fn plans_keep_what_fencing_assumes_about_clocks() {
+    assert_eq!(causes(&Plan::from_seed(262_688)), []);
+}
