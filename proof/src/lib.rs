@@ -9,6 +9,8 @@
 //!    to three nodes, and for every call in the model checker, the simulator, the property tests and
 //!    recordings.
 //!
+//! [`rivals`] lets the model checker search one client in place of any number.
+//!
 //! All formulas are functions that are generic over [`logic::Logic`]. The solver and the tests read
 //! the same definition.
 
@@ -17,5 +19,6 @@ pub mod exclusion;
 pub mod fencing;
 pub mod logic;
 pub mod release_order;
+pub mod rivals;
 pub mod solver;
 pub mod timing;

@@ -8,7 +8,7 @@ use leasehold_proof::exclusion::is_valid;
 use leasehold_proof::logic::Smt;
 use leasehold_proof::release_order::State;
 use leasehold_proof::solver::{Answer, Condition, Run};
-use leasehold_proof::{exclusion, fencing, release_order, timing};
+use leasehold_proof::{exclusion, fencing, release_order, rivals, timing};
 
 use crate::report;
 
@@ -98,6 +98,13 @@ fn proof_of_fencing_tokens() {
 fn proof_of_fencing_tokens_needs_every_premise() {
     let find = |without| refuted(fencing::prove(without)?);
     check_premises("Fencing tokens", &fencing::PREMISES, find);
+}
+
+#[test]
+fn proof_that_the_obligations_of_each_client_imply_exclusion() {
+    check("Any number of clients", &rivals::prove(ALL).unwrap());
+    let find = |without| refuted(rivals::prove(without)?);
+    check_premises("Any number of clients", &rivals::PREMISES, find);
 }
 
 /// The clauses that do not hold.
