@@ -21,8 +21,9 @@ impl<const N: usize, const C: usize> MessageTracker<N, C> {
     pub(crate) fn follow<I>(&mut self, index: usize, transition: &Transition<I, N, C>) {
         let Transition { step, effects, before, after, .. } = transition;
         let sent_before: Vec<usize> = self.in_transit.iter().flatten().collect();
-        if let Step::Run { client, node, index: place } | Step::Reply { client, node, index: place } =
-            *step
+        if let Step::Run { client, node, index: place }
+        | Step::MeetRival { client, node, index: place }
+        | Step::Reply { client, node, index: place } = *step
             && let Some(number) = *self.in_transit.get(client, node, place.into())
         {
             let message = &mut self.messages[number];

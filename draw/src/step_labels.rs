@@ -51,6 +51,8 @@ pub(crate) fn step_labels<I: WorldTime, const N: usize, const C: usize>(
         Step::Resend { client, .. } => client_fault(client, "library resends"),
         Step::Refuse { node, .. } => node_fault(node, "refuses a command"),
         Step::LoseScripts(node) => node_fault(node, "loses its scripts"),
+        Step::MeetRival { .. } => (vec![], None),
+        Step::LoadScripts(node) => (label(Lane::Node(node), "a rival loads scripts", false), None),
         Step::Heal(c) => client_fault(c, "all faults end"),
         Step::Advance { nodes, clients } => {
             (clock_labels(&nodes, &clients, scope.config.ttl()), None)

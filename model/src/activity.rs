@@ -101,6 +101,8 @@ fn faults_in<const N: usize, const C: usize>(
         | Step::Connect { .. }
         | Step::Restart(_)
         | Step::Follow { .. }
+        | Step::MeetRival { .. }
+        | Step::LoadScripts(_)
         | Step::Replicate(_) => {}
     }
     faults

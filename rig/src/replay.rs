@@ -216,7 +216,15 @@ impl Replay<'_> {
             // Redis keeps a key for up to a millisecond longer than its TTL. In ticks the model is
             // exact, so the TTL is a millisecond shorter there.
             let ttl_ms = ttl_us.div_euclid(1_000) - i64::from(I::IN_TICKS);
+            let (node, meets_rival) =
+                (usize::from(executed.node), matches!(step, Step::MeetRival { .. }));
+            if meets_rival {
+                self.nodes[node].ask(cmd("SET").arg(KEY).arg("rival"))?;
+            }
             self.execute(scope, executed, u64::try_from(ttl_ms).unwrap_or(0))?;
+            if meets_rival && world.nodes[node].key.is_none() {
+                self.nodes[node].ask(cmd("DEL").arg(KEY))?;
+            }
         }
         let replicas = scope.settings().replicas;
         let ahead_us = scope.settings().replica_clock_ahead * unit_us::<I>();

@@ -188,7 +188,10 @@ impl Observer for CauseTracker {
         self.failures.clear();
         match *step {
             Step::Advance { .. } => self.record_missing_keys(world, KeyState::Expired),
-            Step::Run { .. } => {
+            Step::Run { node, .. } | Step::MeetRival { node, .. } => {
+                if matches!(step, Step::MeetRival { .. }) {
+                    self.keys[usize::from(node)] = Value::RIVAL;
+                }
                 if let Some(executed) = effects.executed {
                     self.record_execution(world, scope, executed);
                 }
@@ -232,6 +235,7 @@ impl Observer for CauseTracker {
             | Step::Resend { .. }
             | Step::Refuse { .. }
             | Step::LoseScripts(_)
+            | Step::LoadScripts(_)
             | Step::Heal(_) => {}
         }
         if let Some(client) = step.client() {
@@ -259,7 +263,7 @@ impl CauseTracker {
         value: Value,
     ) -> Option<&mut KeyHistory> {
         let c = usize::from(value.client());
-        let present = world.clients[c].generation;
+        let present = world.clients.get(c)?.generation;
         let tracked = present - value.generation().min(present) < 2;
         tracked.then(|| &mut self.clients[c].histories[node][usize::from(value.generation() % 2)])
     }

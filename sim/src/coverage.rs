@@ -66,6 +66,8 @@ fn expects_danger(options: &Options, danger: Property) -> bool {
         | Property::StopEnds
         | Property::BoundedStop
         | Property::NoRevival
+        | Property::Claimed
+        | Property::ClosedStaysEmpty
         | Property::Contract => false,
         Property::ValidityBacked
         | Property::Continuity

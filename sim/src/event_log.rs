@@ -143,13 +143,15 @@ impl Observer for EventLog {
             | Step::Replicate(_)
             | Step::Refuse { .. }
             | Step::LoseScripts(_)
+            | Step::LoadScripts(_)
+            | Step::MeetRival { .. }
             | Step::Heal(_) => {}
         }
         if let Some(executed) = effects.executed {
-            found.push(LogEvent::CommandExecuted {
-                executed,
-                before: self.keys[usize::from(executed.node)],
-            });
+            let is_rivals = matches!(step, Step::MeetRival { .. });
+            let before =
+                if is_rivals { Value::RIVAL } else { self.keys[usize::from(executed.node)] };
+            found.push(LogEvent::CommandExecuted { executed, before });
         }
         if let Some(client) = actor {
             found.extend(reported_event(lease(client), effects));

@@ -1,11 +1,10 @@
 //! Collects the statistics of one run step by step, and checks all properties.
 
-use std::hash::{BuildHasher, Hash, Hasher};
+use std::hash::{Hash, Hasher};
 
-use foldhash::quality::{FixedState, FoldHasher};
 use leasehold_world::{
-    Effects, Observer, Property, PropertySet, Scope, Step, World, WorldTime, affected,
-    affected_covers, affected_properties, covered,
+    Effects, Observer, PortableHasher, Property, PropertySet, Scope, Step, World, WorldTime,
+    affected, affected_covers, affected_properties, covered,
 };
 
 use crate::cause_tracker::CauseTracker;
@@ -19,7 +18,7 @@ use crate::stats::{ReportKind, Stats};
 pub(crate) struct RunStats {
     seed: u64,
     steps: u32,
-    hasher: FoldHasher<'static>,
+    hasher: PortableHasher,
     stats: Stats,
     causes: CauseTracker,
     broken: Vec<Broken>,
@@ -31,11 +30,17 @@ pub(crate) struct RunStats {
 
 impl RunStats {
     pub(crate) fn new(plan: &Plan) -> RunStats {
-        let mut hasher = FixedState::with_seed(0).build_hasher();
+        let mut hasher = PortableHasher::default();
         hasher.write_u64(plan.seed);
         let can_occur = |property: &Property| {
-            let needs_wait = matches!(property, Property::StopEnds | Property::BoundedStop);
-            property.situation().is_some() && (!needs_wait || property.applies(&plan.scope))
+            let is_special = matches!(
+                property,
+                Property::StopEnds
+                    | Property::BoundedStop
+                    | Property::Claimed
+                    | Property::ClosedStaysEmpty
+            );
+            property.situation().is_some() && (!is_special || property.applies(&plan.scope))
         };
         RunStats {
             seed: plan.seed,

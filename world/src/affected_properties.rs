@@ -3,7 +3,8 @@
 //!
 //! A step can violate a property about states only by changing something that the property reads.
 //! Testing more than necessary is harmless, so these tables include every doubtful case. A test
-//! compares them with simulated runs in which everything is tested after every step.
+//! compares them with simulated runs in which everything is tested after every step. No run has
+//! [rivals](crate::rivals), so their properties are left out.
 
 use leasehold_protocol::{Command, Commands, NodeSet};
 
@@ -229,12 +230,14 @@ pub fn affected_properties<I: WorldTime, const N: usize, const C: usize>(
         | Step::FailOver(_)
         | Step::Promote(_)
         | Step::Follow { .. }
+        | Step::MeetRival { .. }
         | Step::Heal(_) => PropertySet::ALL,
         Step::Stall(_)
         | Step::Pause(_)
         | Step::Resend { .. }
         | Step::Refuse { .. }
         | Step::Replicate(_)
+        | Step::LoadScripts(_)
         | Step::LoseScripts(_) => BY_NOTHING,
     }
 }
@@ -309,6 +312,7 @@ pub fn affected_covers<I, const N: usize, const C: usize>(
         | Step::Pause(_)
         | Step::Resume(_)
         | Step::Replicate(_)
+        | Step::LoadScripts(_)
         | Step::LoseScripts(_) => BY_NOTHING,
         Step::Start(_)
         | Step::Tick(_)
@@ -324,6 +328,7 @@ pub fn affected_covers<I, const N: usize, const C: usize>(
         | Step::Follow { .. }
         | Step::Resend { .. }
         | Step::Refuse { .. }
+        | Step::MeetRival { .. }
         | Step::Heal(_) => PropertySet::ALL,
     }
 }

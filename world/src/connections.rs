@@ -55,7 +55,12 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
         let budget =
             if keeps { &mut self.faults.crashes_keeping } else { &mut self.faults.crashes_losing };
         *budget = spend(*budget);
-        self.nodes[usize::from(node)].crash(keeps, scope.settings().restart_delay);
+        let crashed = &mut self.nodes[usize::from(node)];
+        if scope.settings().rivals && !keeps && !crashed.key.is_none() {
+            crashed.closure.lost = crashed.key;
+        }
+        crashed.closure.ticks = 0;
+        crashed.crash(keeps, scope.settings().restart_delay);
         self.process_ended(scope, node, effects);
     }
 

@@ -110,6 +110,8 @@ pub enum Violation {
     Revival,
     /// A call of the state machine broke the contract that the proof assumes.
     Contract,
+    /// A command created a key at a node that is [closed](crate::rivals).
+    StoredWhileClosed,
 }
 
 /// The violations in the last step only: states that differ in older violations are the same.

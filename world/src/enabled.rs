@@ -16,6 +16,7 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
         }
         self.message_steps(scope, steps);
         self.fault_steps(scope, steps);
+        self.rival_steps(scope, steps);
         if !self.is_urgent(scope) {
             self.time_steps(steps);
         }
@@ -63,6 +64,7 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
             | Step::Refuse { .. }
             | Step::LoseScripts(_)
             | Step::Heal(_) => self.fault_steps(scope, steps),
+            Step::MeetRival { .. } | Step::LoadScripts(_) => self.rival_steps(scope, steps),
             Step::Advance { .. } => {}
         }
     }
@@ -137,16 +139,16 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
         let ordered = scope.ordered();
         let pipe = &self.pipes[usize::from(client)][usize::from(node)];
         let up = !self.nodes[usize::from(node)].down;
-        for index in 0..pipe.len() {
-            if up && pipe.may_run(index, ordered) {
-                steps.push(Step::Run { client, node, index: index as u8 });
-            }
-            if !self.clients[usize::from(client)].paused && pipe.may_arrive(index, ordered) {
-                steps.push(Step::Reply { client, node, index: index as u8 });
+        let is_paused = self.clients[usize::from(client)].paused;
+        for (index, is_reply) in pipe.deliverable(ordered) {
+            if is_reply && !is_paused {
+                steps.push(Step::Reply { client, node, index });
+            } else if !is_reply && up {
+                steps.push(Step::Run { client, node, index });
             }
         }
         let is_settled = matches!(pipe.link, Link::Up | Link::OldPrimary);
-        if up && !is_settled && !self.clients[usize::from(client)].paused {
+        if up && !is_settled && !is_paused {
             steps.push(Step::Connect { client, node });
         }
     }

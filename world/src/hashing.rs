@@ -1,94 +1,166 @@
-//! A fast hash of the state.
+//! A fast hash of the state, and a hasher that gives the same result on every platform.
 //!
-//! A state has some hundred small fields. The derived implementation passes them to the hasher one
-//! by one, which takes longer than the step itself. So they are packed into words of eight bytes
-//! first.
+//! A state has some hundred small fields. Passing them to a hasher one by one takes longer than the step
+//! itself. So they are packed into words, and as in XXH3, the products of pairs of words are added up:
+//! no multiplication waits for another.
 
 use std::hash::{Hash, Hasher};
 
 use crate::world::World;
 
-/// Packs small values into words before it passes them to the inner hasher.
-struct Packing<'a, H> {
-    inner: &'a mut H,
-    word: u64,
-    filled: u32,
+const GOLDEN_RATIO: u64 = 0x9e37_79b9_7f4a_7c15;
+
+#[inline]
+const fn folded_product(a: u64, b: u64) -> u64 {
+    let product = a as u128 * b as u128;
+    (product >> 64) as u64 ^ product as u64
 }
 
-impl<H: Hasher> Packing<'_, H> {
-    #[inline]
-    fn push(&mut self, value: u64, bits: u32) {
-        if self.filled + bits > 64 {
-            self.inner.write_u64(self.word);
-            self.word = 0;
-            self.filled = 0;
-        }
-        self.word |= value << self.filled;
-        self.filled += bits;
+/// A hasher whose result depends on neither the byte order nor the width of pointers, so that digests and
+/// counterexamples are the same everywhere.
+#[derive(Clone, Copy, Debug)]
+pub struct PortableHasher(u64);
+
+impl Default for PortableHasher {
+    fn default() -> Self {
+        PortableHasher(0x243f_6a88_85a3_08d3)
     }
 }
 
-impl<H: Hasher> Hasher for Packing<'_, H> {
+macro_rules! write_as_u64 {
+    ($($name:ident: $type:ty),+) => {$(
+        #[inline]
+        fn $name(&mut self, value: $type) {
+            self.write_u64(value as u64);
+        }
+    )+};
+}
+
+impl Hasher for PortableHasher {
+    #[inline]
     fn finish(&self) -> u64 {
-        self.inner.finish()
+        let mut last = *self;
+        last.write_u64(0);
+        last.0
     }
 
-    #[inline]
     fn write(&mut self, bytes: &[u8]) {
-        for chunk in bytes.chunks(8) {
-            let mut word = [0; 8];
-            word[..chunk.len()].copy_from_slice(chunk);
-            self.inner.write_u64(u64::from_le_bytes(word));
-        }
-    }
-
-    #[inline]
-    fn write_u8(&mut self, value: u8) {
-        self.push(value.into(), 8);
-    }
-
-    #[inline]
-    fn write_i8(&mut self, value: i8) {
-        self.push((value as u8).into(), 8);
-    }
-
-    #[inline]
-    fn write_u16(&mut self, value: u16) {
-        self.push(value.into(), 16);
+        bytes.iter().for_each(|&byte| self.write_u8(byte));
     }
 
     #[inline]
     fn write_u64(&mut self, value: u64) {
-        self.inner.write_u64(value);
+        self.0 = folded_product(self.0 ^ value, GOLDEN_RATIO);
+    }
+
+    write_as_u64!(write_u8: u8, write_u16: u16, write_u32: u32, write_usize: usize, write_isize: isize);
+}
+
+/// The most words in one part of a state.
+const WORDS: usize = 32;
+
+/// An unrelated number for each position of a word.
+const KEYS: [u64; WORDS] = {
+    let mut keys = [GOLDEN_RATIO; WORDS];
+    let mut at = 1;
+    while at < WORDS {
+        keys[at] = folded_product(keys[at - 1] ^ 0x243f_6a88_85a3_08d3, GOLDEN_RATIO);
+        at += 1;
+    }
+    keys
+};
+
+/// Hashes one part of a state. Where a part has a fixed layout, the counters vanish in compilation.
+#[derive(Default)]
+struct Packing {
+    sum: u64,
+    /// The number of complete words.
+    words: usize,
+    /// The last one, if it waits for a partner.
+    single: u64,
+    /// Small values that do not fill a word yet, and their bits.
+    small: u64,
+    bits: u32,
+}
+
+impl Packing {
+    /// Never inlined, so that the hash of each type has one caller and is inlined here.
+    #[inline(never)]
+    fn of(part: &impl Hash) -> u64 {
+        let mut packing = Packing::default();
+        part.hash(&mut packing);
+        packing.finish()
+    }
+
+    #[inline(always)]
+    fn push(&mut self, value: u64, bits: u32) {
+        if self.bits + bits > 64 {
+            self.write_u64(self.small);
+            (self.small, self.bits) = (0, 0);
+        }
+        self.small |= value << self.bits;
+        self.bits += bits;
+    }
+}
+
+impl Hasher for Packing {
+    #[inline(always)]
+    fn finish(&self) -> u64 {
+        let mut last = Packing { ..*self };
+        last.write_u64(last.small);
+        if last.words % 2 == 1 {
+            last.write_u64(0);
+        }
+        last.sum
     }
 
     #[inline]
-    fn write_i64(&mut self, value: i64) {
-        self.inner.write_u64(value as u64);
+    fn write(&mut self, bytes: &[u8]) {
+        bytes.iter().for_each(|&byte| self.write_u8(byte));
+    }
+
+    #[inline(always)]
+    fn write_u8(&mut self, value: u8) {
+        self.push(value.into(), 8);
+    }
+
+    #[inline(always)]
+    fn write_u16(&mut self, value: u16) {
+        self.push(value.into(), 16);
+    }
+
+    #[inline(always)]
+    fn write_u64(&mut self, value: u64) {
+        let keyed = value ^ KEYS[self.words % WORDS];
+        if self.words % 2 == 1 {
+            self.sum = self.sum.wrapping_add(folded_product(self.single, keyed));
+        }
+        self.single = keyed;
+        self.words += 1;
     }
 
     /// Ignores the lengths of arrays, which are constant.
-    #[inline]
+    #[inline(always)]
     fn write_usize(&mut self, _: usize) {}
 
     /// Packs the discriminants of enums, which are small.
-    #[inline]
+    #[inline(always)]
     fn write_isize(&mut self, value: isize) {
-        self.push((value as u8).into(), 8);
+        self.write_u8(value as u8);
     }
 }
 
 impl<I: Hash, const N: usize, const C: usize> Hash for World<I, N, C> {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        let mut packing = Packing { inner: state, word: 0, filled: 0 };
-        self.nodes.hash(&mut packing);
-        self.pipes.hash(&mut packing);
-        self.clients.hash(&mut packing);
-        self.guarded_until.hash(&mut packing);
-        self.faults.hash(&mut packing);
-        self.recovery.hash(&mut packing);
-        self.violations.hash(&mut packing);
-        let last = packing.word;
-        state.write_u64(last);
+        let mut all = Packing::of(&(&self.faults, &self.recovery, self.violations));
+        let mut add = |part: u64| all = folded_product(all, GOLDEN_RATIO) ^ part;
+        self.nodes.iter().for_each(|node| add(Packing::of(node)));
+        for ((client, pipes), guards) in
+            self.clients.iter().zip(&self.pipes).zip(&self.guarded_until)
+        {
+            add(Packing::of(&(pipes, guards)));
+            add(Packing::of(client));
+        }
+        state.write_u64(all);
     }
 }

@@ -24,7 +24,7 @@ pub struct LeaseholdClient<I> {
 
 /// Skips the previous lease if there is none, as in most states.
 impl<I: Hash> Hash for LeaseholdClient<I> {
-    #[inline]
+    #[inline(always)]
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.lease.hash(state);
         self.schedule.hash(state);

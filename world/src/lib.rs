@@ -35,6 +35,7 @@ pub mod reachability;
 pub mod recovery;
 pub mod replay;
 pub mod replication;
+pub mod rivals;
 pub mod scope;
 pub mod step;
 pub mod task_client;
@@ -51,6 +52,7 @@ pub use conformance::{
     judge_recording,
 };
 pub use effects::{Effects, Executed, Report, Violation, Violations};
+pub use hashing::PortableHasher;
 pub use lifecycle::Lifecycle;
 pub use message::{Message, Pipe, Value};
 pub use message_tags::MessageTags;

@@ -13,6 +13,9 @@ impl Value {
     /// No value, for a key that does not exist.
     pub const NONE: Value = Value(0);
 
+    /// The value of any of the [rivals](crate::rivals). No node stores it between two steps.
+    pub const RIVAL: Value = Value(u16::MAX);
+
     /// The value of lease number `generation` (starting at 1) of `client`.
     #[inline]
     pub fn new(client: u8, generation: u8) -> Value {
@@ -49,6 +52,8 @@ impl std::fmt::Debug for Value {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         if self.is_none() {
             f.write_str("-")
+        } else if *self == Value::RIVAL {
+            f.write_str("a rival's value")
         } else {
             write!(f, "c{}/{}", self.client(), self.generation())
         }
@@ -168,17 +173,14 @@ pub struct Pipe {
     pub link: Link,
 }
 
-/// Hashes only the words of eight bytes that contain messages, because most pipes are nearly empty.
+/// Hashes four messages at a time.
 impl Hash for Pipe {
-    #[inline]
+    #[inline(always)]
     fn hash<H: Hasher>(&self, state: &mut H) {
-        let [a, b, c, d, e, f, g, h] = self.messages;
-        let word =
-            |parts: [u16; 4]| parts.iter().fold(0, |word, &bits| word << 16 | u64::from(bits));
-        let words = [word([a, b, c, d]), word([e, f, g, h])];
-        let used = u8::from(words[0] != 0) + u8::from(words[1] != 0);
-        state.write_u8(used << 4 | self.link as u8);
-        words.iter().take(used.into()).for_each(|&word| state.write_u64(word));
+        let bits = self.bits();
+        state.write_u64(bits as u64);
+        state.write_u64((bits >> 64) as u64);
+        state.write_u8(self.link as u8);
     }
 }
 
@@ -187,8 +189,12 @@ impl Pipe {
     #[inline]
     pub fn len(&self) -> usize {
         // There are no gaps, so the last message gives the length.
-        let bits = self.messages.iter().rev().fold(0, |word, &bits| word << 16 | u128::from(bits));
-        CAPACITY - (bits.leading_zeros() / u16::BITS) as usize
+        CAPACITY - (self.bits().leading_zeros() / u16::BITS) as usize
+    }
+
+    #[inline]
+    fn bits(&self) -> u128 {
+        self.messages.iter().rev().fold(0, |word, &bits| word << 16 | u128::from(bits))
     }
 
     /// Whether there is no message.
@@ -285,6 +291,22 @@ impl Pipe {
         let Some(message) = self.get(index) else { return false };
         let precedes = |earlier: Message| earlier.age() == 0;
         message.answer().is_some() && !(ordered && self.iter().take(index).any(precedes))
+    }
+
+    /// The index of each message that [may run](Self::may_run) or [arrive](Self::may_arrive) next, and
+    /// whether it is a reply. One pass finds them all.
+    #[inline]
+    pub fn deliverable(&self, ordered: bool) -> impl Iterator<Item = (u8, bool)> + '_ {
+        // By age: the connections with an earlier message, and with one that has not run.
+        let (mut used, mut waiting) = (0u8, 0u8);
+        self.iter().zip(0..).filter_map(move |(message, index)| {
+            let is_reply = message.answer().is_some();
+            let connection = 1 << message.age();
+            let is_blocked = if is_reply { used & 1 } else { waiting & connection } != 0;
+            used |= connection;
+            waiting |= if is_reply { 0 } else { connection };
+            (!(ordered && is_blocked)).then_some((index, is_reply))
+        })
     }
 
     /// The connection fails. Replies are lost; commands that have not run become strays.

@@ -31,7 +31,7 @@ impl<T: Copy + Default, const N: usize, const C: usize> MessageTags<T, N, C> {
     /// Updates the tags for a step that is about to be applied to `world`.
     pub fn prepare<I>(&mut self, world: &World<I, N, C>, step: &Step<I, N, C>) {
         match *step {
-            Step::Run { client, node, index } => {
+            Step::Run { client, node, index } | Step::MeetRival { client, node, index } => {
                 let pipe = &world.pipes[usize::from(client)][usize::from(node)];
                 if let Some(run) = pipe
                     .get(index.into())
@@ -75,6 +75,7 @@ impl<T: Copy + Default, const N: usize, const C: usize> MessageTags<T, N, C> {
             | Step::Promote(_)
             | Step::Refuse { .. }
             | Step::LoseScripts(_)
+            | Step::LoadScripts(_)
             | Step::Heal(_)
             | Step::Advance { .. } => {}
         }

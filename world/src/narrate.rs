@@ -88,6 +88,8 @@ fn step_text<I: WorldTime, const N: usize, const C: usize>(
             format!("n{node} replies to a command of c{client} with an error")
         }
         Step::LoseScripts(node) => format!("n{node} loses its script cache"),
+        Step::MeetRival { node, .. } => format!("a rival has the key at n{node} for a moment"),
+        Step::LoadScripts(node) => format!("a rival loads the scripts at n{node}"),
         Step::Heal(c) => format!("all faults end; only c{c} keeps running"),
         Step::Advance { nodes, clients } => time_text(nodes, clients),
     }

@@ -4,6 +4,7 @@ use leasehold_protocol::{Answer, Command, Config, Extend, Mutant, Span};
 
 use crate::message::Value;
 use crate::replication::Replica;
+use crate::rivals::Closure;
 use crate::time::WorldTime;
 
 /// A Redis server.
@@ -24,6 +25,8 @@ pub struct Node<I> {
     pub scripts_lost: bool,
     /// What the replica stores that takes over in a failover, if the node has replicas.
     pub replica: Replica<I>,
+    /// History for the properties about [rivals](crate::rivals).
+    pub closure: Closure,
 }
 
 impl<I: WorldTime> Node<I> {

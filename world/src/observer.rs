@@ -53,13 +53,14 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
     }
 
     /// Updates the ghost variables after a step.
-    pub(crate) fn observe(&mut self) {
+    pub(crate) fn observe(&mut self, scope: &Scope) {
         let believes: [bool; C] = std::array::from_fn(|c| self.clients[c].believes());
         let believers: u32 = believes.iter().map(|&believes| u32::from(believes)).sum();
+        let rival_may_believe = self.rival_may_believe(scope, 0);
         for (c, client) in self.clients.iter_mut().enumerate() {
             let over = !client.may_believe();
             let releasing = client.releasing();
-            let other = believers > u32::from(believes[c]);
+            let other = rival_may_believe || believers > u32::from(believes[c]);
             let ghost = &mut client.ghost;
             if self.recovery.survivor() == Some(c as u8) && believes[c] {
                 ghost.served = true;

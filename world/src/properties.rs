@@ -13,7 +13,7 @@ use crate::leasehold_client::LeaseholdClient;
 use crate::lifecycle::{Lifecycle, OnFailure};
 use crate::message::{Link, Value};
 use crate::node::Node;
-use crate::scope::{Scope, Settings};
+use crate::scope::{Faults, Scope, Settings};
 use crate::task_client::TaskClient;
 use crate::time::WorldTime;
 use crate::world::World;
@@ -191,6 +191,20 @@ enum_table! {
         verdict: "the state machine broke a clause of its contract, so the proof does not cover it",
         situation: "",
     };
+    /// While a client believes, it has a [claim](crate::rivals) on a majority of the nodes. Same
+    /// assumptions as [`WindowExclusion`](Self::WindowExclusion).
+    Claimed "validity is claimed", Texts {
+        alias: "validity is claimed",
+        verdict: "a client believes in a lease while a majority of the nodes is open to others",
+        situation: "a held lock has just enough claims, also on a node that lost its key if one can",
+    };
+    /// No command creates a key at a node that is [closed](crate::rivals) after its restart. Assumes a
+    /// restart guard.
+    ClosedStaysEmpty "closed nodes stay empty", Texts {
+        alias: "closed nodes stay empty",
+        verdict: "a key was created at a restarted node while a lease that it forgot could be valid",
+        situation: "a client that can still send a SET is connected to a closed node",
+    };
 }
 
 impl Property {
@@ -227,12 +241,27 @@ impl Property {
         )
     }
 
+    /// What real clients would violate if rivals violate this property.
+    #[must_use]
+    pub fn for_real_clients(self) -> Property {
+        let is_obligation = matches!(self, Property::Claimed | Property::ClosedStaysEmpty);
+        if is_obligation { Property::WindowExclusion } else { self }
+    }
+
     /// Whether the property is meaningful in this scope. For example, exclusion needs two clients,
     /// and the losses and release times of a `TaskClient` are not checked.
     pub fn applies(self, scope: &Scope) -> bool {
         match self {
-            Property::WindowExclusion | Property::OwnKeysOnly => scope.clients() > 1,
-            Property::Continuity => scope.clients() > 1 && scope.renews(),
+            Property::WindowExclusion => scope.clients() > 1,
+            Property::OwnKeysOnly => scope.is_contended(),
+            Property::Continuity => scope.is_contended() && scope.renews(),
+            Property::Claimed => scope.settings().rivals,
+            Property::ClosedStaysEmpty => {
+                let Faults { crashes_keeping, crashes_losing, .. } = scope.settings().faults;
+                scope.settings().rivals
+                    && crashes_keeping | crashes_losing > 0
+                    && scope.closed_for() > 0
+            }
             Property::NoRenewalAfterStop | Property::NothingReportedAfter => {
                 scope.renews() && scope.stops()
             }
@@ -287,6 +316,11 @@ impl Property {
             Property::WindowExclusion => window_exclusion(world),
             Property::ValidityBacked => among.clients.iter(C).all(|c| is_backed(world, scope, c)),
             Property::Continuity => continuity(world),
+            Property::Claimed => {
+                !(scope.settings().rivals && world.clients[0].believes())
+                    || world.claims(0) >= majority(scope.config.nodes())
+            }
+            Property::ClosedStaysEmpty => !world.violations.contains(Violation::StoredWhileClosed),
             Property::NoRenewalAfterStop => !world.violations.contains(Violation::RenewalAfterStop),
             Property::OrderAtNode => !world.violations.contains(Violation::ExtendAfterRelease),
             Property::NothingReportedAfter => {

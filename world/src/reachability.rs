@@ -109,7 +109,22 @@ impl<I: WorldTime, const N: usize, const C: usize> ClientView<'_, I, N, C> {
             Property::OwnKeysOnly => {
                 let key = |n: u8| self.world.nodes[usize::from(n)].key;
                 let Messages { extends, releases, .. } = self.messages();
-                extends.or(*releases).into_iter().any(|n| self.is_others(key(n)))
+                let may_be_others =
+                    |key: Value| self.is_others(key) || scope.settings().rivals && key.is_none();
+                extends.or(*releases).into_iter().any(|n| may_be_others(key(n)))
+            }
+            Property::Claimed => {
+                let settings = scope.settings();
+                let has_lost = self.world.nodes.iter().any(|node| !node.closure.lost.is_none());
+                settings.rivals
+                    && client.believes()
+                    && self.world.claims(self.c) == majority(settings.nodes)
+                    && (has_lost || settings.faults.crashes_losing == 0)
+            }
+            Property::ClosedStaysEmpty => {
+                let mut links = self.world.nodes.iter().zip(&self.world.pipes[usize::from(self.c)]);
+                (client.starts_left > 0 || client.may_believe())
+                    && links.any(|(node, pipe)| node.closure.ticks > 0 && pipe.link.is_up())
             }
             Property::TrueCause => client.renewing() && self.extends_without_key(),
             Property::NoStrayMessage => {

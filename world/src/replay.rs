@@ -51,6 +51,9 @@ pub enum ReplayError {
     /// The unit is neither ticks nor microseconds.
     #[error("unit {0:?}: it must be \"ticks\" or \"us\"")]
     Unit(String),
+    /// Rivals exist only in the model checker.
+    #[error("a scope with rivals needs the unit \"ticks\"")]
+    Rivals,
 }
 
 /// Evaluates an expression with the numbers of nodes and clients of a scope as constants:
@@ -99,6 +102,7 @@ pub fn visit<V: Visitor>(scope: &Scope, unit: &str, visitor: V) -> Result<V::Out
     let (nodes, clients) = (scope.config.nodes(), scope.clients());
     // Only a few sizes, because every visitor is compiled for each of them.
     Ok(match (unit, nodes, clients) {
+        (Micros::UNIT, ..) if scope.settings().rivals => return Err(ReplayError::Rivals),
         (Ticks::UNIT, ..=5, ..=3) => visitor.visit(World::<Ticks, 5, 3>::new(scope)),
         (Micros::UNIT, ..=5, ..=3) => visitor.visit(World::<Micros, 5, 3>::new(scope)),
         (Micros::UNIT, ..=9, ..=3) => visitor.visit(World::<Micros, 9, 3>::new(scope)),

@@ -209,6 +209,9 @@ pub struct Settings {
     /// Whether a lease sets the key again at nodes that have lost it.
     #[serde(skip_serializing_if = "is_zero")]
     pub repair: bool,
+    /// Whether the only client competes with any number of others like it: [`rivals`](crate::rivals).
+    #[serde(skip_serializing_if = "is_zero")]
+    pub rivals: bool,
     /// The name of a [`Mutant`], if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mutant: Option<String>,
@@ -243,6 +246,7 @@ impl Default for Settings {
             replica_clock_ahead: 0,
             max_ttl: None,
             repair: false,
+            rivals: false,
             mutant: None,
         }
     }
@@ -305,6 +309,12 @@ pub enum ScopeError {
          refusals or heals: check those in a search of their own"
     )]
     PlannedFailovers,
+    /// The abstraction of rivals does not apply.
+    #[error(
+        "rivals need exactly one role, and no replicas, failovers or heals: check each role in a \
+         search of its own, and those faults with real clients"
+    )]
+    Rivals,
 }
 
 /// Valid constants. Every step of the model depends on them.
@@ -358,6 +368,12 @@ impl Scope {
         let others = Faults { failovers: 0, ..settings.faults };
         if settings.planned_failovers && (others.may_disconnect() || others.heals > 0) {
             return Err(ScopeError::PlannedFailovers);
+        }
+        let Faults { failovers, heals, .. } = settings.faults;
+        if settings.rivals
+            && (settings.roles.len() > 1 || settings.replicas | failovers | heals > 0)
+        {
+            return Err(ScopeError::Rivals);
         }
         let protocol = leasehold_protocol::Settings {
             nodes: settings.nodes,
@@ -430,6 +446,19 @@ impl Scope {
     #[inline]
     pub fn guarded_for(&self) -> Span {
         self.settings.max_ttl.unwrap_or(0)
+    }
+
+    /// For how many ticks of true time a node is [closed](crate::rivals) after its restart: as long as
+    /// the restart guard is sure to wait while clocks slip.
+    pub fn closed_for(&self) -> u8 {
+        let Faults { node_slips, client_slips, .. } = self.settings.faults;
+        let guard = u8::try_from(self.guarded_for()).unwrap_or(u8::MAX);
+        guard.saturating_sub(node_slips).saturating_sub(client_slips)
+    }
+
+    /// Whether there are other clients, real or abstract.
+    pub fn is_contended(&self) -> bool {
+        self.clients() > 1 || self.settings.rivals
     }
 
     /// The number of clients.

@@ -17,6 +17,7 @@
 //! refuse c0 n1 #0   n1 replies to it with an error
 //! pause c0          c0's process is paused           resume c0        c0's process resumes
 //! resend c0 n1 #0   c0's library sends it again      forget n1        n1 loses its scripts
+//! rival c0 n1 #0    n1 runs it on a rival's key      load n1          a rival loads them
 //! heal c1           all faults end, and only c1 keeps running
 //! advance n 1 1 1 c 1 1                              each clock moves by its own amount
 //! ```
@@ -128,6 +129,17 @@ pub enum Step<I, const N: usize, const C: usize> {
         /// The node.
         node: u8,
     },
+    /// A node runs a command while it stores the value of a [rival](crate::rivals).
+    MeetRival {
+        /// The client that sent it.
+        client: u8,
+        /// The node.
+        node: u8,
+        /// The index of the message between this client and node.
+        index: u8,
+    },
+    /// A rival loads the scripts that a server has lost.
+    LoadScripts(u8),
 }
 
 impl<I, const N: usize, const C: usize> Step<I, N, C> {
@@ -148,6 +160,7 @@ impl<I, const N: usize, const C: usize> Step<I, N, C> {
             | Step::Resend { client, .. }
             | Step::Refuse { client, .. }
             | Step::Follow { client, .. }
+            | Step::MeetRival { client, .. }
             | Step::Heal(client) => Some(client),
             Step::Crash { .. }
             | Step::Restart(_)
@@ -155,6 +168,7 @@ impl<I, const N: usize, const C: usize> Step<I, N, C> {
             | Step::Promote(_)
             | Step::Replicate(_)
             | Step::LoseScripts(_)
+            | Step::LoadScripts(_)
             | Step::Advance { .. } => None,
         }
     }

@@ -33,10 +33,12 @@ impl WorldTime for Ticks {
     const UNIT: &'static str = "ticks";
     const IN_TICKS: bool = true;
 
+    #[inline]
     fn key_gone_at(self, ttl: Span) -> Self {
         self.plus(ttl)
     }
 
+    #[inline]
     fn at(span: Span) -> Self {
         Ticks::default().plus(span)
     }
@@ -46,12 +48,14 @@ impl WorldTime for Micros {
     const UNIT: &'static str = "us";
     const IN_TICKS: bool = false;
 
+    #[inline]
     fn key_gone_at(self, ttl: Span) -> Self {
         const MILLI: i64 = 1000;
         let set_ms = self.0.div_euclid(MILLI);
         Micros(set_ms.saturating_add(key_ttl_ms(ttl)).saturating_mul(MILLI))
     }
 
+    #[inline]
     fn at(span: Span) -> Self {
         Micros(span)
     }

@@ -55,7 +55,7 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
     pub fn apply(&mut self, scope: &Scope, step: Step<I, N, C>) -> Effects<I> {
         self.violations = Violations::default();
         let mut effects = Effects::default();
-        let may_change_clients = !matches!(step, Step::Run { .. });
+        let may_change_clients = !matches!(step, Step::Run { .. } | Step::MeetRival { .. });
         match step {
             Step::Start(c) => self.start(scope, c, &mut effects),
             Step::Tick(c) => self.act(
@@ -127,11 +127,18 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
                 self.faults.script_losses = spend(self.faults.script_losses);
                 self.nodes[usize::from(node)].scripts_lost = true;
             }
+            Step::MeetRival { client, node, index } => {
+                self.meet_rival(scope, client, node, index, &mut effects);
+            }
+            Step::LoadScripts(node) => self.nodes[usize::from(node)].scripts_lost = false,
             Step::Heal(c) => self.heal(c),
             Step::Advance { nodes, clients } => self.advance(scope, nodes, clients, &mut effects),
         }
         if may_change_clients {
-            self.observe();
+            if scope.settings().rivals {
+                self.observe_closures(scope, &step);
+            }
+            self.observe(scope);
         }
         effects
     }
@@ -303,6 +310,9 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
         }
         let changed = (node.key, node.gone_at) != (before, gone_at);
         if node.key != before {
+            if !node.key.is_none() && node.is_closed() {
+                self.violations.insert(Violation::StoredWhileClosed);
+            }
             effects.changed.insert(n);
         }
         let mut at = usize::from(index);

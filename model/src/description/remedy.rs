@@ -30,6 +30,7 @@ pub fn sentence(property: Property, scope: &Scope) -> String {
 
 /// Says what to change.
 pub fn remedy(property: Property, scope: &Scope, trace: Option<&Trace>) -> &'static str {
+    let property = property.for_real_clients();
     if EXCLUSION.contains(&property) && trace.is_some_and(loses_data) {
         return match (scope.settings().faults.failovers > 0, scope.lifecycle == Lifecycle::Joined) {
             (true, _) => {
@@ -76,7 +77,10 @@ pub fn remedy(property: Property, scope: &Scope, trace: Option<&Trace>) -> &'sta
             "this library releases the lock when a renewal fails, before it tells you: do no work during a \
              renewal, as in its function `using` (remove [lifecycle] and renew_every to check that)"
         }
-        Property::WindowExclusion | Property::ValidityBacked => {
+        Property::WindowExclusion
+        | Property::ValidityBacked
+        | Property::Claimed
+        | Property::ClosedStaysEmpty => {
             "see in the trace why the key ended early; clocks that slip need a larger drift allowance"
         }
         Property::RenewalsRetried if scope.is_custom() => {

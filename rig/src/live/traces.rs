@@ -77,6 +77,8 @@ fn obstacle<I, const N: usize, const C: usize>(
         Some("needs a crash of the server")
     } else if matches!(step, Step::LoseScripts(_)) {
         Some("needs SCRIPT FLUSH")
+    } else if matches!(step, Step::MeetRival { .. }) {
+        Some("has an abstract rival")
     } else if executed?.command == Command::Kill {
         Some("needs CLIENT KILL, which behind a proxy could hit another client")
     } else if executed?.answer == Answer::Refused {

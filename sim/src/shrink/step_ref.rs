@@ -149,7 +149,9 @@ fn message_of<I, const N: usize, const C: usize>(
     step: &Step<I, N, C>,
 ) -> Option<(State, u8, u8, u8)> {
     match *step {
-        Step::Run { client, node, index } => Some((State::Waiting, client, node, index)),
+        Step::Run { client, node, index } | Step::MeetRival { client, node, index } => {
+            Some((State::Waiting, client, node, index))
+        }
         Step::Reply { client, node, index } => Some((State::Answered, client, node, index)),
         Step::Resend { client, node, index } => Some((State::Connected, client, node, index)),
         Step::Refuse { client, node, index } => Some((State::Waiting, client, node, index)),
@@ -169,6 +171,7 @@ fn message_of<I, const N: usize, const C: usize>(
         | Step::Follow { .. }
         | Step::Replicate(_)
         | Step::LoseScripts(_)
+        | Step::LoadScripts(_)
         | Step::Heal(_)
         | Step::Advance { .. } => None,
     }
@@ -191,6 +194,7 @@ fn with_current_index<I: WorldTime, const N: usize, const C: usize>(
         .take(usize::from(reference.earlier) + 1)
         .last()?;
     if let Step::Run { index, .. }
+    | Step::MeetRival { index, .. }
     | Step::Reply { index, .. }
     | Step::Resend { index, .. }
     | Step::Refuse { index, .. } = &mut step
@@ -307,6 +311,11 @@ where
             Step::Refuse { client, node, index }
         }
         Step::LoseScripts(node) => Step::LoseScripts(node_as(node)?),
+        Step::MeetRival { client, node, index } => {
+            let (client, node) = pair(client, node)?;
+            Step::MeetRival { client, node, index }
+        }
+        Step::LoadScripts(node) => Step::LoadScripts(node_as(node)?),
         Step::Heal(c) => Step::Heal(client_as(c)?),
         Step::Advance { nodes, clients } => {
             let (nodes, clients) = (reordered(&nodes, node_as), reordered(&clients, client_as));

@@ -13,7 +13,7 @@ use super::{Lease, Phase};
 
 /// Hashes every field, with four node sets per word: the checker hashes every state it visits.
 impl<I: Hash, V: Hash> Hash for Lease<I, V> {
-    #[inline]
+    #[inline(always)]
     fn hash<H: Hasher>(&self, state: &mut H) {
         let Lease { phase, token, valid_until, timeout_at, hold_until, round, .. } = self;
         let Tally { done, missing, foreign, failed } = round.tally;
@@ -24,9 +24,7 @@ impl<I: Hash, V: Hash> Hash for Lease<I, V> {
         round.asked.hash(state);
         self.pending_set.hash(state);
         state.write_u8(*phase as u8 | u8::from(hold_until.is_some()) << 7);
-        if let Some(hold_until) = hold_until {
-            hold_until.hash(state);
-        }
+        hold_until.as_ref().unwrap_or(valid_until).hash(state);
         token.hash(state);
         valid_until.hash(state);
         timeout_at.hash(state);

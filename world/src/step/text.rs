@@ -61,6 +61,10 @@ impl<I: WorldTime, const N: usize, const C: usize> Step<I, N, C> {
             Step::Resend { client, node, index } => write!(f, "resend c{client} n{node} #{index}"),
             Step::Refuse { client, node, index } => write!(f, "refuse c{client} n{node} #{index}"),
             Step::LoseScripts(node) => write!(f, "forget n{node}"),
+            Step::MeetRival { client, node, index } => {
+                write!(f, "rival c{client} n{node} #{index}")
+            }
+            Step::LoadScripts(node) => write!(f, "load n{node}"),
             Step::Heal(c) => write!(f, "heal c{c}"),
             Step::Advance { nodes, clients } => {
                 f.write_str("advance n")?;
@@ -163,13 +167,14 @@ impl<I: WorldTime, const N: usize, const C: usize> Step<I, N, C> {
             "stall" => Step::Stall(client(&mut words)?),
             "pause" => Step::Pause(client(&mut words)?),
             "resume" => Step::Resume(client(&mut words)?),
-            "run" | "reply" | "resend" | "refuse" => {
+            "run" | "reply" | "resend" | "refuse" | "rival" => {
                 let (client, node) = (client(&mut words)?, node(&mut words)?);
                 let index = message(&mut words)?;
                 match verb {
                     "run" => Step::Run { client, node, index },
                     "reply" => Step::Reply { client, node, index },
                     "refuse" => Step::Refuse { client, node, index },
+                    "rival" => Step::MeetRival { client, node, index },
                     _ => Step::Resend { client, node, index },
                 }
             }
@@ -190,6 +195,7 @@ impl<I: WorldTime, const N: usize, const C: usize> Step<I, N, C> {
             "follow" => Step::Follow { client: client(&mut words)?, node: node(&mut words)? },
             "replicate" => Step::Replicate(node(&mut words)?),
             "forget" => Step::LoseScripts(node(&mut words)?),
+            "load" => Step::LoadScripts(node(&mut words)?),
             "heal" => Step::Heal(client(&mut words)?),
             "advance" => {
                 words.literal("n")?;
@@ -253,6 +259,12 @@ mod tests {
             (client.clone(), node.clone()).prop_map(|(client, node)| Step::Reset { client, node }),
             (client.clone(), node.clone()).prop_map(|(client, node)| Step::Follow { client, node }),
             node.clone().prop_map(Step::Promote),
+            node.clone().prop_map(Step::LoadScripts),
+            (node.clone(), 0u8..8).prop_map(|(node, index)| Step::MeetRival {
+                client: 0,
+                node,
+                index
+            }),
             (client, node.clone()).prop_map(|(client, node)| Step::Connect { client, node }),
             (node.clone(), any::<bool>()).prop_map(|(node, keeps)| Step::Crash { node, keeps }),
             node.clone().prop_map(Step::Restart),
