@@ -36,6 +36,11 @@ impl<const N: usize, const C: usize> HeldModel<N, C> {
         model.canonicalize(&mut world);
         HeldModel { start: world, model, properties }
     }
+
+    /// Panics if `state` violates a property.
+    pub fn check(&self, state: &TickWorld<N, C>) {
+        assert!(self.properties.iter().all(|property| property.holds(state, &self.model.scope)));
+    }
 }
 
 impl<const N: usize, const C: usize> Model for HeldModel<N, C> {
@@ -52,11 +57,5 @@ impl<const N: usize, const C: usize> Model for HeldModel<N, C> {
 
     fn next_state(&self, state: &Self::State, step: Self::Action) -> Option<Self::State> {
         self.model.next_state(state, step)
-    }
-
-    fn properties(&self) -> Vec<stateright::Property<Self>> {
-        vec![stateright::Property::always("properties", |this: &Self, state| {
-            this.properties.iter().all(|property| property.holds(state, &this.model.scope))
-        })]
     }
 }

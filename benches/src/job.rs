@@ -4,6 +4,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use leasehold_model::bfs::Until;
+use leasehold_model::recent::WithoutRecent;
 use leasehold_model::{Control, Outcome, Reduction, WorldModel, bfs, dfs};
 use leasehold_sim::{Options, campaign, record};
 use leasehold_world::{Property, Scope};
@@ -188,8 +189,7 @@ fn breadth_first<const N: usize, const C: usize>(
 fn held(reduction: Reduction, properties: Vec<Property>) -> Measurement {
     let model = HeldModel::<3, 2>::new(contended(3), reduction, properties);
     Measurement::of(|| {
-        let checker = model.checker().spawn_dfs().join();
-        checker.assert_properties();
-        (checker.unique_state_count(), checker.state_count())
+        let checker = WithoutRecent::new(model, HeldModel::check).checker().spawn_dfs().join();
+        (checker.unique_state_count(), checker.model().generated())
     })
 }

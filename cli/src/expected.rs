@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use leasehold_model::scopes::ScopeName;
 use leasehold_world::counted;
 use serde::{Deserialize, Serialize};
 
@@ -27,22 +28,30 @@ pub(crate) struct Expectation {
     pub(crate) states: usize,
     /// The violated properties, each with the number of steps in its shortest counterexample.
     pub(crate) breaks: BTreeMap<String, usize>,
+    /// Whether the case is newer than some files of users. If one lacks it, the built-in expectation
+    /// applies.
+    #[serde(default)]
+    pub(crate) optional: bool,
 }
 
-/// Reads the expectations from `path`, or the built-in ones.
+/// Reads the built-in expectations, or those in `path` and the optional ones that it lacks.
 pub(crate) fn read(path: Option<&Path>) -> Result<Vec<Expectation>, Failure> {
     let remedy = "write a list of objects with the fields case, reason, states and breaks";
-    match path {
-        Some(path) => read_json(path, "expected verdicts", remedy),
-        None => serde_json::from_str(BUILT_IN).map_err(|error| Failure::Input {
-            path: "expected.json".into(),
-            reason: error.to_string(),
-        }),
+    let built_in: Vec<Expectation> = serde_json::from_str(BUILT_IN).map_err(|error| {
+        Failure::Input { path: "expected.json".into(), reason: error.to_string() }
+    })?;
+    let Some(path) = path else { return Ok(built_in) };
+    let mut own: Vec<Expectation> = read_json(path, "expected verdicts", remedy)?;
+    for fallback in built_in.into_iter().filter(|it| it.optional) {
+        if own.iter().all(|it| it.case != fallback.case) {
+            own.push(fallback);
+        }
     }
+    Ok(own)
 }
 
 /// Describes each difference between `verdicts` and the expectations in one sentence. `is_complete`
-/// tells whether all cases of a group were to be searched, so that a missing one is a difference.
+/// tells whether a group was searched as a whole, so that a case of it that no scope has is a difference.
 pub(crate) fn differences(
     verdicts: &[Verdict],
     expected: &[Expectation],
@@ -58,8 +67,9 @@ pub(crate) fn differences(
             Some(wanted) => compare(verdict, wanted, &mut differences),
         }
     }
+    let known: Vec<String> = ScopeName::all_cases().iter().map(|case| case.name()).collect();
     for wanted in expected {
-        let found = verdicts.iter().any(|verdict| verdict.case == wanted.case);
+        let found = known.contains(&wanted.case);
         let group = wanted.case.split('/').next().unwrap_or_default();
         if !found && is_complete(group) {
             differences.push(format!(
@@ -79,7 +89,7 @@ pub(crate) fn differences(
 fn compare(verdict: &Verdict, wanted: &Expectation, differences: &mut Vec<String>) {
     let case = &verdict.case;
     let found: BTreeMap<&str, usize> =
-        verdict.broken.iter().map(|broken| (broken.property, broken.steps)).collect();
+        verdict.broken.iter().map(|broken| (broken.property.as_str(), broken.steps)).collect();
     for (property, &steps) in &wanted.breaks {
         match found.get(property.as_str()) {
             None => differences.push(format!("{case}: \"{property}\" holds, expected a violation")),
@@ -109,7 +119,7 @@ fn compare(verdict: &Verdict, wanted: &Expectation, differences: &mut Vec<String
 
 #[cfg(test)]
 mod tests {
-    use leasehold_model::scopes::{Case, Overrides, ScopeName};
+    use leasehold_model::scopes::Case;
 
     use super::*;
     use crate::verdict::BrokenProperty;
@@ -122,7 +132,7 @@ mod tests {
                 .breaks
                 .iter()
                 .map(|(name, &steps)| BrokenProperty {
-                    property: property(name),
+                    property: property(name).to_owned(),
                     steps,
                     trace: None,
                 })
@@ -138,11 +148,11 @@ mod tests {
     }
 
     #[test]
-    fn every_search_of_quick_and_ci_has_an_expectation_with_a_reason() {
+    fn every_listed_search_has_an_expectation_with_a_reason() {
         let expected = read(None).unwrap();
-        let scopes =
-            [ScopeName::Quick, ScopeName::Ci].map(|scope| scope.cases(Overrides::default()));
-        let searched: Vec<String> = scopes.concat().iter().map(Case::name).collect();
+        let cases = ScopeName::all_cases();
+        let searched: Vec<String> =
+            cases.iter().filter(|it| it.has_expectation()).map(Case::name).collect();
         assert_eq!(
             expected.iter().map(|wanted| &wanted.case).collect::<Vec<_>>(),
             searched.iter().collect::<Vec<_>>()

@@ -18,12 +18,15 @@ mod init;
 mod input;
 mod layout;
 mod lock;
+mod merge;
+mod progress;
 #[cfg(test)]
 mod released_flags;
 mod replay;
 mod report;
 #[cfg(feature = "servers")]
 mod servers;
+mod shard;
 mod shrink;
 mod sim;
 mod sweep;
@@ -61,6 +64,8 @@ enum Command {
     Explore(explore::ExploreArgs),
     /// Simulate clients and servers under random faults, one run per seed
     Sim(sim::SimArgs),
+    /// Join the results of a campaign that ran on many machines, with --shard
+    Merge(merge::MergeArgs),
     /// Replay a trace file or a seed and explain each step
     Replay(replay::ReplayArgs),
     /// Reduce a failing trace or seed to the steps that cause the failure
@@ -88,6 +93,7 @@ fn main() -> ExitCode {
         Command::Conform(args) => exit::code(conform::run(&args)),
         Command::Explore(args) => exit::code(explore::run(&args)),
         Command::Sim(args) => exit::code(sim::run(&args)),
+        Command::Merge(args) => exit::code(merge::run(&args)),
         Command::Replay(args) => exit::code(replay::run(&args)),
         Command::Shrink(args) => exit::code(shrink::run(&args)),
         Command::Advise(args) => exit::code(advise::run(&args)),

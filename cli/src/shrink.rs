@@ -10,10 +10,10 @@ use leasehold_sim::shrink::{Progress, TraceSize};
 use leasehold_sim::{Shrunk, explain, shrink};
 use leasehold_world::{Property, Trace, counted, replay};
 
-use crate::check::stop_on_ctrl_c;
 use crate::exit::{ExitStatus, Failure, print_line};
 use crate::explain;
 use crate::layout::{bar, printable, wrapped};
+use crate::progress::stop_on_signal;
 use crate::replay::{GivenOptions, json as timeline, load, print as print_timeline};
 #[cfg(feature = "servers")]
 use crate::sim::client;
@@ -90,7 +90,7 @@ pub(crate) fn run(args: &ShrinkArgs) -> Result<ExitStatus, Failure> {
 /// Shrinks `trace` until nothing more can be removed, or until --attempts or Ctrl-C stops it.
 fn shrink_trace(args: &ShrinkArgs, path: &Path, trace: &Trace) -> Result<Shrunk, Failure> {
     let bar = progress_bar(trace.steps.len(), args.json);
-    let stop = stop_on_ctrl_c();
+    let stop = stop_on_signal();
     let should_continue = |progress: &Progress| {
         let is_over = args.attempts.is_some_and(|max| progress.attempts >= max);
         !is_over && !AtomicBool::load(&stop, Ordering::Relaxed)

@@ -13,8 +13,9 @@ use leasehold_model::sweeps::{Expected, Found, Sweep, SweepCell, SweepError, Swe
 use leasehold_world::Trace;
 use serde_json::{Value, json};
 
-use crate::check::{now, progress_bar, stop_on_ctrl_c, trace_name, write_trace};
+use crate::check::{trace_name, write_trace};
 use crate::exit::{ExitStatus, Failure, check_writable, write};
+use crate::progress::{now, progress_bar, stop_on_signal};
 use crate::report::{Level, Report};
 
 /// Options of `check` that also apply to sweeps.
@@ -50,7 +51,7 @@ pub(crate) fn run(kind: SweepKind, options: &Options<'_>) -> Result<ExitStatus, 
     if let Some(folder) = &folder {
         check_writable(folder)?;
     }
-    let swept = search(kind, options, &stop_on_ctrl_c())?;
+    let swept = search(kind, options, &stop_on_signal())?;
     let report = swept.report();
     report.print(options.json)?;
     if swept.is_truncated() {

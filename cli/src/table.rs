@@ -1,6 +1,6 @@
 //! The verdict tables of `leasehold check`.
 
-use leasehold_model::scopes::{Case, Group, ScopeName, pairs};
+use leasehold_model::scopes::{Case, Group, ScopeName};
 use leasehold_world::{Faults, Property, Settings, counted};
 use serde::Serialize;
 
@@ -9,8 +9,8 @@ use crate::verdict::{BrokenProperty, Verdict};
 
 fn verdict_text(verdict: &Verdict) -> String {
     if verdict.truncated {
-        let broken: Vec<&str> = (verdict.broken.iter().map(|broken| broken.property))
-            .chain(verdict.unmeasured.iter().copied())
+        let broken: Vec<&str> = (verdict.broken.iter().map(|broken| broken.property.as_str()))
+            .chain(verdict.unmeasured.iter().map(String::as_str))
             .collect();
         let broken = if broken.is_empty() { "none".to_owned() } else { broken.join(", ") };
         return format!("{}; violated so far: {broken}", coloured(Level::Error, "TRUNCATED"));
@@ -118,8 +118,13 @@ pub(crate) fn constants_of(settings: &Settings) -> String {
     for (index, role) in settings.roles.iter().enumerate() {
         let ttl = role.ttl.map_or(String::new(), |ttl| format!(", TTL {ttl}"));
         let stops = if role.stops { ", stops" } else { "" };
-        let (leases, renewals) = (role.starts, role.renewals);
-        parts.push(format!("c{index}: leases {leases}, renewals {renewals}{stops}{ttl}"));
+        let (leases, renewals) = (role.starts, limit(role.renewals));
+        let who = if settings.rivals {
+            "each of any number of clients".to_owned()
+        } else {
+            format!("c{index}")
+        };
+        parts.push(format!("{who}: leases {leases}, renewals {renewals}{stops}{ttl}"));
     }
     let Settings { ttl, renew_every, node_timeout, release_within, .. } = settings;
     parts.push(format!(
@@ -162,24 +167,20 @@ pub(crate) fn constants_of(settings: &Settings) -> String {
     parts.join("; ")
 }
 
+fn limit(budget: u8) -> String {
+    if budget == u8::MAX { "unlimited".to_owned() } else { budget.to_string() }
+}
+
 fn faults_of(mut faults: Faults) -> String {
-    let allowed = faults.budgets().into_iter().filter(|(_, limit)| **limit > 0);
-    let allowed: Vec<String> = allowed.map(|(name, limit)| format!("{limit} {name}")).collect();
+    let allowed = faults.budgets().into_iter().filter(|(_, budget)| **budget > 0);
+    let allowed: Vec<String> =
+        allowed.map(|(name, budget)| format!("{} {name}", limit(*budget))).collect();
     let allowed = if allowed.is_empty() { "none".to_owned() } else { allowed.join(", ") };
     format!("faults: {allowed}; any message may be late or lost")
 }
 
-/// Adds the sections that only the written report has: the pairs of faults that were never
-/// combined, and the meaning of the properties.
-pub(crate) fn add_explanations<T: Serialize>(
-    report: &mut Report<T>,
-    scope: Option<ScopeName>,
-    verdicts: &[Verdict],
-) {
-    if scope == Some(ScopeName::Nightly) {
-        report.heading(2, "Pairs of faults without a complete search");
-        never_combined(verdicts).into_iter().for_each(|text| report.text(text));
-    }
+/// Adds the section that only the written report has: the meaning of the properties.
+pub(crate) fn add_explanations<T: Serialize>(report: &mut Report<T>, verdicts: &[Verdict]) {
     report.heading(2, "Properties");
     report.table(
         ["property", "violated if"],
@@ -190,28 +191,10 @@ pub(crate) fn add_explanations<T: Serialize>(
     report.text(
         format!(
             "Every search{not_stopped} covers all reachable states of its scope, unless two of them \
-             have the same 64-bit fingerprint; with n states, the probability of that is n²/2⁶⁵. Any \
+             have the same 64-bit fingerprint; with n states, the probability of that is n²/2⁶⁴. Any \
              message may be lost or delayed for any time. Every other fault occurs at most as often as \
              stated. The lifecycles `detached`, `sleep` and `double_check` neither report a lost lease \
              nor limit the time of a release, so these two properties are not checked for them."
         ),
     );
-}
-
-/// The pairs of faults that no complete search has combined, each with the reason.
-fn never_combined(verdicts: &[Verdict]) -> Vec<String> {
-    let reason = |name: Option<String>| match name {
-        None => Some("they cannot occur together"),
-        Some(name) => match verdicts.iter().find(|verdict| verdict.case == name) {
-            None => Some("not searched"),
-            Some(verdict) => verdict.truncated.then_some("the search was stopped early"),
-        },
-    };
-    let pairs = pairs().into_iter();
-    pairs
-        .filter_map(|pair| {
-            let reason = reason(pair.case.as_ref().map(Case::name))?;
-            Some(format!("{}: {reason}", pair.name))
-        })
-        .collect()
 }

@@ -1,12 +1,12 @@
 //! The result of `check` for one case: a scope that the model checker searched.
 
 use leasehold_world::{Property, Trace};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 /// A property that the search found violated.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct BrokenProperty {
-    pub(crate) property: &'static str,
+    pub(crate) property: String,
     /// Number of steps in the shortest counterexample.
     pub(crate) steps: usize,
     /// The shortest counterexample.
@@ -15,13 +15,21 @@ pub(crate) struct BrokenProperty {
 }
 
 impl BrokenProperty {
+    pub(crate) fn new(property: &str, trace: Trace) -> BrokenProperty {
+        BrokenProperty {
+            property: property.to_owned(),
+            steps: trace.steps.len(),
+            trace: Some(trace),
+        }
+    }
+
     /// Whether this harms users.
     pub(crate) fn is_hazard(&self) -> bool {
-        Property::named(self.property).is_some_and(Property::harms_users)
+        Property::named(&self.property).is_some_and(Property::harms_users)
     }
 }
 
-#[derive(Clone, Debug, Default, Serialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Verdict {
     /// The name of the case, as in `expected.json`.
     pub(crate) case: String,
@@ -34,9 +42,9 @@ pub(crate) struct Verdict {
     pub(crate) broken: Vec<BrokenProperty>,
     /// Properties that were violated in a search that was stopped before their shortest
     /// counterexamples were known.
-    pub(crate) unmeasured: Vec<&'static str>,
+    pub(crate) unmeasured: Vec<String>,
     /// Situations that the search never covered. The properties about them hold vacuously.
-    pub(crate) vacuous: Vec<&'static str>,
+    pub(crate) vacuous: Vec<String>,
     #[serde(skip)]
     pub(crate) unseen: leasehold_model::Unseen,
     /// Whether the search was stopped before its end.

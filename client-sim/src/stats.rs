@@ -1,6 +1,6 @@
 //! Counts what happened in one run or in many.
 
-use leasehold_sim::Counter;
+use leasehold_sim::{Counter, Statistics};
 use leasehold_world::enum_table;
 use serde::{Deserialize, Serialize};
 
@@ -59,9 +59,10 @@ pub struct Stats {
     pub predicted_tokens: Counter<Cause>,
 }
 
-impl Stats {
-    /// Adds the statistics of other runs.
-    pub fn add(&mut self, other: &Stats) {
+impl Statistics for Stats {
+    type Options = ();
+
+    fn add(&mut self, other: &Stats) {
         self.virtual_ms = self.virtual_ms.saturating_add(other.virtual_ms);
         self.faults.add(&other.faults);
         self.situations.add(&other.situations);
@@ -70,8 +71,7 @@ impl Stats {
         self.predicted_tokens.add(&other.predicted_tokens);
     }
 
-    /// The faults and situations that never occurred.
-    pub fn not_covered(&self) -> Vec<&'static str> {
+    fn not_covered(&self, (): &()) -> Vec<&'static str> {
         let faults = FaultKind::ALL.into_iter().filter(|kind| kind.is_assumed());
         let faults = faults.filter(|&kind| self.faults.of(kind) == 0).map(FaultKind::name);
         let situations = Situation::ALL.into_iter().filter(|&it| self.situations.of(it) == 0);

@@ -9,11 +9,10 @@
 //! read-only. Then they insert the successors, one thread per shard, in the order of the batch.
 
 use std::collections::BTreeMap;
-use std::hash::BuildHasher;
+use std::hash::{BuildHasher, BuildHasherDefault};
 
-use foldhash::fast::FixedState;
 use hashbrown::HashTable;
-use leasehold_world::Property;
+use leasehold_world::{PortableHasher, Property};
 
 use crate::control::Control;
 use crate::model::{TickWorld, WorldModel};
@@ -78,7 +77,8 @@ pub struct Search<const N: usize, const C: usize> {
     pub outcome: Outcome,
 }
 
-const HASHER: FixedState = FixedState::with_seed(0);
+/// Decides which of the shortest counterexamples is found.
+const HASHER: BuildHasherDefault<PortableHasher> = BuildHasherDefault::new();
 
 fn shard_of(hash: u64) -> usize {
     (hash >> 32) as usize % SHARDS

@@ -3,15 +3,16 @@
 //! Stateright reports a search that hit one of its limits as done, so this sets no limits. To stop
 //! a search, the model stops returning successors, and the result is marked as truncated.
 
-use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::hash::Hash;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use leasehold_world::Property;
-use stateright::{Checker, Model};
+use stateright::{Checker, CheckerBuilder, Model};
 
 use crate::control::Control;
-use crate::model::{EVERY_PROPERTY, WorldModel};
+use crate::model::WorldModel;
+use crate::recent::WithoutRecent;
 
 /// The result of a search.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,24 +34,37 @@ pub fn search<const N: usize, const C: usize>(
     model: &WorldModel<N, C>,
     control: &Control<'_>,
 ) -> Found {
-    let stop = Arc::clone(&model.halt);
-    let checker = model.clone().checker().threads(control.threads).spawn_dfs();
+    let checked =
+        WithoutRecent::new(model.clone(), |it, state| it.findings.check(state, &it.scope));
+    let (checker, truncated) = run(checked.checker(), &model.halt, control);
+    Found {
+        unique: checker.unique_state_count(),
+        generated: checker.model().generated(),
+        broken: model.findings.broken(),
+        not_covered: model.findings.not_covered(),
+        truncated,
+    }
+}
+
+/// Runs stateright, and sets `halt` to stop it. Also returns whether that happened.
+pub(crate) fn run<M>(
+    checker: CheckerBuilder<M>,
+    halt: &AtomicBool,
+    control: &Control<'_>,
+) -> (impl Checker<M> + use<M>, bool)
+where
+    M: Model + Send + Sync + 'static,
+    M::State: Hash + Clone + PartialEq + Send + Sync + 'static,
+    M::Action: Clone + PartialEq,
+{
+    let checker = checker.threads(control.threads).spawn_dfs();
     while !checker.is_done() {
         std::thread::sleep(Duration::from_millis(5));
         if !control.should_continue(checker.unique_state_count()) {
-            stop.store(true, Ordering::Relaxed);
+            halt.store(true, Ordering::Relaxed);
         }
     }
     let checker = checker.join();
     // Stateright follows its paths through the model again, which needs successors.
-    let truncated = stop.swap(false, Ordering::Relaxed);
-    let found = Found {
-        unique: checker.unique_state_count(),
-        generated: checker.state_count(),
-        broken: model.findings.broken(),
-        not_covered: model.findings.not_covered(),
-        truncated,
-    };
-    debug_assert_eq!(checker.discovery(EVERY_PROPERTY).is_some(), !found.broken.is_empty());
-    found
+    (checker, halt.swap(false, Ordering::Relaxed))
 }

@@ -49,20 +49,18 @@ impl Findings {
         }
     }
 
-    /// Checks one state for everything that was not found yet. Returns false if it breaks a property
-    /// that had not broken before.
+    /// Checks one state for everything that was not found yet.
     pub fn check<I: WorldTime, const N: usize, const C: usize>(
         &self,
         world: &World<I, N, C>,
         scope: &Scope,
-    ) -> bool {
+    ) {
         let not_covered = self.testable.without(self.covered.load());
         self.covered.insert(covered(not_covered, ClientSet::ALL, world, scope));
         let unbroken = self.properties.without(self.broken.load());
         let broken: PropertySet =
             unbroken.filter(|property| !property.holds(world, scope)).collect();
         self.broken.insert(broken);
-        broken.is_empty()
     }
 
     /// The properties that broke.

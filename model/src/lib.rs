@@ -11,9 +11,12 @@ pub mod concretize;
 pub mod control;
 pub mod description;
 pub mod dfs;
+pub mod fencing;
 pub mod findings;
 pub mod inclusion;
 pub mod model;
+mod real_rival;
+pub mod recent;
 pub mod scopes;
 pub mod sweeps;
 
@@ -22,4 +25,5 @@ pub use bfs::Outcome;
 pub use case::{Broken, CaseReport, Shortest, check_case, search_case, shortest};
 pub use control::Control;
 pub use model::{Reduction, TickWorld, WorldModel};
+pub use real_rival::with_real_rival;
 pub use scopes::{Case, Group, ScopeName};

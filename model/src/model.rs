@@ -114,19 +114,4 @@ impl<const N: usize, const C: usize> Model for WorldModel<N, C> {
     fn next_state(&self, state: &Self::State, step: Self::Action) -> Option<Self::State> {
         Some(self.step(state, step))
     }
-
-    /// Returns one property that checks all others (see [`Findings`]), and one that never fails.
-    /// The second keeps stateright from ending the search as soon as the first is decided.
-    fn properties(&self) -> Vec<stateright::Property<Self>> {
-        vec![
-            stateright::Property::always(
-                EVERY_PROPERTY,
-                |model: &Self, state: &TickWorld<N, C>| model.findings.check(state, &model.scope),
-            ),
-            stateright::Property::always("always true: keeps the search running", |_, _| true),
-        ]
-    }
 }
-
-/// The name of the property that checks all others.
-pub const EVERY_PROPERTY: &str = "every property holds";

@@ -1,15 +1,15 @@
 //! Runs many seeds on several threads. The results don't depend on the number of threads.
 
+use std::fmt::Debug;
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::coverage::not_covered;
 use crate::event_queue::EventQueue;
 use crate::options::Options;
-use crate::outcome::Outcome;
 use crate::plan::Plan;
 use crate::simulate_plan_in;
 use crate::stats::Stats;
@@ -20,26 +20,48 @@ const CHUNK: u64 = 64;
 /// The number of seeds from which on every expected fault and situation must have occurred.
 const ENOUGH_SEEDS: u64 = 1_000;
 
-/// The results of a range of seeds. The results of adjacent ranges can be written as JSON and
-/// [merged](Results::merge) later.
+/// What a simulator counts in its runs.
+pub trait Statistics: Default + Send {
+    /// What determines a run, apart from its seed.
+    type Options: Copy + Debug + Default + Eq + Serialize + DeserializeOwned + Send + Sync;
+
+    /// Adds the statistics of other runs.
+    fn add(&mut self, other: &Self);
+
+    /// The faults and situations that a thousand seeds or more should have covered, but did not.
+    fn not_covered(&self, options: &Self::Options) -> Vec<&'static str>;
+}
+
+/// The results of a range of seeds. They can be written as JSON and [merged](Results::merge) later.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Results {
+pub struct Results<S: Statistics = Stats> {
     /// The version of this program. Another version may run a seed differently.
     pub version: String,
     /// The options of the campaign.
-    pub options: Options,
+    #[serde(default, skip_serializing_if = "has_no_size")]
+    pub options: S::Options,
     /// The seeds that were run.
     pub seeds: Range<u64>,
+    /// How many of these seeds are missing between merged results.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub skipped: u64,
     /// The number of seeds that broke a property.
     pub failed: u64,
     /// The sum of the hashes of all runs. It only depends on the seeds, the options and the
     /// version.
     pub digest: u64,
     /// The statistics over all runs.
-    pub stats: Stats,
+    pub stats: S,
     /// The duration in milliseconds. Merging adds up the durations.
     pub elapsed_ms: u64,
+}
+
+fn has_no_size<T>(_: &T) -> bool {
+    size_of::<T>() == 0
+}
+
+fn is_zero(number: &u64) -> bool {
+    *number == 0
 }
 
 /// Why results cannot be merged.
@@ -55,7 +77,9 @@ pub enum MergeError {
         second: Range<u64>,
     },
     /// Some seeds are missing or counted twice.
-    #[error("seeds {first:?} and {second:?} are not adjacent: run what is missing between them")]
+    #[error(
+        "seeds {first:?} and {second:?} are not adjacent: give each seed once, and run those that are missing"
+    )]
     NotAdjacent {
         /// The lower seeds.
         first: Range<u64>,
@@ -64,29 +88,30 @@ pub enum MergeError {
     },
 }
 
-impl Results {
-    fn none(options: &Options, from: u64) -> Results {
+impl<S: Statistics> Results<S> {
+    fn none(options: S::Options, from: u64) -> Self {
         Results {
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            options: *options,
+            options,
             seeds: from..from,
+            skipped: 0,
             failed: 0,
             digest: 0,
-            stats: Stats::default(),
+            stats: S::default(),
             elapsed_ms: 0,
         }
     }
 
     /// Adds the run of the next seed.
-    fn count(&mut self, outcome: &Outcome) {
+    pub fn count(&mut self, has_failed: bool, digest: u64, stats: &S) {
         self.seeds.end += 1;
-        self.failed += u64::from(!outcome.broken.is_empty());
-        self.digest = self.digest.wrapping_add(outcome.hash);
-        self.stats.add(&outcome.stats);
+        self.failed += u64::from(has_failed);
+        self.digest = self.digest.wrapping_add(digest);
+        self.stats.add(stats);
     }
 
     /// Adds the results of other seeds. The range grows by their number.
-    fn add(&mut self, other: &Results) {
+    fn add(&mut self, other: &Self) {
         self.seeds.end = self.seeds.end.saturating_add(other.runs());
         self.failed = self.failed.saturating_add(other.failed);
         self.digest = self.digest.wrapping_add(other.digest);
@@ -96,22 +121,24 @@ impl Results {
 
     /// The number of seeds that were run.
     pub fn runs(&self) -> u64 {
-        self.seeds.end.saturating_sub(self.seeds.start)
+        self.seeds.end.saturating_sub(self.seeds.start).saturating_sub(self.skipped)
     }
 
-    /// Adds the results of the seeds that follow.
+    /// Adds the results of higher seeds. Those in between count as [`skipped`](Self::skipped).
     ///
     /// # Errors
-    /// The versions or options differ, or the seeds of `next` don't follow.
-    pub fn merge(mut self, next: &Results) -> Result<Results, MergeError> {
+    /// The versions or options differ, or the seeds overlap.
+    pub fn merge(mut self, next: &Self) -> Result<Self, MergeError> {
         let (first, second) = (self.seeds.clone(), next.seeds.clone());
         if (&self.version, &self.options) != (&next.version, &next.options) {
             return Err(MergeError::Different { first, second });
         }
-        if first.end != second.start || second.is_empty() {
+        if first.end > second.start || second.is_empty() {
             return Err(MergeError::NotAdjacent { first, second });
         }
         self.add(next);
+        self.skipped = self.skipped.saturating_add(second.end - self.seeds.end);
+        self.seeds.end = second.end;
         Ok(self)
     }
 
@@ -120,7 +147,27 @@ impl Results {
     /// failing runs end early.
     pub fn not_covered(&self) -> Vec<&'static str> {
         let expects = self.runs() >= ENOUGH_SEEDS && self.failed == 0;
-        if expects { not_covered(&self.stats, &self.options) } else { Vec::new() }
+        if expects { self.stats.not_covered(&self.options) } else { Vec::new() }
+    }
+
+    /// Passes `seeds` to `run` in chunks of this size, on several threads. `run` [counts](Self::count)
+    /// each seed. If `should_continue` returns false, the results are those of a prefix of `seeds`.
+    pub fn collect(
+        options: S::Options,
+        seeds: Range<u64>,
+        (size, threads): (u64, usize),
+        run: &(dyn Fn(Range<u64>, &mut Self) + Sync),
+        should_continue: &(dyn Fn(&Self) -> bool + Sync),
+    ) -> Self {
+        let total = Mutex::new(Self::none(options, seeds.start));
+        for_each_chunk(seeds, size, threads, &|seeds| {
+            let mut chunk = Self::none(options, seeds.start);
+            run(seeds, &mut chunk);
+            let mut total = total.lock().unwrap_or_else(PoisonError::into_inner);
+            total.add(&chunk);
+            should_continue(&total)
+        });
+        total.into_inner().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -143,18 +190,14 @@ pub(crate) fn campaign_of(
     threads: usize,
     should_continue: &(dyn Fn(&Results) -> bool + Sync),
 ) -> Results {
-    let total = Mutex::new(Results::none(options, seeds.start));
-    let run = |seeds: Range<u64>| {
-        let (mut queue, mut chunk) = (EventQueue::default(), Results::none(options, seeds.start));
+    let run = |seeds: Range<u64>, results: &mut Results| {
+        let mut queue = EventQueue::default();
         for seed in seeds {
-            chunk.count(&simulate_plan_in(&plan(seed), &mut queue));
+            let outcome = simulate_plan_in(&plan(seed), &mut queue);
+            results.count(!outcome.broken.is_empty(), outcome.hash, &outcome.stats);
         }
-        let mut total = total.lock().unwrap_or_else(PoisonError::into_inner);
-        total.add(&chunk);
-        should_continue(&total)
     };
-    for_each_chunk(seeds, CHUNK, threads, &run);
-    total.into_inner().unwrap_or_else(PoisonError::into_inner)
+    Results::collect(*options, seeds, (CHUNK, threads), &run, should_continue)
 }
 
 /// Divides `seeds` into chunks of this size and passes them to `run`, on several threads. Once `run`

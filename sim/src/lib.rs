@@ -34,7 +34,7 @@ mod stats;
 pub mod threshold;
 mod ticks;
 
-pub use campaign::{MergeError, Results, campaign, for_each_chunk};
+pub use campaign::{MergeError, Results, Statistics, campaign, for_each_chunk};
 pub use cause::Cause;
 pub use coverage::not_covered;
 pub use described::DescribedLock;

@@ -6,8 +6,11 @@ use leasehold_protocol::LossCause;
 use leasehold_world::{Property, Report, enum_table};
 use serde::{Deserialize, Serialize};
 
+use crate::campaign::Statistics;
 use crate::cause::Cause;
+use crate::coverage::not_covered;
 use crate::fault::Fault;
+use crate::options::Options;
 
 enum_table! {
     /// The kind of a [`Report`].
@@ -127,9 +130,14 @@ pub struct Stats {
     pub lost: Counter<Cause>,
 }
 
-impl Stats {
-    /// Adds the statistics of other runs.
-    pub fn add(&mut self, other: &Stats) {
+impl Statistics for Stats {
+    type Options = Options;
+
+    fn not_covered(&self, options: &Options) -> Vec<&'static str> {
+        not_covered(self, options)
+    }
+
+    fn add(&mut self, other: &Stats) {
         self.steps = self.steps.saturating_add(other.steps);
         self.virtual_us = self.virtual_us.saturating_add(other.virtual_us);
         self.faults.add(&other.faults);

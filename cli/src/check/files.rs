@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use super::mismatches::unchecked;
 use super::search::Limits;
-use super::{CheckArgs, trace_name};
+use super::{CheckArgs, real_clients, trace_name};
 use crate::ci::TestCase;
 use crate::exit::{ExitStatus, Failure};
 use crate::layout::bar;
@@ -157,10 +157,12 @@ impl Checker<'_> {
         let on_progress = |states: usize| bar.set_position(states as u64);
         let mut outcome = Outcome::default();
         let mut searched = Vec::new();
-        for Search { name, settings } in searches {
+        for search in searches {
+            let has_failed = outcome.with(Severity::Error).next().is_some();
+            let Search { name, settings } =
+                if has_failed { search.without_rivals() } else { search };
             bar.set_message(name.clone());
             let scope = Scope::new(settings.clone())?;
-            let has_failed = outcome.with(Severity::Error).next().is_some();
             let (report, _) = self.limits.run(&on_progress, |control| {
                 let progress = |states| {
                     control.should_continue(states)
@@ -170,18 +172,13 @@ impl Checker<'_> {
             });
             let report = report.map_err(|error| Failure::Case { case: name.clone(), error })?;
             let mut new = report.seen_broken.clone();
-            new.retain(|property| outcome.findings.iter().all(|it| it.property != *property));
-            let traces = self.traces(&name, &scope, &new, &on_progress)?;
-            for property in new {
-                let trace = traces.iter().find(|trace| trace.breaks == Some(property)).cloned();
-                outcome.findings.push(Finding::new(
-                    property,
-                    trace,
-                    &scope,
-                    self.policy,
-                    self.lines,
-                ));
-            }
+            new.retain(|property| {
+                outcome
+                    .findings
+                    .iter()
+                    .all(|it| it.property.for_real_clients() != property.for_real_clients())
+            });
+            outcome.findings.extend(self.findings(&name, &scope, new, &on_progress)?);
             if !report.truncated {
                 let gaps = unchecked(&report.unseen, self.expects_renewal);
                 outcome.unchecked.extend(gaps.iter().map(|gap| format!("{name}: {gap}")));
@@ -202,6 +199,34 @@ impl Checker<'_> {
         Ok(Checked { outcome: outcome.finish(self.policy), searches: searched, ticks: None })
     }
 
+    /// A finding for each violated property. What rivals have caused is confirmed with real clients, or
+    /// else marked as possible only.
+    fn findings(
+        &self,
+        name: &str,
+        scope: &Scope,
+        violated: Vec<Property>,
+        on_progress: &(dyn Fn(usize) + Sync),
+    ) -> Result<Vec<Finding>, Failure> {
+        let traces = self.traces(name, scope, &violated, on_progress)?;
+        let is_real = |trace: &Trace| !trace.scope.settings().rivals;
+        let mut findings: Vec<Finding> = Vec::new();
+        for found in violated {
+            let harm = found.for_real_clients();
+            let real = traces.iter().find(|trace| trace.breaks == Some(harm) && is_real(trace));
+            let trace = real.or_else(|| traces.iter().find(|trace| trace.breaks == Some(found)));
+            let property = if real.is_some() { harm } else { found };
+            if findings.iter().any(|it| it.property == property) {
+                continue;
+            }
+            let finding = Finding::new(property, trace.cloned(), scope, self.policy, self.lines);
+            let is_unconfirmed =
+                scope.settings().rivals && real.is_none() && finding.severity != Severity::Harmless;
+            findings.push(if is_unconfirmed { finding.possible_only() } else { finding });
+        }
+        Ok(findings)
+    }
+
     /// The shortest counterexamples, except of harmless violations.
     fn traces(
         &self,
@@ -212,6 +237,9 @@ impl Checker<'_> {
     ) -> Result<Vec<Trace>, Failure> {
         let mut wanted = violated.to_vec();
         wanted.retain(|property| self.policy.severity(*property) != Severity::Harmless);
+        if scope.settings().rivals {
+            return real_clients::traces(name, scope, &wanted, self.limits, on_progress);
+        }
         let mut traces = self.limits.shortest_traces(name, scope, &wanted, on_progress)?;
         for trace in traces.iter_mut().filter(|_| self.lines.is_some() && scope.clients() > 1) {
             // A client that takes no part would only widen the picture.

@@ -1,7 +1,7 @@
 //! Compares the verdicts of `check` with what must hold and with what is expected.
 
-use leasehold_model::Unseen;
-use leasehold_model::scopes::{Case, Group, ScopeName};
+use leasehold_model::scopes::{Case, Group};
+use leasehold_model::{Unseen, fencing};
 use leasehold_world::{Property, Settings};
 
 use super::CheckArgs;
@@ -33,27 +33,16 @@ pub(super) fn mismatches(
             mismatches.extend(not_covered(verdict));
         }
     }
-    // No verdicts are expected of the `nightly` groups: how far they get depends on the computer.
-    let has_expectation = |case: &Case| !matches!(case.group, Group::Pairs | Group::Sizes);
     if !args.changes_constants() {
         let complete: Vec<Verdict> = cases
             .iter()
             .zip(verdicts)
-            .filter(|(case, verdict)| !verdict.truncated && has_expectation(case))
+            .filter(|(case, verdict)| !verdict.truncated && case.has_expectation())
             .map(|(_, verdict)| verdict.clone())
             .collect();
         let groups: Vec<&str> = cases.iter().map(|case| case.group.name()).collect();
-        let searched_all = !args.is_narrowed() && complete.len() == verdicts.len();
-        let is_complete = |group: &str| searched_all && groups.contains(&group);
+        let is_complete = |group: &str| !args.is_narrowed() && groups.contains(&group);
         mismatches.extend(expected::differences(&complete, expectations, &is_complete));
-    }
-    let is_finished = verdicts.iter().all(|verdict| !verdict.truncated);
-    if is_finished
-        && args.is_complete()
-        && args.settings.is_none()
-        && args.scope == ScopeName::Quick
-    {
-        mismatches.extend(missing_hazards(cases, verdicts));
     }
     mismatches
 }
@@ -100,9 +89,17 @@ pub(super) fn not_covered(verdict: &Verdict) -> Option<String> {
 /// The violations in a case in which every property must hold.
 fn forbidden_violations(verdict: &Verdict) -> Vec<String> {
     let Verdict { case, .. } = verdict;
-    let meaning = |property: &str| Property::named(property).map_or("", Property::verdict);
+    let meaning = |property: &str| {
+        let text = Property::named(property).map_or(fencing::VERDICT, Property::verdict);
+        let label = if verdict.settings.rivals {
+            " (possible only: rivals can do more than real clients)"
+        } else {
+            ""
+        };
+        format!("{text}{label}")
+    };
     let measured = verdict.broken.iter().map(|broken| {
-        let (property, steps) = (broken.property, broken.steps);
+        let (property, steps) = (&broken.property, broken.steps);
         // The last step names the clause.
         let trace = broken.trace.as_ref().filter(|trace| trace.breaks == Some(Property::Contract));
         let last = trace
@@ -121,7 +118,7 @@ fn forbidden_violations(verdict: &Verdict) -> Vec<String> {
 
 /// The table of lifecycles exists to show these violations. At least one search must find each of
 /// them.
-fn missing_hazards(cases: &[Case], verdicts: &[Verdict]) -> Vec<String> {
+pub(super) fn missing_hazards(cases: &[Case], verdicts: &[Verdict]) -> Vec<String> {
     let is_found = |property: Property| {
         cases.iter().zip(verdicts).any(|(case, verdict)| {
             case.group == Group::Hazards

@@ -12,6 +12,7 @@ use crate::duration::parse_duration;
 use crate::exit::{ExitStatus, Failure, check_writable};
 use crate::layout::printable;
 use crate::lock::LockFile;
+use crate::shard::Shard;
 use crate::sim::lifecycle_help;
 use crate::sweep::parse_sweep;
 use crate::verdict::Verdict;
@@ -22,12 +23,14 @@ mod libraries;
 mod mismatches;
 mod mutants;
 mod overview;
+mod real_clients;
 mod reports;
+mod results;
 mod search;
 mod tables;
 
 pub(crate) use reports::{trace_name, write_trace};
-pub(crate) use search::{now, progress_bar, stop_on_ctrl_c};
+pub(crate) use results::merge;
 
 /// The options that choose among the built-in searches.
 const BUILT_IN: [&str; 12] = [
@@ -90,7 +93,7 @@ pub(crate) struct CheckArgs {
     /// Search only this transport: fifo (one connection per node) or pooled
     #[arg(long)]
     transport: Option<Transport>,
-    /// Search only with this many clients, 1 to 3
+    /// Search only with this many clients, 1 to 3; 2 and 3 include "any number"
     #[arg(long, value_parser = clap::value_parser!(u8).range(1..=3))]
     clients: Option<u8>,
     /// Use this many nodes, 1 to 5; every violation then fails
@@ -119,6 +122,11 @@ pub(crate) struct CheckArgs {
     /// Compare the verdicts with those in FILE instead of the built-in ones (cli/expected.json)
     #[arg(long, value_name = "FILE")]
     expected: Option<PathBuf>,
+    /// Run only part I of N of the scope's searches, from 1/N to N/N; `leasehold merge` joins the
+    /// outputs of --json
+    #[arg(long, value_name = "I/N", conflicts_with_all = ["files", "libraries", "mutants", "sweep",
+        "settings", "write"])]
+    shard: Option<Shard>,
     /// Print JSON instead of tables
     #[arg(long)]
     json: bool,
@@ -127,8 +135,8 @@ pub(crate) struct CheckArgs {
 fn scope_help() -> String {
     let groups = Group::ALL.map(Group::name).join(", ");
     format!(
-        "The scope to search: quick (a minute), ci (every fault, ten minutes), nightly (pairs of \
-         faults), or one group of searches: {groups}"
+        "The scope to search: quick (seconds), ci (every pair of faults, minutes), nightly (six faults \
+         at once, half an hour), or one group of searches: {groups}"
     )
 }
 
@@ -141,7 +149,29 @@ impl CheckArgs {
         self.lifecycle.is_none_or(|wanted| wanted == case.lifecycle)
             && self.extend.is_none_or(|wanted| wanted == case.extend)
             && self.transport.is_none_or(|wanted| wanted == case.transport)
-            && self.clients.is_none_or(|wanted| usize::from(wanted) == case.settings.roles.len())
+            && self.clients.is_none_or(|wanted| {
+                if case.settings.rivals {
+                    wanted > 1
+                } else {
+                    usize::from(wanted) == case.settings.roles.len()
+                }
+            })
+    }
+
+    /// The options that choose and change the searches. All shards must have the same.
+    fn campaign(&self) -> String {
+        let options = [
+            ("lifecycle", self.lifecycle.map(|it| it.to_string())),
+            ("extend", self.extend.map(|it| it.to_string())),
+            ("transport", self.transport.map(|it| it.to_string())),
+            ("clients", self.clients.map(|it| it.to_string())),
+            ("nodes", self.nodes.map(|it| it.to_string())),
+            ("ttl", self.ttl.map(|it| it.to_string())),
+            ("mutant", self.mutant.map(|it| it.name().to_owned())),
+        ];
+        let options =
+            options.into_iter().filter_map(|(name, value)| Some(format!(" --{name} {}", value?)));
+        format!("--scope {}{}", self.scope, options.collect::<String>())
     }
 
     /// Whether the constants differ from those that the expected verdicts are for.
@@ -177,7 +207,10 @@ impl CheckArgs {
             );
             return Err(Failure::Argument(message));
         }
-        Ok(cases)
+        match self.shard {
+            Some(shard) => shard.searches(cases),
+            None => Ok(cases),
+        }
     }
 }
 

@@ -6,9 +6,10 @@ use leasehold_model::{Outcome, check_case, shortest};
 use leasehold_world::Scope;
 use serde::Serialize;
 
-use super::search::{Limits, progress_bar};
+use super::search::Limits;
 use super::{CheckArgs, reports};
 use crate::exit::{ExitStatus, Failure, write};
+use crate::progress::progress_bar;
 use crate::report::Level;
 use seeds::{SeedSearch, search_seeds};
 

@@ -104,9 +104,9 @@ impl Overview {
             });
         report
             .table(["how the client stops", "verdict", "violates", "limits of the library"], rows);
-        let searches = self.0.iter().take(1).flat_map(|row| &row.checked.searches);
+        let searches = self.0.iter().rev().take(1).flat_map(|row| &row.checked.searches);
         let names: Vec<&str> = searches.map(|search| search.name.as_str()).collect();
-        report.text(format!("Scope: {}. TTL 8s, renewed every 2s. Any message may be late or lost, and a renewer may stall.", names.join("; ")));
+        report.text(format!("Scope: a pass covers {}. TTL 8s, renewed every 2s. Any message may be late or lost, and a renewer may stall.", names.join("; ")));
         report
     }
 }

@@ -13,6 +13,13 @@ use crate::explain;
 use crate::layout::shell_word;
 use crate::verdict::{BrokenProperty, Verdict};
 
+/// Refuses to write the report on a scope of which searches were left out or changed.
+pub(super) fn check_whole(is_whole_scope: bool) -> Result<(), Failure> {
+    let message = "--write needs a complete scope: use --scope quick, ci or nightly, \
+                   without options that leave out or change searches";
+    if is_whole_scope { Ok(()) } else { Err(Failure::Argument(message.to_owned())) }
+}
+
 /// Writes the report on a complete scope, or on the settings in a file, and its counterexamples. Returns
 /// a message with their paths. A truncated report gets another file name, so that it never replaces a
 /// complete one.

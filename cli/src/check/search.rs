@@ -4,14 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use indicatif::ProgressBar;
-use leasehold_model::scopes::{Case, ScopeName};
-use leasehold_model::{Broken, CaseReport, Control, check_case, shortest};
+use leasehold_model::scopes::{Case, ModelKind, ScopeName};
+use leasehold_model::{Broken, CaseReport, Control, check_case, fencing, shortest};
 use leasehold_world::{Property, Scope, Trace};
 
 use super::{CheckArgs, unsearched};
 use crate::exit::Failure;
-use crate::layout::bar;
+use crate::progress::{now, progress_bar, stop_on_signal};
 use crate::verdict::{BrokenProperty, Verdict};
 
 /// How long the search for the traces of known violations may go on after a limit was reached.
@@ -31,7 +30,7 @@ pub(super) struct Limits {
 impl Limits {
     pub(super) fn new(args: &CheckArgs) -> Self {
         Limits {
-            stop: stop_on_ctrl_c(),
+            stop: stop_on_signal(),
             deadline: args.timeout.map(|timeout| now() + timeout),
             case_timeout: args.case_timeout,
             memory_bytes: args
@@ -98,21 +97,6 @@ impl Limits {
     }
 }
 
-/// Returns a flag that Ctrl-C sets. A second Ctrl-C ends the program at once.
-pub(crate) fn stop_on_ctrl_c() -> Arc<AtomicBool> {
-    let stop = Arc::new(AtomicBool::new(false));
-    let flag = Arc::clone(&stop);
-    let handler = move || {
-        if flag.swap(true, Ordering::Relaxed) {
-            std::process::exit(130);
-        }
-    };
-    // Without a handler, Ctrl-C ends the program. Files are written atomically, so none is
-    // incomplete.
-    let _ = ctrlc::set_handler(handler);
-    stop
-}
-
 /// The resident memory of this program in bytes.
 fn memory_in_use() -> u64 {
     memory_stats::memory_stats().map_or(0, |stats| stats.physical_mem as u64)
@@ -145,21 +129,20 @@ pub(super) fn search_all(
             bar.set_prefix(format!("{} states", before.load(Ordering::Relaxed) + states));
             bar.tick();
         };
-        let (report, took) = limits.run(&on_progress, |control| check_case(&scope, control));
-        let mut report =
-            report.map_err(|error| Failure::Case { case: verdict.case.clone(), error })?;
-        if verdict.must_hold && report.broken.len() < report.seen_broken.len() {
-            let traces =
-                limits.shortest_traces(&verdict.case, &scope, &report.seen_broken, &on_progress)?;
-            if traces.len() > report.broken.len() {
-                report.broken = traces
-                    .into_iter()
-                    .filter_map(|trace| Some(Broken { property: trace.breaks?, trace }))
-                    .collect();
+        let started = now();
+        match case.model {
+            ModelKind::Leases => {
+                let report = search_leases(&verdict, &scope, limits, &on_progress)?;
+                fill(&mut verdict, report);
+            }
+            ModelKind::Fencing { is_unordered } => {
+                let search =
+                    |control: &Control<'_>| fencing::search(&scope, is_unordered, None, control);
+                fill_fencing(&mut verdict, limits.run(&on_progress, search).0);
             }
         }
-        before.fetch_add(report.unique, Ordering::Relaxed);
-        fill(&mut verdict, report, took);
+        verdict.seconds = started.elapsed().as_secs_f64();
+        before.fetch_add(verdict.states, Ordering::Relaxed);
         verdicts.push(verdict);
         bar.inc(1);
     }
@@ -167,34 +150,51 @@ pub(super) fn search_all(
     Ok(verdicts)
 }
 
-/// The clock for progress bars, time limits and durations. No verdict depends on it.
-#[expect(clippy::disallowed_methods, reason = "for display and time limits only")]
-pub(crate) fn now() -> Instant {
-    Instant::now()
+fn search_leases(
+    verdict: &Verdict,
+    scope: &Scope,
+    limits: &Limits,
+    on_progress: &(dyn Fn(usize) + Sync),
+) -> Result<CaseReport, Failure> {
+    let (report, _) = limits.run(on_progress, |control| check_case(scope, control));
+    let mut report = report.map_err(|error| Failure::Case { case: verdict.case.clone(), error })?;
+    if verdict.must_hold && report.broken.len() < report.seen_broken.len() {
+        let traces =
+            limits.shortest_traces(&verdict.case, scope, &report.seen_broken, on_progress)?;
+        if traces.len() > report.broken.len() {
+            report.broken = traces
+                .into_iter()
+                .filter_map(|trace| Some(Broken { property: trace.breaks?, trace }))
+                .collect();
+        }
+    }
+    Ok(report)
 }
 
-fn fill(verdict: &mut Verdict, report: CaseReport, took: Duration) {
+fn fill(verdict: &mut Verdict, report: CaseReport) {
     verdict.states = report.unique;
     verdict.generated = report.generated;
     verdict.confirmed = report.cross_checked == Some(report.unique);
-    verdict.vacuous = report.not_covered;
+    verdict.vacuous = report.not_covered.into_iter().map(str::to_owned).collect();
     verdict.unseen = report.unseen;
     verdict.truncated = report.truncated;
-    verdict.seconds = took.as_secs_f64();
-    let known: Vec<&str> = report.broken.iter().map(|broken| broken.property.name()).collect();
-    let seen = report.seen_broken.iter().map(|property| property.name());
-    verdict.unmeasured = seen.filter(|name| !known.contains(name)).collect();
+    let has_trace = |property: &Property| report.broken.iter().any(|it| it.property == *property);
+    let without_trace = report.seen_broken.iter().filter(|property| !has_trace(property));
+    verdict.unmeasured = without_trace.map(|property| property.name().to_owned()).collect();
     verdict.broken = (report.broken.into_iter())
-        .map(|broken| BrokenProperty {
-            property: broken.property.name(),
-            steps: broken.trace.steps.len(),
-            trace: Some(broken.trace),
-        })
+        .map(|broken| BrokenProperty::new(broken.property.name(), broken.trace))
         .collect();
 }
 
-/// A progress bar over `total` searches or similar items.
-pub(crate) fn progress_bar(total: u64, hidden: bool) -> ProgressBar {
-    let template = "{bar:20} {pos}/{len}  {prefix}  {elapsed} (about {eta} left)  {msg}";
-    bar(total, template, hidden)
+fn fill_fencing(verdict: &mut Verdict, found: fencing::Found) {
+    verdict.states = found.unique;
+    verdict.generated = found.generated;
+    verdict.vacuous.extend(found.not_covered.map(str::to_owned));
+    verdict.truncated = found.truncated;
+    for (property, trace) in found.broken {
+        match trace {
+            Some(trace) => verdict.broken.push(BrokenProperty::new(property, trace)),
+            None => verdict.unmeasured.push(property.to_owned()),
+        }
+    }
 }

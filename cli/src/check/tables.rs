@@ -1,19 +1,19 @@
 //! Searches built-in cases, or the one of `--settings`, and compares the verdicts with the expected ones.
 
-use std::path::Path;
-
 use indicatif::HumanCount;
 use leasehold_model::scopes::{Case, ScopeName};
 
 use super::overview::{NEXT, Overview};
+use super::results::Results;
 use super::search::{Limits, search_all};
 use super::{CheckArgs, mismatches, reports};
-use crate::ci::{TestCase, TestResult};
+use crate::ci::TestCase;
 use crate::exit::{ExitStatus, Failure, check_writable, print_line};
+use crate::expected;
 use crate::lock::{self, SettingsFile};
 use crate::report::{Level, Report};
+use crate::shard::Stamp;
 use crate::verdict::Verdict;
-use crate::{expected, table};
 
 /// The most mismatches that a bare `check` prints.
 const MOST_MISMATCHES: usize = 5;
@@ -27,11 +27,7 @@ pub(super) fn run(
 ) -> Result<ExitStatus, Failure> {
     let expectations = expected::read(args.expected.as_deref())?;
     if let Some(folder) = &args.write {
-        if !args.is_complete() {
-            let message = "--write needs a complete scope: use --scope quick, ci or nightly, \
-                           without options that leave out or change searches";
-            return Err(Failure::Argument(message.to_owned()));
-        }
+        reports::check_whole(args.is_complete())?;
         check_writable(&folder.join("counterexamples"))?;
     }
     let say = |text: &str| {
@@ -42,8 +38,9 @@ pub(super) fn run(
     let limits = Limits::new(args);
     let scope = file.is_none().then_some(args.scope);
     let is_bare = scope == Some(ScopeName::Quick) && !args.is_narrowed();
+    let has_overview = is_bare && args.shard.is_none_or(|shard| shard.index == 1);
     let mut overview = Overview::default();
-    if is_bare {
+    if has_overview {
         overview = Overview::search(&limits, args.json)?;
         if !args.json {
             overview.report().print(false)?;
@@ -55,12 +52,21 @@ pub(super) fn run(
     let mut mismatches =
         mismatches::mismatches(args, cases, &verdicts, &expectations, expects_renewal);
     mismatches.extend(overview.mismatches());
-    tests.extend(verdicts.iter().map(|verdict| test_case(verdict, &mismatches)));
     let truncated = overview.is_truncated() || verdicts.iter().any(|verdict| verdict.truncated);
-    let status = ExitStatus::of(mismatches.is_empty(), truncated);
+    let results = Results {
+        stamp: Stamp::new(args.shard, args.campaign(), truncated),
+        scope,
+        is_whole_scope: args.is_complete(),
+        cases: cases.to_vec(),
+        verdicts,
+        mismatches,
+        lifecycles: serde_json::json!(overview),
+    }
+    .finish();
+    tests.extend(results.test_cases());
 
-    let data = serde_json::json!({ "verdicts": verdicts, "mismatches": mismatches, "lifecycles": overview });
-    let mut report = table::report(data, scope, cases, &verdicts);
+    let Results { verdicts, mismatches, .. } = &results;
+    let mut report = results.tables();
     if let Some(file) = file {
         file.mapping.iter().for_each(|mapping| report.text(lock::ticks(mapping)));
         mismatches::idle_roles(&file.settings)
@@ -72,30 +78,26 @@ pub(super) fn run(
             .filter_map(mismatches::not_covered)
             .for_each(|text| report.finding(Level::Note, text, ""));
     }
-    mismatches.iter().for_each(|mismatch| report.finding(Level::Error, mismatch, ""));
-    if status == ExitStatus::Success && args.changes_constants() {
-        report.finding(Level::Ok, format!("no violation in {} states", states(&verdicts)), "");
-    } else if status == ExitStatus::Success {
-        report.finding(Level::Ok, "as expected", "");
-    }
-    if is_bare && !args.verbose && !args.json {
-        summary(&verdicts, &mismatches, truncated).print(false)?;
+    let no_violation = format!("no violation in {} states", states(verdicts));
+    results.conclude(
+        &mut report,
+        if args.changes_constants() { &no_violation } else { "as expected" },
+    );
+    if is_bare && args.shard.is_none() && !args.verbose && !args.json {
+        summary(verdicts, mismatches, truncated).print(false)?;
     } else {
         report.print(args.json)?;
     }
 
     if let Some(folder) = &args.write {
-        table::add_explanations(&mut report, scope, &verdicts);
-        say(&reports::write_all(scope, folder, &report.markdown(), &verdicts, truncated)?);
-    } else if args.mutant.is_none() || args.save.is_some() {
-        let folder = args.save.as_deref().unwrap_or(Path::new(lock::DEFAULT_FOLDER));
-        let wanted = verdicts.iter().filter(|verdict| verdict.must_hold || args.save.is_some());
-        reports::save(folder, wanted)?.iter().for_each(|text| say(text));
+        say(&results.write(report, folder)?);
+    } else if args.mutant.is_none() && args.shard.is_none() || args.save.is_some() {
+        results.save(args.save.as_deref())?.iter().for_each(|text| say(text));
     }
-    if is_bare {
+    if is_bare && args.shard.is_none() {
         say(NEXT);
     }
-    Ok(status)
+    Ok(results.status())
 }
 
 fn states(verdicts: &[Verdict]) -> HumanCount {
@@ -121,21 +123,4 @@ fn summary(verdicts: &[Verdict], mismatches: &[String], truncated: bool) -> Repo
     );
     report.finding(level, text, "");
     report
-}
-
-fn test_case(verdict: &Verdict, mismatches: &[String]) -> TestCase {
-    let prefix = format!("{}: ", verdict.case);
-    let own: Vec<&str> = mismatches.iter().filter_map(|text| text.strip_prefix(&prefix)).collect();
-    let (result, message) = match (own.is_empty(), verdict.truncated) {
-        (true, false) => (TestResult::Passed, String::new()),
-        (true, true) => (TestResult::Error, "stopped before the end".to_owned()),
-        (false, _) => (TestResult::Failed, own.join("; ")),
-    };
-    TestCase {
-        suite: "leasehold check".to_owned(),
-        name: verdict.case.clone(),
-        result,
-        message,
-        ..TestCase::default()
-    }
 }

@@ -22,6 +22,8 @@ pub(crate) struct Finding {
     pub(crate) property: Property,
     pub(crate) severity: Severity,
     origin: Origin,
+    /// Whether only abstract rivals are known to cause it, and no real clients.
+    possible_only: bool,
     /// The line of the file to look at.
     pub(super) line: usize,
     pub(crate) sentence: String,
@@ -54,6 +56,7 @@ impl Finding {
             property,
             severity: policy.severity(property),
             origin,
+            possible_only: false,
             line: lines.map_or(1, |lines| lines.of(property, origin)),
             sentence: printable(&sentence(property, scope)),
             remedy: remedy(property, scope, trace.as_ref()),
@@ -63,6 +66,12 @@ impl Finding {
             picture_file: None,
             trace,
         }
+    }
+
+    /// Says that real clients were not seen to cause it.
+    pub(crate) fn possible_only(self) -> Finding {
+        let sentence = format!("possible only, not seen with two real clients: {}", self.sentence);
+        Finding { possible_only: true, sentence, ..self }
     }
 
     /// Writes the trace and its picture to files whose names begin with `prefix`.

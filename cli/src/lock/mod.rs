@@ -29,7 +29,10 @@ pub(crate) enum LockFile {
 impl LockFile {
     /// Reads either kind. The content decides, so that pipes work, too.
     pub(crate) fn read(path: &Path) -> Result<LockFile, Failure> {
-        let text = read_text(path)?;
+        LockFile::parse(path, &read_text(path)?)
+    }
+
+    fn parse(path: &Path, text: &str) -> Result<LockFile, Failure> {
         let first =
             text.lines().map(str::trim).find(|line| !line.is_empty() && !line.starts_with('#'));
         let has_extension =
@@ -38,7 +41,7 @@ impl LockFile {
             line.starts_with('{') || line.starts_with('/') && !has_extension("toml")
         });
         if looks_like_json || has_extension("json") {
-            return Ok(LockFile::Settings(Box::new(SettingsFile::parse(path, &text)?)));
+            return Ok(LockFile::Settings(Box::new(SettingsFile::parse(path, text)?)));
         }
         let description =
             text.parse().map_err(|error| Failure::Lock { path: path.to_owned(), error })?;
@@ -48,7 +51,12 @@ impl LockFile {
 
 /// Reads a file for a command that needs exact durations.
 pub(crate) fn read_description(path: &Path) -> Result<Description, Failure> {
-    match LockFile::read(path)? {
+    parse_description(path, &read_text(path)?)
+}
+
+/// Like [`read_description`], for a file that was read already.
+pub(crate) fn parse_description(path: &Path, text: &str) -> Result<Description, Failure> {
+    match LockFile::parse(path, text)? {
         LockFile::Description(description) => Ok(*description),
         LockFile::Settings(_) => Err(invalid(
             path,

@@ -140,8 +140,11 @@ impl Outcome {
         let mut gaps = self.unchecked.clone();
         gaps.extend(self.truncated.then(|| "stopped before the end".to_owned()));
         if gaps.is_empty() {
-            let holds =
-                |property: &Property| self.findings.iter().all(|it| it.property != *property);
+            let holds = |property: &Property| {
+                self.findings
+                    .iter()
+                    .all(|it| it.property.for_real_clients() != property.for_real_clients())
+            };
             cases.extend(self.properties.filter(holds).map(|property| case(property.name())));
         }
         let result = if gaps.is_empty() { TestResult::Passed } else { TestResult::Error };

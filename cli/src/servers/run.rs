@@ -33,8 +33,8 @@ use nesting::LockName;
 use signals::SUSPENDING;
 use supervisor::Supervisor;
 
-use crate::check::now;
 use crate::duration::{parse_duration, positive_duration};
+use crate::progress::now;
 use crate::servers::connection::{ConnectionArgs, with_shell_remedy};
 use crate::servers::endpoints;
 

@@ -7,10 +7,10 @@ use std::time::Duration;
 use leasehold_rig::Program;
 use leasehold_rig::soak::{KEYS, NODES, Soak, SoakResult, TASKS, TTL, WORKERS};
 
-use crate::check::stop_on_ctrl_c;
 use crate::duration::positive_duration;
 use crate::exit::{ExitStatus, Failure, check_writable, write};
 use crate::layout::bar;
+use crate::progress::stop_on_signal;
 use crate::report::{Level, Report};
 use crate::servers::worker::{WorkerKind, worker_command};
 
@@ -63,7 +63,7 @@ pub(crate) fn run(args: &SoakArgs) -> Result<ExitStatus, Failure> {
     let directory = args.save.clone().unwrap_or(temporary.path().to_owned());
     let failed = |error| Failure::Write { path: directory.clone(), error };
     std::fs::create_dir_all(&directory).map_err(failed)?;
-    let stop = stop_on_ctrl_c();
+    let stop = stop_on_signal();
     let bar = bar(args.duration.as_secs(), "{bar:40} {pos}/{len} s, {eta} left", args.json);
     let soak = Soak {
         duration: args.duration,

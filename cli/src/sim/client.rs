@@ -7,18 +7,19 @@ use std::time::Duration;
 
 use indicatif::HumanCount;
 use leasehold_client_sim::{
-    Cause, FaultKind, Outcome, Plan, Results, Situation, ViolationKind, campaign, replay, shrink,
-    shrink_predicted, simulate,
+    Cause, FaultKind, Outcome, Plan, Results, Situation, Stats, ViolationKind, campaign, replay,
+    shrink, shrink_predicted, simulate,
 };
 use leasehold_world::counted;
 use serde::Serialize;
 
 use super::report::count;
-use super::{DEFAULT_FOLDER, SimArgs, finish};
-use crate::check::stop_on_ctrl_c;
+use super::results::Stamped;
+use super::{Output, SimArgs};
 use crate::exit::{ExitStatus, Failure, print_line, write};
 use crate::input::read_json;
 use crate::layout::bar;
+use crate::progress::stop_on_signal;
 use crate::report::{Level, Report};
 
 /// The extension of files with plans.
@@ -26,24 +27,29 @@ const EXTENSION: &str = "json";
 
 /// Runs `leasehold sim --client`.
 pub(super) fn run(args: &SimArgs, stop: &AtomicBool) -> Result<ExitStatus, Failure> {
-    let (results, elapsed_ms) = super::simulate(args, stop, |seeds, threads, progress| {
+    let results = super::simulate(args, stop, |seeds, threads, progress| {
         campaign(seeds, threads, &|results| progress(results.runs(), results.failed))
-    });
-    let results = Results { elapsed_ms, ..results };
-    finish(args, stop, results.runs(), || {
-        report(&results).print(args.output.json)?;
-        let unexpected = (results.failed > 0).then_some(Path::new(DEFAULT_FOLDER));
-        if let Some(folder) = args.output.save.as_deref().or(unexpected) {
-            save(&results, folder, args.output.json, stop)?;
-        }
-        let as_expected = results.failed == 0 && results.not_covered().is_empty();
-        Ok(if as_expected { ExitStatus::Success } else { ExitStatus::Failed })
-    })
+    })?;
+    print_and_save(&results, &args.output, stop)
 }
 
-fn report(results: &Results) -> Report<&Results> {
-    let Results { seeds, failed, digest, stats, elapsed_ms, .. } = results;
-    let mut report = Report::new(results);
+/// Prints the results and saves failing seeds.
+pub(super) fn print_and_save(
+    stamped: &Stamped<Stats>,
+    output: &Output,
+    stop: &AtomicBool,
+) -> Result<ExitStatus, Failure> {
+    report(stamped).print(output.json)?;
+    if let Some(folder) = output.folder(&stamped.stamp, stamped.results.failed > 0) {
+        save(stamped, folder, output.json, stop)?;
+    }
+    Ok(stamped.status())
+}
+
+fn report(stamped: &Stamped<Stats>) -> Report<&Stamped<Stats>> {
+    let results = &stamped.results;
+    let Results { seeds, failed, stats, elapsed_ms, .. } = results;
+    let mut report = Report::new(stamped);
     report.heading(1, format!("Seeds {}..{} of the complete client", seeds.start, seeds.end));
     count(&mut report, "Faults injected", &stats.faults, FaultKind::name);
     count(&mut report, "Situations covered", &stats.situations, Situation::name);
@@ -58,13 +64,10 @@ fn report(results: &Results) -> Report<&Results> {
         rate(results.runs()),
         rate(stats.virtual_ms / 1_000),
     ));
-    report.text(format!("Digest of all runs: {digest:016x}"));
-    for what in results.not_covered() {
-        report.finding(Level::Error, format!("NOT COVERED: {what}"), "");
-    }
+    stamped.add_to(&mut report);
     if *failed == 0 {
         let mut predicted = stats.predicted_overlaps.iter().chain(stats.predicted_tokens.iter());
-        report.finding(Level::Ok, success(predicted.next().is_some()), "");
+        report.finding(stamped.level_of_success(), success(predicted.next().is_some()), "");
     } else {
         let text = format!("{failed} of {} had a violation", counted(results.runs(), "seed"));
         report.finding(Level::Error, text, "replay one of them:");
@@ -85,11 +88,20 @@ fn success(has_predicted: bool) -> &'static str {
 
 /// Writes the first seed with each kind of violation as a plan. Once `stop` is set, the remaining plans
 /// are written without being shrunk.
-fn save(results: &Results, folder: &Path, silent: bool, stop: &AtomicBool) -> Result<(), Failure> {
-    for (kind, count) in results.stats.violations.iter() {
+fn save(
+    stamped: &Stamped<Stats>,
+    folder: &Path,
+    silent: bool,
+    stop: &AtomicBool,
+) -> Result<(), Failure> {
+    for (kind, count) in stamped.results.stats.violations.iter() {
         let name = kind.name().replace(' ', "-");
         let path = folder.join(format!("client/{}-{name}.{EXTENSION}", count.first_seed));
         let plan = Plan::from_seed(count.first_seed);
+        if simulate(&plan).violations.iter().all(|violation| violation.kind != kind) {
+            stamped.not_reproduced(path)?;
+            continue;
+        }
         let plan = shrink(&plan, kind, &mut |_| !stop.load(Ordering::Relaxed));
         write(&path, &format!("{plan}\n"))?;
         if !silent {
@@ -181,7 +193,7 @@ pub(crate) fn shrink_plan(
         let text = "there is no violation to shrink; `leasehold sim --client` finds seeds with one";
         return Err(Failure::Argument(text.to_owned()));
     };
-    let (stop, mut runs) = (stop_on_ctrl_c(), 0);
+    let (stop, mut runs) = (stop_on_signal(), 0);
     let bar = bar(0, "{elapsed}  {msg}", json);
     let mut finished = true;
     let mut should_continue = |plan: &Plan| {

@@ -1,19 +1,22 @@
 //! `leasehold sim FILE`: simulates the lock that a user describes, with its exact durations.
 
 use std::ops::Range;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use indicatif::HumanCount;
-use leasehold_model::description::{Fault, Severity};
-use leasehold_sim::{DescribedLock, ReportKind, Results, Stats, shrink};
+use leasehold_model::description::{Description, Fault, Severity};
+use leasehold_sim::{DescribedLock, Options, ReportKind, Results, Stats, shrink};
 use leasehold_world::{PropertySet, Scope, Settings};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
-use super::{SimArgs, report, simulate};
+use super::results::{Stamped, parse_digest, sum};
+use super::{Output, SimArgs, report, simulate};
 use crate::ci::TestCase;
 use crate::exit::{ExitStatus, Failure};
+use crate::input::read_text;
 use crate::lock::{self, Finding, Outcome};
+use crate::merge::{MergeArgs, Parts};
 use crate::report::Report;
 
 #[derive(Serialize)]
@@ -25,6 +28,38 @@ struct Simulated<'a> {
     /// In hexadecimal, because JavaScript would round the number.
     digest: String,
     stats: &'a Stats,
+    #[serde(flatten)]
+    stamp: serde_json::Value,
+}
+
+/// What a merge reads of a shard.
+#[derive(Deserialize)]
+struct Mergeable {
+    file: PathBuf,
+    /// The text of the file.
+    description: String,
+    results: Results,
+    digest: String,
+}
+
+/// A user's file.
+struct Lock<'a> {
+    path: &'a Path,
+    text: &'a str,
+    description: Description,
+    described: DescribedLock,
+}
+
+impl<'a> Lock<'a> {
+    fn parse(path: &'a Path, text: &'a str) -> Result<Lock<'a>, Failure> {
+        let description = lock::parse_description(path, text)?;
+        if description.faults.contains(&Fault::Failover) {
+            let problem = "faults: only `leasehold check` has \"failover\"; use \"amnesia\" for a server that loses the key";
+            return Err(lock::invalid(path, description.lines.faults, problem));
+        }
+        let described = DescribedLock(Scope::new(description.with_faults())?);
+        Ok(Lock { path, text, description, described })
+    }
 }
 
 /// Runs the command.
@@ -34,14 +69,10 @@ pub(super) fn run(
     stop: &AtomicBool,
     tests: &mut Vec<TestCase>,
 ) -> Result<ExitStatus, Failure> {
-    let description = lock::read_description(path)?;
-    if description.faults.contains(&Fault::Failover) {
-        let problem = "faults: only `leasehold check` has \"failover\"; use \"amnesia\" for a server that loses the key";
-        return Err(lock::invalid(path, description.lines.faults, problem));
-    }
-    let described = DescribedLock(Scope::new(description.with_faults())?);
-    let policy = &description.policy;
-    let (results, _) = simulate(args, stop, |seeds, threads, progress| {
+    let text = read_text(path)?;
+    let lock = Lock::parse(path, &text)?;
+    let (described, policy) = (&lock.described, &lock.description.policy);
+    let results = simulate(args, stop, |seeds, threads, progress| {
         described.campaign(seeds, threads, &|results| {
             let errors = results
                 .stats
@@ -50,27 +81,65 @@ pub(super) fn run(
                 .filter(|(it, _)| policy.severity(*it) == Severity::Error);
             progress(results.runs(), errors.map(|(_, count)| count.times).max().unwrap_or(0))
         })
-    });
-    let Results { seeds, stats, digest, .. } = &results;
+    })?;
+    conclude(&lock, &results, (&args.output, args.verbose), stop, tests)
+}
+
+/// Runs `leasehold merge` for shards of this command.
+pub(super) fn merge(
+    args: &MergeArgs,
+    parts: &Parts,
+    stop: &AtomicBool,
+    tests: &mut Vec<TestCase>,
+) -> Result<ExitStatus, Failure> {
+    let first: Mergeable = parts.files[0].parse()?;
+    let results = sum(parts, args.seeds.as_ref(), |part| {
+        let Mergeable { description, results, digest, .. } = part.parse()?;
+        if description != first.description {
+            return Err(parts.files[0]
+                .conflict(part, "simulate different descriptions; merge each by itself"));
+        }
+        Ok(Results { digest: parse_digest(part, &digest)?, ..results })
+    })?;
+    conclude(
+        &Lock::parse(&first.file, &first.description)?,
+        &results,
+        (&args.output, false),
+        stop,
+        tests,
+    )
+}
+
+/// Prints the verdict, and saves the traces.
+fn conclude(
+    lock: &Lock<'_>,
+    stamped: &Stamped<Stats>,
+    (output, verbose): (&Output, bool),
+    stop: &AtomicBool,
+    tests: &mut Vec<TestCase>,
+) -> Result<ExitStatus, Failure> {
+    let Lock { path, text, description, described } = lock;
+    let (Stamped { stamp, results, .. }, policy) = (stamped, &description.policy);
+    let Results { seeds, stats, digest, .. } = results;
     let rivals = Settings { roles: vec![described.0.role(0); 2], ..description.with_faults() };
     let mut outcome = Outcome {
         file: path.display().to_string(),
-        lock: lock::summary(&description),
-        truncated: stop.load(Ordering::Relaxed)
-            || args.seeds.as_ref().is_some_and(|wanted| wanted.0 != *seeds),
-        scope: vec![scope_text(&described, &results), lock::premises(&description)],
+        lock: lock::summary(description),
+        truncated: stamp.truncated,
+        scope: vec![scope_text(described, results), lock::premises(description)],
         properties: PropertySet::of_scope(&Scope::new(rivals)?),
         ..Outcome::default()
     };
     for (property, count) in stats.broken.iter() {
         let mut trace = None;
         if policy.severity(property) != Severity::Harmless {
-            let whole = described
-                .record_breaking(count.first_seed, property)
-                .ok_or_else(|| Failure::NotReproduced { path: path.to_owned() })?;
-            let shrunk = shrink(&whole, &mut |_| !stop.load(Ordering::Relaxed))
-                .map_err(|error| Failure::Shrink { path: path.to_owned(), error })?;
-            trace = Some(shrunk.trace);
+            if let Some(whole) = described.record_breaking(count.first_seed, property) {
+                let shrunk = shrink(&whole, &mut |_| !stop.load(Ordering::Relaxed))
+                    .map_err(|error| Failure::Shrink { path: path.to_path_buf(), error })?;
+                trace = Some(shrunk.trace);
+            } else {
+                stamped.not_reproduced(format!("the trace of seed {}", count.first_seed).into())?;
+            }
         }
         outcome.findings.push(Finding::new(
             property,
@@ -81,21 +150,39 @@ pub(super) fn run(
         ));
     }
     let unseen = described.unseen(stats);
-    if outcome.status() == ExitStatus::Success && !unseen.is_empty() {
+    if outcome.status() == ExitStatus::Success && stamp.is_whole() && !unseen.is_empty() {
         let text = "these seeds found no failure, but are too few to pass; run more";
         outcome.unchecked.push(format!("{text} ({})", unseen.join("; ")));
     }
     let mut outcome = outcome.finish(policy);
     let prefix = format!("{} sim", lock::artifact_prefix(path));
-    let saved = outcome.save(args.output.save.as_deref(), &prefix);
+    let is_saved = stamp.shard.is_none() || output.save.is_some();
+    let saved = if is_saved { outcome.save(output.save.as_deref(), &prefix) } else { Ok(()) };
     tests.extend(outcome.test_cases());
+    let mut fields = serde_json::json!(stamp);
+    // The outcome has this field, too.
+    fields.as_object_mut().map(|fields| fields.remove("truncated"));
+    if stamp.shard.is_some() {
+        fields["description"] = (*text).into();
+        // The description stands for the options, which have no name for its lifecycle.
+        fields["results"] =
+            serde_json::json!(Results { options: Options::default(), ..results.clone() });
+    }
     let digest = format!("{digest:016x}");
-    let mut report = Report::new(Simulated { version: 1, outcome: &outcome, seeds, digest, stats });
-    outcome.add_to(&mut report, args.verbose);
-    if args.verbose {
+    let mut report = Report::new(Simulated {
+        version: 1,
+        outcome: &outcome,
+        seeds,
+        digest,
+        stats,
+        stamp: fields,
+    });
+    outcome.add_to(&mut report, verbose);
+    stamp.add_to(&mut report);
+    if verbose {
         report::statistics(&mut report, stats);
     }
-    report.print(args.output.json)?;
+    report.print(output.json)?;
     saved.map(|()| outcome.status())
 }
 

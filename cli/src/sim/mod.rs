@@ -6,7 +6,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use indicatif::HumanCount;
-use leasehold_sim::{Options, Profile, Results, campaign, record_breaking, shrink};
+use leasehold_sim::{
+    Options, Profile, Results, Statistics, Stats, campaign, record_breaking, shrink,
+};
 use leasehold_world::{Lifecycle, Property};
 
 mod args;
@@ -14,17 +16,20 @@ mod args;
 pub(crate) mod client;
 mod file;
 mod report;
+mod results;
 
 #[cfg(feature = "servers")]
 pub(crate) use args::OPTION_NAMES;
 pub(crate) use args::{SeedOptions, Seeds, lifecycle_help, parse_property};
 
-use crate::check::{now, stop_on_ctrl_c};
 use crate::ci::{self, TestCase};
 use crate::duration::positive_duration;
 use crate::exit::{ExitStatus, Failure, check_writable, print_line, write};
-use crate::input::read_json;
 use crate::layout::bar;
+use crate::merge::{Kind, MergeArgs, Parts};
+use crate::progress::{now, stop_on_signal};
+use crate::shard::{Shard, Stamp};
+use results::Stamped;
 
 /// Where failing seeds are saved without --save.
 const DEFAULT_FOLDER: &str = "reports/seeds";
@@ -46,6 +51,10 @@ pub(crate) struct SimArgs {
     /// Stop after this time: 30s, 10m; without --seeds, simulate as many seeds as possible
     #[arg(long = "for", value_name = "TIME", value_parser = positive_duration)]
     duration: Option<Duration>,
+    /// Simulate only part I of N of the seeds, from 1/N to N/N; `leasehold merge` joins the outputs
+    /// of --json
+    #[arg(long, value_name = "I/N")]
+    shard: Option<Shard>,
     /// Simulate the complete library on simulated Redis nodes, not the model of the model checker
     #[cfg(feature = "servers")]
     #[arg(long, conflicts_with_all = OPTION_NAMES, conflicts_with = "file")]
@@ -63,44 +72,45 @@ pub(crate) struct SimArgs {
 
 #[derive(clap::Subcommand, Debug)]
 enum Merge {
-    /// Merge the results of adjacent ranges of seeds, each from `leasehold sim --json`
-    Merge {
-        #[arg(required = true, value_name = "FILE")]
-        files: Vec<PathBuf>,
-        #[command(flatten)]
-        output: Output,
-    },
+    /// The same as `leasehold merge`
+    Merge(MergeArgs),
 }
 
 /// Options for the output.
 #[derive(clap::Args, Debug)]
-struct Output {
+pub(crate) struct Output {
     /// Save the first seed that violated each property in DIR, reduced to what causes the violation.
     /// Without this option, violations that must not occur are saved in reports/seeds, and the
     /// failures of a FILE in `counterexamples`
     #[arg(long, value_name = "DIR")]
-    save: Option<PathBuf>,
+    pub(crate) save: Option<PathBuf>,
     /// Also write the results to FILE as JUnit XML
     #[arg(long, value_name = "FILE")]
-    junit: Option<PathBuf>,
+    pub(crate) junit: Option<PathBuf>,
     /// Print JSON instead of tables
     #[arg(long)]
-    json: bool,
+    pub(crate) json: bool,
+}
+
+impl Output {
+    /// Where to save failing seeds, if anywhere. Without --save, a shard leaves that to the merge.
+    fn folder(&self, stamp: &Stamp, is_unexpected: bool) -> Option<&Path> {
+        let by_default = is_unexpected && stamp.shard.is_none();
+        self.save.as_deref().or(by_default.then_some(Path::new(DEFAULT_FOLDER)))
+    }
 }
 
 /// Runs the command.
 pub(crate) fn run(args: &SimArgs) -> Result<ExitStatus, Failure> {
-    let output = args.merge.as_ref().map_or(&args.output, |Merge::Merge { output, .. }| output);
-    ci::publishing("leasehold sim", output.junit.as_deref(), output.json, |tests| {
-        dispatch(args, tests)
-    })
+    if let Some(Merge::Merge(args)) = &args.merge {
+        return crate::merge::run(args);
+    }
+    let Output { junit, json, .. } = &args.output;
+    ci::publishing("leasehold sim", junit.as_deref(), *json, |tests| dispatch(args, tests))
 }
 
 fn dispatch(args: &SimArgs, tests: &mut Vec<TestCase>) -> Result<ExitStatus, Failure> {
-    let stop = stop_on_ctrl_c();
-    if let Some(Merge::Merge { files, output }) = &args.merge {
-        return print_and_save(&merge(files)?, output, &stop, tests);
-    }
+    let stop = stop_on_signal();
     if let Some(folder) = &args.output.save {
         check_writable(folder)?;
     }
@@ -119,88 +129,90 @@ fn dispatch(args: &SimArgs, tests: &mut Vec<TestCase>) -> Result<ExitStatus, Fai
         return file::run(args, path, &stop, tests);
     }
     let options = args.seed_options.options();
-    let (results, elapsed_ms) = simulate(args, &stop, |seeds, threads, progress| {
+    let results = simulate(args, &stop, |seeds, threads, progress| {
         campaign(seeds, &options, threads, &|results| progress(results.runs(), results.failed))
-    });
-    let results = Results { elapsed_ms, ..results };
-    finish(args, &stop, results.runs(), || print_and_save(&results, &args.output, &stop, tests))
+    })?;
+    print_and_save(&results, &args.output, &stop, tests)
 }
 
-/// Prints the results of a campaign, which may have been interrupted.
-fn finish(
-    args: &SimArgs,
-    stop: &AtomicBool,
-    runs: u64,
-    print: impl FnOnce() -> Result<ExitStatus, Failure>,
+/// Runs `leasehold merge` for results of simulations.
+pub(crate) fn merge(
+    kind: Kind,
+    args: &MergeArgs,
+    parts: &Parts,
+    tests: &mut Vec<TestCase>,
 ) -> Result<ExitStatus, Failure> {
-    let truncated = stop.load(Ordering::Relaxed);
-    let status = print()?;
-    if truncated && !args.output.json {
-        print_line(format!("TRUNCATED: stopped after {runs} seeds"));
+    let (stop, output, wanted) = (stop_on_signal(), &args.output, args.seeds.as_ref());
+    match kind {
+        Kind::SimFile => file::merge(args, parts, &stop, tests),
+        #[cfg(feature = "servers")]
+        Kind::SimClient => {
+            client::print_and_save(&results::sum(parts, wanted, results::read)?, output, &stop)
+        }
+        #[cfg(not(feature = "servers"))]
+        Kind::SimClient => Err(Failure::Argument(
+            "results of `sim --client` need a build with `--features servers`".to_owned(),
+        )),
+        Kind::Sim | Kind::Check => {
+            print_and_save(&results::sum(parts, wanted, results::read)?, output, &stop, tests)
+        }
     }
-    Ok(if truncated && status == ExitStatus::Success { ExitStatus::Truncated } else { status })
 }
 
 /// Is called with the number of seeds so far and how many of them failed. Returns whether to go on.
 type Progress<'a> = &'a (dyn Fn(u64, u64) -> bool + Sync);
 
 /// Calls `campaign` with the seeds and the number of threads. It ends when all seeds are done, the
-/// time is over, or `stop` is set. Also returns the duration in milliseconds.
-fn simulate<R>(
+/// time is over, or `stop` is set.
+fn simulate<S: Statistics>(
     args: &SimArgs,
     stop: &AtomicBool,
-    campaign: impl FnOnce(Range<u64>, usize, Progress<'_>) -> R,
-) -> (R, u64) {
+    campaign: impl FnOnce(Range<u64>, usize, Progress<'_>) -> Results<S>,
+) -> Result<Stamped<S>, Failure> {
     let last = if args.duration.is_some() { u64::MAX } else { 1_000 };
-    let seeds = args.seeds.as_ref().map_or(0..last, |seeds| seeds.0.clone());
+    let all = args.seeds.as_ref().map_or(0..last, |seeds| seeds.0.clone());
+    let seeds = match args.shard {
+        Some(_) if args.seeds.is_none() && args.duration.is_some() => {
+            let text = "--shard divides a range of seeds; with --for, also give --seeds A..B";
+            return Err(Failure::Argument(text.to_owned()));
+        }
+        Some(shard) => shard.seeds(&all)?,
+        None => all.clone(),
+    };
     let limit = args.duration.unwrap_or(Duration::MAX);
     let cores = || std::thread::available_parallelism().map_or(1, usize::from);
     let threads = args.threads.map_or_else(cores, usize::from);
     let template = "{elapsed}  {human_pos} seeds  {per_sec}  {msg}";
     let (bar, started) = (bar(seeds.end - seeds.start, template, args.output.json), now());
-    let results = campaign(seeds, threads, &|runs, failed| {
+    let mut results = campaign(seeds.clone(), threads, &|runs, failed| {
         bar.set_position(runs);
         bar.set_message(format!("{} failed", HumanCount(failed)));
         !stop.load(Ordering::Relaxed) && started.elapsed() < limit
     });
     bar.finish_and_clear();
-    (results, u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX))
-}
-
-/// Merges the results in these files, which may be given in any order.
-fn merge(files: &[PathBuf]) -> Result<Results, Failure> {
-    let read = |path: &PathBuf| {
-        read_json::<Results>(
-            path,
-            "results",
-            "merge takes the output of `leasehold sim --json` of this version, without a FILE; run its seeds again",
-        )
-    };
-    let mut all = files.iter().map(read).collect::<Result<Vec<_>, _>>()?;
-    all.sort_by_key(|results| results.seeds.start);
-    let mut all = all.into_iter();
-    let first = all
-        .next()
-        .ok_or_else(|| Failure::Argument("no files to merge; name at least one".to_owned()))?;
-    Ok(all.try_fold(first, |sum, next| sum.merge(&next))?)
+    results.elapsed_ms = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX);
+    // Other campaigns may end with --for, but a shard and a user's lock need all their seeds.
+    let needs_all = args.shard.is_some() || !args.file.is_empty() && args.seeds.is_some();
+    let truncated = results.seeds != seeds && (needs_all || stop.load(Ordering::Relaxed));
+    Ok(Stamped::new(Stamp::new(args.shard, format!("seeds {all:?}"), truncated), results))
 }
 
 /// Prints the results and saves failing seeds.
 fn print_and_save(
-    results: &Results,
+    stamped: &Stamped<Stats>,
     output: &Output,
     stop: &AtomicBool,
     tests: &mut Vec<TestCase>,
 ) -> Result<ExitStatus, Failure> {
+    let results = &stamped.results;
     tests.extend(report::failures(results));
-    report::report(results).print(output.json)?;
-    let unexpected = results.failed > 0 && must_hold(&results.options);
-    let folder = output.save.as_deref().or_else(|| unexpected.then_some(Path::new(DEFAULT_FOLDER)));
-    if let Some(folder) = folder {
-        save(results, folder, output.json, stop)?;
+    report::report(stamped).print(output.json)?;
+    if let Some(folder) =
+        output.folder(&stamped.stamp, results.failed > 0 && must_hold(&results.options))
+    {
+        save(stamped, folder, output.json, stop)?;
     }
-    let as_expected = results.failed == 0 && results.not_covered().is_empty();
-    Ok(if as_expected { ExitStatus::Success } else { ExitStatus::Failed })
+    Ok(stamped.status())
 }
 
 /// Whether every property must hold under these options.
@@ -211,12 +223,20 @@ fn must_hold(options: &Options) -> bool {
 
 /// Writes the first seed that violated each property as a trace file, to a folder named after the
 /// options. Once `stop` is set, the remaining traces are written without being shrunk.
-fn save(results: &Results, folder: &Path, silent: bool, stop: &AtomicBool) -> Result<(), Failure> {
+fn save(
+    stamped: &Stamped<Stats>,
+    folder: &Path,
+    silent: bool,
+    stop: &AtomicBool,
+) -> Result<(), Failure> {
+    let results = &stamped.results;
     let folder = folder.join(folder_name(&results.options));
     for (property, count) in results.stats.broken.iter() {
         let path = folder.join(file_name(count.first_seed, property));
-        let trace = record_breaking(count.first_seed, &results.options, property)
-            .ok_or_else(|| Failure::NotReproduced { path: path.clone() })?;
+        let Some(trace) = record_breaking(count.first_seed, &results.options, property) else {
+            stamped.not_reproduced(path)?;
+            continue;
+        };
         let shrunk = shrink(&trace, &mut |_| !stop.load(Ordering::Relaxed))
             .map_err(|error| Failure::Shrink { path: path.clone(), error })?;
         write(&path, &shrunk.trace.to_string())?;

@@ -8,23 +8,22 @@ use leasehold_world::{Property, counted};
 use serde::Serialize;
 
 use super::args::command_line;
+use super::results::Stamped;
 use crate::ci::{TestCase, TestResult};
 use crate::report::{Level, Report};
 
-pub(super) fn report(results: &Results) -> Report<&Results> {
-    let Results { options, seeds, failed, digest, stats, .. } = results;
+pub(super) fn report(stamped: &Stamped<Stats>) -> Report<&Stamped<Stats>> {
+    let results = &stamped.results;
+    let Results { options, seeds, failed, stats, .. } = results;
     let arguments = command_line(options);
     let options = if arguments.is_empty() { String::new() } else { format!(" with{arguments}") };
-    let mut report = Report::new(results);
+    let mut report = Report::new(stamped);
     report.heading(1, format!("Seeds {}..{}{options}", seeds.start, seeds.end));
     statistics(&mut report, stats);
     report.text(speed(results));
-    report.text(format!("Digest of all runs: {digest:016x}"));
-    for what in results.not_covered() {
-        report.finding(Level::Error, format!("NOT COVERED: {what}"), "");
-    }
+    stamped.add_to(&mut report);
     if *failed == 0 {
-        report.finding(Level::Ok, "no property was violated", "");
+        report.finding(stamped.level_of_success(), "no property was violated", "");
     } else {
         let text = format!("{failed} of {} violated a property", counted(results.runs(), "seed"));
         report.finding(Level::Error, text, "replay one of them:");

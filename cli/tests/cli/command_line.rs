@@ -262,7 +262,7 @@ fn a_mutant_is_reported_with_the_case_and_the_violated_property() {
 #[test]
 fn a_stopped_search_is_marked_as_truncated() {
     let folder = tempfile::tempdir().unwrap();
-    let two = ["check", "--lifecycle", "joined", "--clients", "2", "--timeout", "1s"];
+    let two = ["check", "--scope", "combined", "--timeout", "1s"];
     let memory = ["check", "--scope", "reset", "--memory", "0"];
     for arguments in [&two[..], &memory, &["check", "--sweep", "drift", "--timeout", "1s"]] {
         let ended = leasehold(folder.path(), arguments);

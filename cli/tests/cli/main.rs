@@ -38,6 +38,7 @@ mod released_json;
 mod run;
 mod run_jobs;
 mod run_options;
+mod shards;
 mod shrink;
 mod simulator_within_model;
 mod soak;

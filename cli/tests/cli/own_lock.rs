@@ -108,7 +108,7 @@ fn the_bug_fails_and_replays_and_the_fix_passes() {
         let line = format!(r#"{name} "it's \$mine.toml""#);
         assert!(folder.replay_after(&line).contains("no stray message"));
         folder.write("it's $mine.toml", fix());
-        folder.expect(&line, 0, "2 known limits");
+        folder.expect(&line, 0, "known limits of the library");
     }
 }
 
@@ -175,7 +175,10 @@ fn the_simulation_does_not_depend_on_threads() {
 fn the_file_denies_and_allows_and_harmless_steps_are_hidden() {
     let folder = Folder::with("deny.toml", fix() + "[properties]\ndeny = ['no-orphan']");
     folder.expect("check deny.toml", 1, "error: denied by the file: a late SET");
-    folder.write("allow.toml", fix() + "[properties]\nallow = ['no orphan', 'true cause']");
+    folder.write(
+        "allow.toml",
+        fix() + "[properties]\nallow = ['no orphan', 'true cause', 'continuity']",
+    );
     let output = folder.run("check allow.toml", 0);
     assert!(!output.contains("warning") && !output.contains("order at the node"), "{output}");
     folder.expect("check allow.toml --verbose", 0, "harmless by itself: a renewal ran at a node");
@@ -337,4 +340,31 @@ fn a_renewer_of_ones_own_is_not_taken_for_that_of_the_library() {
     folder.expect("sim lock.toml", 1, "[validity is backed]");
     folder.write("lock.toml", "library = 'node-redlock'\nttl = '400ms'");
     folder.expect("check lock.toml", 2, "is below the 600ms");
+}
+
+#[test]
+fn a_broken_obligation_is_confirmed_with_real_clients_or_marked_as_possible() {
+    let check = |settings: &str| {
+        let text =
+            format!(r#"{{"rivals": true, "ttl": 3, "roles": [{{"starts": 1}}], {settings}}}"#);
+        let folder = Folder::with("mine.json", text);
+        let findings = folder.json("check mine.json", 1)["files"][0]["findings"].clone();
+        for finding in findings.as_array().unwrap() {
+            let trace = finding["trace_file"].as_str().unwrap();
+            folder.run(&format!("replay {trace} --svg picture.svg"), 1);
+            folder.run(&format!("shrink {trace}"), 0);
+        }
+        let describe = |it: &Value| format!("{} {}", it["property"], it["possible_only"]);
+        findings.as_array().unwrap().iter().map(describe).collect::<Vec<_>>().join(", ")
+    };
+    let amnesia = r#""faults": {"crashes_losing": 1}"#;
+    assert_eq!(check(amnesia), r#""window exclusion" false, "validity is backed" false"#);
+    // Only a client with a longer TTL would be harmed, and there is none.
+    let short_guard = format!(r#"{amnesia}, "max_ttl": 5, "mutant": "guard-own-ttl""#);
+    assert_eq!(check(&short_guard), r#""closed nodes stay empty" true"#);
+    let careless = check(r#""nodes": 3, "mutant": "foreign-is-granted""#);
+    assert!(
+        careless.starts_with(r#""window exclusion" false"#) && !careless.contains("true"),
+        "{careless}"
+    );
 }

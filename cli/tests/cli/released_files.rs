@@ -132,6 +132,13 @@ fn expected_verdicts_are_compared() {
     assert_eq!(files.run(CHECK_EXPECTED).code, 1);
 }
 
+/// The file has every search of that release. Some are now in other scopes, and others are new.
+#[test]
+fn all_expected_verdicts_of_the_release_are_met() {
+    let (code, result) = Files::new().json("check --expected all-expected.json");
+    assert_eq!((code, &result["mismatches"]), (0, &json!([])));
+}
+
 #[cfg(feature = "servers")]
 #[test]
 fn a_plan_with_every_field_and_fault_is_replayed() {
@@ -141,11 +148,10 @@ fn a_plan_with_every_field_and_fault_is_replayed() {
     assert_read(&files.read("plan.json").parse().unwrap(), &replayed["plan"]);
 }
 
-/// No command reads them, but the crate that writes them does.
 #[cfg(feature = "servers")]
 #[test]
 fn results_of_the_complete_client_are_read() {
-    let text = Files::new().read("client-results.json");
-    let results: leasehold_client_sim::Results = serde_json::from_str(&text).unwrap();
-    assert_read(&text.parse().unwrap(), &json!(results));
+    let files = Files::new();
+    let (_, merged) = files.json("merge client-results.json");
+    assert_read(&files.read("client-results.json").parse().unwrap(), &merged);
 }

@@ -109,6 +109,15 @@ pub struct Search {
     pub settings: Settings,
 }
 
+impl Search {
+    /// The same search for one client alone, which has far fewer states if the lock is broken.
+    #[must_use]
+    pub fn without_rivals(self) -> Search {
+        let name = self.name.replace("any number of clients", "1 client").replace("each ", "");
+        Search { name, settings: Settings { rivals: false, ..self.settings } }
+    }
+}
+
 impl Description {
     /// The exact settings with all faults.
     pub fn with_faults(&self) -> Settings {
@@ -133,30 +142,28 @@ impl Description {
             1 => "1 node".to_owned(),
             nodes => format!("{nodes} nodes"),
         };
-        let sizes = [
-            (
-                format!("2 clients on 1 node{}", renewed(", one renews twice")),
-                1,
-                vec![holder(2), holder(0)],
-            ),
-            (
-                format!("1 client on {all_nodes}{}", renewed(", renews once")),
-                base.nodes,
-                vec![holder(1)],
-            ),
-        ];
+        let pair = Settings { nodes: 1, roles: vec![holder(2), holder(0)], ..base.clone() };
+        let single = Settings { roles: vec![holder(1)], ..base.clone() };
+        let mut faults: Vec<_> = self.faults.iter().copied().map(Some).collect();
+        faults.extend(self.faults.is_empty().then_some(None));
         let mut searches = Vec::new();
-        for (name, nodes, roles) in sizes {
-            let settings = Settings { nodes, roles, ..base.clone() };
-            if self.faults.is_empty() {
-                searches.push(Search { name, settings });
-                continue;
-            }
-            for fault in &self.faults {
-                let mut settings = settings.clone();
-                fault.add_to(&mut settings);
-                searches.push(Search { name: format!("{name}, 1 {}", fault.name()), settings });
-            }
+        for (mut settings, fault) in
+            [pair, single].iter().flat_map(|it| faults.iter().map(|fault| (it.clone(), fault)))
+        {
+            fault.iter().for_each(|fault| fault.add_to(&mut settings));
+            settings.rivals = settings.roles.len() == 1;
+            let mut name = if settings.rivals {
+                format!("any number of clients on {all_nodes}{}", renewed(", each renews once"))
+            } else {
+                format!("2 clients on 1 node{}", renewed(", one renews twice"))
+            };
+            name.extend(fault.map(|fault| format!(", 1 {}", fault.name())));
+            let search = Search { name, settings };
+            searches.push(if *fault == Some(Fault::Failover) {
+                search.without_rivals()
+            } else {
+                search
+            });
         }
         searches
     }

@@ -246,8 +246,10 @@ fn policy(table: &Field<'_>, preset: &Preset) -> Result<Policy> {
     table.has_only(&["deny", "allow"])?;
     // These two say that the model is wrong, so no verdict would mean anything.
     let of_model = [Property::RoomForMessages, Property::Contract];
-    let known: Vec<Property> =
-        Property::ALL.into_iter().filter(|it| !of_model.contains(it)).collect();
+    let known: Vec<Property> = Property::ALL
+        .into_iter()
+        .filter(|it| !of_model.contains(it) && it.for_real_clients() == *it)
+        .collect();
     let denied = table.get("deny").list(&known, Property::name)?.unwrap_or_default();
     let allowed = table.get("allow").list(&known, Property::name)?.unwrap_or_default();
     if let Some(both) = allowed.iter().find(|property| denied.contains(property)) {

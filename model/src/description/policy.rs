@@ -56,6 +56,7 @@ pub struct Policy {
 impl Policy {
     /// What causes this violation of `property`.
     pub fn origin(&self, property: Property, trace: Option<&Trace>) -> Origin {
+        let property = property.for_real_clients();
         if self.limits.contains(&property) {
             Origin::Library
         } else if self.hides_steps && INTERMEDIATE_STEPS.contains(&property) {
@@ -69,6 +70,7 @@ impl Policy {
 
     /// What a violation of `property` means.
     pub fn severity(&self, property: Property) -> Severity {
+        let property = property.for_real_clients();
         match self.origin(property, None) {
             _ if self.denied.contains(&property) => Severity::Error,
             _ if self.allowed.contains(&property) => Severity::Allowed,

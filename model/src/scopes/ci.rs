@@ -1,17 +1,41 @@
-//! The scope `ci`: every fault, each in a search of its own. Some cases leave out the protection
-//! against the fault, to show that it is needed.
+//! The scope `ci`: larger constants for the cases of `quick`, the other faults, and every pair of faults.
+//! Some cases leave out the protection against a fault, to show that it is needed.
 
-use leasehold_protocol::Transport;
+use leasehold_protocol::{Extend, Transport};
 use leasehold_world::{Faults, Role, Settings};
 
-use super::{Case, Group, contended, contender, default_settings, holder, joined_case};
+use super::{
+    ANY_NUMBER, Case, Group, case, contended, contender, default_settings, every_lifecycle,
+    fencing_case, holder, is_joined, pairs, quick, with_rivals,
+};
 
 pub(super) fn cases() -> Vec<Case> {
-    [slips(), restart(), reset(), pause(), pooled(), repair(), library(), renewal()].concat()
+    let mut cases = lifecycles();
+    cases.extend(
+        [slips(), restart(), pause(), pooled(), repair(), library(), renewal(), failover()]
+            .concat(),
+    );
+    cases.push(fencing_case("three nodes", 0, false));
+    cases.extend(pairs::pairs());
+    cases
 }
 
-/// Two clients that only acquire, with a short timeout, so that answers and expiries coincide.
-fn with_short_timeout(roles: [Role; 2]) -> Settings {
+/// What `quick` has with fewer nodes, or with rivals in place of a real second client.
+fn lifecycles() -> Vec<Case> {
+    let alone = every_lifecycle().filter(quick::is_large).map(|it| case(Group::Hazards, "", it));
+    let two =
+        every_lifecycle().filter(is_joined).map(|it| case(Group::Exclusion, "", contended(it)));
+    let is_plain =
+        |it: &Settings| it.extend == Extend::Touch.name() && it.transport == Transport::Fifo.name();
+    let others = every_lifecycle().filter(|it| !is_joined(it) && is_plain(it));
+    let many = others
+        .map(|it| case(Group::Exclusion, ANY_NUMBER, with_rivals(quick::with_short_renewals(it))));
+    let healing = case(Group::Faults, "holder dies, then all heals", quick::healing());
+    alone.chain(two).chain(many).chain([healing]).collect()
+}
+
+/// Two clients with a short timeout, so that answers and expiries coincide.
+pub(super) fn with_short_timeout(roles: [Role; 2]) -> Settings {
     Settings { node_timeout: 1, roles: roles.to_vec(), ..contended(default_settings()) }
 }
 
@@ -21,135 +45,90 @@ fn beyond_assumptions(case: Case) -> Case {
 
 /// One node's clock and one client's clock may each be a tick off, which a drift allowance of two
 /// ticks just covers.
+pub(super) fn drifting(drift_floor: i64, roles: [Role; 2]) -> Settings {
+    let faults = Faults { node_slips: 1, client_slips: 1, ..Faults::default() };
+    Settings { ttl: 4, drift_floor, faults, ..with_short_timeout(roles) }
+}
+
 fn slips() -> Vec<Case> {
-    let drift = |drift_floor: i64, roles: [Role; 2]| Settings {
-        ttl: 4,
-        drift_floor,
-        faults: Faults { node_slips: 1, client_slips: 1, ..Faults::default() },
-        ..with_short_timeout(roles)
-    };
-    let group = Group::Slips;
-    vec![
-        joined_case(group, "drift allowed for", drift(2, [holder(1), contender()])),
-        beyond_assumptions(joined_case(
-            group,
-            "beyond the allowance",
-            drift(1, [contender(), contender()]),
-        )),
-    ]
+    let settings = drifting(1, [contender(); 2]);
+    vec![beyond_assumptions(case(Group::Slips, "beyond the allowance", settings))]
+}
+
+/// Two clients with a TTL of 2 ticks, and a server that restarts without its data.
+pub(super) fn restarting() -> Settings {
+    let faults = Faults { crashes_losing: 1, ..Faults::default() };
+    Settings { ttl: 2, faults, ..with_short_timeout([contender(); 2]) }
 }
 
 fn restart() -> Vec<Case> {
-    let dies = Faults { crashes_losing: 1, ..Faults::default() };
-    let plain = |settings: Settings| Settings { faults: dies, ..settings };
-    let with_ttl = |ttl| Role { ttl: Some(ttl), ..contender() };
-    let two_ttls =
-        plain(Settings { max_ttl: Some(3), ..with_short_timeout([with_ttl(3), with_ttl(2)]) });
-    let alike = plain(Settings { ttl: 2, ..with_short_timeout([contender(), contender()]) });
-    let group = Group::Restart;
-    let keeping = Faults { crashes_keeping: 1, ..Faults::default() };
+    // Together, these two cover any mix of clients with either TTL.
+    let guarded = |ttl| {
+        let settings = Settings { ttl, max_ttl: Some(3), roles: vec![holder(1)], ..restarting() };
+        case(Group::Restart, format!("guard, TTL {ttl} of 3, {ANY_NUMBER}"), with_rivals(settings))
+    };
+    let unguarded = Settings { nodes: 1, ..restarting() };
     vec![
-        joined_case(group, "guard, TTLs 3 and 2", two_ttls),
-        joined_case(group, "down for a TTL", Settings { restart_delay: 2, ..alike.clone() }),
-        joined_case(group, "data kept", Settings { faults: keeping, ..alike.clone() }),
-        beyond_assumptions(joined_case(group, "neither, one node", Settings { nodes: 1, ..alike })),
+        guarded(3),
+        guarded(2),
+        beyond_assumptions(case(Group::Restart, "neither, one node", unguarded)),
     ]
 }
 
-fn reset() -> Vec<Case> {
-    let settings = Settings {
-        roles: vec![Role { starts: 2, ..holder(2) }],
-        ..with_short_timeout([holder(1); 2])
-    };
-    let faults = Faults { resets: 1, cancels: 1, ..Faults::default() };
-    vec![joined_case(
-        Group::Reset,
-        "2 renewals, 2 leases, cancelled",
-        Settings { faults, ..settings },
-    )]
+/// One client that may renew twice, with these faults.
+fn renewing(faults: Faults) -> Settings {
+    Settings { roles: vec![holder(2)], faults, ..default_settings() }
 }
 
 fn pause() -> Vec<Case> {
-    let faults = Faults { pauses: 1, ..Faults::default() };
-    let renewing = Settings { roles: vec![holder(2)], faults, ..default_settings() };
-    let two = Settings { roles: vec![contender(); 2], faults, ..contended(default_settings()) };
-    vec![
-        joined_case(Group::Pause, "one client, 2 renewals", renewing),
-        joined_case(Group::Pause, "two clients", two),
-    ]
+    let settings = renewing(Faults { pauses: 1, ..Faults::default() });
+    vec![case(Group::Pause, "one client, 2 renewals", settings)]
 }
 
 fn pooled() -> Vec<Case> {
-    let pooled = Transport::Pooled.name().to_owned();
-    let two = Settings {
-        transport: pooled.clone(),
-        roles: vec![holder(2), contender()],
-        ..contended(default_settings())
-    };
-    let faults = Faults { cancels: 1, ..Faults::default() };
-    let one = Settings { transport: pooled, roles: vec![holder(2)], faults, ..default_settings() };
-    vec![
-        joined_case(Group::Pooled, "two clients, 2 renewals", two),
-        joined_case(Group::Pooled, "one client, 2 renewals, cancelled", one),
-    ]
+    let transport = Transport::Pooled.name().to_owned();
+    let settings = Settings { transport, ..renewing(Faults { cancels: 1, ..Faults::default() }) };
+    vec![case(Group::Pooled, "one client, 2 renewals, cancelled", settings)]
 }
 
 fn repair() -> Vec<Case> {
     let faults = Faults { crashes_losing: 1, ..Faults::default() };
-    let one = Settings {
-        faults,
-        repair: true,
-        max_ttl: Some(6),
-        roles: vec![holder(2)],
-        ..default_settings()
-    };
-    // A node whose clock is ahead drops the key early, and the renewal sets it again.
-    let two = Settings {
-        faults: Faults { node_slips: 1, ..Faults::default() },
-        drift_floor: 1,
-        repair: true,
-        roles: vec![holder(2), contender()],
-        ..contended(default_settings())
-    };
-    vec![
-        joined_case(Group::Repair, "guard, 2 renewals", one),
-        joined_case(Group::Repair, "two clients, a node slips", two),
-    ]
+    let settings = Settings { repair: true, max_ttl: Some(6), ..renewing(faults) };
+    vec![case(Group::Repair, "guard, 2 renewals", settings)]
 }
 
 fn library() -> Vec<Case> {
-    let two = Settings { roles: vec![holder(2)], ..default_settings() };
-    let scripts = Faults { script_losses: 1, ..Faults::default() };
-    let resends = Faults { resends: 1, ..Faults::default() };
-    let refuses = Faults { refusals: 1, resets: 1, ..Faults::default() };
-    let short =
-        Settings { ttl: 3, renew_every: 1, node_timeout: 1, release_within: 1, ..two.clone() };
+    let refusing = renewing(Faults { refusals: 1, resets: 1, ..Faults::default() });
+    let short = Settings { ttl: 3, renew_every: 1, node_timeout: 1, release_within: 1, ..refusing };
+    let scripts = renewing(Faults { script_losses: 1, ..Faults::default() });
+    let resends =
+        Settings { faults: Faults { resends: 1, ..Faults::default() }, ..default_settings() };
     vec![
-        joined_case(
-            Group::Library,
-            "a command refused, a reset",
-            Settings { faults: refuses, ..short },
-        ),
-        joined_case(
-            Group::Library,
-            "scripts lost, 2 renewals",
-            Settings { faults: scripts, ..two },
-        ),
-        beyond_assumptions(joined_case(
-            Group::Library,
-            "sends again",
-            Settings { faults: resends, ..default_settings() },
-        )),
+        case(Group::Library, "a command refused, a reset", short),
+        case(Group::Library, "scripts lost, 2 renewals", scripts),
+        beyond_assumptions(case(Group::Library, "sends again", resends)),
     ]
 }
 
 /// The renewal schedule is irrelevant to safety: here renewals may start whenever the lease is
 /// held.
 fn renewal() -> Vec<Case> {
-    let one = Settings { renews_any_time: true, roles: vec![holder(2)], ..default_settings() };
-    let two = Settings { renews_any_time: true, ..contended(default_settings()) };
+    let one = Settings { renews_any_time: true, ..renewing(Faults::default()) };
+    let many = with_rivals(Settings { roles: vec![holder(u8::MAX)], ..contended(one.clone()) });
     vec![
-        joined_case(Group::Renewal, "one client, 2 renewals", one),
-        joined_case(Group::Renewal, "two clients", two),
+        case(Group::Renewal, "one client, 2 renewals", one),
+        case(Group::Renewal, ANY_NUMBER, many),
     ]
+}
+
+/// The sweep `topologies` has more deployments, but checks only exclusion.
+fn failover() -> Vec<Case> {
+    let settings = Settings {
+        nodes: 1,
+        replicas: 1,
+        confirmations: 1,
+        faults: Faults { failovers: 1, ..Faults::default() },
+        ..contended(default_settings())
+    };
+    vec![beyond_assumptions(case(Group::Failover, "two clients, one node", settings))]
 }

@@ -1,11 +1,13 @@
 //! The named scopes of `leasehold check`.
 //!
 //! - `quick`: the table of lifecycles, fast enough to run during development;
-//! - `ci`: every fault, each in a search of its own;
-//! - `nightly`: pairs of faults, more nodes and more clients, as far as time and memory allow.
+//! - `ci`: larger constants, the other faults, and every pair of faults against any number of clients;
+//! - `nightly`: six faults at once, more nodes, and real clients in place of the abstract rivals.
 //!
-//! A scope consists of groups, and each group can also be checked by its own name. A single search
-//! with all faults is not feasible, because each fault multiplies the number of states.
+//! A scope consists of groups, and each group can also be checked by its own name.
+//!
+//! Users store expected verdicts under the names of cases. So a case keeps its name and its constants,
+//! even if it moves to another scope.
 
 use leasehold_protocol::{Extend, Mutant, Span, Transport};
 use leasehold_world::{Lifecycle, Role, Scope, ScopeError, Settings};
@@ -13,10 +15,10 @@ use leasehold_world::{Lifecycle, Role, Scope, ScopeError, Settings};
 mod ci;
 pub mod mutants;
 mod nightly;
+mod pairs;
 mod quick;
 mod small;
 
-pub use nightly::pairs;
 pub use small::{Small, small};
 
 /// A case of the verdict table.
@@ -37,6 +39,20 @@ pub struct Case {
     /// Whether the case violates an assumption of the properties, to show that the assumption is
     /// needed.
     pub beyond: bool,
+    /// The model to search.
+    pub model: ModelKind,
+}
+
+/// The model of a case.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ModelKind {
+    /// The world, with all its properties.
+    Leases,
+    /// That of [`fencing`](crate::fencing).
+    Fencing {
+        /// Whether a count can overtake its `SET`.
+        is_unordered: bool,
+    },
 }
 
 /// A group of cases, printed as one table.
@@ -66,8 +82,14 @@ pub enum Group {
     Library,
     /// Renewals at any moment instead of on schedule.
     Renewal,
+    /// A replica takes over.
+    Failover,
+    /// Fencing tokens.
+    Fencing,
     /// Two faults in one search.
     Pairs,
+    /// Six faults in one search.
+    Combined,
     /// More nodes, more clients.
     Sizes,
     /// Settings from a file. In no named scope.
@@ -76,7 +98,7 @@ pub enum Group {
 
 impl Group {
     /// All groups, in the order of the tables.
-    pub const ALL: [Group; 13] = [
+    pub const ALL: [Group; 16] = [
         Group::Hazards,
         Group::Exclusion,
         Group::Faults,
@@ -88,7 +110,10 @@ impl Group {
         Group::Repair,
         Group::Library,
         Group::Renewal,
+        Group::Failover,
+        Group::Fencing,
         Group::Pairs,
+        Group::Combined,
         Group::Sizes,
     ];
 
@@ -106,7 +131,10 @@ impl Group {
             Group::Repair => "repair",
             Group::Library => "library",
             Group::Renewal => "renewal",
+            Group::Failover => "failover",
+            Group::Fencing => "fencing",
             Group::Pairs => "pairs",
+            Group::Combined => "combined",
             Group::Sizes => "sizes",
             Group::File => "file",
         }
@@ -116,7 +144,7 @@ impl Group {
     pub fn title(self) -> &'static str {
         match self {
             Group::Hazards => "One client: one lease, one renewal, a stop at any moment",
-            Group::Exclusion => "Two clients: one renews and stops, the other acquires",
+            Group::Exclusion => "Clients that compete for the lock",
             Group::Faults => "Faults that the cases above do not cover",
             Group::Slips => "Clocks that slip by single ticks, with loss and late execution",
             Group::Restart => "A server crashes and loses its data",
@@ -130,7 +158,10 @@ impl Group {
                 "A server refuses a command or loses its script cache; a client library resends a command"
             }
             Group::Renewal => "Renewals start at any moment while the lease is held",
-            Group::Pairs => "Two faults in one search",
+            Group::Failover => "A replica takes over, and clients wait for it",
+            Group::Fencing => "A later holder gets a greater fencing token",
+            Group::Pairs => "Every pair of faults, with any number of clients",
+            Group::Combined => "Six faults at once, with any number of clients",
             Group::Sizes => "More nodes and more clients",
             Group::File => "Settings from a file",
         }
@@ -148,9 +179,9 @@ pub struct UnknownScope(String);
 pub enum ScopeName {
     /// The table of lifecycles.
     Quick,
-    /// Every fault, one at a time.
+    /// Larger constants, and every pair of faults.
     Ci,
-    /// Pairs of faults, and more nodes and clients.
+    /// Six faults at once, and more nodes and real clients.
     Nightly,
     /// One group.
     Only(Group),
@@ -184,19 +215,27 @@ impl std::fmt::Display for ScopeName {
 }
 
 impl ScopeName {
+    /// The cases of all scopes.
+    pub fn all_cases() -> Vec<Case> {
+        [quick::cases(), ci::cases(), nightly::cases()].concat()
+    }
+
     /// Returns the cases, with the overrides applied.
     pub fn cases(self, overrides: Overrides) -> Vec<Case> {
         let mut cases = match self {
             ScopeName::Quick => quick::cases(),
             ScopeName::Ci => ci::cases(),
             ScopeName::Nightly => nightly::cases(),
-            ScopeName::Only(_) => [quick::cases(), ci::cases(), nightly::cases()].concat(),
+            ScopeName::Only(_) => ScopeName::all_cases(),
         };
         if let ScopeName::Only(group) = self {
             cases.retain(|case| case.group == group);
         }
-        for settings in cases.iter_mut().map(|case| &mut case.settings) {
-            settings.nodes = overrides.nodes.unwrap_or(settings.nodes);
+        for Case { settings, model, .. } in &mut cases {
+            // The model of fencing tokens always has three nodes.
+            if *model == ModelKind::Leases {
+                settings.nodes = overrides.nodes.unwrap_or(settings.nodes);
+            }
             settings.ttl = overrides.ttl.unwrap_or(settings.ttl);
             if let Some(mutant) = overrides.mutant {
                 settings.mutant = Some(mutant.name().to_owned());
@@ -215,7 +254,25 @@ impl Case {
         let scope = Scope::new(settings.clone())?;
         let (extend, transport) = (scope.config.extend(), scope.config.transport());
         let (group, lifecycle) = (Group::File, scope.lifecycle);
-        Ok(Case { group, lifecycle, extend, transport, settings, note, beyond: false })
+        Ok(Case {
+            group,
+            lifecycle,
+            extend,
+            transport,
+            settings,
+            note,
+            beyond: false,
+            model: ModelKind::Leases,
+        })
+    }
+
+    /// The row of a table for a stored verdict with this [`name`](Self::name).
+    pub fn named(name: &str, settings: Settings) -> Option<Case> {
+        let mut parts = name.splitn(5, '/');
+        let group = parts.next()?;
+        let group = Group::ALL.into_iter().find(|it| it.name() == group)?;
+        let note = parts.nth(3).unwrap_or_default().to_owned();
+        Some(Case { group, ..Case::from_file(settings, note).ok()? })
     }
 
     /// The name of the case in `cli/expected.json`, for example `hazards/joined/touch/fifo`.
@@ -223,6 +280,12 @@ impl Case {
         let Case { group, lifecycle, extend, transport, .. } = self;
         let note = if self.note.is_empty() { String::new() } else { format!("/{}", self.note) };
         format!("{}/{lifecycle}/{extend}/{transport}{note}", group.name())
+    }
+
+    /// Whether `cli/expected.json` lists the case. In the others every property must hold, and only the
+    /// reports have their numbers of states.
+    pub fn has_expectation(&self) -> bool {
+        !matches!(self.group, Group::Pairs | Group::Combined | Group::Sizes | Group::File)
     }
 
     /// Whether the case checks the library's own protocol within its assumptions, so that every
@@ -293,17 +356,46 @@ fn contended(settings: Settings) -> Settings {
     }
 }
 
-/// A case of the lifecycle `joined`.
-fn joined_case(group: Group, note: impl Into<String>, settings: Settings) -> Case {
+/// The first client of `settings`, against any number of others like it.
+fn with_rivals(settings: Settings) -> Settings {
+    Settings { rivals: true, roles: settings.roles[..1].to_vec(), ..settings }
+}
+
+/// The note of a case with rivals.
+const ANY_NUMBER: &str = "any number of clients";
+
+/// A case with built-in settings.
+fn case(group: Group, note: impl Into<String>, settings: Settings) -> Case {
     let pooled = settings.transport == Transport::Pooled.name();
     let touches = settings.extend == Extend::Touch.name();
     Case {
         group,
-        lifecycle: Lifecycle::Joined,
+        lifecycle: settings.lifecycle.parse().unwrap_or(Lifecycle::Joined),
         extend: if touches { Extend::Touch } else { Extend::TouchOrSet },
         transport: if pooled { Transport::Pooled } else { Transport::Fifo },
         settings,
         note: note.into(),
         beyond: false,
+        model: ModelKind::Leases,
     }
+}
+
+/// A case of the model of fencing tokens.
+fn fencing_case(note: &str, losses: u8, is_unordered: bool) -> Case {
+    let settings = crate::fencing::settings(losses, is_unordered);
+    Case { model: ModelKind::Fencing { is_unordered }, ..case(Group::Fencing, note, settings) }
+}
+
+/// [`one_client`] with every lifecycle, extend operation and transport.
+fn every_lifecycle() -> impl Iterator<Item = Settings> {
+    Lifecycle::ALL.into_iter().flat_map(|lifecycle| {
+        [Extend::Touch, Extend::TouchOrSet].into_iter().flat_map(move |extend| {
+            [Transport::Fifo, Transport::Pooled]
+                .map(|transport| one_client(lifecycle, extend, transport))
+        })
+    })
+}
+
+fn is_joined(settings: &Settings) -> bool {
+    settings.lifecycle == Lifecycle::Joined.name()
 }

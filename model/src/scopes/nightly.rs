@@ -1,116 +1,84 @@
-//! The scope `nightly`: pairs of faults in one search, and more nodes and clients than in `ci`.
+//! The scope `nightly`: six faults at once, more nodes, and real clients where `ci` has rivals.
 
-use leasehold_protocol::{Extend, Transport};
-use leasehold_world::{Faults, Lifecycle, Role, Settings};
+use leasehold_protocol::Transport;
+use leasehold_world::{Faults, Role, Settings};
 
-use super::quick::two_clients;
-use super::{Case, Group, contended, contender, default_settings, holder, joined_case, one_client};
+use super::ci::{drifting, restarting, with_short_timeout};
+use super::{
+    ANY_NUMBER, Case, Group, case, contended, contender, default_settings, fencing_case, holder,
+    pairs, with_rivals,
+};
 
 pub(super) fn cases() -> Vec<Case> {
-    let mut cases: Vec<Case> = pairs().into_iter().filter_map(|pair| pair.case).collect();
+    let mut cases = real_clients();
+    cases.push(fencing_case("a node restarts without its data", 1, false));
+    cases.push(pairs::six_faults());
     cases.extend(sizes());
-    cases.extend(lifecycles());
     cases
 }
 
-/// The lifecycles of go-redsync with two clients and three nodes.
-fn lifecycles() -> impl Iterator<Item = Case> {
-    let broken = Lifecycle::ALL.into_iter().filter(|&lifecycle| lifecycle != Lifecycle::Joined);
-    broken.map(|lifecycle| {
-        let settings = one_client(lifecycle, Extend::Touch, Transport::Fifo);
-        let settings = Settings { nodes: 3, ..two_clients(lifecycle, settings) };
-        Case {
-            lifecycle,
-            ..joined_case(Group::Sizes, format!("two clients, {lifecycle}"), settings)
-        }
-    })
+fn real_clients() -> Vec<Case> {
+    let none = Faults::default();
+    let with_ttl = |ttl| Role { ttl: Some(ttl), ..contender() };
+    let roles = vec![with_ttl(3), with_ttl(2)];
+    let two_ttls = Settings { ttl: 3, max_ttl: Some(3), roles, ..restarting() };
+    let keeping = Settings { faults: Faults { crashes_keeping: 1, ..none }, ..restarting() };
+    let two = contended(default_settings());
+    let paused = Settings {
+        roles: vec![contender(); 2],
+        faults: Faults { pauses: 1, ..none },
+        ..two.clone()
+    };
+    let renewing = Settings { roles: vec![holder(2), contender()], ..two.clone() };
+    let pooled = Settings { transport: Transport::Pooled.name().to_owned(), ..renewing.clone() };
+    // A node whose clock is ahead drops the key early, and the renewal sets it again.
+    let repairing = Settings {
+        faults: Faults { node_slips: 1, ..none },
+        drift_floor: 1,
+        repair: true,
+        ..renewing
+    };
+    vec![
+        case(Group::Slips, "drift allowed for", drifting(2, [holder(1), contender()])),
+        case(Group::Restart, "guard, TTLs 3 and 2", two_ttls),
+        case(Group::Restart, "down for a TTL", Settings { restart_delay: 2, ..restarting() }),
+        case(Group::Restart, "data kept", keeping),
+        case(Group::Reset, "2 renewals, 2 leases, cancelled", resetting(1, 2)),
+        case(Group::Pause, "two clients", paused),
+        case(Group::Pooled, "two clients, 2 renewals", pooled),
+        case(Group::Repair, "two clients, a node slips", repairing),
+        case(Group::Renewal, "two clients", Settings { renews_any_time: true, ..two }),
+    ]
 }
 
-/// Adds a fault to a scope, together with the protection against it.
-type Change = fn(&mut Settings);
-
-const FAULTS: [(&str, Change); 7] = [
-    ("slip", |settings| {
-        settings.faults.node_slips = 1;
-        settings.drift_floor = 1;
-        settings.ttl += 1;
-    }),
-    ("restart", |settings| {
-        settings.faults.crashes_losing = 1;
-        settings.max_ttl = Some(settings.ttl + 1);
-    }),
-    ("reset", |settings| settings.faults.resets = 1),
-    ("pause", |settings| settings.faults.pauses = 1),
-    ("cancel", |settings| settings.faults.cancels = 1),
-    ("repair", |settings| {
-        settings.repair = true;
-        settings.roles[0].renewals = 2;
-    }),
-    ("pooled", |settings| settings.transport = Transport::Pooled.name().to_owned()),
-];
-
-/// A combination of two faults.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Pair {
-    /// The names of the faults, joined by `+`.
-    pub name: String,
-    /// The case that combines them; `None` if they exclude each other.
-    pub case: Option<Case>,
-}
-
-/// Returns every pair of faults.
-pub fn pairs() -> Vec<Pair> {
-    let mut pairs = Vec::new();
-    for (index, (first, change)) in FAULTS.into_iter().enumerate() {
-        for (second, other) in FAULTS.into_iter().skip(index + 1) {
-            let name = format!("{first}+{second}");
-            // A pool opens connections on demand, so the model has no connection failures there.
-            let possible = (first, second) != ("reset", "pooled");
-            let mut settings = contended(default_settings());
-            settings.ttl = 2;
-            settings.node_timeout = 1;
-            change(&mut settings);
-            other(&mut settings);
-            let case = possible.then(|| joined_case(Group::Pairs, name.clone(), settings));
-            pairs.push(Pair { name, case });
-        }
+/// One client with two renewals and a cancelled acquisition.
+fn resetting(resets: u8, starts: u8) -> Settings {
+    Settings {
+        roles: vec![Role { starts, ..holder(2) }],
+        faults: Faults { resets, cancels: 1, ..Faults::default() },
+        ..with_short_timeout([holder(1); 2])
     }
-    pairs
 }
 
 fn sizes() -> Vec<Case> {
-    let acquire = |nodes: u8, clients: usize, ttl| Settings {
+    let acquire = |nodes: u8, clients: usize| Settings {
         nodes,
-        ttl,
-        node_timeout: 1,
-        roles: vec![contender(); clients],
-        ..contended(default_settings())
-    };
-    let both = Settings { roles: vec![holder(1); 2], ..contended(default_settings()) };
-    let both_reset = Settings {
         ttl: 2,
-        node_timeout: 1,
-        faults: Faults { resets: 1, ..Faults::default() },
-        ..both.clone()
+        roles: vec![contender(); clients],
+        ..with_short_timeout([contender(); 2])
     };
-    let again = Role { starts: 2, ..holder(2) };
-    let faults = Faults { resets: 2, cancels: 1, ..Faults::default() };
-    let resets = Settings { roles: vec![again], faults, ..default_settings() };
-    let crash = Faults { crashes_losing: 1, ..Faults::default() };
-    let repair = Settings {
-        faults: crash,
-        repair: true,
-        max_ttl: Some(2),
-        roles: vec![Role { stops: false, ..holder(1) }, contender()],
-        ..acquire(3, 2, 2)
+    let many = |nodes: u8| {
+        let settings = Settings { roles: vec![holder(u8::MAX)], ..acquire(nodes, 1) };
+        case(Group::Sizes, format!("{nodes} nodes, {ANY_NUMBER}"), with_rivals(settings))
     };
+    let both = Settings { roles: vec![holder(1); 2], ..acquire(3, 2) };
     vec![
-        joined_case(Group::Sizes, "two clients, a node dies, guard, repair", repair),
-        joined_case(Group::Sizes, "both renew and stop", both),
-        joined_case(Group::Sizes, "both renew and stop, a reset", both_reset),
-        joined_case(Group::Sizes, "4 nodes", acquire(4, 2, 2)),
-        joined_case(Group::Sizes, "5 nodes", acquire(5, 2, 2)),
-        joined_case(Group::Sizes, "3 clients", acquire(3, 3, 2)),
-        joined_case(Group::Sizes, "2 resets, TTL 6", resets),
+        case(Group::Sizes, "both renew and stop, TTL 2", both),
+        case(Group::Sizes, "4 nodes", acquire(4, 2)),
+        case(Group::Sizes, "5 nodes", acquire(5, 2)),
+        case(Group::Sizes, "3 clients", acquire(3, 3)),
+        many(4),
+        many(5),
+        case(Group::Sizes, format!("2 resets, {ANY_NUMBER}"), with_rivals(resetting(2, 1))),
     ]
 }

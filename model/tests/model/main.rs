@@ -5,6 +5,7 @@ mod descriptions;
 mod failovers;
 mod fencing;
 mod reductions;
+mod rivals;
 mod slot_moves;
 mod sweeps;
 mod verdicts;

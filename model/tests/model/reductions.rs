@@ -107,6 +107,23 @@ fn reductions_keep_the_verdicts_of_every_mutant_and_fault() {
 }
 
 #[test]
+fn reductions_keep_the_verdicts_with_rivals() {
+    for lifecycle in [Lifecycle::Detached, Lifecycle::Joined] {
+        for transport in [Transport::Fifo, Transport::Pooled] {
+            let settings = Settings { rivals: true, ..small(lifecycle, Extend::Touch, transport) };
+            compare::<2, 1>(&settings);
+        }
+    }
+    for mutant in [None, Some(Mutant::GuardOwnTtl), Some(Mutant::ReleaseAnyValue)] {
+        let mut settings = small(Lifecycle::Joined, Extend::Touch, Transport::Fifo);
+        (settings.rivals, settings.ttl, settings.max_ttl) = (true, 2, Some(3));
+        settings.mutant = mutant.map(|mutant| mutant.name().to_owned());
+        settings.faults.crashes_losing = 1;
+        compare::<2, 1>(&settings);
+    }
+}
+
+#[test]
 fn reductions_keep_the_verdicts_of_planned_failovers() {
     for confirmations in [0, 1] {
         let mut settings = small(Lifecycle::Joined, Extend::Touch, Transport::Fifo);
@@ -262,6 +279,10 @@ fn swapped<I: Copy>(step: Step<I, 2, 2>) -> Step<I, 2, 2> {
             Step::Refuse { client: other(client), node: other(node), index }
         }
         Step::LoseScripts(node) => Step::LoseScripts(other(node)),
+        Step::LoadScripts(node) => Step::LoadScripts(other(node)),
+        Step::MeetRival { client, node, index } => {
+            Step::MeetRival { client: other(client), node: other(node), index }
+        }
         Step::Restart(node) => Step::Restart(other(node)),
         Step::Replicate(node) => Step::Replicate(other(node)),
         Step::Promote(node) => Step::Promote(other(node)),
@@ -325,7 +346,8 @@ proptest! {
         compare::<2, 1>(&Settings { nodes: 2, ..settings.clone() });
         compare::<1, 1>(&on_one_node(vec![Role { renewals: 2, ..holder }]));
         if description.faults.is_empty() {
-            compare::<1, 2>(&on_one_node(vec![holder, Role { starts: 1, ..Role::default() }]));
+            let roles = vec![holder, Role { starts: 1, ..Role::default() }];
+            compare::<1, 2>(&Settings { rivals: false, ..on_one_node(roles) });
         }
     }
 }

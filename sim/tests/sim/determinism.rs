@@ -38,29 +38,29 @@ fn the_digests_of_every_profile_are_fixed() {
 
 /// Only an intended change to the protocol, the world or the simulator may alter these.
 const DIGESTS: [(&str, u64, u64); 23] = [
-    ("calm", 0x9a02f11894a15e06, 0x8f989c6c224c1d38),
-    ("swarm", 0xd05a341586d8223a, 0x8c2cdaf832fe1834),
-    ("hostile", 0x351639bfee794d6d, 0xe3fae63a8fadc715),
-    ("drift", 0x758540488a78632d, 0x1ef9400f2723e371),
-    ("restart", 0x3c533a4f3847ae5a, 0x6818d35425a584cc),
-    ("repair", 0x9b639d4e93b1a152, 0x6818d35425a584cc),
-    ("contention", 0xb1dd9b4fdf12f2fd, 0x47f8fced6c2c9853),
-    ("delay", 0x045ef8689147b912, 0xdcbf51d920ad54c5),
-    ("loss", 0xa1c8066a50b1cea2, 0xd4c9311e8335832f),
-    ("partition", 0x8d01242b0a0a2750, 0x601d72513665c106),
-    ("reset", 0x46755e1c47787b6c, 0xe8bbe672eb7fb928),
-    ("crash", 0x838fcd47657ce027, 0x7a57c9298dc66c44),
-    ("amnesia", 0x25d4af512e35ce2a, 0xeda563a8c426a30b),
-    ("freeze", 0x8a77f4e630bffdf2, 0x29b1c6d551f03a34),
-    ("pause", 0xb06cda70a161c4b8, 0x2e00eda5a7adb1ef),
-    ("suspend", 0x24fe5e883f97f972, 0x04646e0ac01f73fd),
-    ("stall", 0x9a02f11894a15e06, 0xc5515b5b8d6befc2),
-    ("jump", 0x473cdf0d5915de73, 0x5bb0b9bfa0ebb7ef),
-    ("resend", 0xc1439df3d7bc2d0b, 0x71e85339a9dd8a04),
-    ("scripts", 0xb4f985eacaa2a8cb, 0x2c3375d3bdb025a5),
-    ("cancel", 0x3bbb7964c51cf7e3, 0x8f989c6c224c1d38),
-    ("overlap", 0x9a02f11894a15e06, 0x45c454ceabe48cea),
-    ("refusal", 0x98f9fd4fc372ca18, 0xe5f7e1aa5321a19e),
+    ("calm", 0xd65081333b37b2d8, 0xdde7d32a7af239d7),
+    ("swarm", 0xc8f74a4d6a178b8e, 0xdc9c0062e5f1f81f),
+    ("hostile", 0x54f5223d3fbd616c, 0x13a779b2fdb88095),
+    ("drift", 0x397dc4887b8c63c2, 0x46fcf67f7d3cc4bb),
+    ("restart", 0x3bf81c37eb64ecbf, 0x475a297f26d642b0),
+    ("repair", 0xce689769badbb6f6, 0x475a297f26d642b0),
+    ("contention", 0xec5ddfade48bd58b, 0xa92551a99054616d),
+    ("delay", 0x751aa7b4e04f8999, 0x750dcb4398042075),
+    ("loss", 0x5b1c70dea69b47fd, 0x5d06955053233ef7),
+    ("partition", 0x8096c26782182e4c, 0xe2ede15f9a6ad758),
+    ("reset", 0xb1ab3548b6988157, 0x699e308b71859f09),
+    ("crash", 0xd4c8e9b2a707bd53, 0x4b05872167e09163),
+    ("amnesia", 0x6e9456a8c687222d, 0x1f7c86b8bb5bcec9),
+    ("freeze", 0x8c5f001f90a6fdc8, 0x403ada39d6837811),
+    ("pause", 0x1dcc95bd0a37d31b, 0xaa9d176de5b0193b),
+    ("suspend", 0x3b9239981c4ca040, 0x396eb9dfef73f5a6),
+    ("stall", 0xd65081333b37b2d8, 0x17de78c4ab027a73),
+    ("jump", 0xc2faec92c5ff2fde, 0xb0e34d6ede365266),
+    ("resend", 0x3bfd642e142b0e17, 0x6776ebb1ca3d7349),
+    ("scripts", 0x8cfcf65483d0a2e0, 0x1e55fc4c65153d7b),
+    ("cancel", 0xccf5b29e32642c9d, 0xdde7d32a7af239d7),
+    ("overlap", 0xd65081333b37b2d8, 0x4f220b11f006f56c),
+    ("refusal", 0x623fb5b3135dcee6, 0xe268cf8631fae4f4),
 ];
 
 fn detached() -> Options {
@@ -98,10 +98,9 @@ fn merged_results_are_those_of_one_campaign() {
     });
     let merged = first.clone().merge(&second).and_then(|sum| sum.merge(&third));
     assert_eq!(merged, Ok(run(100..733, 1)));
-    for wrong in [&first, &third] {
-        let error = first.clone().merge(wrong).unwrap_err();
-        assert!(matches!(error, MergeError::NotAdjacent { .. }), "{error}");
-    }
+    assert!(matches!(first.clone().merge(&first), Err(MergeError::NotAdjacent { .. })));
+    let with_gap = first.clone().merge(&third).unwrap();
+    assert_eq!((with_gap.runs(), with_gap.seeds, with_gap.skipped), (632, 100..733, 1));
     let other = campaign(300..301, &Options::default(), 1, &|_| true);
     assert!(matches!(first.merge(&other), Err(MergeError::Different { .. })));
 }

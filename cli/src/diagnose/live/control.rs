@@ -10,7 +10,7 @@ use signal_hook::consts::{SIGINT, SIGSTOP, SIGTERM, SIGTSTP, SIGTTIN, SIGTTOU};
 use signal_hook::flag;
 
 use super::guard::POLL_INTERVAL;
-use crate::check::now;
+use crate::progress::now;
 
 /// Shared by the threads of all servers.
 pub(super) struct Control {

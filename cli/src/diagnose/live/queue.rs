@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use leasehold_history::Event;
 
 use super::guard::POLL_INTERVAL;
-use crate::check::now;
+use crate::progress::now;
 
 pub(super) const MAX_QUEUED_MIB: usize = 64;
 /// How long a message waits for earlier ones from a server that is silent.

@@ -9,8 +9,8 @@ use redis::{InfoDict, Value, cmd, from_redis_value};
 
 use super::LiveArgs;
 use super::guard::Guard;
-use crate::check::now;
 use crate::exit::Failure;
+use crate::progress::now;
 use crate::servers::connection::with_shell_remedy;
 use crate::servers::endpoints;
 

@@ -16,7 +16,7 @@ use super::queue::{Message, Sender};
 use super::reader::Reader;
 use super::recorder::MIN_STALL;
 use super::server::{CLIENT, INFO, Links, Sample, Server, describe};
-use crate::check::now;
+use crate::progress::now;
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// A server that is silent for longer counts as gone rather than stalled.

@@ -14,7 +14,7 @@ use serde::Serialize;
 use super::clock::{Clock, Sample, measure};
 use super::members::{self, Member};
 use super::server_info::{Role, ServerInfo, Settings};
-use crate::check::now;
+use crate::progress::now;
 use crate::servers::connection::with_option_names;
 
 #[derive(Clone, Copy, Debug)]

@@ -12,7 +12,7 @@ use super::print_error;
 use super::process::Job;
 use super::signals::{ENDING, Received, SUSPENDING, Signals};
 use super::suspend::suspend_for;
-use crate::check::now;
+use crate::progress::now;
 
 /// The time between SIGTERM and SIGKILL if the lock is already lost.
 const LOSS_GRACE: Duration = Duration::from_millis(100);

@@ -15,9 +15,9 @@ use leasehold_rig::replay::{Replayer, ServerReplay, breaks_a_script};
 use leasehold_world::{Property, Trace, counted};
 use serde::Serialize;
 
-use crate::check::stop_on_ctrl_c;
 use crate::duration::positive_duration;
 use crate::exit::{ExitStatus, Failure, check_writable, print_line, write};
+use crate::progress::stop_on_signal;
 use crate::report::{Level, Report};
 use crate::servers::connection::ConnectionArgs;
 
@@ -120,7 +120,7 @@ pub(crate) fn run(args: &ValidateArgs) -> Result<ExitStatus, Failure> {
                 .to_owned(),
         ));
     }
-    let stop = stop_on_ctrl_c();
+    let stop = stop_on_signal();
     if args.traces.is_empty() { run_suite(args, &stop) } else { replay(args, &stop) }
 }
 

@@ -12,8 +12,8 @@ use leasehold_world::Trace;
 use serde::Serialize;
 
 use super::{ValidateArgs, files};
-use crate::check::progress_bar;
 use crate::exit::Failure;
+use crate::progress::progress_bar;
 use crate::report::{Level, Report};
 use crate::servers::worker::{WorkerKind, worker_command};
 

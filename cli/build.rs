@@ -1,0 +1,47 @@
+//! Names this build by a digest of its sources, so that `merge` can tell builds apart.
+#![allow(clippy::print_stdout, reason = "a build script prints instructions to cargo")]
+
+use std::path::Path;
+use std::{fs, io};
+
+/// What results depend on. A package has no sibling crates; there, the lock file pins them.
+const SOURCES: [&str; 11] = [
+    "src",
+    "expected.json",
+    "Cargo.lock",
+    "../Cargo.lock",
+    "../client-sim/src",
+    "../model/lifecycles",
+    "../model/src",
+    "../proof/src",
+    "../sim/src",
+    "../src",
+    "../world/src",
+];
+
+fn main() -> io::Result<()> {
+    let mut digest = sha1_smol::Sha1::new();
+    for path in SOURCES.iter().map(Path::new).filter(|path| path.exists()) {
+        println!("cargo::rerun-if-changed={}", path.display());
+        add(path, &mut digest)?;
+    }
+    println!("cargo::rustc-env=LEASEHOLD_BUILD={}", &digest.digest().to_string()[..12]);
+    Ok(())
+}
+
+fn add(path: &Path, digest: &mut sha1_smol::Sha1) -> io::Result<()> {
+    if path.is_dir() {
+        let mut entries =
+            fs::read_dir(path)?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
+        entries.sort();
+        return entries.iter().try_for_each(|entry| add(entry, digest));
+    }
+    // Neither the files of editors nor the line ends of a checkout make another build.
+    if path
+        .extension()
+        .is_some_and(|it| ["rs", "toml", "json", "lock"].iter().any(|kind| it == *kind))
+    {
+        digest.update(fs::read_to_string(path)?.replace("\r\n", "\n").as_bytes());
+    }
+    Ok(())
+}

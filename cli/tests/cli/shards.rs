@@ -1,0 +1,195 @@
+//! `--shard` and `leasehold merge`.
+
+use std::thread;
+use std::time::Duration;
+
+use leasehold_tests::command::{Ended, command};
+use leasehold_tests::signal;
+use serde_json::{Value, json};
+
+use crate::released_files::Files;
+
+const CHECK: &str = "check --scope exclusion --lifecycle sleep";
+const LOCK: &str = "library = 'go-redsync'\nttl = '8s'\nrenew_every = '2s'\n";
+
+/// Runs the three shards of a command, and saves them as `1.json` to `3.json`.
+fn shards(line: &str) -> Files {
+    let files = Files::new();
+    files.write("lock.toml", LOCK);
+    for index in 1..=3 {
+        files.write(
+            &format!("{index}.json"),
+            files.run(&format!("{line} --shard {index}/3 --json")).stdout,
+        );
+    }
+    files
+}
+
+fn without_times((code, mut output): (i32, Value)) -> (i32, Value) {
+    output.as_object_mut().unwrap().remove("elapsed_ms");
+    for verdict in output.get_mut("verdicts").and_then(Value::as_array_mut).into_iter().flatten() {
+        verdict["seconds"].take();
+    }
+    (code, output)
+}
+
+fn assert_ends(files: &Files, line: &str, code: i32, words: &str) {
+    let ended = files.run(line);
+    let text = format!("{} {}", ended.stdout, ended.stderr);
+    assert_eq!(ended.code, code, "{line}: {text}");
+    assert!(
+        text.split_whitespace().collect::<Vec<_>>().join(" ").contains(words),
+        "{line}: {text}"
+    );
+}
+
+#[test]
+fn the_merge_of_all_shards_equals_a_single_run() {
+    for (line, code) in [
+        ("sim --seeds 7..1500", 0),
+        ("sim --lifecycle detached --seeds 0..100", 1),
+        ("sim --client --seeds 0..20", 0),
+        ("sim lock.toml", 1),
+        (CHECK, 0),
+    ] {
+        let files = shards(line);
+        let merged = without_times(files.json("merge 3.json 1.json 2.json"));
+        assert_eq!(merged, without_times(files.json(line)), "{line}");
+        assert_eq!(merged.0, code, "{line}");
+    }
+}
+
+#[test]
+fn a_missing_shard_is_named_and_does_not_pass() {
+    for line in ["sim", "sim --client --seeds 0..6", CHECK] {
+        let files = shards(line);
+        files.write("empty.json", "");
+        for (names, missing) in [
+            ("2.json 3.json", "shard 1/3 is missing"),
+            ("1.json empty.json 3.json", "shard 2/3 is missing"),
+            ("1.json 2.json nowhere.json", "shard 3/3 is missing"),
+            ("1.json", "shards 2/3 to 3/3 are missing"),
+        ] {
+            assert_ends(&files, &format!("merge {names}"), 3, missing);
+        }
+        assert_eq!(files.json("merge 1.json 3.json").1["missing"], json!(["shard 2/3 is missing"]));
+        assert_ends(
+            &files,
+            "merge 1.json 2.json 3.json nowhere.json",
+            4,
+            "cannot read nowhere.json",
+        );
+        assert_ends(&files, "merge empty.json", 2, "the file is empty");
+    }
+}
+
+#[test]
+fn a_violation_is_final_and_the_merge_saves_its_trace() {
+    let files = shards("check --scope hazards --lifecycle joined --mutant from-round-end");
+    assert!(!files.path().join("counterexamples").exists());
+    assert_ends(&files, "merge 1.json", 1, "\"validity is backed\" must hold");
+    let trace = "counterexamples/hazards-joined-touch-fifo-validity-is-backed.trace";
+    assert_ends(&files, &format!("replay {trace}"), 1, "validity is backed");
+    assert_ends(&files, "merge 1.json 2.json 3.json --write", 2, "needs a complete scope");
+}
+
+#[test]
+fn duplicates_and_strangers_are_refused() {
+    let files = shards("sim --seeds 0..30");
+    assert_ends(&files, "merge 1.json 2.json 2.json 3.json", 2, "are both shard 2/3");
+    for (line, reason) in [
+        ("sim --seeds 0..31 --shard 3/3", "different campaigns"),
+        ("sim --seeds 0..30 --shard 3/4", "different campaigns"),
+        ("sim --seeds 20..30", "different campaigns"),
+        ("sim --seeds 0..30 --shard 3/3 --nodes 1", "other options"),
+        ("sim --seeds 0..30 --shard 3/3 --client", "different commands"),
+        ("sim lock.toml --seeds 0..30", "not a part of a campaign"),
+    ] {
+        files.write("other.json", files.run(&format!("{line} --json")).stdout);
+        assert_ends(&files, "merge 1.json 2.json other.json", 2, reason);
+    }
+    files.write("other.json", files.read("3.json"));
+    files.edit("other.json", "\"build\": \"", "\"build\": \"other");
+    assert_ends(&files, "merge 1.json 2.json other.json", 2, "different builds");
+    files.edit("other.json", "\"format\": 2", "\"format\": 3");
+    assert_ends(&files, "merge other.json", 2, "format 3 is newer");
+    assert_ends(&files, "merge results-0.json 1.json", 2, "different builds");
+
+    let files = shards("sim lock.toml --seeds 0..30");
+    files.edit("2.json", "ttl = '8s'", "ttl = '9s'");
+    assert_ends(&files, "merge 1.json 2.json 3.json", 2, "different descriptions");
+}
+
+#[test]
+fn shards_without_work_or_without_an_end_are_refused() {
+    let files = Files::new();
+    assert_ends(&files, "sim --shard 0/4", 2, "I from 1 to N");
+    assert_ends(&files, "sim --seeds 0..3 --shard 1/4", 2, "only 3 seeds");
+    assert_ends(&files, "sim --for 1h --shard 1/4", 2, "also give --seeds");
+    assert_ends(&files, &format!("{CHECK} --shard 1/99"), 2, "only 5 searches");
+    assert_ends(&files, "check --mutants --shard 1/2", 2, "cannot be used with");
+}
+
+#[test]
+fn ranges_of_seeds_must_cover_what_the_merge_is_told() {
+    let files = Files::new();
+    for (name, seeds) in [("a.json", "10..20"), ("b.json", "25..30")] {
+        files.write(name, files.run(&format!("sim --seeds {seeds} --json")).stdout);
+    }
+    let (code, merged) = files.json("merge a.json b.json --seeds 0..40");
+    let missing = ["0..10", "20..25", "30..40"].map(|gap| format!("seeds {gap} are missing"));
+    assert_eq!((code, &merged["missing"], &merged["skipped"]), (3, &json!(missing), &json!(5)));
+    assert_ends(&files, "merge a.json --seeds 10..20", 0, "no property was violated");
+    assert_ends(&files, "merge a.json --seeds 10..15", 2, "widen the range");
+}
+
+#[test]
+fn a_digest_that_javascript_has_rounded_is_restored() {
+    let files = shards("sim --seeds 0..30");
+    let exact = files.json("merge 1.json 2.json 3.json");
+    let mut shard: Value = files.read("2.json").parse().unwrap();
+    shard["digest"] = (shard["digest"].as_u64().unwrap() ^ 1).into();
+    files.write("2.json", shard.to_string());
+    assert_eq!(files.json("merge 1.json 2.json 3.json"), exact);
+}
+
+#[test]
+fn sigterm_keeps_the_results_so_far() {
+    let files = Files::new();
+    files.write("lock.toml", format!("{LOCK}lifecycle.stop = ['cancel', 'join', 'release']"));
+    let lines = [
+        "sim --seeds 0..1000000000 --shard 1/1",
+        "sim --seeds 0..1000000000",
+        "sim --client --seeds 0..1000000000 --shard 1/1",
+        "sim lock.toml --seeds 0..1000000000 --shard 1/1",
+        "check --scope combined --shard 1/1",
+    ];
+    for line in lines {
+        let arguments: Vec<&str> = line.split(' ').chain(["--json"]).collect();
+        let child = command(files.path(), &arguments).spawn().unwrap();
+        wait_for_handler(child.id());
+        // As `timeout` does.
+        signal(child.id(), "TERM");
+        signal(child.id(), "TERM");
+        let (code, output) = Ended::from(child.wait_with_output().unwrap()).quiet();
+        assert_eq!(code, 3, "{line}: {output}");
+        files.write("part.json", output);
+        let words =
+            if line.contains("--shard") { "shard 1/1 was interrupted" } else { "part.json lacks" };
+        assert_ends(&files, "merge part.json", 3, words);
+    }
+}
+
+/// Waits until the process catches SIGTERM.
+fn wait_for_handler(process: u32) {
+    let catches = || {
+        let status = std::fs::read_to_string(format!("/proc/{process}/status")).unwrap();
+        let mask = status.lines().find_map(|line| line.strip_prefix("SigCgt:")).unwrap();
+        u64::from_str_radix(mask.trim(), 16).unwrap() >> 14 & 1 == 1
+    };
+    while !catches() {
+        thread::sleep(Duration::from_millis(10));
+    }
+    // The handler is installed just before it gets its action.
+    thread::sleep(Duration::from_millis(200));
+}
