@@ -1,0 +1,73 @@
+name: Simulate the lock on many machines
+
+on:
+  schedule:
+    - cron: "0 3 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  build:
+    runs-on: ubuntu-latest
+    steps:
+      - name: Install leasehold
+        env:
+          LEASEHOLD_GIT: ${{ vars.LEASEHOLD_GIT }}
+          LEASEHOLD_REV: ${{ vars.LEASEHOLD_REV }}
+        run: cargo install --locked --root . --git "${LEASEHOLD_GIT:?}" --rev "${LEASEHOLD_REV:?}" leasehold-cli
+
+      - uses: actions/upload-artifact@v4
+        with:
+          name: program
+          path: bin/leasehold
+
+  shard:
+    needs: build
+    runs-on: ubuntu-latest
+    strategy:
+      fail-fast: false
+      matrix:
+        shard: [1, 2, 3, 4, 5, 6, 7, 8]
+    steps:
+      - uses: actions/checkout@v5
+
+      - uses: actions/download-artifact@v4
+        with:
+          name: program
+
+      # Exit code 1 is a violation, which the merge reports.
+      - name: Simulate
+        env:
+          INDEX: ${{ matrix.shard }}
+          COUNT: ${{ strategy.job-total }}
+        run: |
+          chmod +x leasehold
+          ./leasehold sim lock.toml --seeds 0..20000000 --for 5h --shard "$INDEX/$COUNT" --json >"$INDEX.json" || [ $? -eq 1 ]
+
+      - uses: actions/upload-artifact@v4
+        if: ${{ always() }}
+        with:
+          name: shard-${{ matrix.shard }}
+          path: ${{ matrix.shard }}.json
+
+  merge:
+    needs: shard
+    if: ${{ !cancelled() }}
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/download-artifact@v4
+        with:
+          merge-multiple: true
+
+      - name: Merge
+        run: |
+          chmod +x leasehold
+          ./leasehold merge ./*.json --junit results/sim.xml --save results
+
+      - uses: actions/upload-artifact@v4
+        if: ${{ !cancelled() }}
+        with:
+          name: results
+          path: results
