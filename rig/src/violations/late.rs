@@ -12,7 +12,7 @@ use crate::{Program, RigError, block_on};
 
 macro_rules! counterexample {
     ($name:literal) => {
-        include_str!(concat!("../../../reports/counterexamples/", $name, ".trace"))
+        include_str!(concat!("../../counterexamples/", $name, ".trace"))
     };
 }
 
