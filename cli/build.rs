@@ -10,13 +10,13 @@ const SOURCES: [&str; 11] = [
     "expected.json",
     "Cargo.lock",
     "../Cargo.lock",
-    "../client-sim/src",
+    "../sim/client/src",
     "../model/lifecycles",
     "../model/src",
-    "../proof/src",
+    "../crates/proof/src",
     "../sim/src",
     "../src",
-    "../world/src",
+    "../crates/world/src",
 ];
 
 fn main() -> io::Result<()> {

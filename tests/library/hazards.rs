@@ -1,6 +1,6 @@
 //! Hazards of other lock libraries, reproduced with the real libraries on real servers.
 //!
-//! A test tells a program in `interop` which call to make next, and proxies decide when its
+//! A test tells a program in `tests/interop` which call to make next, and proxies decide when its
 //! requests arrive. The modules also contain controls: similar runs in which nothing goes wrong.
 //! If a program cannot be built, its tests are skipped, or fail with `REQUIRE_ALL=1`.
 
@@ -79,7 +79,7 @@ reproduced! {
 
 #[test]
 fn the_documentation_lists_what_is_reproduced() {
-    let page = include_str!("../../interop/README.md");
+    let page = include_str!("../interop/README.md");
     let (_, section) = page.split_once("## Hazards").unwrap();
     let rows = section.lines().skip_while(|line| !line.starts_with("|---")).skip(1);
     let mut documented = Vec::new();

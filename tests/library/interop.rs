@@ -31,7 +31,7 @@ fn program() -> Option<&'static [OsString]> {
     PROGRAM.get_or_init(build).as_deref()
 }
 
-/// A process that uses go-redsync. `interop/go-redsync/main.go` describes its commands.
+/// A process that uses go-redsync. `tests/interop/go-redsync/main.go` describes its commands.
 struct Redsync {
     child: Child,
     input: ChildStdin,

@@ -1,5 +1,5 @@
 //! Tests of the library that need real servers, threads or clocks. Most other tests of the library
-//! run on simulated nodes: `client-sim/tests/library`.
+//! run on simulated nodes: `tests/simulated`.
 #![allow(clippy::unwrap_used, clippy::panic, reason = "these are tests")]
 
 mod blocking;

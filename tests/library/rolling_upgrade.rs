@@ -18,7 +18,7 @@ use redis::{cmd, from_redis_value_ref};
 
 const RELEASE: &str = "db5fa1c9a431ba881b5e5dbbb37a5eef8c471dba";
 
-const SOURCE: &str = include_str!("../../interop/released/client.rs");
+const SOURCE: &str = include_str!("../interop/released/client.rs");
 
 static PROGRAM: LazyLock<Option<PathBuf>> = LazyLock::new(build);
 

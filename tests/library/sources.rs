@@ -7,19 +7,18 @@ fn root() -> PathBuf {
     fs::canonicalize(Path::new(env!("CARGO_MANIFEST_DIR")).join("..")).unwrap()
 }
 
-/// Returns the folders of all crates. That of the library is `src`, which contains two others.
-fn crates() -> Vec<String> {
-    let manifest = fs::read_to_string(root().join("Cargo.toml")).unwrap();
-    let members = manifest.lines().find_map(|line| line.strip_prefix("members = ")).unwrap();
-    let members = members.split('"').skip(1).step_by(2).filter(|name| !name.starts_with("src/"));
-    members.map(|name| if name == "." { "src" } else { name }.to_owned()).collect()
-}
+/// The folders with crates. That of the library is `src`.
+const FOLDERS: [&str; 8] = ["src", "model", "sim", "crates", "cli", "tests", "examples", "benches"];
 
 /// Returns the Rust files in `folder`, each with its path relative to the workspace and its text.
 fn sources(folder: &str) -> Vec<(String, String)> {
     fn collect(folder: &Path, files: &mut Vec<PathBuf>) {
         for entry in fs::read_dir(folder).unwrap() {
             let path = entry.unwrap().path();
+            // These are no members of the workspace.
+            if path.ends_with("interop") || path.ends_with("node_modules") {
+                continue;
+            }
             if path.is_dir() {
                 collect(&path, files);
             } else if path.extension().is_some_and(|extension| extension == "rs") {
@@ -45,9 +44,10 @@ const FORMULAS: [&str; 6] =
 fn quorums_and_validity_are_only_computed_in_the_protocol() {
     // The checked properties must be independent of the code that they check. The simulator chooses
     // clock rates at the limit that the drift allowance covers. A plan is shrunk by halves.
-    let exceptions = ["world/src/properties.rs", "sim/src/plan.rs", "client-sim/src/shrink.rs"];
-    for folder in crates() {
-        for (name, text) in sources(&folder) {
+    let exceptions =
+        ["crates/world/src/properties.rs", "sim/src/plan.rs", "sim/client/src/shrink.rs"];
+    for folder in FOLDERS {
+        for (name, text) in sources(folder) {
             let is_test = Path::new(&name).iter().any(|folder| folder == "tests");
             if is_test || name.starts_with("src/protocol/") || exceptions.contains(&name.as_str()) {
                 continue;
@@ -73,7 +73,7 @@ fn the_library_uses_no_mutants() {
 /// A file without a `mod` declaration is not compiled, and its tests silently do not run.
 #[test]
 fn every_file_is_declared_as_a_module() {
-    let all: Vec<_> = crates().iter().flat_map(|folder| sources(folder)).collect();
+    let all: Vec<_> = FOLDERS.into_iter().flat_map(sources).collect();
     for (name, _) in &all {
         let path = Path::new(name);
         let (stem, folder) = (path.file_stem().unwrap(), path.parent().unwrap());

@@ -40,7 +40,7 @@ pub fn binary() -> PathBuf {
 /// The paths of the programs that use other lock libraries. `ours` is the command line of the
 /// program that uses this library.
 pub fn library_paths(ours: Vec<OsString>) -> Paths {
-    let interop = Path::new(env!("CARGO_MANIFEST_DIR")).join("../interop");
+    let interop = Path::new(env!("CARGO_MANIFEST_DIR")).join("interop");
     Paths { ours, interop, built: build_directory().join("interop") }
 }
 

@@ -76,7 +76,7 @@ impl ClientProcess {
 static GO_REDSYNC: LazyLock<Vec<OsString>> = LazyLock::new(|| go_program("go-redsync"));
 static RUEIDISLOCK: LazyLock<Vec<OsString>> = LazyLock::new(|| go_program("rueidislock"));
 
-/// Builds a Go program in `interop` if necessary, and returns its command line.
+/// Builds a Go program in `tests/interop` if necessary, and returns its command line.
 fn go_program(name: &str) -> Vec<OsString> {
     library_paths(Vec::new()).go_program(name).expect("Go, to build this program")
 }

@@ -25,10 +25,10 @@ pub enum Implementation {
     Leasehold,
     /// rslock, with a delay of up to 10 ms between attempts.
     Rslock,
-    /// go-redsync, with the same delays. It has a program of its own: `interop/go-redsync/bench.go`.
+    /// go-redsync, with the same delays. It has a program of its own: `tests/interop/go-redsync/bench.go`.
     GoRedsync,
     /// rueidislock, whose waiters are notified of a release. It has a program of its own:
-    /// `interop/rueidislock`. It is only compared on one node: its keys are all on one deployment,
+    /// `tests/interop/rueidislock`. It is only compared on one node: its keys are all on one deployment,
     /// so it has no counterpart to a majority of independent servers.
     Rueidislock,
     /// Hand-written commands on tokio sockets: one round to acquire and one to release. This is the

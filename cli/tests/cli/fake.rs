@@ -38,7 +38,7 @@ impl Fake {
         (self.child.wait().unwrap().code().unwrap(), serde_json::from_str(&report).unwrap())
     }
 
-    /// Runs a workload of `interop/README.md` for a second. Returns its events; `None` if the library is
+    /// Runs a workload of `tests/interop/README.md` for a second. Returns its events; `None` if the library is
     /// not available.
     fn run(&self, library: Library, workload: &str) -> Option<Vec<Value>> {
         let program = available(library_paths(Vec::new()).program(library))?;

@@ -82,8 +82,8 @@ fn the_tutorial_shows_real_output_and_tested_code() {
         assert!(output.starts_with(shown.trim_end_matches("…\n")), "{output}");
     }
     let go = blocks(TUTORIAL, "go");
-    assert!(include_str!("../../../interop/go-redsync/tutorial/bug.go").contains(go[0]));
-    assert!(include_str!("../../../interop/go-redsync/tutorial/fix.go").contains(go[1]));
+    assert!(include_str!("../../../tests/interop/go-redsync/tutorial/bug.go").contains(go[0]));
+    assert!(include_str!("../../../tests/interop/go-redsync/tutorial/fix.go").contains(go[1]));
 }
 
 #[test]

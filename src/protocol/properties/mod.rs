@@ -26,7 +26,12 @@ fn is_repair(input: Input<u32>) -> bool {
 fn cases() -> ProptestConfig {
     let wanted = ProptestConfig::default();
     let cases = std::env::var_os("PROPTEST_CASES").map_or(512, |_| wanted.cases);
-    ProptestConfig { cases, ..wanted }
+    let beside_source = proptest::test_runner::FileFailurePersistence::WithSource("regressions");
+    ProptestConfig {
+        cases,
+        failure_persistence: Some(std::boxed::Box::new(beside_source)),
+        ..wanted
+    }
 }
 
 /// Defines a test of each property with each clock type, in the modules `in_micros` and `in_ticks`,

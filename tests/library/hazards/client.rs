@@ -1,4 +1,4 @@
-//! A running step program. `interop/README.md` describes the steps.
+//! A running step program. `tests/interop/README.md` describes the steps.
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Stdio};

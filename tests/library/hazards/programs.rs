@@ -10,7 +10,7 @@ use leasehold_tests::library_paths;
 
 type Build = fn(&Paths) -> Result<Vec<OsString>, String>;
 
-/// The command line of a program in `interop`.
+/// The command line of a program in `tests/interop`.
 #[derive(Clone)]
 pub(super) struct Program(Vec<OsString>);
 

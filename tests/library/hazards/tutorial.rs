@@ -1,4 +1,4 @@
-//! The Go code of the tutorial, `interop/go-redsync/tutorial`, on three servers.
+//! The Go code of the tutorial, `tests/interop/go-redsync/tutorial`, on three servers.
 #![allow(clippy::print_stderr, reason = "shows the counts with --nocapture")]
 
 use super::nodes::Nodes;

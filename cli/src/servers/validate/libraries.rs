@@ -61,7 +61,7 @@ fn report(comparison: &LibraryComparison) -> Report<&LibraryComparison> {
     report.text(format!(
         "Written by `leasehold validate --libraries`. There are three servers, and a proxy that \
          injects network faults between each program and each server. A trial takes {} s, or twice \
-         as long if servers restart. `interop/README.md` describes the workloads.",
+         as long if servers restart. `tests/interop/README.md` describes the workloads.",
         comparison.trial_ms as f64 / 1e3
     ));
     let trials = |workload| comparison.trials.iter().filter(move |it| it.workload == workload);

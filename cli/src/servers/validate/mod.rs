@@ -80,7 +80,7 @@ pub(crate) struct ValidateArgs {
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = positive_duration)]
     trial: Duration,
     /// With --libraries: the directory with the programs that use the other libraries
-    #[arg(long, value_name = "DIR", default_value = "interop")]
+    #[arg(long, value_name = "DIR", default_value = "tests/interop")]
     interop: PathBuf,
     /// With --libraries: the directory in which these programs are built
     #[arg(long, value_name = "DIR", default_value = "target/interop")]

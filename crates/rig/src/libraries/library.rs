@@ -1,0 +1,214 @@
+//! The lock libraries to compare, and how their programs are built.
+
+use std::ffi::OsString;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use serde::Serialize;
+
+use super::{Faults, Workload};
+
+/// A lock library and its configuration.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Library {
+    /// This library.
+    Leasehold,
+    /// This library without its restart guard.
+    LeaseholdUnguarded,
+    /// go-redsync with go-redis, as in its issue #158.
+    GoRedsync,
+    /// go-redsync with the option `WithSetNXOnExtend`.
+    GoRedsyncSetNx,
+    /// The Rust crate rslock.
+    Rslock,
+    /// node-redlock with ioredis.
+    NodeRedlock,
+}
+
+const ALL_TRIALS: [(Workload, Faults); 7] = [
+    (Workload::Renew, Faults::Delays),
+    (Workload::Renew, Faults::Mixed),
+    (Workload::Renew, Faults::SilentConnections),
+    (Workload::Contend, Faults::Delays),
+    (Workload::Contend, Faults::Mixed),
+    (Workload::Contend, Faults::SilentConnections),
+    (Workload::Contend, Faults::Restarts),
+];
+
+impl Library {
+    /// All libraries and configurations.
+    pub const ALL: [Library; 6] = [
+        Library::Leasehold,
+        Library::LeaseholdUnguarded,
+        Library::GoRedsync,
+        Library::GoRedsyncSetNx,
+        Library::Rslock,
+        Library::NodeRedlock,
+    ];
+
+    /// The name and version of the library, and its configuration.
+    pub fn name(self) -> &'static str {
+        match self {
+            Library::Leasehold => "leasehold",
+            Library::LeaseholdUnguarded => "leasehold, no restart guard",
+            Library::GoRedsync => "go-redsync 4.16.0",
+            Library::GoRedsyncSetNx => "go-redsync 4.16.0, SetNXOnExtend",
+            Library::Rslock => "rslock 0.10.0",
+            Library::NodeRedlock => "node-redlock 5.0.0-beta.2",
+        }
+    }
+
+    /// Whether this is Leasehold.
+    pub fn is_leasehold(self) -> bool {
+        matches!(self, Library::Leasehold | Library::LeaseholdUnguarded)
+    }
+
+    /// The trials in which this configuration makes a difference.
+    pub(super) fn trials(self) -> &'static [(Workload, Faults)] {
+        match self {
+            Library::LeaseholdUnguarded => &ALL_TRIALS[6..],
+            Library::GoRedsyncSetNx => &ALL_TRIALS[..2],
+            Library::Leasehold | Library::GoRedsync | Library::Rslock | Library::NodeRedlock => {
+                &ALL_TRIALS
+            }
+        }
+    }
+
+    /// The OPTION argument of the library's program.
+    pub(super) fn option(self, faults: Faults) -> &'static str {
+        match self {
+            // Without restarts the guard would only delay the first acquisition.
+            Library::Leasehold if faults == Faults::Restarts => "guard",
+            Library::Leasehold | Library::LeaseholdUnguarded => "no-guard",
+            Library::GoRedsyncSetNx => "set-nx-on-extend",
+            Library::GoRedsync | Library::Rslock | Library::NodeRedlock => "plain",
+        }
+    }
+}
+
+/// The paths of the libraries' programs.
+#[derive(Clone, Debug)]
+pub struct Paths {
+    /// The command line of a program that calls [`run_leasehold`](super::run_leasehold) with the
+    /// arguments that are appended.
+    pub ours: Vec<OsString>,
+    /// The sources of the other programs: the directory `tests/interop` of this repository.
+    pub interop: PathBuf,
+    /// The directory for built programs. Later runs reuse it.
+    pub built: PathBuf,
+}
+
+impl Paths {
+    /// Builds the program of a library if necessary, and returns its command line.
+    ///
+    /// # Errors
+    /// The reason why the program cannot be built.
+    pub fn program(&self, library: Library) -> Result<Vec<OsString>, String> {
+        match library {
+            Library::Leasehold | Library::LeaseholdUnguarded => Ok(self.ours.clone()),
+            Library::GoRedsync | Library::GoRedsyncSetNx => self.go_program("go-redsync"),
+            Library::Rslock => self.rslock_program("leasehold-interop-rslock"),
+            Library::NodeRedlock => self.node_redlock_program("workload.js"),
+        }
+    }
+
+    /// Builds the Go program in the directory `name` if necessary, and returns its command line.
+    ///
+    /// # Errors
+    /// The reason why the program cannot be built.
+    pub fn go_program(&self, name: &str) -> Result<Vec<OsString>, String> {
+        let program = self.target("")?.join(name.replace('/', "-"));
+        let mut go = Command::new("go");
+        go.args(["build", "-mod=readonly", "-o"]).arg(&program).arg(".");
+        run(go, &self.source(name)?, "apt-get install golang")?;
+        Ok(vec![program.into()])
+    }
+
+    /// Builds the binary `name` in `rslock` if necessary, and returns its command line.
+    ///
+    /// # Errors
+    /// The reason why the program cannot be built.
+    pub fn rslock_program(&self, name: &str) -> Result<Vec<OsString>, String> {
+        let target = self.target("rslock")?;
+        // Optimised only if this library, with which it is compared, is too.
+        let (profile, directory) =
+            if cfg!(debug_assertions) { ("dev", "debug") } else { ("release", "release") };
+        let mut cargo = Command::new("cargo");
+        cargo.args(["build", "--locked", "--profile", profile, "--bin", name]);
+        cargo.arg("--target-dir").arg(&target);
+        run(cargo, &self.source("rslock")?, "https://rustup.rs")?;
+        Ok(vec![target.join(directory).join(name).into()])
+    }
+
+    /// Installs redis-py if necessary, and returns the command line of `script` in `redis-py`.
+    ///
+    /// # Errors
+    /// The reason why the program cannot run.
+    pub fn redis_py_program(&self, script: &str) -> Result<Vec<OsString>, String> {
+        const ADVICE: &str = "apt-get install python3-venv";
+        let source = self.source("redis-py")?;
+        let target = self.target("redis-py")?;
+        if !target.join("bin/pip").exists() {
+            let mut venv = Command::new("python3");
+            venv.args(["-m", "venv"]).arg(&target);
+            run(venv, &source, ADVICE)?;
+        }
+        let python = target.join("bin/python");
+        let mut pip = Command::new(&python);
+        pip.args(["-m", "pip", "install", "--disable-pip-version-check", "-r", "requirements.txt"]);
+        run(pip, &source, ADVICE)?;
+        Ok(vec![python.into(), source.join(script).into()])
+    }
+
+    /// Installs node-redlock if necessary, and returns the command line of `script` in
+    /// `node-redlock`.
+    ///
+    /// # Errors
+    /// The reason why the program cannot run.
+    pub fn node_redlock_program(&self, script: &str) -> Result<Vec<OsString>, String> {
+        let (source, target) = (self.source("node-redlock")?, self.target("node-redlock")?);
+        for file in ["package.json", "package-lock.json", script] {
+            let copied = fs::copy(source.join(file), target.join(file));
+            copied.map_err(|error| format!("cannot copy {file}: {error}"))?;
+        }
+        if !target.join("node_modules/.package-lock.json").exists() {
+            let mut npm = Command::new("npm");
+            npm.args(["ci", "--omit=dev", "--no-audit", "--no-fund"]);
+            run(npm, &target, "apt-get install npm")?;
+        }
+        let mut version = Command::new("node");
+        version.arg("--version");
+        run(version, &target, "apt-get install nodejs")?;
+        Ok(vec!["node".into(), target.join(script).into()])
+    }
+
+    fn source(&self, name: &str) -> Result<PathBuf, String> {
+        let path = self.interop.join(name);
+        if path.is_dir() { Ok(path) } else { Err(format!("{} is missing", path.display())) }
+    }
+
+    fn target(&self, name: &str) -> Result<PathBuf, String> {
+        let path = std::path::absolute(self.built.join(name));
+        let created = path.and_then(|path| fs::create_dir_all(&path).map(|()| path));
+        created.map_err(|error| format!("cannot create {}: {error}", self.built.display()))
+    }
+}
+
+/// Runs a build tool. `advice` says how to install it.
+fn run(mut command: Command, directory: &Path, advice: &str) -> Result<(), String> {
+    let name = command.get_program().to_string_lossy().into_owned();
+    match command.current_dir(directory).stdin(Stdio::null()).output() {
+        Ok(output) if output.status.success() => Ok(()),
+        Ok(output) => {
+            let stderr = String::from_utf8_lossy(&output.stderr);
+            let line = stderr.trim().lines().last().unwrap_or_default();
+            Err(format!(
+                "{name} failed ({}), perhaps because there is no network: {line}",
+                output.status
+            ))
+        }
+        Err(error) => Err(format!("{name} is missing ({error}); install it: {advice}")),
+    }
+}
