@@ -1,8 +1,9 @@
-//! Names this build by a digest of its sources, so that `merge` can tell builds apart.
+//! Names this build by its commit and by a digest of its sources, so that `merge` can tell builds apart.
 #![allow(clippy::print_stdout, reason = "a build script prints instructions to cargo")]
 
 use std::path::Path;
-use std::{fs, io};
+use std::process::Command;
+use std::{env, fs, io};
 
 /// What results depend on. A package has no sibling crates; there, the lock file pins them.
 const SOURCES: [&str; 11] = [
@@ -26,7 +27,24 @@ fn main() -> io::Result<()> {
         add(path, &mut digest)?;
     }
     println!("cargo::rustc-env=LEASEHOLD_BUILD={}", &digest.digest().to_string()[..12]);
+    println!("cargo::rustc-env=LEASEHOLD_COMMIT={}", commit().as_deref().unwrap_or("unknown"));
+    println!("cargo::rustc-check-cfg=cfg(servers)");
+    if env::var_os("CARGO_FEATURE_SERVERS").is_some() && env::var_os("CARGO_CFG_UNIX").is_some() {
+        println!("cargo::rustc-cfg=servers");
+    }
     Ok(())
+}
+
+/// The commit of the package, or of the checkout when its sources last changed.
+fn commit() -> Option<String> {
+    if let Ok(packaged) = fs::read_to_string(".cargo_vcs_info.json") {
+        return Some(packaged.split_once("\"sha1\": \"")?.1.get(..7)?.to_owned());
+    }
+    let git = Command::new("git")
+        .args(["describe", "--always", "--dirty", "--exclude=*"])
+        .output()
+        .ok()?;
+    git.status.success().then(|| String::from_utf8_lossy(&git.stdout).trim().to_owned())
 }
 
 fn add(path: &Path, digest: &mut sha1_smol::Sha1) -> io::Result<()> {

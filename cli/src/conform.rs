@@ -21,7 +21,7 @@ the environment variable LEASEHOLD_RECORD=DIR records all clients of a process.
 
 Every lease is replayed through the state machine that the model checker searches, which must give
 the same outputs. The recorded inputs must also be possible in the checker's model of servers,
-network and clocks. See docs/recordings.md.
+network and clocks. The manual has a page on recordings.
 
 Exit codes:
   0  all recordings conform

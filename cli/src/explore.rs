@@ -63,6 +63,11 @@ pub(crate) fn run(args: &ExploreArgs) -> Result<ExitStatus, Failure> {
         Failure::Argument(format!("cannot listen on {address}: {error}; choose another --address"))
     })?;
     print_line(format!("Open http://{}/ in a browser. Press Ctrl-C to stop.", args.address));
+    print_line(
+        "Click a step under \"Next Action Choices\" to take it, or one under \"Path of Actions\" to go back.\n\
+         \"Run to completion\" searches all states; each violated property then links to its path.\n\
+         The diagram of the path is below the properties.",
+    );
     match args.nodes {
         1 => serve::<1>(&scope, args.address),
         2 => serve::<2>(&scope, args.address),

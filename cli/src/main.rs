@@ -1,6 +1,6 @@
 //! `leasehold`: model checker, simulator and tools for real Redis servers.
 #![cfg_attr(
-    not(feature = "servers"),
+    not(servers),
     allow(dead_code, reason = "some functions are only used by the commands for servers")
 )]
 
@@ -14,6 +14,7 @@ mod exit;
 mod expected;
 mod explain;
 mod explore;
+mod help;
 mod init;
 mod input;
 mod layout;
@@ -24,7 +25,7 @@ mod progress;
 mod released_flags;
 mod replay;
 mod report;
-#[cfg(feature = "servers")]
+#[cfg(servers)]
 mod servers;
 mod shard;
 mod shrink;
@@ -33,18 +34,18 @@ mod sweep;
 mod table;
 mod verdict;
 
-#[cfg(not(feature = "servers"))]
+#[cfg(not(servers))]
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-use clap::{Parser, Subcommand};
+use clap::{FromArgMatches, Parser, Subcommand};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Tools for Leasehold, a lock on Redis: model checker, simulator, tests on real servers
+/// A testbed for Redis locks: explains their failures, model-checks and simulates them
 #[derive(Parser, Debug)]
-#[command(version, after_help = exit::EXIT_CODES)]
+#[command(name = "leasehold", version = help::VERSION)]
 struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -72,17 +73,21 @@ enum Command {
     Shrink(shrink::ShrinkArgs),
     /// Estimate how often leases are lost, and recommend TTL, renewal interval and node timeout
     Advise(Box<advise::AdviseArgs>),
-    #[cfg(feature = "servers")]
+    /// Print the script that completes commands and options in a shell
+    Completions(help::CompletionsArgs),
+    /// Write the man pages to a folder
+    Man(help::ManArgs),
+    #[cfg(servers)]
     #[command(flatten)]
     Servers(servers::Command),
     /// The commands for servers: doctor, fake, proxy, run, soak and validate
-    #[cfg(not(feature = "servers"))]
+    #[cfg(not(servers))]
     #[command(external_subcommand)]
     Servers(Vec<OsString>),
 }
 
 fn main() -> ExitCode {
-    let cli = match Cli::try_parse() {
+    let cli = match help::command().try_get_matches().and_then(|it| Cli::from_arg_matches(&it)) {
         Ok(cli) => cli,
         Err(answer) => return exit::usage::<Cli>(&answer),
     };
@@ -97,12 +102,14 @@ fn main() -> ExitCode {
         Command::Replay(args) => exit::code(replay::run(&args)),
         Command::Shrink(args) => exit::code(shrink::run(&args)),
         Command::Advise(args) => exit::code(advise::run(&args)),
-        #[cfg(feature = "servers")]
+        Command::Completions(args) => exit::code(Ok(help::completions(&args))),
+        Command::Man(args) => exit::code(help::man(&args)),
+        #[cfg(servers)]
         Command::Servers(command) => servers::run(command),
-        #[cfg(not(feature = "servers"))]
+        #[cfg(not(servers))]
         Command::Servers(arguments) => exit::code(Err(exit::Failure::Argument(format!(
             "there is no command {:?} in this build; if it is one for servers (doctor, fake, proxy, run, \
-             soak, validate), add `--features servers`: cargo run --release --features servers -- …",
+             soak, status, validate), build on Unix and without --no-default-features",
             arguments.first().cloned().unwrap_or_default()
         )))),
     }

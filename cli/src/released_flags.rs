@@ -49,7 +49,7 @@ fn the_commands_for_the_model_are_accepted() {
     );
 }
 
-#[cfg(feature = "servers")]
+#[cfg(servers)]
 #[test]
 fn the_commands_for_servers_are_accepted() {
     accepts_each("", "validate fake soak");

@@ -11,7 +11,7 @@ use leasehold_world::{Property, Replay, Trace, counted, replay};
 use crate::exit::{ExitStatus, Failure, print_line};
 use crate::explain;
 use crate::input::read_history;
-#[cfg(feature = "servers")]
+#[cfg(servers)]
 use crate::sim::client;
 use crate::sim::{SeedOptions, parse_property};
 pub(crate) use ignored::GivenOptions;
@@ -26,7 +26,7 @@ pub(crate) struct ReplayArgs {
     #[arg(value_name = "SEED|FILE")]
     source: String,
     /// The seed is one of `sim --client`
-    #[cfg(feature = "servers")]
+    #[cfg(servers)]
     #[arg(long, conflicts_with_all = crate::sim::OPTION_NAMES)]
     client: bool,
     #[command(flatten)]
@@ -48,7 +48,7 @@ pub(crate) struct ReplayArgs {
 /// Runs the command.
 pub(crate) fn run(args: &ReplayArgs) -> Result<ExitStatus, Failure> {
     args.given.warn_if_file(&args.source);
-    #[cfg(feature = "servers")]
+    #[cfg(servers)]
     if let Some(plan) = client::load(&args.source, args.client)? {
         args.given.warn_for_plan();
         return client::replay_plan(&plan, args.save.as_deref(), args.json);

@@ -15,7 +15,7 @@ use crate::explain;
 use crate::layout::{bar, printable, wrapped};
 use crate::progress::stop_on_signal;
 use crate::replay::{GivenOptions, json as timeline, load, print as print_timeline};
-#[cfg(feature = "servers")]
+#[cfg(servers)]
 use crate::sim::client;
 use crate::sim::{SeedOptions, parse_property};
 
@@ -32,7 +32,7 @@ pub(crate) struct ShrinkArgs {
     #[arg(value_name = "SEED|FILE")]
     source: String,
     /// The seed is one of `sim --client`
-    #[cfg(feature = "servers")]
+    #[cfg(servers)]
     #[arg(long, conflicts_with_all = crate::sim::OPTION_NAMES)]
     client: bool,
     #[command(flatten)]
@@ -57,7 +57,7 @@ pub(crate) struct ShrinkArgs {
 /// Runs the command.
 pub(crate) fn run(args: &ShrinkArgs) -> Result<ExitStatus, Failure> {
     args.given.warn_if_file(&args.source);
-    #[cfg(feature = "servers")]
+    #[cfg(servers)]
     if let Some(plan) = client::load(&args.source, args.client)? {
         args.given.warn_for_plan();
         return client::shrink_plan(&plan, args.save.as_deref(), args.attempts, args.json);

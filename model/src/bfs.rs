@@ -188,6 +188,9 @@ impl<const N: usize, const C: usize> Search<N, C> {
         batch: &[VisitId],
         threads: usize,
     ) -> Successors<N, C> {
+        if threads <= 1 {
+            return vec![self.expand_part(model, batch)];
+        }
         let parts = batch.chunks(batch.len().div_ceil(threads.max(1)).max(1));
         std::thread::scope(|scope| {
             let work: Vec<_> =
@@ -237,13 +240,19 @@ impl<const N: usize, const C: usize> Search<N, C> {
         std::thread::scope(|scope| {
             while !work.is_empty() {
                 let mine = work.split_off(work.len().saturating_sub(each));
-                scope.spawn(move || {
+                let insert = move || {
                     for (number, (shard, reached)) in mine {
                         for reached in reached.into_iter().flatten() {
                             shard.insert(model, properties, (number as u8, distance), reached);
                         }
                     }
-                });
+                };
+                // With one thread, none is started: a browser has none.
+                if work.is_empty() {
+                    insert();
+                } else {
+                    scope.spawn(insert);
+                }
             }
         });
     }

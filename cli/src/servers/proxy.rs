@@ -22,7 +22,7 @@ Examples:
   leasehold proxy --to redis://10.0.0.1 --fault 'partition @10s..20s' --seed 7 --for 1m --json
 
 The proxy runs until Ctrl-C or SIGTERM, and then prints how often each fault was injected. See
-docs/proxy.md.
+the manual's page on the proxy.
 
 Exit codes:
   0  stopped by Ctrl-C, SIGTERM or --for

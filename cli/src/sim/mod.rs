@@ -12,13 +12,13 @@ use leasehold_sim::{
 use leasehold_world::{Lifecycle, Property};
 
 mod args;
-#[cfg(feature = "servers")]
+#[cfg(servers)]
 pub(crate) mod client;
 mod file;
 mod report;
 mod results;
 
-#[cfg(feature = "servers")]
+#[cfg(servers)]
 pub(crate) use args::OPTION_NAMES;
 pub(crate) use args::{SeedOptions, Seeds, lifecycle_help, parse_property};
 
@@ -56,7 +56,7 @@ pub(crate) struct SimArgs {
     #[arg(long, value_name = "I/N")]
     shard: Option<Shard>,
     /// Simulate the complete library on simulated Redis nodes, not the model of the model checker
-    #[cfg(feature = "servers")]
+    #[cfg(servers)]
     #[arg(long, conflicts_with_all = OPTION_NAMES, conflicts_with = "file")]
     client: bool,
     #[command(flatten)]
@@ -114,7 +114,7 @@ fn dispatch(args: &SimArgs, tests: &mut Vec<TestCase>) -> Result<ExitStatus, Fai
     if let Some(folder) = &args.output.save {
         check_writable(folder)?;
     }
-    #[cfg(feature = "servers")]
+    #[cfg(servers)]
     if args.client {
         return client::run(args, &stop);
     }
@@ -145,13 +145,14 @@ pub(crate) fn merge(
     let (stop, output, wanted) = (stop_on_signal(), &args.output, args.seeds.as_ref());
     match kind {
         Kind::SimFile => file::merge(args, parts, &stop, tests),
-        #[cfg(feature = "servers")]
+        #[cfg(servers)]
         Kind::SimClient => {
             client::print_and_save(&results::sum(parts, wanted, results::read)?, output, &stop)
         }
-        #[cfg(not(feature = "servers"))]
+        #[cfg(not(servers))]
         Kind::SimClient => Err(Failure::Argument(
-            "results of `sim --client` need a build with `--features servers`".to_owned(),
+            "results of `sim --client` need a build on Unix, without --no-default-features"
+                .to_owned(),
         )),
         Kind::Sim | Kind::Check => {
             print_and_save(&results::sum(parts, wanted, results::read)?, output, &stop, tests)

@@ -24,6 +24,7 @@ mod fake;
 mod fake_command;
 #[cfg(feature = "servers")]
 mod fake_findings;
+mod help;
 mod input_files;
 mod libraries;
 #[cfg(feature = "servers")]

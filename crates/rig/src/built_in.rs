@@ -13,7 +13,7 @@ macro_rules! files {
     };
 }
 
-const SCENARIOS: &[(&str, &str)] = files!("../../../tests/scenarios":
+const SCENARIOS: &[(&str, &str)] = files!("../scenarios":
     "01-renewal-before-release",
     "02-release-overtakes-renewal-in-flight",
     "03-tick-wins-tie-with-cancel",

@@ -246,7 +246,7 @@ pub const PREMISES: [[&str; 2]; 6] = [
     [
         "all",
         "Clocks run at the right rate, within the drift allowance. Nothing evicts, deletes or \
-         overwrites a lock. All clients use the same nodes. `docs/proof.md` has the complete \
+         overwrites a lock. All clients use the same nodes. The manual's page on the proof has the complete \
          list.",
     ],
     [

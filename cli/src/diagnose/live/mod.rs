@@ -5,23 +5,23 @@
 //! connection, and `watcher` polls `INFO` on another one and disconnects when `guard` sees a danger. The main
 //! thread takes their messages from the `queue` and gives them to the `recorder`.
 
-#[cfg(feature = "servers")]
+#[cfg(servers)]
 mod capture;
-#[cfg(feature = "servers")]
+#[cfg(servers)]
 mod control;
-#[cfg(feature = "servers")]
+#[cfg(servers)]
 mod guard;
-#[cfg(feature = "servers")]
+#[cfg(servers)]
 mod queue;
-#[cfg(feature = "servers")]
+#[cfg(servers)]
 mod reader;
-#[cfg(feature = "servers")]
+#[cfg(servers)]
 mod recorder;
-#[cfg(feature = "servers")]
+#[cfg(servers)]
 mod save;
-#[cfg(feature = "servers")]
+#[cfg(servers)]
 mod server;
-#[cfg(feature = "servers")]
+#[cfg(servers)]
 mod watcher;
 
 use std::path::PathBuf;
@@ -36,7 +36,7 @@ use crate::exit::Failure;
 // A doc comment would become the help of the command.
 #[derive(clap::Args, Debug)]
 #[command(next_help_heading = "Live capture")]
-#[cfg_attr(feature = "servers", command(mut_arg("node_timeout", |it| it.help("How long to wait for a reply [default: 1s]"))))]
+#[cfg_attr(servers, command(mut_arg("node_timeout", |it| it.help("How long to wait for a reply [default: 1s]"))))]
 pub(super) struct LiveArgs {
     /// Capture this server with MONITOR instead of reading files; repeat for each node
     #[arg(long = "node", value_name = "URL", num_args = 1.., conflicts_with_all = ["files", "example"])]
@@ -53,7 +53,7 @@ pub(super) struct LiveArgs {
     /// Also capture a server that is at or near its maxmemory, which may cost it keys
     #[arg(long)]
     risk_eviction: bool,
-    #[cfg(feature = "servers")]
+    #[cfg(servers)]
     #[command(flatten)]
     connection: crate::servers::connection::ConnectionArgs,
 }
@@ -72,7 +72,7 @@ impl LiveArgs {
             return capture::run(self, options).map(Some);
         }
         let has_options = self.duration.is_some() || self.save.is_some() || self.risk_eviction;
-        #[cfg(feature = "servers")]
+        #[cfg(servers)]
         let has_options = has_options || self.connection.is_given();
         if has_options {
             let text = "options of a live capture, such as --for and --save, need --node URL; add it or leave them out";
@@ -82,12 +82,12 @@ impl LiveArgs {
     }
 }
 
-#[cfg(not(feature = "servers"))]
+#[cfg(not(servers))]
 mod capture {
     use super::{Captured, Failure, LiveArgs, Options};
 
     pub(super) fn run(_: &LiveArgs, _: Options) -> Result<Captured, Failure> {
-        let text = "this build cannot connect to servers, which --node needs; add `--features servers`, or name a \
+        let text = "this build cannot connect to servers, which --node needs; build on Unix without --no-default-features, or name a \
                     file from `redis-cli monitor`";
         Err(Failure::Argument(text.to_owned()))
     }

@@ -157,7 +157,7 @@ pub(super) fn report(validation: &Validation, all: bool) -> Report<&Validation> 
          servers: `leasehold validate --node URL`."
     } else {
         "Written by `leasehold validate`. Every trace was replayed on real servers. Each reply and \
-         each stored key must be the same as in the trace; see `docs/validation.md`."
+         each stored key must be the same as in the trace."
     });
     for (broken, text) in [
         (false, "traces: the servers behaved as in the trace"),

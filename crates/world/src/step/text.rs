@@ -81,7 +81,7 @@ impl<I: WorldTime, const N: usize, const C: usize> Step<I, N, C> {
 #[non_exhaustive]
 pub enum ParseStepError {
     /// The first word is not the name of a step.
-    #[error("{0:?} is not a step; see the legend in docs/trace.md")]
+    #[error("{0:?} is not a step; the manual lists the steps of traces")]
     UnknownVerb(String),
     /// A word is missing.
     #[error("{0:?}: {1} is missing")]
@@ -304,7 +304,10 @@ mod tests {
         let error = |line: &str| line.parse::<Small>().unwrap_err().to_string();
         assert_eq!(error("run c5 n0 #0"), "\"c5\" is not a client of this scope");
         assert_eq!(error("run c0 n0"), "\"run c0 n0\": a message is missing");
-        assert_eq!(error("jump c0"), "\"jump\" is not a step; see the legend in docs/trace.md");
+        assert_eq!(
+            error("jump c0"),
+            "\"jump\" is not a step; the manual lists the steps of traces"
+        );
         assert_eq!(error("tick c0 now"), "unexpected \"now\" at the end of the line");
         assert_eq!(
             error("advance n 1 1 999 c 1 1"),
