@@ -7,7 +7,7 @@ use std::process::Command;
 use crate::table::{HEADERS, Row};
 
 /// Writes the results of the parts as Markdown to `reports/bench.md`. A part without rows was not
-/// measured, so its earlier results stay.
+/// measured, so its earlier results stay. So does the summary before the first part.
 ///
 /// # Panics
 /// If the file cannot be written.
@@ -16,10 +16,8 @@ pub fn write(parts: &[(&str, Vec<Row>)], cores: usize, runs: usize) {
     let before = fs::read_to_string(&path).unwrap_or_default();
     let (date, redis) = (output_of("date", &["-u", "+%F"]), redis_version());
     let commit = output_of("git", &["describe", "--always", "--dirty", "--abbrev=12"]);
-    let mut text = "# The library on real Redis\n\n\
-         Written by `cargo bench -p leasehold-benches --bench library -- --report`. \
-         `benches/benches/library.rs` describes the rows.\n"
-        .to_owned();
+    let summary = before.split_once("\n## ").map(|(summary, _)| summary);
+    let mut text = summary.unwrap_or("# The library on real Redis\n").to_owned();
     for (name, rows) in parts {
         let is_same = |section: &&str| section.lines().next() == Some(name);
         let section = match before.split("\n## ").skip(1).find(is_same) {
