@@ -1,0 +1,153 @@
+"""Tests the manual against the program and the repository. `.ci/docs` runs it."""
+
+import argparse
+import functools
+import os
+import re
+import shlex
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parent.parent
+README = ROOT / "README.md"
+SUMMARY = ROOT / "docs/SUMMARY.md"
+MANUAL = [README, *sorted((ROOT / "docs").rglob("*.md")), ROOT / "reports/README.md"]
+# These also name commands and options that are gone, outside their code blocks.
+HISTORY = [ROOT / "CHANGELOG.md", ROOT / "docs/upgrading.md"]
+
+BLOCK = re.compile(r"^ *```([^\n]*)\n(.*?)^ *```$", re.DOTALL | re.MULTILINE)
+# The program's arguments, up to the end of the shell command.
+CALL = re.compile(r"(?:(?:^|[(|;&] *|\w=\S* )leasehold|^cargo run [^#]*? --) ([^|;&)\n]*)")
+
+
+def read(path: Path) -> str:
+    return path.read_text(encoding="utf-8")
+
+
+def unlisted_pages() -> Iterator[str]:
+    links = re.findall(r"\]\((.+?)\)", read(SUMMARY))
+    listed = {SUMMARY, *((SUMMARY.parent / link).resolve() for link in links)}
+    for page in sorted({*MANUAL, *HISTORY, *(ROOT / "reports").rglob("*.md")} - listed):
+        if not page.name.endswith(".truncated.md"):
+            yield f"{page.relative_to(ROOT)} is not in docs/SUMMARY.md"
+
+
+def missing_paths() -> Iterator[str]:
+    """The map of the repository names its paths without links."""
+    for path in re.findall(r"`([\w.]+/[\w./-]+)", read(ROOT / "docs/repository.md")):
+        if not path.startswith("target/") and not (ROOT / path).exists():
+            yield f"docs/repository.md: {path} does not exist"
+
+
+def outdated_bench_rows() -> Iterator[str]:
+    summary, measured = read(ROOT / "reports/bench.md").split("\n## ", 1)
+    rows = [line for line in summary.splitlines() if line.startswith("|")][2:]
+    if not rows:
+        yield "reports/bench.md has no summary"
+    for row in rows:
+        figures = "|".join(row.split("|")[3:6])
+        if f"|{figures}|" not in measured:
+            yield f"reports/bench.md: no measured row has the figures of {row}"
+
+
+@functools.cache
+def options(program: Path, command: str) -> set[str] | None:
+    """The options in the help of a command, or None if the program does not list it."""
+    overview = subprocess.check_output([program, "--help"], text=True)
+    if command and not re.search(rf"^  {re.escape(command)}  ", overview, re.MULTILINE):
+        return None
+    text = subprocess.check_output([program, *command.split(), "--help"], text=True)
+    found = re.findall(r"^  (?:(-\w), |    )(--[\w-]+)", text, re.MULTILINE)
+    return {name for names in found for name in names if name}
+
+
+def command_lines(page: Path) -> Iterator[str]:
+    text = read(page).replace("\\\n", " ")
+    for language, block in BLOCK.findall(text):
+        for line in map(str.strip, block.splitlines()):
+            if language in ("sh", "bash") or line.startswith("$ "):
+                yield line.removeprefix("$ ")
+    if page not in HISTORY:
+        for code in re.findall(r"`([^`]+)`", BLOCK.sub("", text)):
+            yield code.replace("\n", " ")
+    if page.name == "commands.md":
+        for code in re.findall(r"^\| `([^`]+)`", text, re.MULTILINE):
+            yield f"leasehold {code}"
+
+
+def unknown_commands(program: Path) -> Iterator[str]:
+    for page in sorted({*MANUAL, *HISTORY}):
+        for line in command_lines(page):
+            for call in CALL.findall(line):
+                words = shlex.split(call, comments=True)
+                # What follows `--` belongs to another program.
+                words = words[: words.index("--")] if "--" in words else words
+                command = words[0] if words and not words[0].startswith("-") else ""
+                known = options(program, command)
+                if known is None:
+                    yield f"{page.relative_to(ROOT)}: no command {command}: {line}"
+                    continue
+                for word in words:
+                    name = word.lstrip("[").rstrip("]").split("=")[0]
+                    if re.match(r"--?[A-Za-z]", name) and name not in known:
+                        yield f"{page.relative_to(ROOT)}: no option {name}: {line}"
+
+
+def is_shown(output: str, shown: str) -> bool:
+    """Whether a page shows this output. A line `…` stands for any lines."""
+    lines = shown.splitlines(keepends=True)
+    pattern = "".join(r"(?:.*\n)*" if line == "…\n" else re.escape(line) for line in lines)
+    return re.fullmatch(pattern, output) is not None
+
+
+def wrong_outputs(program: Path) -> Iterator[str]:
+    """Runs the README's `console` blocks in order, in one directory that starts empty.
+
+    A command must exit with 0, unless it has a comment such as `# exits with 1`.
+    """
+    blocks = [block for language, block in BLOCK.findall(read(README)) if language == "console"]
+    steps = re.findall(r"^\$ (.*)\n((?:(?!\$ ).*\n)*)", "".join(blocks), re.MULTILINE)
+    if not steps:
+        yield "README.md shows no commands with their output"
+    with tempfile.TemporaryDirectory() as tools, tempfile.TemporaryDirectory() as directory:
+        Path(tools, "leasehold").symlink_to(program)
+        for line, shown in steps:
+            ended = subprocess.run(
+                ["sh", "-c", line],
+                cwd=directory,
+                # Without variables such as GITHUB_ACTIONS, which change the output.
+                env={"PATH": tools + os.pathsep + os.environ["PATH"]},
+                stdin=subprocess.DEVNULL,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.STDOUT,
+                encoding="utf-8",
+                check=False,
+            )
+            code = re.search(r"# exits with (\d+)", line)
+            if ended.returncode != (int(code[1]) if code else 0):
+                yield f"README.md: `{line}` exits with {ended.returncode}"
+            if not is_shown(ended.stdout, shown):
+                yield f"README.md: `{line}` prints something else:\n{ended.stdout}"
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("program", type=Path, help="leasehold, with every command")
+    program = parser.parse_args().program.resolve()
+    problems = [
+        *unlisted_pages(),
+        *missing_paths(),
+        *outdated_bench_rows(),
+        *unknown_commands(program),
+        *wrong_outputs(program),
+    ]
+    for problem in problems:
+        print(f"error: {problem}")
+    return 1 if problems else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,106 @@
+"""Collects the manual in one directory for mdBook, which cannot link to files outside it.
+
+Pages keep their paths in the repository. Every other file or directory that they link to
+gets a page under `source`, so the same links work in the repository and in the built site.
+"""
+
+import argparse
+import os
+import re
+import sys
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parent.parent
+SUMMARY = ROOT / "docs/SUMMARY.md"
+PICTURES = {".svg", ".png"}
+UNLISTED = {"target", "node_modules", "__pycache__"}
+
+# The targets of `[text](target)`, `[name]: target` and HTML attributes. Code matches first,
+# so that it is left alone.
+LINK = re.compile(
+    r"(?P<ticks>`+).+?(?P=ticks)"
+    r'|(?P<before>\]\(|^\[[^\]\n]+\]: |\b(?:href|src)=")(?P<path>[^\s)"#]+)',
+    re.DOTALL | re.MULTILINE,
+)
+
+
+def place(path: Path) -> Path:
+    """Where a file or directory of the repository is, within the manual."""
+    relative = path.relative_to(ROOT)
+    if relative.name == "README.md":
+        return relative.with_name("index.md")
+    if relative.suffix in PICTURES | {".md"}:
+        return relative
+    # Some hosts of static files leave out names that begin with a dot.
+    visible = Path("source", *(part.lstrip(".") for part in relative.parts))
+    return Path(f"{visible}.md")
+
+
+def markdown(path: Path) -> str:
+    """A page for a Markdown file, another text file or a directory."""
+    title = f"# `{path.relative_to(ROOT)}`\n\n"
+    if path.is_dir():
+        names = sorted(entry.name for entry in path.iterdir())
+        listed = [name for name in names if name[0] != "." and name not in UNLISTED]
+        return title + "".join(f"- [`{name}`]({path.name}/{name})\n" for name in listed)
+    text = path.read_text(encoding="utf-8")
+    if path.suffix == ".md":
+        return text
+    fence = "`" * max([3, *(len(ticks) + 1 for ticks in re.findall("`+", text))])
+    return f"{title}{fence}{path.suffix[1:] or 'text'}\n{text.rstrip()}\n{fence}\n"
+
+
+def relink(path: Path, base: Path, linked: list[Path]) -> str:
+    """The page of `path` with links relative to `base`. Adds their targets to `linked`."""
+
+    def replace(link: re.Match[str]) -> str:
+        if link["path"] is None or ":" in link["path"]:
+            return link[0]
+        target = Path(os.path.normpath(path.parent / link["path"]))
+        if ROOT not in target.parents or not target.exists():
+            sys.exit(f"{path.relative_to(ROOT)}: broken link: {link['path']}")
+        if target not in linked:
+            linked.append(target)
+        return link["before"] + os.path.relpath(place(target), base)
+
+    return LINK.sub(replace, markdown(path))
+
+
+def write(path: Path, content: bytes) -> None:
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_bytes(content)
+
+
+def collect(directory: Path, has_playground: bool) -> None:
+    linked: list[Path] = []
+    summary = relink(SUMMARY, Path(), linked)
+    chapters = len(linked)
+    # The list grows with the links of each page.
+    for path in linked:
+        if path.suffix in PICTURES:
+            write(directory / place(path), path.read_bytes())
+            continue
+        page = relink(path, place(path).parent, linked)
+        if has_playground and path == ROOT / "docs/playground.md":
+            link = "**[Open the playground](../playground/index.html)**"
+            page = page.replace("\n", f"\n\n{link}\n", 1)
+        write(directory / place(path), page.encode())
+
+    # mdBook renders only the pages in its summary.
+    summary += "- [Linked files](source/index.md)\n"
+    index = "# Linked files\n\nThe manual links to these files of the repository.\n\n"
+    for path in sorted(linked[chapters:]):
+        if path.suffix not in PICTURES:
+            name = f"`{path.relative_to(ROOT)}`"
+            summary += f"  - [{name}]({place(path)})\n"
+            index += f"- [{name}](../{place(path)})\n"
+    write(directory / "source/index.md", index.encode())
+    write(directory / "SUMMARY.md", summary.encode())
+
+
+if __name__ == "__main__":
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("directory", type=Path)
+    parser.add_argument("--playground", action="store_true", help="link to the playground")
+    arguments = parser.parse_args()
+    collect(arguments.directory, arguments.playground)
