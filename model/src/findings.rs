@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use leasehold_world::{ClientSet, Property, PropertySet, Scope, World, WorldTime, covered};
 
-use crate::activity::Activity;
+use crate::activity::{Activity, Unseen};
 
 /// The properties of one scope, which of them broke, and whose situations were covered.
 ///
@@ -66,6 +66,11 @@ impl Findings {
     /// The properties that broke.
     pub fn broken(&self) -> Vec<Property> {
         self.broken.load().collect()
+    }
+
+    /// What never happened.
+    pub fn unseen(&self) -> Unseen {
+        self.activity.unseen()
     }
 
     /// The situations that were never covered.

@@ -13,7 +13,7 @@ use crate::shapes::{
 use crate::{annotations, arrows, bars, header};
 
 /// Draws `scene`, which was built from `trace`.
-pub(crate) fn diagram(trace: &Trace, scene: &Scene) -> Document {
+pub(crate) fn diagram(trace: &Trace, scene: &Scene) -> (Document, Layout) {
     let labels: Vec<Vec<Label>> =
         (0..scene.steps.len()).map(|step| labels_at(scene, step)).collect();
     let layout = Layout::new(scene, |step| {
@@ -49,7 +49,7 @@ pub(crate) fn diagram(trace: &Trace, scene: &Scene) -> Document {
     if let Some(cause) = annotations::cause(scene, &layout) {
         document = document.add(cause);
     }
-    document
+    (document, layout)
 }
 
 /// Returns the labels next to the lanes at one step, replies first.

@@ -32,7 +32,34 @@ pub use timeline::{Timeline, TimelineBar, TimelineColor, TimelineRow, timeline};
 /// # Errors
 /// The trace cannot be replayed.
 pub fn space_time(trace: &Trace, annotations: Annotations) -> Result<String, ReplayError> {
+    Ok(space_time_with_rows(trace, annotations)?.svg)
+}
+
+/// A space-time diagram, and where its steps are.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Diagram {
+    /// The picture.
+    pub svg: String,
+    /// Its width and height.
+    pub size: (f64, f64),
+    /// The top and the bottom of the row of each step.
+    pub rows: Vec<(f64, f64)>,
+}
+
+/// Like [`space_time`], for a viewer that points at steps.
+///
+/// # Errors
+/// The trace cannot be replayed.
+pub fn space_time_with_rows(
+    trace: &Trace,
+    annotations: Annotations,
+) -> Result<Diagram, ReplayError> {
     let mut scene = build_scene::build_scene(trace)?;
     scene.annotations = annotations;
-    Ok(format!("{}\n", diagram::diagram(trace, &scene)))
+    let (document, layout) = diagram::diagram(trace, &scene);
+    Ok(Diagram {
+        svg: format!("{document}\n"),
+        size: (layout.width, layout.height),
+        rows: layout.rows.iter().map(|row| (row.top, row.bottom)).collect(),
+    })
 }
