@@ -15,7 +15,7 @@ ROOT = Path(__file__).resolve().parent.parent
 README = ROOT / "README.md"
 SUMMARY = ROOT / "docs/SUMMARY.md"
 MANUAL = [README, *sorted((ROOT / "docs").rglob("*.md")), ROOT / "reports/README.md"]
-# These also name commands and options that are gone, outside their code blocks.
+# These also name commands and options that are gone, or in code blocks, deprecated.
 HISTORY = [ROOT / "CHANGELOG.md", ROOT / "docs/upgrading.md"]
 
 BLOCK = re.compile(r"^ *```([^\n]*)\n(.*?)^ *```$", re.DOTALL | re.MULTILINE)
@@ -42,6 +42,13 @@ def missing_paths() -> Iterator[str]:
             yield f"docs/repository.md: {path} does not exist"
 
 
+def broken_playground_links() -> Iterator[str]:
+    """The playground is built separately, into a directory of the manual's site."""
+    for page in re.findall(r'href="\.\./([^"#]+)', read(ROOT / "crates/playground/web/index.html")):
+        if not (ROOT / "target/site" / page).is_file():
+            yield f"the playground links to {page}, which is not in the built manual"
+
+
 def outdated_bench_rows() -> Iterator[str]:
     summary, measured = read(ROOT / "reports/bench.md").split("\n## ", 1)
     rows = [line for line in summary.splitlines() if line.startswith("|")][2:]
@@ -62,6 +69,13 @@ def options(program: Path, command: str) -> set[str] | None:
     text = subprocess.check_output([program, *command.split(), "--help"], text=True)
     found = re.findall(r"^  (?:(-\w), |    )(--[\w-]+)", text, re.MULTILINE)
     return {name for names in found for name in names if name}
+
+
+def is_accepted(program: Path, command: str, option: str) -> bool:
+    """Whether a command knows an option, even if its help hides it."""
+    call = [str(program), *command.split(), option, "--help"]
+    ended = subprocess.run(call, capture_output=True, text=True, check=False)
+    return "unexpected argument" not in ended.stderr
 
 
 def command_lines(page: Path) -> Iterator[str]:
@@ -92,7 +106,9 @@ def unknown_commands(program: Path) -> Iterator[str]:
                     continue
                 for word in words:
                     name = word.lstrip("[").rstrip("]").split("=")[0]
-                    if re.match(r"--?[A-Za-z]", name) and name not in known:
+                    if name in known or not re.match(r"--?[A-Za-z]", name):
+                        continue
+                    if page not in HISTORY or not is_accepted(program, command, name):
                         yield f"{page.relative_to(ROOT)}: no option {name}: {line}"
 
 
@@ -140,6 +156,7 @@ def main() -> int:
     problems = [
         *unlisted_pages(),
         *missing_paths(),
+        *broken_playground_links(),
         *outdated_bench_rows(),
         *unknown_commands(program),
         *wrong_outputs(program),

@@ -1,7 +1,8 @@
 """Collects the manual in one directory for mdBook, which cannot link to files outside it.
 
-Pages keep their paths in the repository. Every other file or directory that they link to
-gets a page under `source`, so the same links work in the repository and in the built site.
+The pages of `docs` move to the top, and other pages keep their paths. Every other file or
+directory that they link to gets a page under `source`. So the same links work in the repository
+and in the built site.
 """
 
 import argparse
@@ -27,10 +28,12 @@ LINK = re.compile(
 def place(path: Path) -> Path:
     """Where a file or directory of the repository is, within the manual."""
     relative = path.relative_to(ROOT)
+    if path == SUMMARY:
+        return Path("contents.md")
     if relative.name == "README.md":
         return relative.with_name("index.md")
     if relative.suffix in PICTURES | {".md"}:
-        return relative
+        return relative.relative_to("docs") if relative.parts[0] == "docs" else relative
     # Some hosts of static files leave out names that begin with a dot.
     visible = Path("source", *(part.lstrip(".") for part in relative.parts))
     return Path(f"{visible}.md")
@@ -82,7 +85,7 @@ def collect(directory: Path, has_playground: bool) -> None:
             continue
         page = relink(path, place(path).parent, linked)
         if has_playground and path == ROOT / "docs/playground.md":
-            link = "**[Open the playground](../playground/index.html)**"
+            link = "**[Open the playground](playground/index.html)**"
             page = page.replace("\n", f"\n\n{link}\n", 1)
         write(directory / place(path), page.encode())
 
