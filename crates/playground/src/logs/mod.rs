@@ -1,0 +1,139 @@
+//! Judges `MONITOR` logs as `leasehold diagnose` does.
+
+// The program's own remedies, so that both give the same.
+#[path = "../../../../cli/src/diagnose/advice.rs"]
+mod advice;
+mod caveats;
+mod words;
+
+use leasehold_draw::{Timeline, TimelineBar, TimelineColor, TimelineRow, timeline};
+use leasehold_history::monitor::Logs;
+use leasehold_history::{Finding, MAX_NODES, Meaning, Options, Report, Severity};
+use leasehold_world::counted;
+use serde::Serialize;
+
+use crate::Error;
+
+/// The page shows no more findings.
+const MAX_FINDINGS: usize = 50;
+/// So many leases with a finding are drawn, and as many without.
+const MAX_LEASES: usize = 200;
+/// So many keys are drawn.
+const MAX_ROWS: usize = 20;
+
+/// What some logs show.
+#[derive(Serialize)]
+pub(crate) struct Diagnosis {
+    /// The number of incidents that are errors.
+    failures: u64,
+    /// The number of keys that are locks. Without any, nothing was checked.
+    locks: usize,
+    /// What the verdict is based on.
+    coverage: String,
+    findings: Vec<Diagnosed>,
+    /// What limits the verdict.
+    warnings: Vec<String>,
+    notes: Vec<String>,
+    /// The leases of each key, as SVG.
+    timeline: Option<String>,
+}
+
+/// One cause on one key.
+#[derive(Serialize)]
+struct Diagnosed {
+    cause: &'static str,
+    severity: Severity,
+    sentence: &'static str,
+    key: String,
+    count: u64,
+    /// How many of them the log proves. The others are inferred.
+    seen: u64,
+    remedy: String,
+    /// The place, the command and the meaning of each line that shows the first example.
+    evidence: Vec<[String; 3]>,
+}
+
+/// Judges the logs of all servers. If there are patterns in `keys`, only those keys are locks.
+pub(crate) fn diagnose(logs: &[String], keys: &[String]) -> Result<Diagnosis, Error> {
+    if !(1..=MAX_NODES).contains(&logs.len()) {
+        return Err(Error::new(format!("give the logs of 1 to {MAX_NODES} servers")));
+    }
+    let texts: Vec<&[u8]> = logs.iter().map(String::as_bytes).collect();
+    let options = Options { keys: keys.to_vec(), leases: MAX_LEASES, ..Options::default() };
+    let (report, counts) = Logs::read(&texts, options);
+    let errors = report.findings.iter().filter(|it| it.cause.severity() == Severity::Error);
+    let coverage = format!(
+        "{} of {}; {} on {}",
+        counted(report.keys.iter().map(|it| it.holds.count).sum::<u64>(), "lease"),
+        counted(report.keys.len(), "key"),
+        counted(report.nodes.iter().map(|it| it.requests).sum::<u64>(), "command"),
+        counted(logs.len(), "server"),
+    );
+    let mut warnings = caveats::warnings(logs, &report, &counts);
+    warnings.extend(caveats::unmatched(keys, &report));
+    let mut notes = caveats::notes(&report);
+    if let more @ 1.. = report.findings.len().saturating_sub(MAX_FINDINGS) {
+        notes.push(format!("not shown: {}; select fewer keys", counted(more, "further finding")));
+    }
+    Ok(Diagnosis {
+        failures: errors.map(|it| it.count).sum(),
+        locks: report.keys.len(),
+        coverage,
+        findings: report.findings.iter().take(MAX_FINDINGS).map(diagnosed).collect(),
+        warnings,
+        notes,
+        timeline: (!report.leases.is_empty()).then(|| timeline(&leases(&report))),
+    })
+}
+
+fn diagnosed(finding: &Finding) -> Diagnosed {
+    let evidence = finding.examples.iter().take(1).flat_map(|it| &it.evidence).map(|it| {
+        let place = format!("server {}, line {}", it.mark.node + 1, it.mark.line);
+        [place, it.mark.command(), words::meaning(it.meaning).to_owned()]
+    });
+    Diagnosed {
+        cause: finding.cause.name(),
+        severity: finding.cause.severity(),
+        sentence: finding.cause.description(),
+        key: words::key_name(&finding.key, finding.database),
+        count: finding.count,
+        seen: finding.seen,
+        remedy: advice::advice(finding.cause, &[finding]),
+        evidence: evidence.collect(),
+    }
+}
+
+/// A row for each key, first for those with findings.
+fn leases(report: &Report) -> Timeline {
+    let origin = report.leases.iter().map(|it| it.start).min().unwrap_or(0);
+    let millis = |at: i64| (at - origin) as f64 / 1e3;
+    let found = report.findings.iter().map(|it| (&it.key, it.database));
+    let mut keys = Vec::new();
+    for key in found.chain(report.keys.iter().map(|it| (&it.key, it.database))) {
+        if keys.len() < MAX_ROWS && !keys.contains(&key) {
+            keys.push(key);
+        }
+    }
+    let is_partial = report.leases_left_out > 0 || report.keys.len() > keys.len();
+    let row = |key: (&String, u32)| {
+        let mut row = TimelineRow { name: words::key_name(key.0, key.1), ..TimelineRow::default() };
+        for lease in report.leases.iter().filter(|it| (&it.key, it.database) == key) {
+            let color = match (lease.incidents.is_empty(), lease.held_from) {
+                (false, _) => TimelineColor::Wrong,
+                (true, Some(_)) => TimelineColor::Holder(0),
+                (true, None) => TimelineColor::Stored(0),
+            };
+            let (from, until) = (millis(lease.start), millis(lease.until));
+            row.bars.push(TimelineBar { from, until, label: String::new(), color });
+            let evidence = lease.incidents.iter().flat_map(|it| &it.evidence);
+            let taken = evidence.filter(|it| it.meaning == Meaning::TakenByAnother);
+            row.marks.extend(taken.map(|it| millis(it.mark.at)));
+        }
+        row
+    };
+    let which = if is_partial { "Some of the leases" } else { "All leases" };
+    Timeline {
+        title: format!("{which}; red ones have a finding"),
+        rows: keys.into_iter().map(row).collect(),
+    }
+}

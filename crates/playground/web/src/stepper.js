@@ -1,0 +1,198 @@
+// Steps through a trace on its diagram, continues it with other steps, and shares it.
+
+import { byId, element, messageOf, pointAt } from "./dom.js";
+import { Cancelled, Engine } from "./engine.js";
+import { encode } from "./link.js";
+
+/** @import { Choice, View } from "./types.js" */
+/** @typedef {{title: string, description: string, view: View, step: number}} Shown */
+
+const section = byId("trace", HTMLElement);
+const title = byId("trace-title", HTMLElement);
+const slider = byId("step", HTMLInputElement);
+const current = byId("current", HTMLElement);
+const viewport = byId("viewport", HTMLElement);
+const sheet = byId("sheet", HTMLElement);
+const diagram = byId("diagram", HTMLImageElement);
+const cursor = byId("cursor", HTMLElement);
+const branch = byId("branch", HTMLDetailsElement);
+const choiceList = byId("choices", HTMLElement);
+const undo = byId("undo", HTMLButtonElement);
+const link = byId("link", HTMLInputElement);
+const message = byId("trace-message", HTMLElement);
+
+const viewer = new Engine();
+const chooser = new Engine();
+
+/** @type {Shown | undefined} */
+let shown;
+/** @type {Shown[]} What was shown before each branch. */
+let earlier = [];
+
+/**
+ * Shows a trace at a step, by default its last.
+ * @param {string} trace
+ * @param {{title: string, description: string, step?: number}} origin
+ */
+export async function openTrace(trace, { title, description, step }) {
+  const view = await viewer.ask("view", { trace });
+  earlier = [];
+  show({ title, description, view, step: step ?? view.steps.length });
+  // On a narrow screen, the lanes matter more than the margin with the numbers of steps.
+  viewport.scrollLeft = viewport.clientWidth < 600 ? 95 : 0;
+}
+
+/** Hides the trace. */
+export function closeTrace() {
+  viewer.cancel();
+  chooser.cancel();
+  shown = undefined;
+  section.hidden = true;
+}
+
+/** @param {Shown} next */
+function show(next) {
+  shown = next;
+  const { view } = next;
+  section.hidden = false;
+  title.textContent = next.title;
+  undo.hidden = earlier.length === 0;
+  slider.max = String(view.steps.length);
+  pointAt(diagram, view.svg, "image/svg+xml");
+  diagram.alt = `Space-time diagram of the trace. ${view.cause ?? ""}`;
+  sheet.style.setProperty("--width", String(view.size[0]));
+  sheet.style.setProperty("--height", String(view.size[1]));
+  pointAt(byId("save-trace", HTMLAnchorElement), view.text, "text/plain");
+  pointAt(byId("save-diagram", HTMLAnchorElement), view.svg, "image/svg+xml");
+  byId("trace-text", HTMLElement).textContent = view.text;
+  goTo(next.step);
+}
+
+/** @param {number} wanted The number of steps taken. */
+function goTo(wanted) {
+  if (!shown) return;
+  const { steps, size } = shown.view;
+  shown.step = Math.max(0, Math.min(steps.length, wanted));
+  const step = steps[shown.step - 1];
+  const position = `Step ${shown.step} of ${steps.length}`;
+  const note = step?.note ?? "nothing has happened yet";
+  slider.value = String(shown.step);
+  slider.setAttribute("aria-valuetext", position);
+  current.replaceChildren(
+    element("p", {}, element("strong", {}, `${position}: `), note),
+    ...(step?.violates ?? []).map(([property, meaning]) =>
+      element("p", { className: "violation" }, `Violates “${property}”: ${meaning}`),
+    ),
+    element("p", { className: "muted" }, step ? describeState(step.state) : ""),
+  );
+  link.hidden = true;
+  message.textContent = "";
+
+  const start = steps[0]?.row[0] ?? size[1];
+  const [top, bottom] = step?.row ?? [start, start];
+  sheet.style.setProperty("--top", String(top));
+  sheet.style.setProperty("--bottom", String(bottom));
+  sheet.classList.toggle("at-end", shown.step === steps.length);
+  // Not scrollIntoView, which would also move the page and the buttons on it.
+  const isVisible =
+    cursor.offsetTop >= viewport.scrollTop &&
+    cursor.offsetTop + cursor.offsetHeight <= viewport.scrollTop + viewport.clientHeight;
+  if (!isVisible) viewport.scrollTop = cursor.offsetTop - viewport.clientHeight / 2;
+  listChoices();
+}
+
+/** @param {string} state The value of each node, a bar, and the clients that believe. */
+function describeState(state) {
+  const [values = "", believers = ""] = state.split("|").map((part) => part.trim());
+  const nodes = values.split(" ").map((value, node) => {
+    const stored = value === "-" ? "has no key" : value === "down" ? "is down" : `stores ${value}`;
+    return `n${node} ${stored}`;
+  });
+  const holders = believers.match(/c\d+/g)?.join(" and ") ?? "nobody";
+  return `Now ${nodes.join(", ")}. Believed to hold the lock: ${holders}.`;
+}
+
+/** @param {unknown} error */
+function report(error) {
+  if (!(error instanceof Cancelled)) message.textContent = `That did not work: ${messageOf(error)}`;
+}
+
+function listChoices() {
+  chooser.cancel();
+  choiceList.replaceChildren();
+  if (!shown || !branch.open) return;
+  chooser.ask("choices", { trace: shown.view.bare, after: shown.step }).then((choices) => {
+    const steps = choices.filter((choice) => !choice.is_fault);
+    const faults = choices.filter((choice) => choice.is_fault);
+    choiceList.replaceChildren(choiceGroup("Steps", steps), choiceGroup("Faults", faults));
+  }, report);
+}
+
+/**
+ * @param {string} name
+ * @param {Choice[]} choices
+ */
+function choiceGroup(name, choices) {
+  const buttons = choices.map((choice) =>
+    element(
+      "button",
+      { type: "button", value: choice.step, onclick: () => take(choice).catch(report) },
+      element("code", {}, choice.step),
+      choice.note,
+      choice.is_next && element("em", {}, " (as in this trace)"),
+    ),
+  );
+  const none = buttons.length === 0 && element("p", { className: "muted" }, "None is possible.");
+  return element("fieldset", {}, element("legend", {}, name), none, ...buttons);
+}
+
+/** @param {Choice} choice */
+async function take(choice) {
+  if (!shown) return;
+  // The button is about to go, and the keyboard must not lose its place.
+  choiceList.focus({ preventScroll: true });
+  if (choice.is_next) return goTo(shown.step + 1);
+  const before = { ...shown };
+  const view = await viewer.ask("view", { trace: choice.trace });
+  earlier.push(before);
+  show({ ...before, title: "Your own trace", view, step: view.steps.length });
+}
+
+async function share() {
+  if (!shown) return;
+  const { description, view, step } = shown;
+  link.value = new URL(await encode({ description, trace: view.bare, step }), location.href).href;
+  link.hidden = false;
+  link.focus();
+  link.select();
+  const contents = "It contains the trace and the description.";
+  try {
+    await navigator.clipboard.writeText(link.value);
+    message.textContent = `The link is copied. ${contents}`;
+  } catch {
+    message.textContent = `Copy this link. ${contents}`;
+  }
+}
+
+/** @param {number} by */
+const move = (by) => goTo((shown?.step ?? 0) + by);
+
+byId("first", HTMLButtonElement).onclick = () => move(-Infinity);
+byId("back", HTMLButtonElement).onclick = () => move(-1);
+byId("next", HTMLButtonElement).onclick = () => move(1);
+byId("last", HTMLButtonElement).onclick = () => move(Infinity);
+byId("share", HTMLButtonElement).onclick = () => share().catch(report);
+slider.oninput = () => goTo(slider.valueAsNumber);
+branch.ontoggle = listChoices;
+undo.onclick = () => {
+  const before = earlier.pop();
+  if (before) show(before);
+  if (undo.hidden) slider.focus();
+};
+sheet.addEventListener("click", (event) => {
+  if (!shown) return;
+  const { top, height } = sheet.getBoundingClientRect();
+  const y = ((event.clientY - top) / height) * shown.view.size[1];
+  const index = shown.view.steps.findIndex(({ row }) => row[0] <= y && y < row[1]);
+  if (index >= 0) goTo(index + 1);
+});

@@ -1,0 +1,329 @@
+// Uses the page as a visitor does, and compares its results with those of the native program.
+
+import assert from "node:assert/strict";
+import { after, test } from "node:test";
+import { deflateSync } from "node:zlib";
+import { address, native, open, requests, stop } from "./harness.js";
+
+/** @import { Page } from "playwright-core" */
+/** @import { Outcome, Requests, Results } from "../src/types.js" */
+
+after(stop);
+
+const FIXED = `library = "go-redsync"
+ttl = "8s"
+renew_every = "2s"
+[lifecycle]
+stop = ["cancel", "join", "release"]
+`;
+const BUGGY = FIXED.replace('"join", ', "");
+const LARGE = `faults = ["pause", "crash"]\n${FIXED}`;
+const MARKUP = "<img src=x onerror=alert(1)></text><script>alert(2)</script>";
+
+/** @type {(page: Page, name: string) => Promise<void>} */
+const press = (page, name) => page.getByRole("button", { name, exact: true }).first().click();
+/** @type {(page: Page, selector: string) => Promise<string>} */
+const text = async (page, selector) => (await page.textContent(selector)) ?? "";
+/** @type {(page: Page, selector: string, hasText: string | RegExp) => Promise<void>} */
+const sees = (page, selector, hasText) => page.locator(selector, { hasText }).first().waitFor();
+/** @type {(shared: unknown) => string} */
+const linkTo = (shared) =>
+  `${address}#1.${deflateSync(JSON.stringify(shared)).toString("base64url")}`;
+
+/**
+ * Waits for the end of a search, and returns its status.
+ * @param {Page} page
+ */
+function status(page, id = "verdict") {
+  const ended = `#${id}[data-status]:not([data-status^="running"], [data-status="none"])`;
+  return page.locator(ended).getAttribute("data-status");
+}
+
+/**
+ * Opens the page, and replaces the description. That ends the first search.
+ * @param {import("node:test").TestContext} context
+ * @param {string} description
+ */
+async function openWith(context, description) {
+  const page = await open(context);
+  await page.fill("#description", description);
+  await page.waitForSelector('#library option[value="rslock"]', { state: "attached" });
+  return page;
+}
+
+/**
+ * Sends a request to the page's engine.
+ * @template {keyof Requests} Kind
+ * @param {Page} page
+ * @param {Kind} kind
+ * @param {Requests[Kind]} body
+ * @returns {Promise<Results[Kind]>}
+ */
+function ask(page, kind, body) {
+  const engine = `import("./engine.js").then(({ Engine }) => (globalThis.engine ??= new Engine()))`;
+  return page.evaluate(`${engine}.then((it) => it.ask(...${JSON.stringify([kind, body])}))`);
+}
+
+/**
+ * Asserts that the program has the same verdict and findings, and saves the same traces.
+ * @param {Outcome} outcome
+ * @param {any} expected Its JSON for one file.
+ * @param {(name: string) => Promise<string>} read
+ */
+async function assertSame(outcome, expected, read) {
+  assert.equal(outcome.lock, expected.lock);
+  assert.equal(outcome.status === "passes", expected.passed);
+  assert.equal(outcome.truncated, expected.truncated);
+  assert.equal(outcome.unchecked.length, expected.unchecked.length);
+  assert.equal(outcome.findings.length, expected.findings.length);
+  for (const [index, finding] of outcome.findings.entries()) {
+    const theirs = expected.findings[index];
+    for (const field of /** @type {const} */ (["property", "severity", "possible_only", "remedy"])) {
+      assert.equal(finding[field], theirs[field]);
+    }
+    if (["error", "warning"].includes(finding.severity)) {
+      assert.equal(finding.trace, await read(theirs.trace_file));
+    }
+  }
+}
+
+/** The trace of #158, from the program. */
+const bug = await native(["check", "lock.toml", "--json", "--save", "out"], { "lock.toml": BUGGY });
+const bugFinding = JSON.parse(bug.output).files[0].findings[0];
+const bugTrace = await bug.read(bugFinding.trace_file);
+const bugLink = linkTo({ description: BUGGY, trace: bugTrace, step: 11 });
+
+test("opens on the bug, and the fix passes", async (context) => {
+  const page = await open(context);
+  assert.equal(await status(page), "fails");
+  await sees(page, "#current", /Step 11 of 11.*lock already taken.*no stray message/);
+  assert.equal(await text(page, "#trace-text"), bugTrace);
+  await page.waitForFunction(`document.getElementById("diagram").naturalWidth > 0`);
+
+  await press(page, "Apply the fix");
+  assert.equal(await status(page), "passes");
+  assert.match(await page.inputValue("#description"), /stop = \["cancel", "join", "release"\]/);
+  assert.ok(await page.isHidden("#trace"));
+
+  await page.locator("#description").press("x");
+  assert.equal(await page.getAttribute("#verdict", "data-status"), "none");
+  assert.equal(await text(page, "#findings"), "");
+});
+
+test("the checker's verdicts, states and traces equal the native ones", async (context) => {
+  const page = await openWith(context, "");
+  const libraries = await ask(page, "libraries", {});
+  await page.selectOption("#library", "rslock");
+  assert.equal(await page.inputValue("#description"), new Map(libraries).get("rslock"));
+  const descriptions = [
+    ...libraries.map(([, description]) => description),
+    FIXED,
+    'library = "leasehold"\nnodes = 1\nttl = "8s"\nfaults = ["amnesia", "failover"]',
+    ...[2, 4, 5].map((n) => `library = "rslock"\nnodes = ${n}\nttl = "8s"\nrenew_every = "never"`),
+  ];
+  for (const description of descriptions) {
+    const [outcome, { output, read }] = await Promise.all([
+      ask(page, "check", { description, max_states: 1_000_000 }),
+      native(["check", "lock.toml", "--json", "--save", "out"], { "lock.toml": description }),
+    ]);
+    const expected = JSON.parse(output).files[0];
+    await assertSame(outcome, expected, read);
+    /** @type {(it: Outcome["searches"][number]) => unknown} */
+    const brief = ({ name, states, truncated }) => [name, states, truncated];
+    assert.deepEqual(outcome.searches.map(brief), expected.searches.map(brief));
+  }
+  const view = await ask(page, "view", { trace: bugTrace });
+  assert.equal(view.svg, await bug.read(bugFinding.picture_file));
+});
+
+test("the simulator's verdicts, digests and traces equal the native ones", async (context) => {
+  const page = await openWith(context, BUGGY);
+  for (const description of [BUGGY, 'library = "leasehold"\nttl = "8s"\nfaults = ["reset"]']) {
+    const args = ["sim", "lock.toml", "--seeds", "0..300", "--json", "--save", "out"];
+    const [outcome, { output, read }] = await Promise.all([
+      ask(page, "simulate", { description, from: 0, to: 300 }),
+      native(args, { "lock.toml": description }),
+    ]);
+    await assertSame(outcome, JSON.parse(output), read);
+    assert.equal(outcome.digest, JSON.parse(output).digest);
+  }
+  await page.fill("#seeds", "300");
+  await press(page, "Simulate");
+  assert.equal(await status(page), "fails");
+  await sees(page, "#current", "Violates");
+  await press(page, "Start");
+  await page.click("#branch summary");
+  await page.locator('#choices button[value^="advance"]').last().click();
+  await sees(page, "#trace-title", "Your own trace");
+});
+
+test("a cancelled, truncated, vacuous or impossible search is no pass", async (context) => {
+  const page = await openWith(context, LARGE);
+  await page.fill("#seeds", "1000000000");
+  await press(page, "Simulate");
+  await sees(page, "#progress-text", /\d seeds/);
+  await press(page, "Cancel");
+  assert.equal(await status(page), "incomplete");
+  assert.match(await text(page, "#verdict"), /No verdict.*cancelled/);
+
+  // In the page, so that the search cannot end between its progress and the click.
+  await page.evaluate(() => {
+    const progress = /** @type {HTMLElement} */ (document.getElementById("progress-text"));
+    const observer = new MutationObserver(() => {
+      if (!progress.textContent?.includes("states")) return;
+      observer.disconnect();
+      document.getElementById("cancel")?.click();
+    });
+    observer.observe(progress, { childList: true });
+  });
+  await press(page, "Check");
+  assert.equal(await status(page), "incomplete");
+  assert.match(await text(page, "#verdict"), /cancelled/);
+
+  await page.fill("#description", `faults = ["pause"]\nnodes = 1\n${FIXED}`);
+  await page.selectOption("#limit", "100000");
+  await press(page, "Check");
+  assert.equal(await status(page), "incomplete");
+  assert.match(await text(page, "#coverage"), /TRUNCATED/);
+
+  await page.fill("#seeds", "1");
+  await press(page, "Simulate");
+  assert.equal(await status(page), "not_checked");
+
+  await page.fill("#description", `nodes = 7\n${FIXED}`);
+  await press(page, "Check");
+  assert.equal(await status(page), "error");
+  assert.match(await text(page, "#verdict"), /line 1: nodes: 7 exceeds/);
+});
+
+test("a trace continues with other steps and faults, and the program replays it", async (context) => {
+  const page = await open(context, bugLink);
+  await sees(page, "#current", "Step 11 of 11");
+  for (let step = 11; step > 8; step--) await press(page, "Back");
+  await page.click("#branch summary");
+  // The renewal arrives before the release.
+  await page.click('#choices button[value="run c0 n0 #0"]');
+  await sees(page, "#current", /Step 9 of 9: n0 runs extend/);
+  // The trace has no budget for this fault.
+  await page.click('#choices button[value="crash n0 lose"]');
+  await sees(page, "#current", /Step 10 of 10.*n0 is down/);
+  const trace = await text(page, "#trace-text");
+  assert.doesNotMatch(trace, /^breaks no stray message/m);
+  const { output } = await native(["replay", "own.trace"], { "own.trace": trace });
+  assert.match(output, /crash/);
+
+  await press(page, "Undo my step");
+  await press(page, "Undo my step");
+  await sees(page, "#current", "Step 8 of 11");
+  assert.equal(await text(page, "#trace-text"), bugTrace);
+});
+
+test("a link opens the same trace at the same step, without a verdict", async (context) => {
+  const page = await open(context, bugLink);
+  await press(page, "Back");
+  await press(page, "Share as link");
+  await page.waitForSelector("#link");
+  const link = await page.inputValue("#link");
+  assert.ok(link.length < 1_000);
+
+  const other = await open(context, link);
+  await sees(other, "#current", "Step 10 of 11");
+  assert.equal(await text(other, "#trace-text"), bugTrace);
+  assert.equal(await other.inputValue("#description"), BUGGY);
+  assert.equal(await other.getAttribute("#verdict", "data-status"), "none");
+});
+
+test("a broken or oversized link gets a message", async (context) => {
+  /** @type {(trace: string) => string} */
+  const withTrace = (trace) => linkTo({ description: "", trace, step: 1 });
+  /** @type {[string, RegExp][]} */
+  const links = [
+    [bugLink.slice(0, -9), /damaged or cut short/],
+    [`${address}#1.${"A".repeat(20_000)}`, /too large/],
+    [`${address}#1.%%%`, /damaged/],
+    [withTrace(" ".repeat(5_000_000)), /too large/],
+    [linkTo(null), /damaged/],
+    [`${address}#2.abc`, /this version/],
+    [withTrace(MARKUP), /not a trace/],
+    [withTrace(bugTrace.replace("start c0", "stop c0")), /not enabled/],
+  ];
+  const page = await open(context, bugLink);
+  for (const [link, message] of links) {
+    await page.goto(link);
+    await sees(page, "#problem", message);
+  }
+});
+
+test("a pasted log gets the native findings, and stays in the browser", async (context) => {
+  const page = await openWith(context, "");
+  await press(page, "Diagnose a log");
+  await press(page, "Example");
+  assert.equal(await status(page, "log-verdict"), "fails");
+  const log = await page.inputValue("#logs textarea");
+
+  await page.fill("#logs textarea", "no log");
+  await press(page, "Diagnose");
+  assert.equal(await status(page, "log-verdict"), "not_checked");
+
+  const before = requests.length;
+  await page.fill("#logs textarea", log);
+  await press(page, "Diagnose");
+  assert.equal(await status(page, "log-verdict"), "fails");
+  assert.deepEqual(requests.slice(before), []);
+
+  const { output } = await native(["diagnose", "a.log"], { "a.log": log });
+  const [, failures, coverage] = /^(\d+ lock failures): (.*) in /.exec(output) ?? assert.fail(output);
+  assert.equal(await text(page, "#log-verdict"), `${failures}. ${coverage}`);
+  const cause = /\[\w+\]/.exec(output)?.[0] ?? assert.fail(output);
+  await sees(page, "#log-findings .error", cause);
+
+  // One lease without a failure, but half of the log is unreadable.
+  const set = '1700000000.000000 [0 10.0.0.1:1] "SET" "lock:a" "0123456789abcdef" "NX" "PX" "900"';
+  await page.fill("#logs textarea", `${set}\n???\n1700000000.100000 [0 10.0.0.1:1] "DEL" "lock:a"`);
+  await press(page, "Diagnose");
+  assert.equal(await status(page, "log-verdict"), "incomplete");
+});
+
+test("markup in a key, a description or a link stays text", async (context) => {
+  const trace = bugTrace.replace('"calls":{', `"calls":{"error":${JSON.stringify(MARKUP)},`);
+  const page = await open(context, linkTo({ description: `library = "${MARKUP}"`, trace, step: 11 }));
+  await sees(page, "#current", "Step 11");
+  await press(page, "Check");
+  assert.equal(await status(page), "error");
+
+  await press(page, "Diagnose a log");
+  await press(page, "Example");
+  await status(page, "log-verdict");
+  const log = await page.inputValue("#logs textarea");
+  await page.fill("#logs textarea", log.replaceAll("orders:42", MARKUP));
+  await press(page, "Diagnose");
+  assert.equal(await status(page, "log-verdict"), "fails");
+  assert.equal(await text(page, "#log-findings code"), MARKUP);
+  // Fails if the key has made the SVG malformed.
+  await page.evaluate(`document.getElementById("timeline").decode()`);
+  assert.equal(await page.locator("main script, main img:not(#diagram, #timeline)").count(), 0);
+});
+
+test("it fits a phone, and works by keyboard", async (context) => {
+  const page = await open(context, bugLink, 390);
+  await sees(page, "#current", "Step 11 of 11");
+  /** @param {string} selector */
+  const tabTo = async (selector) => {
+    for (let presses = 0; presses < 30; presses++) {
+      await page.keyboard.press("Tab");
+      if (await page.locator(`${selector}:focus`).count()) return;
+    }
+    assert.fail(`Tab does not reach ${selector}`);
+  };
+  await tabTo("#step");
+  await page.keyboard.press("Home");
+  await page.keyboard.press("ArrowRight");
+  await sees(page, "#current", "Step 1 of 11");
+  await tabTo("#branch summary");
+  await page.keyboard.press("Enter");
+  await page.waitForSelector("#choices button");
+  await tabTo('#choices button[value="pause c0"]');
+  await page.keyboard.press("Enter");
+  await sees(page, "#current", "Step 2 of 2");
+  assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), 390);
+});
