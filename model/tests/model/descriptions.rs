@@ -18,7 +18,7 @@ fn violated(text: &str, severity: Severity) -> Vec<&'static str> {
     for search in description.searches() {
         let report = search_case(&Scope::new(search.settings).unwrap(), &CONTROL).unwrap();
         assert_eq!(report.unseen, Unseen::default(), "{text}");
-        all.extend(report.seen_broken);
+        all.extend(report.seen_broken.into_iter().map(Property::for_real_clients));
     }
     all.retain(|property| description.policy.severity(*property) == severity);
     all.into_iter().map(Property::name).collect()
@@ -67,13 +67,14 @@ fn a_sleep_longer_than_every_timeout_is_no_fix() {
 fn a_renewal_during_the_wait_does_not_count_as_after_the_stop() {
     let fixed = format!("{GO}{WAIT}");
     assert_eq!(violated(&fixed, Severity::Harmless), ["order at the node", "no leftover"]);
-    assert_eq!(violated(&fixed, Severity::Warning), ["no orphan", "true cause"]);
+    assert_eq!(violated(&fixed, Severity::Warning), ["continuity", "no orphan", "true cause"]);
 }
 
 #[test]
 fn a_limit_of_the_library_does_not_hide_the_same_harm_by_the_lifecycle() {
     let lock = format!("{GO}options.set_nx_on_extend = true\n");
-    assert_eq!(errors(&lock), "no revival");
+    // After the release, a rival may take the key before the renewal does.
+    assert_eq!(errors(&lock), "no stray message, no revival");
     assert_eq!(errors(&format!("{lock}{WAIT}")), "");
     assert_eq!(errors(&format!("{lock}{WAIT}properties.deny = ['no zombie']")), "no zombie");
 }

@@ -2,7 +2,7 @@
 //! schedule that the simulator found and shrank. They stay valid even if the seed now gives a
 //! different run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -102,13 +102,15 @@ fn every_known_hazard_has_a_trace() {
     }
     let expected = fs::read_to_string(root().join("cli/expected.json")).unwrap();
     let expected: Vec<serde_json::Value> = serde_json::from_str(&expected).unwrap();
-    let mut cases = 0;
+    let mut cases = BTreeSet::new();
     for wanted in &expected {
         let Some(case) = wanted["case"].as_str().unwrap().strip_prefix("hazards/") else {
             continue;
         };
+        // A trace of three nodes also serves the same case with two.
+        let case = case.trim_end_matches("/2 nodes");
         let breaks = wanted["breaks"].as_object().unwrap();
-        cases += usize::from(!breaks.is_empty());
+        cases.extend((!breaks.is_empty()).then_some(case));
         for name in breaks.keys() {
             let property = Property::named(name).unwrap();
             let found =
@@ -116,5 +118,5 @@ fn every_known_hazard_has_a_trace() {
             assert!(found, "{case}: no trace breaks \"{name}\"");
         }
     }
-    assert_eq!(cases, 12);
+    assert_eq!(cases.len(), 12);
 }
