@@ -24,8 +24,7 @@ fn program() -> Option<&'static [OsString]> {
             Ok(program) => return Some(program),
             Err(why) => why,
         };
-        assert!(std::env::var_os("REQUIRE_ALL").is_none(), "{why}");
-        eprintln!("SKIPPED: {why}");
+        leasehold_tests::skip(&why);
         None
     };
     PROGRAM.get_or_init(build).as_deref()

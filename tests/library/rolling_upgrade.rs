@@ -2,7 +2,6 @@
 //!
 //! The released library is built from the git history. Without that, the tests are skipped, or fail
 //! with `REQUIRE_ALL=1`.
-#![allow(clippy::print_stderr, reason = "reports that a test is skipped")]
 
 use std::fs;
 use std::io::{BufRead, BufReader, Lines, Write};
@@ -31,8 +30,7 @@ fn build() -> Option<PathBuf> {
     git.args(["archive", RELEASE, "--output"]).arg(folder.join("release.tar"));
     if !git.output().is_ok_and(|output| output.status.success()) {
         let why = format!("git cannot export commit {RELEASE}; use a clone with the full history");
-        assert!(!std::env::var("REQUIRE_ALL").is_ok_and(|all| all == "1"), "{why}");
-        eprintln!("SKIPPED: {why}");
+        leasehold_tests::skip(&why);
         return None;
     }
     let run = |command: &mut Command| {

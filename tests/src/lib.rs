@@ -149,16 +149,22 @@ pub fn program_path(program: Program) -> Option<&'static Path> {
     done(with_downloads(program).path())
 }
 
-/// Whether a server program is installed. If not, this prints that the test is skipped, or panics
-/// with `REQUIRE_ALL=1`.
-#[expect(clippy::print_stderr, reason = "reports that a test is skipped")]
+/// Reports that the running test leaves something out. `./test.sh` repeats these lines at its end.
+///
+/// # Panics
+/// With `REQUIRE_ALL=1`.
+pub fn skip(why: &str) {
+    assert!(!std::env::var("REQUIRE_ALL").is_ok_and(|all| all == "1"), "{why}");
+    let line = format!("SKIPPED: {} ({why})\n", std::thread::current().name().unwrap_or("a test"));
+    // The harness would hide what `eprintln!` prints in a test that passes.
+    let _ = std::io::Write::write_all(&mut std::io::stderr(), line.as_bytes());
+}
+
+/// Whether a server program is installed. If not, the test is [skipped](skip).
 pub fn is_installed(program: Program) -> bool {
     let is_installed = program_path(program).is_some();
     if !is_installed {
-        let missing = format!("{} is missing; install it: {}", program.name(), program.advice());
-        let required = std::env::var("REQUIRE_ALL").is_ok_and(|all| all == "1");
-        assert!(!required, "{missing}");
-        eprintln!("SKIPPED: {missing}");
+        skip(&format!("{} is missing; install it: {}", program.name(), program.advice()));
     }
     is_installed
 }

@@ -57,8 +57,7 @@ fn the_page_shows_one_or_thousands_of_leases_on_wide_and_narrow_screens() {
     };
     let Some(browser) = ["chromium", "chromium-browser", "google-chrome"].into_iter().find(works)
     else {
-        assert!(!std::env::var("REQUIRE_ALL").is_ok_and(|all| all == "1"), "chromium is missing");
-        eprintln!("skipped: chromium is not installed");
+        leasehold_tests::skip("chromium is not installed");
         return;
     };
     let tail = "x".repeat(200);

@@ -52,11 +52,9 @@ impl Fake {
 }
 
 /// `None` means that the test is skipped.
-#[expect(clippy::print_stderr, reason = "reports that a test is skipped")]
 pub(crate) fn available<T>(program: Result<T, String>) -> Option<T> {
     if let Err(why) = &program {
-        assert!(std::env::var_os("REQUIRE_ALL").is_none(), "{why}");
-        eprintln!("SKIPPED: {why}");
+        leasehold_tests::skip(why);
     }
     program.ok()
 }

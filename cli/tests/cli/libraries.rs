@@ -59,7 +59,7 @@ fn other_libraries_run_the_same_trials() {
     let options = options(other_libraries(), 400);
     let comparison = done(compare_libraries(&options, &mut |trial| eprintln!("{trial}")));
     for (library, reason) in &comparison.skipped {
-        eprintln!("SKIPPED: {}: {reason}", library.name());
+        leasehold_tests::skip(&format!("{}: {reason}", library.name()));
     }
     for trial in comparison.trials.iter().filter(|trial| trial.faults == Faults::Delays) {
         assert!(trial.counts.acquired > 0, "{trial:?}");

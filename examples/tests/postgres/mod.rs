@@ -14,13 +14,11 @@ pub(crate) struct Postgres {
 impl Postgres {
     /// Starts a server with an empty database. If none is installed, prints that the test is skipped,
     /// or panics with `REQUIRE_ALL=1`.
-    #[expect(clippy::print_stderr, reason = "reports that a test is skipped")]
     pub(crate) fn start() -> Option<Postgres> {
         let Some(programs) = programs() else {
-            let missing = "PostgreSQL is missing; install it with apt-get install postgresql";
-            let required = std::env::var("REQUIRE_ALL").is_ok_and(|all| all == "1");
-            assert!(!required, "{missing}");
-            eprintln!("skipped: {missing}");
+            leasehold_tests::skip(
+                "PostgreSQL is missing; install it with apt-get install postgresql",
+            );
             return None;
         };
         let created = unprivileged("mktemp").arg("-d").output().unwrap();

@@ -16,14 +16,12 @@ pub(super) struct Program(Vec<OsString>);
 
 impl Program {
     /// Builds the program once for all tests. `None` means that the test is skipped.
-    #[allow(clippy::print_stderr, reason = "reports that a test is skipped")]
     pub(super) fn build(name: &'static str, build: Build) -> Option<Program> {
         static BUILT: Mutex<BTreeMap<&str, Result<Program, String>>> = Mutex::new(BTreeMap::new());
         let build = || build(&library_paths(Vec::new())).map(Program);
         let program = BUILT.lock().unwrap().entry(name).or_insert_with(build).clone();
         if let Err(why) = &program {
-            assert!(!std::env::var("REQUIRE_ALL").is_ok_and(|all| all == "1"), "{name}: {why}");
-            eprintln!("SKIPPED: {name}: {why}");
+            leasehold_tests::skip(&format!("{name}: {why}"));
         }
         program.ok()
     }
