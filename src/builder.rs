@@ -9,6 +9,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::client::{Client, Shared};
 use crate::clock::{Clock, duration_of, span_of};
+use crate::compat::RemovedSettings;
 use crate::connect_error::{BadUrl, ConnectError, UrlProblem};
 use crate::endpoint::{AddressMap, CredentialsProvider, Discovery, Endpoint, IntoEndpoint};
 use crate::events::EventSender;
@@ -50,6 +51,7 @@ pub struct Builder {
     replicas: u8,
     recording_folder: Option<std::path::PathBuf>,
     recorder: ClientRecorder,
+    pub(crate) removed: RemovedSettings,
 }
 
 impl std::fmt::Debug for Builder {
@@ -80,6 +82,7 @@ impl Default for Builder {
             replicas: 0,
             recording_folder: None,
             recorder: ClientRecorder::default(),
+            removed: RemovedSettings::default(),
         }
     }
 }
@@ -373,6 +376,7 @@ impl Builder {
         endpoints: Vec<Endpoint>,
         reply: oneshot::Sender<Result<(), ConnectError>>,
     ) -> Result<Shared, ConnectError> {
+        self.removed.check()?;
         let config = Arc::new(self.options.config(endpoints.len())?);
         self.prefix.check(endpoints.iter().any(|endpoint| endpoint.topology().is_some()))?;
         let runtime = tokio::runtime::Handle::try_current().map_err(|_| ConnectError::NoRuntime)?;

@@ -10,7 +10,7 @@ use tracing::Instrument;
 
 use crate::builder::Builder;
 use crate::clock::{Clock, span_of};
-use crate::connect_error::{ConnectError, SettingsError, SettingsProblem};
+use crate::connect_error::{ConnectError, SettingsError};
 use crate::endpoint::IntoEndpoint;
 use crate::error::{AcquireError, ReleaseError, Released, WithLockError};
 use crate::events::{EventSender, Events};
@@ -66,7 +66,7 @@ impl Shared {
         let AcquireOptions { retry, timeout, counter } = options;
         let config = Arc::clone(config.map_err(|error| *error)?);
         if self.is_cluster && key.slot().is_none() {
-            return Err(SettingsError(SettingsProblem::SeveralSlots).into());
+            return Err(SettingsError::SeveralSlots.into());
         }
         let request = RequestId(self.next_request.fetch_add(1, Ordering::Relaxed));
         let (handle, snapshot) = Publisher::new();
@@ -190,7 +190,7 @@ impl Client {
     /// ```
     pub fn lock_all(&self, keys: impl IntoIterator<Item: Into<String>>) -> Lock {
         let key = Key::several(keys);
-        let error = key.is_none().then_some(SettingsError(SettingsProblem::NoKey));
+        let error = key.is_none().then_some(SettingsError::NoKey);
         Lock::new(Arc::clone(&self.shared), key.unwrap_or(Key::one("")), error)
     }
 

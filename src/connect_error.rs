@@ -4,6 +4,7 @@ use std::fmt;
 use std::io;
 use std::time::Duration;
 
+use crate::clock::span_of;
 use crate::endpoint::BoxError;
 use crate::options::TTL_MAX;
 use crate::protocol::ConfigError;
@@ -85,11 +86,16 @@ pub enum ConnectError {
 pub struct BadUrl {
     /// The URL, with `***` for every part that may contain a secret.
     pub url: String,
-    pub(crate) problem: UrlProblem,
+    /// What is wrong with it.
+    #[doc(hidden)]
+    pub problem: UrlProblem,
 }
 
+/// Why a URL was refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum UrlProblem {
+#[non_exhaustive]
+#[doc(hidden)]
+pub enum UrlProblem {
     #[error(
         "not a Redis URL; write redis://host:port, redis://user:password@host/db or unix:///path"
     )]
@@ -356,6 +362,10 @@ pub(crate) fn is_permanent(reply: &str) -> bool {
 }
 
 /// Splits an error reply into its first sentence and what to do about it, if that is known.
+#[cfg_attr(
+    not(feature = "__conformance"),
+    allow(unreachable_pub, reason = "`conformance` exports it")
+)]
 pub fn explain_reply(reply: &str) -> (&str, Option<&'static str>) {
     let text = reply.split(". ").next().unwrap_or(reply).trim_end_matches('.');
     let remedy =
@@ -393,17 +403,37 @@ impl fmt::Display for NodeErrors<'_> {
 
 /// The settings of a client or lock are invalid. The message names the value, the rule and the
 /// remedy.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(transparent)]
-pub struct SettingsError(#[from] pub(crate) SettingsProblem);
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum SettingsProblem {
+#[non_exhaustive]
+pub enum SettingsError {
     /// The settings violate a rule of the protocol. Its times are in microseconds.
+    #[doc(hidden)]
     Rule(ConfigError),
-    /// The TTL is longer than [`TTL_MAX`].
+    /// No lease is valid for as long as [`Lock::min_validity`](crate::Lock::min_validity) demands.
+    MinValidity {
+        /// The minimum.
+        minimum: Duration,
+        /// The TTL.
+        ttl: Duration,
+        /// How long a new lease is valid: the TTL less the drift allowance.
+        validity: Duration,
+    },
+    /// With this [`Lock::grace`](crate::Lock::grace), work would be stopped before it starts.
+    Grace {
+        /// The grace period.
+        grace: Duration,
+        /// The TTL.
+        ttl: Duration,
+    },
+    /// The deprecated `redact_keys(true)` was set.
+    #[doc(hidden)]
+    RedactKeys,
+    /// The deprecated `extend(TouchOrSet)` was set.
+    #[doc(hidden)]
+    TouchOrSet,
+    /// The TTL is longer than 24 hours.
     TtlTooLong(Duration),
-    /// The minimum hold is longer than [`TTL_MAX`].
+    /// The minimum hold is longer than 24 hours.
     MinHoldTooLong(Duration),
     /// The internal prefix is empty.
     EmptyPrefix,
@@ -416,43 +446,66 @@ pub(crate) enum SettingsProblem {
     SeveralSlots,
 }
 
-impl std::error::Error for SettingsProblem {}
+impl std::error::Error for SettingsError {}
 
-impl fmt::Display for SettingsProblem {
+impl fmt::Display for SettingsError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let time = |span: i64| Duration::from_micros(span.unsigned_abs());
         let rule = match self {
-            SettingsProblem::Rule(rule) => *rule,
-            SettingsProblem::TtlTooLong(ttl) => {
+            SettingsError::Rule(rule) => *rule,
+            SettingsError::MinValidity { minimum, validity, .. } => ConfigError::MinValidity {
+                minimum: span_of(*minimum),
+                validity: span_of(*validity),
+            },
+            SettingsError::Grace { grace, ttl } => {
+                return write!(
+                    f,
+                    "a grace of {grace:?} is too long: a lease with a TTL of {ttl:?} is not valid for \
+                     longer, so no work could start; choose a shorter grace or a longer TTL"
+                );
+            }
+            SettingsError::RedactKeys => {
+                return f.write_str(
+                    "redact_keys is no longer supported: logs, errors and recordings show keys; \
+                     remove the setting, and hash the secret parts of keys in all clients",
+                );
+            }
+            SettingsError::TouchOrSet => {
+                return f.write_str(
+                    "extend touch_or_set is no longer supported, because a late renewal could set a \
+                     released lock again; remove the setting, and use repair to restore lost keys",
+                );
+            }
+            SettingsError::TtlTooLong(ttl) => {
                 return write!(
                     f,
                     "a TTL of {ttl:?} is too long: if the holder crashes, the lock stays held for \
                      that time; choose at most {TTL_MAX:?}, since leases are renewed"
                 );
             }
-            SettingsProblem::MinHoldTooLong(time) => {
+            SettingsError::MinHoldTooLong(time) => {
                 return write!(
                     f,
                     "a minimum hold of {time:?} is too long: nobody can acquire the lock in that \
                      time; choose at most {TTL_MAX:?}"
                 );
             }
-            SettingsProblem::EmptyPrefix => {
+            SettingsError::EmptyPrefix => {
                 return f.write_str(
                     "the internal prefix is empty, so its keys could clash with others; choose one \
                      such as shop:leasehold:",
                 );
             }
-            SettingsProblem::HashTagInPrefix => {
+            SettingsError::HashTagInPrefix => {
                 return f.write_str(
                     "the internal prefix contains {, but in a cluster each fencing counter needs its \
                      own hash tag; choose a prefix without braces",
                 );
             }
-            SettingsProblem::NoKey => {
+            SettingsError::NoKey => {
                 return f.write_str("no keys given: a lock needs at least one");
             }
-            SettingsProblem::SeveralSlots => {
+            SettingsError::SeveralSlots => {
                 return f.write_str(
                     "the keys are in different hash slots of the cluster; give them the same hash \
                      tag, as in {order:7}:stock and {order:7}:invoice",

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tokio::sync::broadcast;
-use tokio::sync::broadcast::error::RecvError;
+use tokio::sync::broadcast::error::{RecvError, TryRecvError};
 
 use crate::error::Loss;
 use crate::protocol::process::DataLoss;
@@ -160,7 +160,33 @@ impl Events {
     ///
     /// Cancel safe: dropping the future loses no event.
     pub async fn next(&mut self) -> Option<Event> {
-        match self.receiver.as_mut()?.recv().await {
+        let received = self.receiver.as_mut()?.recv().await;
+        self.event(received)
+    }
+
+    /// Like [`next`](Self::next), for code without async: blocks the calling thread.
+    ///
+    /// # Panics
+    /// In async code, like the calls of [`blocking`](crate::blocking).
+    pub fn blocking_next(&mut self) -> Option<Event> {
+        let received = self.receiver.as_mut()?.blocking_recv();
+        self.event(received)
+    }
+
+    /// Returns the next event without waiting, in any code. Returns `None` if there is none yet, or if
+    /// the client has ended.
+    pub fn try_next(&mut self) -> Option<Event> {
+        let received = match self.receiver.as_mut()?.try_recv() {
+            Ok(event) => Ok(event),
+            Err(TryRecvError::Empty) => return None,
+            Err(TryRecvError::Lagged(count)) => Err(RecvError::Lagged(count)),
+            Err(TryRecvError::Closed) => Err(RecvError::Closed),
+        };
+        self.event(received)
+    }
+
+    fn event(&mut self, received: Result<Option<Event>, RecvError>) -> Option<Event> {
+        match received {
             Ok(Some(event)) => Some(event),
             Err(RecvError::Lagged(count)) => Some(Event::Missed(count)),
             Ok(None) | Err(RecvError::Closed) => {

@@ -92,7 +92,8 @@ impl Lease {
     /// too.
     ///
     /// It is 0 if the lock was acquired without [`Lock::fenced`](crate::Lock::fenced), which a storage
-    /// should always reject. All others are between 2^50 and 2^53 until the year 2248, so they are exact
+    /// should always reject. The call then logs a warning; [`try_fencing_token`](Self::try_fencing_token)
+    /// returns `None` instead. All others are between 2^50 and 2^53 until the year 2248, so they are exact
     /// in JSON and in Lua.
     ///
     /// If a node loses its data in a restart, the clocks of all nodes must never have differed by
@@ -108,7 +109,19 @@ impl Lease {
     /// # }
     /// ```
     pub fn fencing_token(&self) -> u64 {
-        self.snapshot.read(|snapshot| snapshot.fencing_token)
+        self.try_fencing_token().unwrap_or_else(|| {
+            tracing::warn!(
+                key = self.key(),
+                "the fencing token is 0, which protects nothing; acquire the lock with Lock::fenced"
+            );
+            0
+        })
+    }
+
+    /// The [fencing token](Self::fencing_token), or `None` if the lock was acquired without
+    /// [`Lock::fenced`](crate::Lock::fenced).
+    pub fn try_fencing_token(&self) -> Option<u64> {
+        Some(self.snapshot.read(|snapshot| snapshot.fencing_token)).filter(|token| *token != 0)
     }
 
     /// When the lease expires unless it is renewed. Every renewal moves it forward. After the lease

@@ -44,6 +44,7 @@ pub mod blocking;
 mod builder;
 mod client;
 mod clock;
+mod compat;
 #[cfg(feature = "__conformance")]
 #[doc(hidden)]
 pub mod conformance;
@@ -69,7 +70,29 @@ pub mod testing;
 mod token;
 mod votes;
 
-use leasehold_protocol as protocol;
+/// The crate of the error in [`ConnectError::NoRandomness`] and [`AcquireError::NoRandomness`].
+pub use getrandom;
+/// The crate whose clients and connection settings can be passed as nodes: see [`IntoEndpoint`].
+pub use redis;
+/// The crate of the configuration for [`Builder::tls`].
+#[cfg(feature = "tls")]
+pub use rustls;
+
+#[doc(hidden)]
+pub use leasehold_protocol as protocol;
+
+#[cfg(feature = "serde")]
+#[doc(hidden)]
+pub use compat::config::{ClientConfig, ExtendName};
+#[doc(hidden)]
+#[allow(deprecated, reason = "for the users of the first release")]
+pub use compat::driver;
+#[cfg(feature = "record")]
+#[doc(hidden)]
+#[allow(deprecated, reason = "for the users of the first release")]
+pub use compat::record;
+#[doc(hidden)]
+pub use connect_error::UrlProblem;
 
 pub use builder::Builder;
 pub use client::Client;

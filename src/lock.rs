@@ -7,7 +7,7 @@ use std::time::Duration;
 use tracing::Instrument;
 
 use crate::client::{AcquireOptions, Shared};
-use crate::connect_error::{SettingsError, SettingsProblem};
+use crate::connect_error::SettingsError;
 use crate::error::{AcquireError, Loss, WithLockError};
 use crate::guard::Guard;
 use crate::key::Key;
@@ -15,7 +15,7 @@ use crate::lease::Lease;
 use crate::options::{Options, Retry, TTL_MAX};
 use crate::protocol::Config;
 
-/// Maximum time before the end of the lease at which [`Lock::run`] stops the work.
+/// The longest default of [`Lock::grace`].
 const GRACE_MAX: Duration = Duration::from_millis(500);
 
 /// One or more keys to lock, with options. Returned by [`Client::lock`](crate::Client::lock) and
@@ -59,7 +59,7 @@ impl Lock {
 
     fn with(mut self, set: impl FnOnce(&mut Options)) -> Lock {
         set(&mut self.options);
-        if !matches!(self.config, Err(SettingsError(SettingsProblem::NoKey))) {
+        if !matches!(self.config, Err(SettingsError::NoKey)) {
             self.config = self.options.config(self.shared.node_names.len()).map(Arc::new);
         }
         self
@@ -96,6 +96,13 @@ impl Lock {
     /// [`Loss::HeldTooLong`], and released. Default: no limit.
     pub fn max_hold(self, time: Duration) -> Lock {
         self.with(|options| options.max_hold = Some(time))
+    }
+
+    /// Sets how long before the end of a lease that was not renewed [`run`](Self::run) stops the
+    /// work. Leave room for a renewal before that: see [`renew_every`](Self::renew_every). Blocking
+    /// work cannot be stopped. Default: a twentieth of the TTL, at most 500 ms.
+    pub fn grace(self, grace: Duration) -> Lock {
+        self.with(|options| options.grace = Some(grace))
     }
 
     /// Keeps everyone, also this client, from acquiring the lock again until `time` after it was
@@ -190,7 +197,7 @@ impl Lock {
     ) -> Result<Guard, AcquireError> {
         let options = AcquireOptions { retry, timeout, counter: self.counter.as_ref() };
         if let Some(time) = self.min_hold.filter(|time| *time > TTL_MAX) {
-            return Err(SettingsError(SettingsProblem::MinHoldTooLong(time)).into());
+            return Err(SettingsError::MinHoldTooLong(time).into());
         }
         let acquired = self.shared.acquire(&self.key, self.config.as_ref(), options).await;
         // Only now: the task may also acquire a lock for a caller that has just given up.
@@ -206,9 +213,9 @@ impl Lock {
     /// if the work fails.
     ///
     /// `work` gets a [`Lease`]. If the lease is lost or about to expire, the work is stopped by
-    /// dropping its future. That happens before the lease expires, by a twentieth of the TTL or
-    /// 500 ms, whichever is less. A future cannot be stopped during a poll, and tasks and threads
-    /// that it has started keep running: they must check the lease themselves.
+    /// dropping its future. That happens [`grace`](Self::grace) before the lease expires. A future
+    /// cannot be stopped during a poll, and tasks and threads that it has started keep running: they
+    /// must check the lease themselves.
     ///
     /// The result is returned only if the lock was held until the end of the work.
     ///
@@ -224,7 +231,7 @@ impl Lock {
     {
         let guard = self.acquire().await?;
         let lease = guard.lease();
-        let grace = (self.options.ttl / 20).min(GRACE_MAX);
+        let grace = self.options.grace.unwrap_or((self.options.ttl / 20).min(GRACE_MAX));
         let span = tracing::debug_span!("holding", key = lease.key(), lease = lease.request.0);
         let work = work(lease.clone()).instrument(span);
         let output = lease.run_while_held(work, grace).await;

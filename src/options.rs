@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use crate::clock::span_of;
-use crate::connect_error::{SettingsError, SettingsProblem};
-use crate::protocol::{self, Config, Drift, Settings};
+use crate::clock::{duration_of, span_of};
+use crate::connect_error::SettingsError;
+use crate::protocol::{self, Config, ConfigError, Drift, Settings};
 
 /// How often a denied attempt to acquire a lock is repeated, and after which random delays.
 ///
@@ -67,6 +67,7 @@ pub(crate) struct Options {
     pub(crate) restart_guard: Option<bool>,
     pub(crate) min_validity: Duration,
     pub(crate) max_hold: Option<Duration>,
+    pub(crate) grace: Option<Duration>,
 }
 
 impl Default for Options {
@@ -83,6 +84,7 @@ impl Default for Options {
             restart_guard: None,
             min_validity: Duration::ZERO,
             max_hold: None,
+            grace: None,
         }
     }
 }
@@ -92,7 +94,7 @@ impl Options {
     pub(crate) fn config(&self, nodes: usize) -> Result<Config, SettingsError> {
         const MS: i64 = 1_000;
         if self.ttl > TTL_MAX {
-            return Err(SettingsProblem::TtlTooLong(self.ttl).into());
+            return Err(SettingsError::TtlTooLong(self.ttl));
         }
         let ttl = span_of(self.ttl) / MS * MS;
         let defaults = Settings::defaults(u8::try_from(nodes).unwrap_or(u8::MAX), ttl);
@@ -108,7 +110,18 @@ impl Options {
             max_ttl: self.restart_guard.unwrap_or(nodes >= 3).then(|| span_of(self.max_ttl)),
             ..defaults
         };
-        Config::new(settings).map_err(|rule| SettingsProblem::Rule(rule).into())
+        let config = Config::new(settings).map_err(|rule| {
+            if let ConfigError::MinValidity { validity, .. } = rule {
+                let validity = duration_of(validity);
+                SettingsError::MinValidity { minimum: self.min_validity, ttl: self.ttl, validity }
+            } else {
+                SettingsError::Rule(rule)
+            }
+        })?;
+        if let Some(grace) = self.grace.filter(|grace| span_of(*grace) >= config.validity()) {
+            return Err(SettingsError::Grace { grace, ttl: self.ttl });
+        }
+        Ok(config)
     }
 }
 

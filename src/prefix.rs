@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::connect_error::{SettingsError, SettingsProblem};
+use crate::connect_error::SettingsError;
 use crate::key::name_in_slot;
 
 /// See [`Builder::internal_prefix`](crate::Builder::internal_prefix).
@@ -18,11 +18,11 @@ impl Default for Prefix {
 impl Prefix {
     pub(crate) fn check(&self, is_cluster: bool) -> Result<(), SettingsError> {
         if self.0.is_empty() {
-            return Err(SettingsProblem::EmptyPrefix.into());
+            return Err(SettingsError::EmptyPrefix);
         }
         // Only the first brace of a name can start its hash tag.
         if is_cluster && self.0.contains('{') {
-            return Err(SettingsProblem::HashTagInPrefix.into());
+            return Err(SettingsError::HashTagInPrefix);
         }
         Ok(())
     }

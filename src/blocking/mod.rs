@@ -127,7 +127,8 @@ impl Client {
         self.inner.nodes()
     }
 
-    /// Subscribes to the events of this client. See [`crate::Client::events`].
+    /// Subscribes to the events of this client. See [`crate::Client::events`]. Read them with
+    /// [`Events::blocking_next`] or [`Events::try_next`].
     pub fn events(&self) -> Events {
         self.inner.events()
     }

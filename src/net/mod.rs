@@ -3,6 +3,10 @@
 
 pub(crate) mod connection;
 pub(crate) mod discovery;
+#[cfg_attr(
+    not(feature = "__conformance"),
+    allow(unreachable_pub, reason = "`conformance` exports its types")
+)]
 pub(crate) mod handshake;
 pub(crate) mod listener;
 pub(crate) mod node;

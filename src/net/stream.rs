@@ -33,6 +33,10 @@ pub(crate) enum Stream {
 
 impl Stream {
     /// Connects to a server of the node.
+    #[cfg_attr(
+        not(any(feature = "testing", feature = "tls")),
+        expect(unused_variables, reason = "only these features need the endpoint")
+    )]
     pub(crate) async fn open(endpoint: &Endpoint, address: &ConnectionAddr) -> io::Result<Stream> {
         #[cfg(feature = "testing")]
         if let Some(environment) = &endpoint.environment {

@@ -64,7 +64,9 @@ use crate::task::Task;
 use crate::token::Random;
 
 pub(crate) use network::SimulatedStream;
-pub use network::{Direction, Message, Write};
+#[doc(hidden)]
+pub use network::Write;
+pub use network::{Direction, Message};
 use network::{Network, Reach};
 use server::{Options, Server, SlotTable, State, slot_of};
 
@@ -167,12 +169,14 @@ impl Nodes {
 
     /// Returns a hash of everything that the nodes have received, and when. It is the same for two runs
     /// only if they did the same.
+    #[doc(hidden)]
     pub fn digest(&self) -> u64 {
         self.network.with(|state, _| state.digest)
     }
 
     /// Returns what clients have written since the last call. The first call returns nothing. It uses
     /// up the results of [`Server::take_changes`].
+    #[doc(hidden)]
     pub fn take_writes(&self) -> Vec<Write> {
         self.network.with(|state, _| state.writes.replace(Vec::new()).unwrap_or_default())
     }
@@ -273,6 +277,7 @@ impl Nodes {
 
     /// Returns up to which [offset](Server::offset) a node has the writes of its primary; `None` if
     /// it is no replica, or has not received anything yet.
+    #[doc(hidden)]
     pub fn replicated_offset(&self, node: usize) -> Option<u64> {
         self.network.with(|state, _| state.replicated_offset(node))
     }
@@ -351,6 +356,7 @@ impl Nodes {
     }
 
     /// Returns the keys that a node stores in the hash slot of `key`.
+    #[doc(hidden)]
     pub fn keys_in_slot(&self, node: usize, key: &str) -> Vec<String> {
         self.server(node, |server, now| {
             let keys = server.keys(now).filter(|stored| slot_of(stored.name) == slot(key));
@@ -386,11 +392,13 @@ impl Nodes {
 
     /// Returns the number of requests and leases that a client has not finished. Counts only locks
     /// with the client's own settings.
+    #[doc(hidden)]
     pub fn unfinished_requests(client: &Client) -> usize {
         client.unfinished_requests()
     }
 
     /// Returns the number of open connections, and the number of bytes that clients have not read.
+    #[doc(hidden)]
     pub fn leftovers(&self) -> (usize, usize) {
         self.network.with(|state, _| state.leftovers())
     }

@@ -61,6 +61,7 @@ impl Server {
     /// A script comes before its calls. Queued commands appear when they run, just before their
     /// `EXEC`. Administrative commands such as `CONFIG GET` do not appear, nor do commands that the
     /// server refuses to run, except for an `EXEC`, since that ends a transaction.
+    #[doc(hidden)]
     pub fn take_commands(&mut self) -> Vec<ExecutedCommand> {
         self.executed.replace(Vec::new()).unwrap_or_default()
     }
@@ -87,6 +88,7 @@ impl Server {
 
     /// Returns the keys that have changed since the last call. The first call returns none, and so does
     /// the first after a restart without data.
+    #[doc(hidden)]
     pub fn take_changes(&mut self) -> Vec<Change> {
         let changed = self.keys.observed.replace(BTreeSet::new()).unwrap_or_default();
         let now_ms = self.now_ms();

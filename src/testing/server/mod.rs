@@ -52,12 +52,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 pub use acl::{UnknownRule, User};
+#[doc(hidden)]
 pub use changes::{Change, ExecutedCommand, StoredValue};
 pub use clock::ServerClock;
 pub use connection::ConnectionId;
+#[doc(hidden)]
 pub use own_scripts::OwnScripts;
+#[doc(hidden)]
 pub use reply::{Reply, Text};
+#[doc(hidden)]
 pub use request::parse as parse_request;
+#[doc(hidden)]
 pub use scripts::{Script, ScriptContext, ScriptEngine};
 pub use version::{Product, Version};
 
@@ -272,6 +277,7 @@ impl Server {
 
     /// A connection that has output or was closed by the server, until
     /// [`take_output`](Self::take_output) is called for it.
+    #[doc(hidden)]
     pub fn next_ready(&self) -> Option<ConnectionId> {
         self.ready.first().copied()
     }
@@ -299,6 +305,7 @@ impl Server {
     }
 
     /// When the next key expires, as time since the simulation began; `None` if no key does.
+    #[doc(hidden)]
     pub fn next_expiry(&self) -> Option<Duration> {
         let last_ms = self.keys.next_expiry_ms()?;
         let gone_ms = last_ms.saturating_add(1 - self.early_expiry_ms());
