@@ -89,7 +89,10 @@ fn recordings(path: &Path) -> Result<Vec<PathBuf>, Failure> {
 }
 
 fn check(file: PathBuf) -> Result<Checked, Failure> {
-    let judged = match judge(read_history(&file)?.as_bytes()) {
+    let text = read_history(&file)?;
+    let upgraded = crate::compat::recording::upgrade(&text)
+        .map_err(|reason| Failure::Input { path: file.clone(), reason })?;
+    let judged = match judge(upgraded.unwrap_or(text).as_bytes()) {
         Ok(judged) => judged,
         Err(error) => return Err(Failure::Recording { path: file, error }),
     };

@@ -1,5 +1,6 @@
 //! Exit codes, errors, and writing files.
 
+use std::ffi::OsString;
 use std::io::{self, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -151,13 +152,13 @@ pub(crate) fn code(result: Result<ExitStatus, Failure>) -> ExitCode {
 
 /// Prints the help, the version or the error with which the parser `P` has answered the command
 /// line, and returns the exit code.
-pub(crate) fn usage<P: clap::Parser>(answer: &clap::Error) -> ExitCode {
+pub(crate) fn usage<P: clap::Parser>(answer: &clap::Error, arguments: &[OsString]) -> ExitCode {
     if !answer.use_stderr() {
         note_output(answer.print());
         return code(Ok(ExitStatus::Success));
     }
     // The parser quotes arguments between its own escape sequences, so it needs harmless ones.
-    let arguments = std::env::args_os().map(|argument| printable(&argument.to_string_lossy()));
+    let arguments = arguments.iter().map(|argument| printable(&argument.to_string_lossy()));
     match P::try_parse_from(arguments) {
         Err(error) if error.use_stderr() => drop(error.print()),
         Ok(_) | Err(_) => print_error(&printable_lines(answer.to_string().trim_end())),

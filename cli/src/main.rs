@@ -7,6 +7,7 @@
 mod advise;
 mod check;
 mod ci;
+mod compat;
 mod conform;
 mod diagnose;
 mod duration;
@@ -77,6 +78,8 @@ enum Command {
     Completions(help::CompletionsArgs),
     /// Write the man pages to a folder
     Man(help::ManArgs),
+    #[command(flatten)]
+    Compat(compat::Command),
     #[cfg(servers)]
     #[command(flatten)]
     Servers(servers::Command),
@@ -87,9 +90,14 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    let cli = match help::command().try_get_matches().and_then(|it| Cli::from_arg_matches(&it)) {
+    let arguments = match compat::translate(std::env::args_os().collect()) {
+        Ok(arguments) => arguments,
+        Err(failure) => return exit::code(Err(failure)),
+    };
+    let matches = help::command().try_get_matches_from(&arguments);
+    let cli = match matches.and_then(|it| Cli::from_arg_matches(&it)) {
         Ok(cli) => cli,
-        Err(answer) => return exit::usage::<Cli>(&answer),
+        Err(answer) => return exit::usage::<Cli>(&answer, &arguments),
     };
     match cli.command {
         Command::Diagnose(args) => exit::code(diagnose::run(&args)),
@@ -104,6 +112,7 @@ fn main() -> ExitCode {
         Command::Advise(args) => exit::code(advise::run(&args)),
         Command::Completions(args) => exit::code(Ok(help::completions(&args))),
         Command::Man(args) => exit::code(help::man(&args)),
+        Command::Compat(command) => exit::code(compat::run(&command)),
         #[cfg(servers)]
         Command::Servers(command) => servers::run(command),
         #[cfg(not(servers))]

@@ -1,6 +1,7 @@
 //! `leasehold replay`: replays a trace file or a seed, and prints and draws its steps.
 
 mod ignored;
+mod page;
 
 use std::path::{Path, PathBuf};
 
@@ -40,6 +41,9 @@ pub(crate) struct ReplayArgs {
     /// Write a space-time diagram to this file
     #[arg(long, value_name = "FILE")]
     svg: Option<PathBuf>,
+    /// Write one web page to this file: the verdict, its causes, the diagram and the steps
+    #[arg(long, value_name = "FILE")]
+    html: Option<PathBuf>,
     /// Print JSON instead of a timeline
     #[arg(long)]
     json: bool,
@@ -60,10 +64,20 @@ pub(crate) fn run(args: &ReplayArgs) -> Result<ExitStatus, Failure> {
     if let Some(save) = &args.save {
         crate::exit::write(save, &with_notes(&trace, &replayed).to_string())?;
     }
-    if let Some(svg) = &args.svg {
+    if args.svg.is_some() || args.html.is_some() {
         let root_cause = explain::root_cause(&explained, &trace, &replayed);
         let diagram = space_time(&trace, explain::annotations(root_cause.as_ref()));
-        crate::exit::write(svg, &diagram.map_err(failed)?)?;
+        let diagram = diagram.map_err(failed)?;
+        if let Some(svg) = &args.svg {
+            crate::exit::write(svg, &diagram)?;
+        }
+        if let Some(html) = &args.html {
+            let source = path.to_string_lossy();
+            crate::exit::write(
+                html,
+                &page::page(&source, &trace, &replayed, &explained, &diagram),
+            )?;
+        }
     }
     if args.json {
         print_line(json(&trace, &replayed, &explained));
@@ -99,7 +113,11 @@ pub(crate) fn load(
 
 /// Reads a trace file.
 pub(crate) fn read(path: &Path) -> Result<Trace, Failure> {
-    read_history(path)?.parse().map_err(|error| Failure::Trace { path: path.to_owned(), error })
+    let text = read_history(path)?;
+    text.parse().map_err(|error| match crate::compat::hand_over_in_trace(&text) {
+        Some(reason) => Failure::Input { path: path.to_owned(), reason },
+        None => Failure::Trace { path: path.to_owned(), error },
+    })
 }
 
 /// The trace with a note beside each step that says what it did.
@@ -108,10 +126,10 @@ pub(crate) fn with_notes(trace: &Trace, replayed: &Replay) -> Trace {
     Trace { steps, ..trace.clone() }
 }
 
-/// Prints the settings and the timeline.
-pub(crate) fn print(trace: &Trace, replayed: &Replay) {
+/// The settings in one line.
+fn settings(trace: &Trace) -> String {
     let settings = trace.scope.settings();
-    print_line(format!(
+    format!(
         "{} with {} over {}: {}, {}, TTL {}",
         trace.scope.describe_lifecycle(),
         settings.extend,
@@ -123,7 +141,12 @@ pub(crate) fn print(trace: &Trace, replayed: &Replay) {
         } else {
             format!("{} {}", settings.ttl, trace.unit)
         },
-    ));
+    )
+}
+
+/// Prints the settings and the timeline.
+pub(crate) fn print(trace: &Trace, replayed: &Replay) {
+    print_line(settings(trace));
     let states = aligned_states(replayed);
     let state_width = states.iter().map(String::len).fold("state".len(), usize::max);
     let step_width = replayed.frames.len().to_string().len().max(5);

@@ -8,6 +8,8 @@ use leasehold_model::sweeps::SweepKind;
 use leasehold_protocol::{Extend, Mutant, Span, Transport};
 use leasehold_world::Lifecycle;
 
+pub(crate) use reports::simulated_states;
+
 use crate::duration::parse_duration;
 use crate::exit::{ExitStatus, Failure, check_writable};
 use crate::layout::printable;

@@ -13,6 +13,7 @@ use super::summary::{Group, KEY_COLUMNS, Summary, key_row};
 use super::timelines;
 use crate::layout::printable;
 
+pub(crate) const STYLE: &str = include_str!("page.css");
 const DOCTYPE: &str = "<!doctype html>";
 const LIST_ITEMS: usize = 20;
 const EXAMPLES: usize = 20;
@@ -32,7 +33,6 @@ pub(super) fn page(summary: &Summary<'_>) -> String {
     let (level, verdict) = summary.verdict();
     let level = level.name();
     let coverage = element("p", &summary.coverage());
-    let style = include_str!("page.css");
     let causes: String = summary.groups.iter().map(|group| cause(summary, group)).collect();
     let limits = limits(summary);
     let keys = keys(summary);
@@ -48,7 +48,7 @@ pub(super) fn page(summary: &Summary<'_>) -> String {
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'">
 <title>{verdict} · leasehold diagnose</title>
-<style>{style}</style>
+<style>{STYLE}</style>
 </head>
 <body>
 <header class="{level}"><h1>{verdict}</h1>{coverage}</header>
@@ -62,11 +62,11 @@ pub(super) fn page(summary: &Summary<'_>) -> String {
 }
 
 /// Any text as the content of an element or an attribute.
-pub(super) fn escaped(text: &str) -> String {
+pub(crate) fn escaped(text: &str) -> String {
     escape(printable(text)).into_owned()
 }
 
-pub(super) fn element(name: &str, text: &str) -> String {
+pub(crate) fn element(name: &str, text: &str) -> String {
     format!("<{name}>{}</{name}>", escaped(text))
 }
 

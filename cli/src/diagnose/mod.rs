@@ -6,7 +6,7 @@
 mod advice;
 mod caveats;
 mod description;
-mod html;
+pub(crate) mod html;
 mod json;
 mod lines;
 mod live;

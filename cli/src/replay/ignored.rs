@@ -26,6 +26,7 @@ impl GivenOptions {
     /// Warns about the options that the simulation of the complete client does not have.
     pub(crate) fn warn_for_plan(&self) {
         self.warn("svg", "a run of `sim --client` has no diagram, so none is written");
+        self.warn("html", "a run of `sim --client` has no diagram, so no page is written");
         self.warn("property", "a run of `sim --client` has other checks than these properties");
     }
 

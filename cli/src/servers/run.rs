@@ -94,6 +94,9 @@ pub(crate) struct RunArgs {
     /// Use the restart guard with one or two servers, too; all clients must do the same
     #[arg(long)]
     restart_guard: bool,
+    /// From the first release: count servers that have just restarted, which is only safe in tests
+    #[arg(long, hide = true, conflicts_with = "restart_guard")]
+    no_restart_guard: bool,
     /// How many replicas of a server must store the lock; all clients should wait for the same number
     #[arg(long, value_name = "COUNT", default_value_t = 0)]
     replicas: u8,
@@ -179,8 +182,8 @@ impl RunArgs {
         if let Some(prefix) = &self.internal_prefix {
             builder = builder.internal_prefix(prefix);
         }
-        if self.restart_guard {
-            builder = builder.restart_guard(true);
+        if self.restart_guard || self.no_restart_guard {
+            builder = builder.restart_guard(self.restart_guard);
         }
         Ok(builder)
     }

@@ -44,6 +44,9 @@ pub(crate) struct SoakArgs {
     /// Write the report to DIR, or to `reports`
     #[arg(long, value_name = "DIR", num_args = 0..=1, default_missing_value = "reports")]
     write: Option<PathBuf>,
+    /// From the first release: write the report to FILE
+    #[arg(long, value_name = "FILE", hide = true)]
+    report: Option<PathBuf>,
     /// Save recordings that do not conform in DIR
     #[arg(long, value_name = "DIR")]
     save: Option<PathBuf>,
@@ -54,7 +57,8 @@ pub(crate) struct SoakArgs {
 
 /// Runs the command.
 pub(crate) fn run(args: &SoakArgs) -> Result<ExitStatus, Failure> {
-    if let Some(folder) = &args.write {
+    let report_folder = args.report.as_deref().and_then(std::path::Path::parent);
+    for folder in args.write.as_deref().into_iter().chain(report_folder) {
         check_writable(folder)?;
     }
     let temporary = tempfile::tempdir();
@@ -81,8 +85,8 @@ pub(crate) fn run(args: &SoakArgs) -> Result<ExitStatus, Failure> {
     let result = result?;
     let report = report(args, &result);
     report.print(args.json)?;
-    if let Some(folder) = &args.write {
-        write(&folder.join("soak.md"), &report.markdown())?;
+    for path in args.write.iter().map(|folder| folder.join("soak.md")).chain(args.report.clone()) {
+        write(&path, &report.markdown())?;
     }
     Ok(match () {
         () if !result.is_correct() => ExitStatus::Failed,

@@ -24,6 +24,7 @@ mod fake;
 mod fake_command;
 #[cfg(feature = "servers")]
 mod fake_findings;
+mod first_release;
 mod help;
 mod input_files;
 mod libraries;
@@ -36,6 +37,7 @@ mod proxy;
 mod released_files;
 #[cfg(feature = "servers")]
 mod released_json;
+mod replay_page;
 mod run;
 mod run_jobs;
 mod run_options;

@@ -1,0 +1,153 @@
+//! Commands and files of the first release (commit 4f57b8e) work, or are refused with the reason.
+//! The traces in `tests/first_release` are from its reports. The recording is constructed from its
+//! format and state machine, with every kind of event.
+
+use std::path::Path;
+
+use leasehold_tests::command::Ended;
+
+use crate::released_files::Files;
+
+const RECORDING: &str = include_str!("../first_release/recording.jsonl");
+
+fn files() -> Files {
+    let files = Files::new();
+    files.write("old.jsonl", RECORDING);
+    files.write("old.trace", include_str!("../first_release/stray-message.trace"));
+    files.write("adopt.trace", include_str!("../first_release/adopt-on-trust.trace"));
+    files
+}
+
+#[track_caller]
+fn assert_ends(ended: &Ended, code: i32, text: &str) {
+    let has_text = ended.stdout.contains(text) || ended.stderr.contains(text);
+    assert!(ended.code == code && has_text, "expected {code} and {text:?}: {ended:?}");
+}
+
+#[test]
+fn renamed_options_work_and_name_their_replacement() {
+    let files = files();
+    let shrunk = files.run("shrink 24 --lifecycle detached --out a.trace");
+    assert!(shrunk.stderr.contains("--out is deprecated; write --save"), "{shrunk:?}");
+    assert!(files.read("a.trace").starts_with("leasehold trace"));
+
+    let search = "check --scope hazards --lifecycle joined --extend touch --transport fifo";
+    let checked = files.run(&format!("{search} --timeout 600 --cell-timeout 600"));
+    assert_ends(&checked, 0, "write --case-timeout 600s");
+
+    let simulated = files.run("sim --from 500 --minutes 0.002 --causes --threads 1 --json");
+    assert_eq!(simulated.code, 0, "{simulated:?}");
+    assert!(simulated.stdout.replace([' ', '\n'], "").contains("\"start\":500"), "{simulated:?}");
+
+    let old = files.run("advise --ttl-ms 10000 --latency-ms 0.5,5,20 --max-hours 1");
+    let new = files.run("advise --ttl 10s --latency 500us,5ms,20ms --max-hours 1");
+    assert_eq!((old.code, old.stdout), new.quiet());
+}
+
+#[test]
+fn an_error_after_a_renamed_option_names_its_cause() {
+    assert_ends(&files().run("check --map nothing"), 2, "invalid value 'nothing' for '--sweep");
+}
+
+#[test]
+fn removed_options_name_their_replacement() {
+    let files = files();
+    for (line, remedy) in [
+        ("sim --steer gap", "--profile hostile"),
+        ("sim --check-determinism", "compare the digests"),
+        ("sim merge a.json --svg=a.svg", "--json"),
+        ("sim --from 7", "--seeds A..B"),
+        ("advise --ttl-ms 9000 --latency-file f", "--latency 1ms"),
+        ("advise --lease-hours 1", "--max-hours"),
+        ("covers --only reset", "all small scopes"),
+        ("drift --json", "Markdown"),
+    ] {
+        assert_ends(&files.run(line), 2, remedy);
+    }
+}
+
+#[test]
+fn what_needs_the_hand_over_says_so() {
+    let files = files();
+    files.edit("old.jsonl", "\"input\":\"stop\"", "\"input\":\"hand_over\"");
+    for line in [
+        "replay adopt.trace",
+        "shrink adopt.trace",
+        "conform old.jsonl",
+        "sim --profile handover",
+        "check --scope=handover",
+        "check --mutant adopt-on-trust",
+        "replay 7 --claim succession",
+    ] {
+        assert_ends(&files.run(line), 2, "needs the hand-over of a lease");
+    }
+}
+
+#[test]
+fn drift_prints_and_writes_its_report() {
+    let files = files();
+    let (code, printed) = files.run("drift --reports out").quiet();
+    assert_eq!((code, printed.trim_end()), (0, files.read("out/drift.md").trim_end()));
+    let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("../reports/drift.md");
+    assert_eq!(files.read("out/drift.md"), std::fs::read_to_string(stored).unwrap());
+}
+
+#[test]
+fn a_trace_violates_the_same_property() {
+    assert_ends(&files().run("replay old.trace"), 1, "violates \"no stray message\"");
+}
+
+#[test]
+fn a_recording_of_version_1_conforms() {
+    let files = files();
+    assert_ends(&files.run("conform old.jsonl"), 0, "1 of 1 recording conforms: replayed 4 leases");
+    // The process was killed in the middle of a line.
+    files.write("old.jsonl", &RECORDING[..RECORDING.len() - 60]);
+    assert_ends(&files.run("conform old.jsonl"), 0, "did not end normally");
+}
+
+#[test]
+fn a_changed_recording_of_version_1_does_not_conform() {
+    for (old, new) in [
+        ("{\"valid_until\":9899000}", "{\"valid_until\":9999000}"),
+        ("\"lost\":\"taken\"", "\"lost\":\"gone\""),
+        ("\"denied\":{\"foreign\"", "\"denied\":{\"missing\""),
+        ("{\"extended\":", "{\"acquired\":"),
+        ("[501000,", "[502000,"),
+        ("6f1c0002", "6f1c0001"),
+        ("\"node\":0,\"command\"", "\"node\":200,\"command\""),
+    ] {
+        let files = files();
+        files.edit("old.jsonl", old, new);
+        let line = RECORDING.lines().position(|line| line.contains(old)).unwrap() + 1;
+        assert_ends(&files.run("conform old.jsonl"), 1, &format!("line {line}:"));
+    }
+}
+
+#[test]
+fn a_recording_of_version_1_with_a_repair_or_a_broken_line_is_refused() {
+    let files = files();
+    files.edit("old.jsonl", "\"repair\":false", "\"repair\":true");
+    assert_eq!(files.run("conform old.jsonl").code, 0);
+    files.edit("old.jsonl", "\"extend\",\"answer\":\"done\"", "\"extend\",\"answer\":\"missing\"");
+    assert_ends(&files.run("conform old.jsonl"), 2, "line 7: the lease repairs a lost key");
+    for line in
+        ["7", "{\"step\":[]}", "{\"step\":{\"lease\":1,\"after\":3,\"output\":{\"tell\":1}}}"]
+    {
+        let start: Vec<&str> = RECORDING.lines().take(3).chain([line, ""]).collect();
+        files.write("old.jsonl", start.join("\n"));
+        assert_ends(&files.run("conform old.jsonl"), 2, "line 4: not a valid line");
+    }
+}
+
+#[cfg(feature = "servers")]
+#[test]
+fn run_without_the_restart_guard_uses_new_servers_and_passes_old_options_on() {
+    let servers = leasehold_tests::servers(3);
+    let nodes = leasehold_tests::urls(&servers).join(" --node ");
+    let run = format!("run --node {nodes} --key k --no-wait");
+    let files = files();
+    assert_ne!(files.run(&format!("{run} -- true")).code, 0);
+    let ended = files.run(&format!("{run} --no-restart-guard -- echo --profile handover"));
+    assert_eq!((ended.code, ended.stdout.as_str()), (0, "--profile handover\n"), "{ended:?}");
+}

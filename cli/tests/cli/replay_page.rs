@@ -1,0 +1,63 @@
+//! `leasehold replay --html`.
+
+use roxmltree::Document;
+
+use crate::released_files::Files;
+
+/// The page is also well-formed XML, except for its first line.
+fn parse(page: &str) -> Document<'_> {
+    Document::parse(page.strip_prefix("<!doctype html>\n").unwrap()).unwrap()
+}
+
+fn text(page: &Document<'_>) -> String {
+    page.descendants().filter(roxmltree::Node::is_text).filter_map(|node| node.text()).collect()
+}
+
+#[test]
+fn the_page_has_verdict_cause_diagram_and_steps_and_loads_nothing() {
+    let files = Files::new();
+    files.write("a.trace", include_str!("../first_release/stray-message.trace"));
+    let (code, replayed) = files.json("replay a.trace --html a.html --svg a.svg");
+    assert_eq!(code, 1);
+    let page = files.read("a.html");
+    assert!(page.contains(&files.read("a.svg")));
+    let page = parse(&page);
+    let rows = page.descendants().filter(|node| node.has_tag_name("tr")).count();
+    assert_eq!(rows, replayed["steps"].as_array().unwrap().len() + 1);
+    for part in ["violates \"no stray message\"", "Cause: stray renewal after own release"] {
+        assert!(text(&page).contains(part), "{part}");
+    }
+    for node in page.descendants() {
+        assert!(!node.has_tag_name("script") && !node.has_attribute("src"), "{node:?}");
+        if let Some(link) = node.attribute("href") {
+            let id = link.strip_prefix('#').unwrap();
+            assert!(page.descendants().any(|node| node.attribute("id") == Some(id)), "{link}");
+        }
+    }
+}
+
+#[test]
+fn a_seed_without_a_violation_has_a_page() {
+    let files = Files::new();
+    assert_eq!(files.run("replay 1 --profile calm --html a.html").quiet().0, 0);
+    let text = text(&parse(&files.read("a.html")));
+    assert!(text.contains("no property was violated") && text.contains("from seed 1"));
+}
+
+#[cfg(unix)]
+#[test]
+fn markup_in_a_file_name_or_a_note_stays_text() {
+    let (files, name) = (Files::new(), "<script>&\".trace");
+    let trace = include_str!("../first_release/stray-message.trace");
+    files.write(name, trace.replace("| c0", "| <script>c0"));
+    assert_eq!(files.run(&format!("replay {name} --html a.html")).code, 1);
+    let page = files.read("a.html");
+    assert!(!page.contains("<script") && text(&parse(&page)).contains(name));
+}
+
+#[cfg(feature = "servers")]
+#[test]
+fn a_plan_has_no_page_and_says_so() {
+    let ended = Files::new().run("replay plan.json --html a.html");
+    assert!(ended.stderr.contains("--html is ignored"), "{ended:?}");
+}
