@@ -198,10 +198,10 @@ impl Monitor {
 
     /// From now on, the client uses its fencing token, if it has one.
     fn check_token(&self, holder: &Holder, key: u8) {
-        let token = holder.lease.fencing_token();
-        if token == 0 || !holder.lease.is_held() {
+        let Some(token) = holder.lease.try_fencing_token().filter(|_| holder.lease.is_held())
+        else {
             return;
-        }
+        };
         let backing = self.backing(holder);
         let mut holders = self.holders();
         let used = holders.tokens.entry(key).or_default();

@@ -267,7 +267,7 @@ impl User {
 
     fn acquired(&self, lease: &Lease) {
         self.monitor.count(Situation::Acquired);
-        if lease.fencing_token() > 0 {
+        if lease.try_fencing_token().is_some() {
             self.monitor.count(Situation::Fenced);
         }
         if self.request.keys.len() > 1 {
