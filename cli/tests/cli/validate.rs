@@ -48,7 +48,7 @@ const CLIENT_MUTANTS: [&str; 26] = [
 
 /// Mutants of a script. Each with its answer, or the key that it leaves, and that of the real script.
 const SCRIPT_MUTANTS: [(&str, (&str, &str)); 4] = [
-    ("extend-adds-ttl", ("c0/1 9999 ms", "c0/1 5999 ms")),
+    ("extend-adds-ttl", ("c0/1 10999 ms", "c0/1 5999 ms")),
     ("extend-any-value", ("done", "foreign (0)")),
     ("extend-recreates", ("done", "missing (-1)")),
     ("release-any-value", ("done", "foreign (0)")),

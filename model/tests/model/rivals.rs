@@ -90,10 +90,8 @@ fn rivals_find_every_mutant_that_needs_several_clients() {
     contended.retain(|it| it.settings.roles.len() > 1);
     assert!(contended.len() >= 12);
     for trial in contended {
-        let wanted: Vec<Property> = match trial.property {
-            Property::WindowExclusion => OBLIGATIONS.to_vec(),
-            other => vec![other],
-        };
+        let is_exclusion = trial.property == Property::WindowExclusion;
+        let wanted = if is_exclusion { OBLIGATIONS.to_vec() } else { vec![trial.property] };
         let finds = |settings: &Settings| {
             abstracted(settings).iter().flat_map(broken).any(|it| wanted.contains(&it))
         };
@@ -299,7 +297,7 @@ fn so_is_every_step_in_random_runs_of_three_clients_with_all_faults() {
                 // Otherwise, the faults would come before anybody holds the lock.
                 let is_message =
                     |step: &Step<_, 3, 3>| matches!(step, Step::Run { .. } | Step::Reply { .. });
-                if rng.next_u32() % 4 > 0 && steps.iter().any(is_message) {
+                if !rng.next_u32().is_multiple_of(4) && steps.iter().any(is_message) {
                     steps.retain(is_message);
                 }
                 let before = world;

@@ -167,10 +167,10 @@ fn overlapping_leases_are_marked() {
     assert_eq!(count(&Document::parse(&svg).unwrap(), "overlap"), 0);
 }
 
-/// Returns a trace of these steps with the settings of the first counterexample of the library.
+/// Returns a trace of these steps with the settings of a counterexample of the library on three nodes.
 fn with_steps(faults: Faults, steps: &[&str]) -> Trace {
-    let is_library = |trace: &Trace| trace.scope.lifecycle == Lifecycle::Joined;
-    let trace = counterexamples().into_iter().map(|(_, trace)| trace).find(is_library).unwrap();
+    let trace: Trace =
+        include_str!("../../../../reports/mutants/extend-adds-ttl.trace").parse().unwrap();
     let settings = Settings { faults, mutant: None, ..trace.scope.settings().clone() };
     let mut text = Trace { scope: Scope::new(settings).unwrap(), breaks: None, ..trace };
     let line = text.steps[0].clone();
