@@ -165,7 +165,7 @@ mod disabled {
     use crate::token::Token;
 
     #[derive(Clone, Default)]
-    pub(crate) struct ClientRecorder;
+    pub(crate) struct ClientRecorder {}
 
     impl ClientRecorder {
         pub(crate) fn or_create(
@@ -174,7 +174,7 @@ mod disabled {
             _: &[String],
             _: bool,
         ) -> Result<ClientRecorder, ConnectError> {
-            Ok(ClientRecorder)
+            Ok(self)
         }
 
         pub(crate) fn flush(&self) {}

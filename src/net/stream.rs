@@ -59,6 +59,7 @@ impl Stream {
 
     /// Closes the socket and discards its unsent data. After a normal close the kernel keeps
     /// retransmitting, so a request could still run long after its sender gave up.
+    #[allow(clippy::infallible_destructuring_match, reason = "only without features, on Windows")]
     pub(crate) fn abort(self) {
         let tcp = match &self {
             Stream::Tcp(stream) => stream,
