@@ -8,7 +8,7 @@ use leasehold_history::{
 };
 use leasehold_world::counted;
 
-use super::words::{duration, key_name, list, meaning};
+use super::words::{duration, key_name, list};
 use super::{DiagnoseArgs, Observation};
 use crate::layout::printable;
 use crate::report::Level;
@@ -148,7 +148,7 @@ impl<'a> Summary<'a> {
             let micros =
                 has_time.then_some(line.mark.at).and_then(|at| Some(at - before.replace(at)?));
             let distance = micros.map_or(String::new(), |it| format!("{:+.3} ms", it as f64 / 1e3));
-            [self.place(line.mark), distance, line.mark.command(), meaning(line.meaning).to_owned()]
+            [self.place(line.mark), distance, line.mark.command(), line.meaning.words().to_owned()]
         });
         rows.collect()
     }

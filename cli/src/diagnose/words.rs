@@ -1,7 +1,5 @@
 //! Durations, keys and lists as text.
 
-use leasehold_history::Meaning;
-
 use crate::layout::printable;
 use crate::report::uncoloured;
 
@@ -32,19 +30,5 @@ pub(super) fn list(items: impl IntoIterator<Item = String>, limit: usize) -> Str
     match items.count() {
         0 => shown,
         more => format!("{shown} and {more} more"),
-    }
-}
-
-pub(super) fn meaning(meaning: Meaning) -> &'static str {
-    match meaning {
-        Meaning::Acquired => "the holder acquires the lock",
-        Meaning::Renewed => "the holder renews it",
-        Meaning::Released => "the holder releases it",
-        Meaning::Removed => "the key is removed or overwritten",
-        Meaning::Interrupted => "the log is interrupted",
-        Meaning::TakenByAnother => "another client acquires it",
-        Meaning::RenewalFailed => "the holder's renewal fails",
-        Meaning::ReleaseFailed => "the holder's release fails",
-        Meaning::StoredAgain => "a renewal stores the key again",
     }
 }

@@ -149,6 +149,24 @@ pub enum Meaning {
     StoredAgain,
 }
 
+impl Meaning {
+    /// In words, to stand beside the line.
+    #[must_use]
+    pub fn words(self) -> &'static str {
+        match self {
+            Meaning::Acquired => "the holder acquires the lock",
+            Meaning::Renewed => "the holder renews it",
+            Meaning::Released => "the holder releases it",
+            Meaning::Removed => "the key is removed or overwritten",
+            Meaning::Interrupted => "the log is interrupted",
+            Meaning::TakenByAnother => "another client acquires it",
+            Meaning::RenewalFailed => "the holder's renewal fails",
+            Meaning::ReleaseFailed => "the holder's release fails",
+            Meaning::StoredAgain => "a renewal stores the key again",
+        }
+    }
+}
+
 /// Durations of one kind.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Spread {

@@ -89,7 +89,7 @@ pub(crate) fn diagnose(logs: &[String], keys: &[String]) -> Result<Diagnosis, Er
 fn diagnosed(finding: &Finding) -> Diagnosed {
     let evidence = finding.examples.iter().take(1).flat_map(|it| &it.evidence).map(|it| {
         let place = format!("server {}, line {}", it.mark.node + 1, it.mark.line);
-        [place, it.mark.command(), words::meaning(it.meaning).to_owned()]
+        [place, it.mark.command(), it.meaning.words().to_owned()]
     });
     Diagnosed {
         cause: finding.cause.name(),

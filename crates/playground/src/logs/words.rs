@@ -1,8 +1,6 @@
-//! Durations, keys and evidence as text.
+//! Durations and keys as text.
 
 use std::time::Duration;
-
-use leasehold_history::Meaning;
 
 /// Microseconds with a unit.
 pub(super) fn duration(micros: i64) -> String {
@@ -17,18 +15,4 @@ pub(super) fn key_name(key: &str, database: u32) -> String {
     };
     let key = if key.is_empty() { "\"\"".to_owned() } else { key.chars().map(visible).collect() };
     if database == 0 { key } else { format!("{key} (db {database})") }
-}
-
-pub(super) fn meaning(meaning: Meaning) -> &'static str {
-    match meaning {
-        Meaning::Acquired => "the holder acquires the lock",
-        Meaning::Renewed => "the holder renews it",
-        Meaning::Released => "the holder releases it",
-        Meaning::Removed => "the key is removed or overwritten",
-        Meaning::Interrupted => "the log is interrupted",
-        Meaning::TakenByAnother => "another client acquires it",
-        Meaning::RenewalFailed => "the holder's renewal fails",
-        Meaning::ReleaseFailed => "the holder's release fails",
-        Meaning::StoredAgain => "a renewal stores the key again",
-    }
 }
