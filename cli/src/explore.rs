@@ -19,6 +19,18 @@ use stateright::{Checker, Model, Path};
 use crate::exit::{ExitStatus, Failure, print_line};
 use crate::sim::lifecycle_help;
 
+/// Goes into the page with each diagram. By itself, the Explorer moves a wide diagram below its long
+/// list of properties. This keeps it beside the list and in view, or above it on a narrow screen.
+const STYLE: &str = "<style>
+.main-flex-right svg { display: block; max-width: 100%; height: auto }
+.main-flex-left, .main-flex-right { min-width: 0; overflow-wrap: anywhere }
+.main-flex-right { order: -1 }
+@media (min-width: 900px) {
+  .main-flex { flex-wrap: nowrap; align-items: flex-start }
+  .main-flex-right { order: 0; position: sticky; top: 0; max-height: 100vh; overflow: auto }
+}
+</style>";
+
 /// Options of `leasehold explore`.
 #[derive(clap::Args, Debug)]
 pub(crate) struct ExploreArgs {
@@ -62,11 +74,15 @@ pub(crate) fn run(args: &ExploreArgs) -> Result<ExitStatus, Failure> {
         let address = args.address;
         Failure::Argument(format!("cannot listen on {address}: {error}; choose another --address"))
     })?;
-    print_line(format!("Open http://{}/ in a browser. Press Ctrl-C to stop.", args.address));
+    // The page of the initial state: the Explorer's own first page has no diagram.
+    print_line(format!(
+        "Open http://{}/#/steps/0 in a browser. Press Ctrl-C to stop.",
+        args.address
+    ));
     print_line(
         "Click a step under \"Next Action Choices\" to take it, or one under \"Path of Actions\" to go back.\n\
          \"Run to completion\" searches all states; each violated property then links to its path.\n\
-         The diagram of the path is below the properties.",
+         The diagram shows the path so far.",
     );
     match args.nodes {
         1 => serve::<1>(&scope, args.address),
@@ -175,7 +191,8 @@ impl<const N: usize, const C: usize> Model for ExplorerModel<N, C> {
         let steps = path.into_actions().into_iter().map(line).collect();
         let unit = Ticks::UNIT.to_owned();
         let scope = self.0.scope.clone();
-        crate::explain::diagram(&Trace { unit, scope, breaks: None, seed: None, steps }).ok()
+        let trace = Trace { unit, scope, breaks: None, seed: None, steps };
+        Some(crate::explain::diagram(&trace).ok()? + STYLE)
     }
 
     fn properties(&self) -> Vec<stateright::Property<Self>> {

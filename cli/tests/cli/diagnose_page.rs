@@ -1,13 +1,9 @@
-//! The page of `diagnose --html` in a browser. Without Chromium the test is skipped, or fails with
-//! `REQUIRE_ALL=1`.
+//! The page of `diagnose --html` in a browser.
 
-use std::os::unix::fs::MetadataExt;
-use std::path::Path;
-use std::process::Command;
+use quick_xml::escape::escape;
+use serde_json::json;
 
-use quick_xml::escape::{escape, unescape};
-use serde_json::{Value, json};
-
+use crate::browser::Browser;
 use crate::diagnose::{Folder, ODD_KEY, ODD_KEY_SHOWN, healthy, race};
 
 /// Replaces the frames by what a reader would find in each.
@@ -31,35 +27,9 @@ const MEASURE: &str = r"<script>onload = () => {
   }));
 }</script>";
 
-fn measure(browser: &str, folder: &Path, frames: &str) -> Value {
-    let file = folder.join("frames.html");
-    std::fs::write(&file, format!("<!doctype html><meta charset=utf-8>{MEASURE}{frames}")).unwrap();
-    let is_root = file.metadata().unwrap().uid() == 0;
-    let output = Command::new(browser)
-        .args(["--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-sync"])
-        .args(["--disable-background-networking", "--disable-component-update", "--dump-dom"])
-        .arg("--host-resolver-rules=MAP * ~NOTFOUND")
-        .arg(format!("--user-data-dir={}", folder.join("profile").display()))
-        .args(is_root.then_some("--no-sandbox"))
-        .arg(file)
-        .output()
-        .unwrap();
-    let page = String::from_utf8_lossy(&output.stdout);
-    let body = page.split_once("<body>").and_then(|(_, rest)| rest.split_once("</body>"));
-    serde_json::from_str(&unescape(body.unwrap_or_else(|| panic!("{output:?}")).0).unwrap())
-        .unwrap()
-}
-
 #[test]
 fn the_page_shows_one_or_thousands_of_leases_on_wide_and_narrow_screens() {
-    let works = |name: &&str| {
-        Command::new(name).arg("--version").output().is_ok_and(|it| it.status.success())
-    };
-    let Some(browser) = ["chromium", "chromium-browser", "google-chrome"].into_iter().find(works)
-    else {
-        leasehold_tests::skip("chromium is not installed");
-        return;
-    };
+    let Some(browser) = Browser::find() else { return };
     let tail = "x".repeat(200);
     let odd = race(&format!("{ODD_KEY}{tail}"), 0).replace("secret", r#"\"><img src=y>"#);
     let mut busy: String = (0..2_100).map(|number| healthy("job", number * 1_000)).collect();
@@ -83,5 +53,7 @@ fn the_page_shows_one_or_thousands_of_leases_on_wide_and_narrow_screens() {
         }
     }
     assert!(folder.read("page.html").contains("Not drawn: 100 leases"));
-    assert_eq!(measure(browser, folder.0.path(), &frames), json!(expected));
+    let file = folder.0.path().join("frames.html");
+    std::fs::write(&file, format!("<!doctype html><meta charset=utf-8>{MEASURE}{frames}")).unwrap();
+    assert_eq!(browser.measure(file.to_str().unwrap(), &[]), json!(expected));
 }

@@ -2,6 +2,8 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "these are tests")]
 
 mod advise;
+#[cfg(unix)]
+mod browser;
 mod campaigns;
 mod causes;
 #[cfg(feature = "servers")]
@@ -19,6 +21,8 @@ mod doctor;
 mod doctor_advice;
 #[cfg(feature = "servers")]
 mod doctor_lock;
+#[cfg(unix)]
+mod explore_page;
 mod fake;
 #[cfg(feature = "servers")]
 mod fake_command;
