@@ -77,6 +77,15 @@ fn the_exit_code_is_the_verdict() {
 }
 
 #[test]
+fn a_run_without_locks_does_not_say_that_it_passed() {
+    for script in ["true", "ask SET cache v NX; ask DEL cache"] {
+        let ended = fake(&[], script);
+        assert!(ended.code == 0 && ended.stdout.starts_with("Nothing checked: "), "{ended:?}");
+        assert_eq!(json(&fake(&["--json"], script))["passed"], true);
+    }
+}
+
+#[test]
 fn the_printed_command_repeats_a_failing_seed() {
     let script = "acquire; release; echo \"it's $LEASEHOLD_SEED\"; ((LEASEHOLD_SEED != 4))";
     let report = json(&fake(&["--seeds=3..6", "--json", "--fault=delay 1ms"], script));

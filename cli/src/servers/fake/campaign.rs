@@ -133,6 +133,9 @@ impl Campaign {
     }
 
     fn headline(&self, args: &FakeArgs, status: ExitStatus) -> String {
+        if status == ExitStatus::Success && self.runs.iter().all(|run| run.has_no_lock) {
+            return "Nothing checked: the command ran, but no lock was seen".to_owned();
+        }
         let mut verdict = match status {
             ExitStatus::Success => "Passed",
             ExitStatus::Truncated => "Stopped",

@@ -36,6 +36,9 @@ pub(super) struct Run {
     exit_code: Option<i32>,
     pub(super) timed_out: bool,
     pub(super) interrupted: bool,
+    /// Whether the command used no lock, so that there was nothing to check.
+    #[serde(skip)]
+    pub(super) has_no_lock: bool,
     pub(super) messages: Vec<Message>,
     /// The last lines of the command, unless they were passed on.
     pub(super) output: Vec<String>,
@@ -101,9 +104,9 @@ pub(super) async fn run(
     }
     messages.extend(describe(end, limit));
     messages.extend(verdict::of_locks(&observed.locks, args));
-    if end != End::Interrupted {
-        messages.extend(verdict::no_lock(&observed.locks, args));
-    }
+    let no_lock = verdict::no_lock(&observed.locks, args).filter(|_| end != End::Interrupted);
+    let has_no_lock = no_lock.is_some();
+    messages.extend(no_lock);
     messages.sort_by_key(|message| message.level);
     Ok(Run {
         seed,
@@ -111,6 +114,7 @@ pub(super) async fn run(
         exit_code,
         timed_out: end == End::TimedOut,
         interrupted: end == End::Interrupted,
+        has_no_lock,
         messages,
         output,
         observed,
