@@ -11,6 +11,7 @@ use leasehold_sim::advise::{Advice, Estimate, Request, Setting};
 
 use crate::duration::parse_duration;
 use crate::exit::{ExitStatus, Failure};
+use crate::layout::counted_as;
 use crate::lock;
 use crate::report::Report;
 
@@ -115,7 +116,8 @@ pub(crate) fn run(args: &AdviseArgs) -> Result<ExitStatus, Failure> {
     let spinner = if args.json { ProgressBar::hidden() } else { ProgressBar::new_spinner() };
     let advice = request.advise(&|estimate: &Estimate| {
         let (ttl, hours) = (format_duration(estimate.setting.ttl), estimate.lease_hours);
-        spinner.set_message(format!("TTL {ttl}: {} losses in {hours:.0} h", estimate.losses));
+        let losses = counted_as(estimate.losses, "loss", "losses");
+        spinner.set_message(format!("TTL {ttl}: {losses} in {hours:.0} h"));
         spinner.tick();
     });
     spinner.finish_and_clear();

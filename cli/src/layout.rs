@@ -33,6 +33,11 @@ pub(crate) fn printable_lines(text: &str) -> String {
     escaped(text, &['\n', '\t'])
 }
 
+/// Like [`leasehold_world::counted`], for a noun whose plural is not made with "s".
+pub(crate) fn counted_as(count: u64, one: &str, many: &str) -> String {
+    format!("{count} {}", if count == 1 { one } else { many })
+}
+
 /// A path as one word of a command that can be copied into a shell.
 pub(crate) fn shell_word(path: &std::path::Path) -> String {
     let path = printable(&path.to_string_lossy());

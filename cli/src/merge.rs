@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use leasehold_world::counted;
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 
@@ -92,7 +93,9 @@ impl Part {
     fn check_fits(&self, other: &Part) -> Result<(), Failure> {
         let (ours, theirs) = (&self.stamp, &other.stamp);
         let campaign = |stamp: &Stamp| match (&stamp.campaign, stamp.shard) {
-            (Some(campaign), Some(shard)) => format!("{campaign} in {} shards", shard.count),
+            (Some(campaign), Some(shard)) => {
+                format!("{campaign} in {}", counted(shard.count, "shard"))
+            }
             _ => "no shard".to_owned(),
         };
         let build = |stamp: &Stamp| stamp.build.clone().unwrap_or_else(|| "0.1.0".to_owned());

@@ -4,9 +4,11 @@ use std::fmt;
 use std::ops::Range;
 use std::str::FromStr;
 
+use leasehold_world::counted;
 use serde::{Deserialize, Serialize};
 
 use crate::exit::Failure;
+use crate::layout::counted_as;
 use crate::report::{Level, Report};
 
 /// A digest of the sources of this program.
@@ -27,19 +29,21 @@ pub(crate) struct Shard {
 
 impl Shard {
     /// Refuses a split that would leave a shard without work.
-    fn check_size(self, total: u64, what: &str) -> Result<(), Failure> {
+    fn check_size(self, total: u64, one: &str, many: &str) -> Result<(), Failure> {
         if u64::from(self.count) <= total {
             return Ok(());
         }
+        let verb = if total == 1 { "is" } else { "are" };
+        let (work, shards) = (counted_as(total, one, many), counted(total, "shard"));
         Err(Failure::Argument(format!(
-            "--shard {self}: there are only {total} {what}; use at most {total} shards"
+            "--shard {self}: there {verb} only {work}; use at most {shards}"
         )))
     }
 
     /// Its part of `all`: the shards get adjacent ranges.
     pub(crate) fn seeds(self, all: &Range<u64>) -> Result<Range<u64>, Failure> {
         let total = all.end - all.start;
-        self.check_size(total, "seeds")?;
+        self.check_size(total, "seed", "seeds")?;
         let end_of = |index: u32| {
             all.start + (u128::from(total) * u128::from(index) / u128::from(self.count)) as u64
         };
@@ -48,7 +52,7 @@ impl Shard {
 
     /// Its part of `all`: the shards take turns, because similar searches are neighbours.
     pub(crate) fn searches<T>(self, all: Vec<T>) -> Result<Vec<T>, Failure> {
-        self.check_size(all.len() as u64, "searches")?;
+        self.check_size(all.len() as u64, "search", "searches")?;
         Ok(all.into_iter().skip(self.index as usize - 1).step_by(self.count as usize).collect())
     }
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use leasehold_model::Control;
 use leasehold_model::sweeps::topologies::PREMISES;
 use leasehold_model::sweeps::{Expected, Found, Sweep, SweepCell, SweepError, SweepKind, Table};
-use leasehold_world::Trace;
+use leasehold_world::{Trace, counted};
 use serde_json::{Value, json};
 
 use crate::check::{trace_name, write_trace};
@@ -157,8 +157,8 @@ impl Swept {
                     write!(text, "; expected window exclusion")
                 }
                 Expected::HoldsFor(ticks) => {
-                    let longest = found.longest_release.unwrap_or(0);
-                    write!(text, "; the longest release takes {longest} ticks, expected {ticks}")
+                    let longest = counted(found.longest_release.unwrap_or(0), "tick");
+                    write!(text, "; the longest release takes {longest}, expected {ticks}")
                 }
             };
             if found.broken.is_empty() && !found.succeeded {

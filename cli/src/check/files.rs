@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use indicatif::HumanCount;
 use leasehold_model::description::{Description, Lines, Policy, Search, Severity, TickMapping};
 use leasehold_model::{Control, search_case};
-use leasehold_world::{Property, PropertySet, Scope, Settings, Trace};
+use leasehold_world::{Property, PropertySet, Scope, Settings, Trace, counted};
 use serde::Serialize;
 
 use super::mismatches::unchecked;
@@ -264,8 +264,8 @@ impl Checker<'_> {
 fn scope_text(searches: &[Searched]) -> String {
     let texts = searches.iter().map(|Searched { name, states, truncated, .. }| {
         format!(
-            "{name} ({} states{})",
-            HumanCount(*states as u64),
+            "{name} ({}{})",
+            counted(HumanCount(*states as u64), "state"),
             if *truncated { ", TRUNCATED" } else { "" }
         )
     });

@@ -2,7 +2,7 @@
 
 use leasehold_model::scopes::{Case, Group};
 use leasehold_model::{Unseen, fencing};
-use leasehold_world::{Property, Settings};
+use leasehold_world::{Property, Settings, counted};
 
 use super::CheckArgs;
 use crate::expected::{self, Expectation};
@@ -99,14 +99,14 @@ fn forbidden_violations(verdict: &Verdict) -> Vec<String> {
         format!("{text}{label}")
     };
     let measured = verdict.broken.iter().map(|broken| {
-        let (property, steps) = (&broken.property, broken.steps);
+        let (property, steps) = (&broken.property, counted(broken.steps, "step"));
         // The last step names the clause.
         let trace = broken.trace.as_ref().filter(|trace| trace.breaks == Some(Property::Contract));
         let last = trace
             .and_then(|trace| trace.steps.last())
             .map_or(String::new(), |step| format!(": {}", step.note));
         format!(
-            "{case}: \"{property}\" must hold, but is violated in {steps} steps: {}{last}",
+            "{case}: \"{property}\" must hold, but is violated in {steps}: {}{last}",
             meaning(property)
         )
     });

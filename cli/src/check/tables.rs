@@ -2,6 +2,7 @@
 
 use indicatif::HumanCount;
 use leasehold_model::scopes::{Case, ScopeName};
+use leasehold_world::counted;
 
 use super::overview::{NEXT, Overview};
 use super::results::Results;
@@ -78,7 +79,7 @@ pub(super) fn run(
             .filter_map(mismatches::not_covered)
             .for_each(|text| report.finding(Level::Note, text, ""));
     }
-    let no_violation = format!("no violation in {} states", states(verdicts));
+    let no_violation = format!("no violation in {}", states(verdicts));
     results.conclude(
         &mut report,
         if args.changes_constants() { &no_violation } else { "as expected" },
@@ -100,8 +101,8 @@ pub(super) fn run(
     Ok(results.status())
 }
 
-fn states(verdicts: &[Verdict]) -> HumanCount {
-    HumanCount(verdicts.iter().map(|verdict| verdict.states as u64).sum())
+fn states(verdicts: &[Verdict]) -> String {
+    counted(HumanCount(verdicts.iter().map(|verdict| verdict.states as u64).sum()), "state")
 }
 
 /// A few lines instead of the tables.
@@ -117,7 +118,7 @@ fn summary(verdicts: &[Verdict], mismatches: &[String], truncated: bool) -> Repo
         }
     };
     let text = format!(
-        "{} more searches with {} states are {result}; --verbose shows them",
+        "{} more searches with {} are {result}; --verbose shows them",
         verdicts.len(),
         states(verdicts)
     );

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use leasehold_rig::proxy::{Counts, Rule, SYNTAX, Upstream};
 use leasehold_rig::{Proxy, RigError};
+use leasehold_world::counted;
 use serde::Serialize;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::sleep;
@@ -13,6 +14,7 @@ use tracing_subscriber::fmt::time::uptime;
 
 use crate::duration::parse_duration;
 use crate::exit::{ExitStatus, Failure};
+use crate::layout::counted_as;
 use crate::report::Report;
 
 const HELP: &str = "\
@@ -140,6 +142,11 @@ fn report(result: ProxyResult<'_>) -> Report<ProxyResult<'_>> {
         [it.fault, it.matched.to_string(), it.injected.to_string()]
     };
     report.table(["fault", "matched", "injected"], faults.into_iter().map(row));
-    report.text(format!("{connections} connections, {requests} requests, {replies} replies"));
+    report.text(format!(
+        "{}, {}, {}",
+        counted(connections, "connection"),
+        counted(requests, "request"),
+        counted_as(replies, "reply", "replies")
+    ));
     report
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use leasehold_rig::Program;
 use leasehold_rig::soak::{KEYS, NODES, Soak, SoakResult, TASKS, TTL, WORKERS};
+use leasehold_world::counted;
 
 use crate::duration::positive_duration;
 use crate::exit::{ExitStatus, Failure, check_writable, write};
@@ -121,23 +122,29 @@ fn report<'a>(args: &SoakArgs, result: &'a SoakResult) -> Report<&'a SoakResult>
     let rows = [acquired, renewed].into_iter().chain(ended).chain(denied);
     report.table(["locks", "times"], rows.map(row));
     report.text(format!(
-        "{} recordings: {} leases with {} steps were replayed; the model followed {} leases to \
-         their end.",
-        recordings.files, recordings.leases, recordings.steps, recordings.paths
+        "{}: replayed {} with {}; the model followed {} to the end.",
+        counted(recordings.files, "recording"),
+        counted(recordings.leases, "lease"),
+        counted(recordings.steps, "step"),
+        counted(recordings.paths, "lease")
     ));
 
     let level = |is_correct| if is_correct { Level::Ok } else { Level::Error };
     let gap = result
         .shortest_gap_us
         .map(|us| format!("; shortest time between two holders of a lock: {us} us"));
-    let text = format!("{} overlaps{}", overlaps.len(), gap.unwrap_or_default());
+    let text = format!("{}{}", counted(overlaps.len(), "overlap"), gap.unwrap_or_default());
     report.finding(level(overlaps.is_empty()), text, "");
     for overlap in overlaps.iter().take(20) {
         let ([one, other], us) = (overlap.workers, overlap.duration_us);
         let text = format!("{} was held by processes {one} and {other} for {us} us", overlap.key);
         report.finding(Level::Error, text, "");
     }
-    report.finding(level(result.keys_left == 0), format!("{} keys left", result.keys_left), "");
+    report.finding(
+        level(result.keys_left == 0),
+        format!("{} left", counted(result.keys_left, "key")),
+        "",
+    );
     for error in result.errors.iter().take(20) {
         report.finding(Level::Error, error, "");
     }

@@ -9,7 +9,7 @@ use indicatif::HumanCount;
 use leasehold_sim::{
     Options, Profile, Results, Statistics, Stats, campaign, record_breaking, shrink,
 };
-use leasehold_world::{Lifecycle, Property};
+use leasehold_world::{Lifecycle, Property, counted};
 
 mod args;
 #[cfg(servers)]
@@ -242,8 +242,8 @@ fn save(
             .map_err(|error| Failure::Shrink { path: path.clone(), error })?;
         write(&path, &shrunk.trace.to_string())?;
         if !silent {
-            let (before, after) = (shrunk.before.steps, shrunk.after.steps);
-            print_line(format!("Saved {} ({after} of {before} steps)", path.display()));
+            let (before, after) = (counted(shrunk.before.steps, "step"), shrunk.after.steps);
+            print_line(format!("Saved {} ({after} of {before})", path.display()));
         }
     }
     Ok(())

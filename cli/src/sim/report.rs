@@ -93,9 +93,9 @@ fn speed(results: &Results) -> String {
     let rate = |sum: u64| HumanCount((sum as f64 / elapsed) as u64);
     let (steps, virtual_s) = (results.stats.steps, results.stats.virtual_us / 1_000_000);
     format!(
-        "{} and {} steps in {elapsed:.1} s: {} seeds/s, {} steps/s, {} virtual s/s",
+        "{} and {} in {elapsed:.1} s: {} seeds/s, {} steps/s, {} virtual s/s",
         counted(HumanCount(results.runs()), "seed"),
-        HumanCount(steps),
+        counted(HumanCount(steps), "step"),
         rate(results.runs()),
         rate(steps),
         rate(virtual_s),

@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use leasehold_sim::{MergeError, Results, Statistics};
+use leasehold_world::counted;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -54,7 +55,8 @@ impl<S: Statistics> Stamped<S> {
         }
         self.stamp.add_to(report);
         if self.stamp.truncated {
-            report.text(format!("TRUNCATED: stopped after {} seeds", self.results.runs()));
+            report
+                .text(format!("TRUNCATED: stopped after {}", counted(self.results.runs(), "seed")));
         }
     }
 

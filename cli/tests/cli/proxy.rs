@@ -75,7 +75,7 @@ fn faults_are_logged_and_counted() {
     assert_eq!(row(1), ["│", "fault", "matched", "injected", "│"], "{stdout}");
     assert_eq!(row(3), ["│", "delay", "1ms", "incr", "#1", "2", "1", "│"], "{stdout}");
     assert_eq!(row(4), ["│", "drop-reply", "INCR", "#2", "2", "1", "│"], "{stdout}");
-    assert!(stdout.contains("1 connections, "), "{stdout}");
+    assert!(stdout.contains("1 connection, "), "{stdout}");
 }
 
 #[test]

@@ -1,6 +1,8 @@
 //! The report of `leasehold check --mutants`: one table for the model checker, one for the
 //! simulator.
 
+use leasehold_world::counted;
+
 use super::seeds::MAX_SEEDS;
 use super::{MutantResult, MutantResults};
 use crate::report::{Level, Report, coloured};
@@ -34,7 +36,7 @@ pub(super) fn report(results: &MutantResults) -> Report<&MutantResults> {
         }),
     );
     let detected = mutants.iter().filter(|result| result.steps.is_some()).count();
-    report.text(format!("{detected} of {} mutants detected.", mutants.len()));
+    report.text(format!("{detected} of {} detected.", counted(mutants.len(), "mutant")));
     report.heading(2, "Simulator");
     report.text(format!(
         "Seeds are simulated from 0 on, at most {MAX_SEEDS}, until one violates a property that \
@@ -55,7 +57,7 @@ pub(super) fn report(results: &MutantResults) -> Report<&MutantResults> {
         }),
     );
     let detected = mutants.iter().filter(|result| result.simulator.seeds.is_some()).count();
-    report.text(format!("{detected} of {} mutants detected.", mutants.len()));
+    report.text(format!("{detected} of {} detected.", counted(mutants.len(), "mutant")));
     for mismatch in &results.mismatches {
         report.finding(Level::Error, mismatch, "");
     }

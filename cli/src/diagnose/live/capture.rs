@@ -94,8 +94,8 @@ fn state_cost(servers: &[Server], duration: Duration) {
             format!("{} below maxmemory", HumanBytes(free))
         });
         say(&format!(
-            "  {name}: {} commands/s, {}/s, {memory}",
-            sample.commands_per_second,
+            "  {name}: {}/s, {}/s, {memory}",
+            counted(sample.commands_per_second, "command"),
             HumanBytes(sample.bytes_per_second)
         ));
     }

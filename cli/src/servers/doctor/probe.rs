@@ -8,6 +8,7 @@ use leasehold::conformance::{
 };
 use leasehold::{Endpoint, NodeError};
 use leasehold_protocol::{Answer, Command};
+use leasehold_world::counted;
 use redis::{FromRedisValue, InfoDict, Value};
 use serde::Serialize;
 
@@ -346,8 +347,8 @@ impl<'a> Prober<'a> {
                 Ok(sample) => samples.push(sample),
                 Err(error) => {
                     break Err(format!(
-                        "stopped answering after {} answers: {error}",
-                        samples.len()
+                        "stopped answering after {}: {error}",
+                        counted(samples.len(), "answer")
                     ));
                 }
             }

@@ -5,11 +5,12 @@ use std::path::Path;
 
 use leasehold_rig::RigError;
 use leasehold_rig::proxy::{FaultCount, Rule};
+use leasehold_world::counted;
 use serde::Serialize;
 
 use super::command::{self, Run};
 use super::nodes::add_counts;
-use super::report::{self, counted};
+use super::report;
 use super::verdict::{self, Message, has_error};
 use super::{DEFAULT_NODES, DEFAULT_TIMEOUT, FakeArgs};
 use crate::ci::{TestCase, TestResult};
@@ -143,7 +144,7 @@ impl Campaign {
         }
         .to_owned();
         if args.seeds.is_some() {
-            let seeds = counted(self.runs.len() as u64, "seed");
+            let seeds = counted(self.runs.len(), "seed");
             verdict += &match self.failed_seeds.len() {
                 0 => format!(" after {seeds}"),
                 failed => format!(" in {failed} of {seeds}"),
@@ -152,9 +153,9 @@ impl Campaign {
         let faults = if self.faults.is_empty() {
             "only observed; --seeds 0..20 adds faults".to_owned()
         } else {
-            counted(self.faults.iter().map(|count| count.injected).sum(), "injected fault")
+            counted(self.faults.iter().map(|count| count.injected).sum::<u64>(), "injected fault")
         };
-        format!("{verdict}: {}, {faults}", counted(self.leases as u64, "lease"))
+        format!("{verdict}: {}, {faults}", counted(self.leases, "lease"))
     }
 }
 

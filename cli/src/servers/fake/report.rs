@@ -2,6 +2,7 @@
 
 use leasehold_draw::{Timeline, TimelineBar, TimelineColor, TimelineRow, timeline};
 use leasehold_fake::{LeaseEnd, LeaseReport, LockReport};
+use leasehold_world::counted;
 
 use super::FakeArgs;
 use super::nodes::Observed;
@@ -40,7 +41,7 @@ pub(super) fn report<'a>(observed: &'a Observed, messages: &[Message]) -> Report
     };
     let header = ["lock", "holder", "from ms", "until ms", "end", "renewals"];
     report.table(header, held[held.len().saturating_sub(LINES)..].iter().map(row));
-    let leases = counted(held.len() as u64, "lease");
+    let leases = counted(held.len(), "lease");
     report.text(format!("{leases} in {:.1} s", observed.locks.at_ms / 1_000.0));
     if held.len() > LINES {
         report.text(format!("The last {LINES} are shown; --json has all"));
@@ -52,10 +53,6 @@ pub(super) fn report<'a>(observed: &'a Observed, messages: &[Message]) -> Report
 /// The leases that had a majority.
 pub(super) fn held(locks: &LockReport) -> Vec<&LeaseReport> {
     locks.leases.iter().filter(|lease| lease.held_from_ms.is_some()).collect()
-}
-
-pub(super) fn counted(count: u64, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 /// Writes the file of `--svg`, if there is one.

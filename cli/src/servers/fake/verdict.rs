@@ -3,10 +3,11 @@
 use leasehold_fake::{Finding, KeyLeft, LateRenewal, LeaseEnd, LockReport, Overlap};
 use leasehold_history::{Cause, Severity};
 use leasehold_rig::proxy::FaultCount;
+use leasehold_world::counted;
 use serde::Serialize;
 
 use super::FakeArgs;
-use super::report::{counted, held, short};
+use super::report::{held, short};
 use crate::ci::{TestCase, TestResult};
 use crate::layout::printable;
 use crate::report::{Level, Report};
@@ -193,7 +194,7 @@ fn late_renewals(late: &[LateRenewal], args: &FakeArgs) -> Option<Message> {
     let first = late.first()?;
     let mut text = format!(
         "{} renewed after the release [{}]; first {} at {:.1} ms, {:.1} ms too late",
-        counted(late.len() as u64, "lease"),
+        counted(late.len(), "lease"),
         cause.name(),
         first.lock,
         first.renewed_ms,
@@ -213,7 +214,7 @@ fn cause(findings: &[Finding], args: &FakeArgs) -> Message {
     let Finding { cause, key, .. } = &findings[0];
     let seen: u64 = findings.iter().map(|finding| finding.seen).sum();
     let inferred: u64 = findings.iter().map(|finding| finding.inferred).sum();
-    let keys = match findings.len() as u64 - 1 {
+    let keys = match findings.len() - 1 {
         0 => key.clone(),
         others => format!("{key} and {}", counted(others, "other key")),
     };

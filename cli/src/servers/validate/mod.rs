@@ -200,8 +200,8 @@ fn replay(args: &ValidateArgs, stop: &AtomicBool) -> Result<ExitStatus, Failure>
         report.text(format!("The servers confirmed {good} of {} traces.", traces.len()));
     }
     if truncated {
-        let (done, all) = (replayed.len(), traces.len());
-        report.finding(Level::Warning, format!("TRUNCATED: {done} of {all} traces replayed"), "");
+        let (done, all) = (replayed.len(), counted(traces.len(), "trace"));
+        report.finding(Level::Warning, format!("TRUNCATED: {done} of {all} replayed"), "");
     }
     report.print(args.json)?;
     Ok(exit_status(confirmed, truncated))

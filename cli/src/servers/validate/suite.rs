@@ -8,7 +8,7 @@ use indicatif::ProgressBar;
 use leasehold_rig::replay::{Replayer, ServerReplay, breaks_a_script};
 use leasehold_rig::violations::{CASES, Outcome, Setup};
 use leasehold_rig::{Program, built_in_traces};
-use leasehold_world::Trace;
+use leasehold_world::{Trace, counted};
 use serde::Serialize;
 
 use super::{ValidateArgs, files};
@@ -171,8 +171,8 @@ pub(super) fn report(validation: &Validation, all: bool) -> Report<&Validation> 
     let good = violations.iter().filter(|it| is_as_expected(it)).count();
     let level = if good == violations.len() { Level::Ok } else { Level::Error };
     let text = format!(
-        "{good} of {} schedules: a violation happened if and only if expected",
-        violations.len()
+        "{good} of {}: a violation happened if and only if expected",
+        counted(violations.len(), "schedule")
     );
     report.finding(level, text, "");
     if *truncated {
