@@ -18,7 +18,7 @@ cargo build --locked --profile wasm --target $target -p leasehold-playground
 
 web=crates/playground/web
 files=("${CARGO_TARGET_DIR:-target}/$target/wasm/leasehold-playground.wasm"
-    "$web"/index.html "$web"/style.css "$web"/src/*.js cli/src/diagnose/example.log)
+    "$web"/index.html "$web"/style.css "$web"/src/*.js)
 
 limit=1000000
 size=0

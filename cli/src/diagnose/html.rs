@@ -4,14 +4,14 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
+use leasehold_history::advice;
 use leasehold_world::counted;
 use quick_xml::escape::escape;
 
-use super::advice::advice;
-use super::caveats::caveats;
 use super::summary::{Group, KEY_COLUMNS, Summary, key_row};
 use super::timelines;
 use crate::layout::printable;
+use crate::report::Level;
 
 pub(crate) const STYLE: &str = include_str!("page.css");
 const DOCTYPE: &str = "<!doctype html>";
@@ -114,8 +114,8 @@ fn cause(summary: &Summary<'_>, group: &Group<'_>) -> String {
 
 fn limits(summary: &Summary<'_>) -> String {
     let mut items = String::new();
-    for caveat in caveats(summary, LIST_ITEMS) {
-        let level = caveat.level.name();
+    for caveat in summary.caveats(LIST_ITEMS) {
+        let level = Level::from(caveat.level).name();
         let text = escaped(&caveat.text);
         items += &format!("<li><span class=\"level {level}\">{level}:</span> {text}</li>\n");
     }

@@ -1,11 +1,9 @@
 //! The diagnosis for programs. Within a version, fields are only added.
 
-use leasehold_history::{Evidence, Finding, Incident, KeyStats, Spread, Unclassified};
+use leasehold_history::{Evidence, Finding, Incident, KeyStats, Spread, Unclassified, advice};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 use serde_json::{Value, json};
 
-use super::advice::advice;
-use super::caveats::caveats;
 use super::summary::Summary;
 
 const VERSION: u32 = 1;
@@ -46,7 +44,7 @@ impl Serialize for Document<'_> {
         map.serialize_entry("failures", &summary.failures())?;
         map.serialize_entry("findings", &List(findings))?;
         map.serialize_entry("keys", &List(report.keys.iter().map(key)))?;
-        map.serialize_entry("caveats", &caveats(summary, LIST_ITEMS))?;
+        map.serialize_entry("caveats", &summary.caveats(LIST_ITEMS))?;
         map.serialize_entry("logs", &List(logs))?;
         map.serialize_entry("unclassified", &List(unclassified))?;
         map.serialize_entry("other_keys", &List(other_keys))?;

@@ -1,10 +1,8 @@
 //! `leasehold diagnose`: explains the lock failures of any program from the output of `MONITOR`.
 //!
-//! `read` turns logs into an [`Observation`]. `summary`, `advice` and `caveats` put that into words,
+//! `read` turns logs into an [`Observation`]. `summary` puts that into words,
 //! and `text`, `json`, `html` and `description` present it.
 
-mod advice;
-mod caveats;
 mod description;
 pub(crate) mod html;
 mod json;
@@ -93,8 +91,6 @@ struct Observation {
 
 /// Begins the caveat of a capture that was cut short.
 const TRUNCATED: &str = "TRUNCATED: ";
-/// Begins a caveat in a saved log.
-const SAVED_CAVEAT: &str = "# leasehold 1 warns: ";
 
 impl Observation {
     fn is_truncated(&self) -> bool {

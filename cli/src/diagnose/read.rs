@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use indicatif::{ProgressBar, ProgressFinish};
-use leasehold_history::monitor::{LineCounts, Logs};
-use leasehold_history::{MAX_NODES, Options};
+use leasehold_history::monitor::{EXAMPLE, LineCounts, Logs};
+use leasehold_history::{MAX_NODES, Options, collect_saved_caveat};
 use leasehold_world::counted;
 
+use super::Observation;
 use super::lines::{Lines, MAX_LINE_MIB};
-use super::{Observation, SAVED_CAVEAT};
 use crate::exit::{Failure, print_warning};
 use crate::layout::bar;
 
@@ -19,15 +19,11 @@ const CAPTURE: &str = "redis-cli monitor > node0.log";
 /// So many bytes of all logs together are searched for the offsets of their clocks.
 const PREVIEW: usize = 3 << 20;
 
-/// More than a capture saves.
-const MAX_CAVEATS: usize = 10 * MAX_NODES;
-const MAX_CAVEAT_CHARS: usize = 1_000;
-
 static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
 /// The log with which the tutorial begins.
 pub(super) fn example(options: Options) -> Observation {
-    let (report, counts) = Logs::read(&[include_bytes!("example.log")], options);
+    let (report, counts) = Logs::read(&[EXAMPLE.as_bytes()], options);
     Observation { report, counts, names: vec!["example.log".to_owned()], caveats: Vec::new() }
 }
 
@@ -56,13 +52,7 @@ pub(super) fn files(paths: &[PathBuf], options: Options) -> Result<Observation, 
     let mut caveats = Vec::new();
     while let Some(node) = logs.next_node() {
         let read = |line: &[u8]| {
-            if let Some(caveat) = line.strip_prefix(SAVED_CAVEAT.as_bytes()) {
-                let caveat =
-                    String::from_utf8_lossy(caveat).trim().chars().take(MAX_CAVEAT_CHARS).collect();
-                if caveats.len() < MAX_CAVEATS && !caveats.contains(&caveat) {
-                    caveats.push(caveat);
-                }
-            }
+            collect_saved_caveat(line, &mut caveats);
             logs.line(node, line);
         };
         match lines[node].read(read) {

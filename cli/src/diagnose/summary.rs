@@ -4,11 +4,11 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use leasehold_history::{
-    Cause, Finding, Incident, KeyStats, Mark, Meaning, Severity, Spread, Token,
+    Cause, Caveat, CaveatInput, Finding, Incident, KeyStats, Mark, Meaning, Severity, Spread, Token,
 };
 use leasehold_world::counted;
 
-use super::words::{duration, key_name, list};
+use super::words::{duration, escaped, key_name, list};
 use super::{DiagnoseArgs, Observation};
 use crate::layout::printable;
 use crate::report::Level;
@@ -107,6 +107,21 @@ impl<'a> Summary<'a> {
         format!("{leases} of {at_least}{}; {text}", counted(self.keys.len(), "key"))
     }
 
+    /// What limits the verdict. Each caveat names up to `limit` logs or keys.
+    pub(super) fn caveats(&self, limit: usize) -> Vec<Caveat> {
+        let Observation { report, counts, names, caveats } = self.observation;
+        let input = CaveatInput {
+            report,
+            keys: &self.keys,
+            patterns: &self.args.keys,
+            counts,
+            names: names.iter().map(|name| printable(name)).collect(),
+            of_source: caveats.iter().map(|text| printable(text)).collect(),
+            escape: escaped,
+        };
+        input.caveats(limit)
+    }
+
     pub(super) fn token(&self, token: &Token) -> String {
         if self.args.show_tokens {
             token.reveal().escape_ascii().to_string()
@@ -121,8 +136,7 @@ impl<'a> Summary<'a> {
 
     /// `FILE:LINE`
     pub(super) fn place(&self, mark: Mark) -> String {
-        let name = self.log_name(mark.node.into());
-        if mark.line == 0 { name } else { format!("{name}:{}", mark.line) }
+        mark.place(&self.log_name(mark.node.into()))
     }
 
     /// Which lease an example is about.
@@ -154,14 +168,19 @@ impl<'a> Summary<'a> {
     }
 }
 
-impl Group<'_> {
-    pub(super) fn level(&self) -> Level {
-        match self.cause.severity() {
-            _ if self.is_allowed => Level::Note,
+impl From<Severity> for Level {
+    fn from(severity: Severity) -> Level {
+        match severity {
             Severity::Error => Level::Error,
             Severity::Warning => Level::Warning,
             Severity::Note => Level::Note,
         }
+    }
+}
+
+impl Group<'_> {
+    pub(super) fn level(&self) -> Level {
+        if self.is_allowed { Level::Note } else { self.cause.severity().into() }
     }
 
     pub(super) fn count(&self) -> u64 {

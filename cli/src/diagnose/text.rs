@@ -1,10 +1,9 @@
 //! The diagnosis for a terminal: one screen, or everything with `--verbose`.
 
+use leasehold_history::advice;
 use leasehold_world::counted;
 use serde::Serialize;
 
-use super::advice::advice;
-use super::caveats::caveats;
 use super::summary::{KEY_COLUMNS, Summary, key_row};
 use crate::report::{Report, coloured};
 
@@ -36,8 +35,8 @@ pub(super) fn add(output: &mut Report<impl Serialize>, summary: &Summary<'_>) {
     // On two lines, to leave room for long keys.
     let header = KEY_COLUMNS.map(|name| name.replacen(' ', "\n", 1));
     output.table(header, summary.keys.iter().take(limit(TABLE_ROWS)).map(|it| key_row(it)));
-    for caveat in caveats(summary, limit(LIST_ITEMS)) {
-        output.finding(caveat.level, caveat.text, "");
+    for caveat in summary.caveats(limit(LIST_ITEMS)) {
+        output.finding(caveat.level.into(), caveat.text, "");
     }
     let mut hidden = Vec::new();
     if summary.groups.len() > limit(EXPLAINED_CAUSES) {

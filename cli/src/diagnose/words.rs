@@ -1,34 +1,16 @@
 //! Durations, keys and lists as text.
 
+pub(super) use leasehold_history::words::{duration, list};
+
 use crate::layout::printable;
 use crate::report::uncoloured;
 
-/// Microseconds, rounded for reading.
-pub(super) fn duration(micros: i64) -> String {
-    let (unit, size, decimals) = match micros.unsigned_abs() {
-        0..1_000 => ("ms", 1e3, 3),
-        1_000..10_000 => ("ms", 1e3, 1),
-        10_000..1_000_000 => ("ms", 1e3, 0),
-        1_000_000..600_000_000 => ("s", 1e6, 2),
-        600_000_000..7_200_000_000 => ("m", 60e6, 1),
-        _ => ("h", 3_600e6, 1),
-    };
-    let scale = 10_f64.powi(decimals);
-    format!("{}{unit}", (micros as f64 / size * scale).round() / scale)
-}
-
 /// A key on one line, with its database unless that is 0.
 pub(super) fn key_name(key: &str, database: u32) -> String {
-    let key = if key.is_empty() { "\"\"".to_owned() } else { uncoloured(&printable(key)) };
-    if database == 0 { key } else { format!("{key} (db {database})") }
+    leasehold_history::words::key_name(&escaped(key), database)
 }
 
-/// Up to `limit` items, and how many more there are.
-pub(super) fn list(items: impl IntoIterator<Item = String>, limit: usize) -> String {
-    let mut items = items.into_iter().fuse();
-    let shown = items.by_ref().take(limit).collect::<Vec<_>>().join(", ");
-    match items.count() {
-        0 => shown,
-        more => format!("{shown} and {more} more"),
-    }
+/// Text from a log, without the characters that a terminal or a report would act on.
+pub(super) fn escaped(text: &str) -> String {
+    uncoloured(&printable(text))
 }

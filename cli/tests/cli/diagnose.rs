@@ -4,12 +4,12 @@ use std::fs;
 use std::io::Write;
 use std::process::Stdio;
 
+use leasehold_history::monitor::EXAMPLE;
 use leasehold_model::description::{Description, Library};
 use leasehold_tests::command::{Ended, command, leasehold};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-const EXAMPLE: &str = include_str!("../../src/diagnose/example.log");
 /// As MONITOR prints it: markup, an escape sequence, a line break, NUL, and two invisible characters.
 pub(crate) const ODD_KEY: &str = r#"\"><img src=x>&amp;\x1b[2J\n\x00\xe2\x80\xae\xe2\x81\xa1"#;
 pub(crate) const ODD_KEY_SHOWN: &str = r#""><img src=x>&amp;\u001b[2J\u000a\u0000\u202e\u2061"#;

@@ -8,13 +8,16 @@
 //! 3. `shadow` keeps what each node must be storing, which decides unknown outcomes. It joins the nodes by
 //!    token into leases.
 //! 4. `judge` names what went wrong with a lease, and `tally` adds that up to a [`Report`].
+//! 5. [`advice()`] says what to change, and [`CaveatInput::caveats`] what limits the verdict.
 //!
 //! Caches and rate limiters also use `SET NX`. So a key counts as a lock only if a token is presented again,
 //! if its name says "lock" and it gets deleted, or if [`Options`] say so.
 //!
 //! Times are in microseconds. Memory is bounded: old leases are judged and forgotten.
 
+mod advice;
 mod cause;
+mod caveats;
 mod classify;
 mod judge;
 pub mod monitor;
@@ -26,8 +29,11 @@ mod request;
 mod shadow;
 mod tally;
 mod verb;
+pub mod words;
 
+pub use advice::advice;
 pub use cause::{Cause, Severity};
+pub use caveats::{Caveat, CaveatInput, SAVED_CAVEAT, collect_saved_caveat};
 pub use names::Token;
 pub use note::Note;
 pub use redact::Redactor;

@@ -62,6 +62,11 @@ pub struct Mark {
 }
 
 impl Mark {
+    /// `LOG:LINE`, or only the name of the log if its lines have no numbers.
+    pub fn place(&self, log: &str) -> String {
+        if self.line == 0 { log.to_owned() } else { format!("{log}:{}", self.line) }
+    }
+
     /// The command without its arguments, such as `EVALSHA: GET, DEL`. Empty if the line is no command.
     pub fn command(&self) -> String {
         let names: Vec<&str> = self.verbs.iter().flatten().map(|verb| verb.name()).collect();

@@ -32,6 +32,8 @@ enum Request {
     View { trace: String },
     /// The steps that can follow the first `after` steps of a trace.
     Choices { trace: String, after: usize },
+    /// The log of `leasehold diagnose --example`.
+    Example {},
     /// Like `leasehold diagnose`, with one log for each server.
     Diagnose { logs: Vec<String>, keys: Vec<String> },
 }
@@ -46,6 +48,7 @@ enum Reply<'a> {
     Libraries(Vec<(&'static str, String)>),
     View(view::View),
     Choices(Vec<choices::Choice>),
+    Example(&'static str),
     Diagnosis(logs::Diagnosis),
     Error(Error),
 }
@@ -103,6 +106,7 @@ fn answer() -> Result<Reply<'static>, Error> {
         Request::Choices { trace, after } => {
             Reply::Choices(choices::choices(view::parse(&trace)?, after)?)
         }
+        Request::Example {} => Reply::Example(leasehold_history::monitor::EXAMPLE),
         Request::Diagnose { logs, keys } => Reply::Diagnosis(logs::diagnose(&logs, &keys)?),
     })
 }

@@ -7,9 +7,8 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use leasehold_history::monitor::eviction_line;
-use leasehold_history::{Event, Note, Redactor, Request, monitor};
+use leasehold_history::{Event, Note, Redactor, Request, SAVED_CAVEAT, monitor};
 
-use crate::diagnose::SAVED_CAVEAT;
 use crate::exit::{Failure, check_writable};
 use crate::layout::printable;
 

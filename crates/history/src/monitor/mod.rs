@@ -14,6 +14,9 @@ pub use record::write;
 use crate::request::{Request, number};
 use crate::shadow::Event;
 
+/// A log of go-redsync on one server, whose renewals race with its releases.
+pub const EXAMPLE: &str = include_str!("example.log");
+
 const EVICTED: &str = "# leasehold 1: keys were evicted between microseconds";
 
 /// Later calls of a script are left out. It does bulk work, and no lock needs as many.

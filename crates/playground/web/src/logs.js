@@ -58,8 +58,7 @@ function show(diagnosis) {
   if (failures > 0) {
     showVerdict(verdict, "fails", `${counted(failures, "lock failure")}.`, coverage);
   } else if (locks === 0) {
-    const advice = "Capture on the primary while a lock is acquired and released, or name its keys.";
-    showVerdict(verdict, "not_checked", "No locks seen, so nothing was checked.", advice);
+    showVerdict(verdict, "not_checked", "No locks seen, so nothing was checked.", coverage);
   } else if (warnings.length > 0) {
     showVerdict(verdict, "incomplete", "No lock failure found, but see the warnings.", coverage);
   } else {
@@ -101,9 +100,7 @@ function findingItem({ severity, sentence, cause, key, count, seen, remedy, evid
 }
 
 async function showExample() {
-  const response = await fetch(new URL("example.log", import.meta.url));
-  if (!response.ok) throw new Error(`the example could not be loaded (HTTP ${response.status})`);
-  const text = await response.text();
+  const text = await new Engine().ask("example", {});
   fields.replaceChildren();
   addField().value = text;
   keys.value = "";

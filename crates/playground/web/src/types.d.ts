@@ -6,6 +6,7 @@ export interface Requests {
   simulate: { description: string; from: number; to: number };
   view: { trace: string };
   choices: { trace: string; after: number };
+  example: Record<string, never>;
   diagnose: { logs: string[]; keys: string[] };
 }
 
@@ -15,6 +16,7 @@ export interface Results {
   simulate: Outcome;
   view: View;
   choices: Choice[];
+  example: string;
   diagnose: Diagnosis;
 }
 

@@ -279,9 +279,17 @@ test("a pasted log gets the native findings, and stays in the browser", async (c
 
   // One lease without a failure, but half of the log is unreadable.
   const set = '1700000000.000000 [0 10.0.0.1:1] "SET" "lock:a" "0123456789abcdef" "NX" "PX" "900"';
-  await page.fill("#logs textarea", `${set}\n???\n1700000000.100000 [0 10.0.0.1:1] "DEL" "lock:a"`);
+  const damaged = `${set}\n???\n1700000000.100000 [0 10.0.0.1:1] "DEL" "lock:a"`;
+  await page.fill("#logs textarea", damaged);
   await press(page, "Diagnose");
   assert.equal(await status(page, "log-verdict"), "incomplete");
+  const theirs = await native(["diagnose", "server 1", "--json"], { "server 1": damaged });
+  /** @type {{ level: string, text: string }[]} */
+  const caveats = JSON.parse(theirs.output).caveats;
+  assert.deepEqual(
+    await page.locator("#log-findings li").allTextContents(),
+    caveats.map((it) => `${it.level}: ${it.text}`),
+  );
 });
 
 test("markup in a key, a description or a link stays text", async (context) => {

@@ -1,53 +1,96 @@
 //! Everything that limits the verdict.
 
-use leasehold_history::monitor::LineCounts;
-use leasehold_history::{KeyStats, NodeStats};
-use leasehold_world::counted;
 use serde::Serialize;
 use wildmatch::WildMatch;
 
-use super::summary::Summary;
-use super::words::{duration, key_name, list};
-use crate::layout::printable;
-use crate::report::Level::{self, Note, Warning};
+use crate::Severity::{self, Note, Warning};
+use crate::monitor::LineCounts;
+use crate::words::{counted, duration, key_name, list};
+use crate::{KeyStats, NodeStats, Report};
 
-#[derive(Debug, Serialize)]
-pub(super) struct Caveat {
-    pub(super) level: Level,
-    /// A name for programs.
-    kind: &'static str,
-    pub(super) text: String,
+/// Begins a caveat in a log that a live capture has saved.
+pub const SAVED_CAVEAT: &str = "# leasehold 1 warns: ";
+
+/// More than a capture saves.
+const MAX_SAVED: usize = 10 * crate::MAX_NODES;
+const MAX_SAVED_CHARS: usize = 1_000;
+
+/// If a line of a log is a saved caveat that is new, adds its text to `saved`.
+#[inline]
+pub fn collect_saved_caveat(line: &[u8], saved: &mut Vec<String>) {
+    if let Some(text) = line.strip_prefix(SAVED_CAVEAT.as_bytes()) {
+        let text = String::from_utf8_lossy(text).trim().chars().take(MAX_SAVED_CHARS).collect();
+        if saved.len() < MAX_SAVED && !saved.contains(&text) {
+            saved.push(text);
+        }
+    }
 }
 
-/// The warnings, then the notes. Each names up to `limit` logs or keys.
-pub(super) fn caveats(summary: &Summary<'_>, limit: usize) -> Vec<Caveat> {
-    let mut caveats = Caveats { summary, limit, all: Vec::new() };
-    for text in &summary.observation.caveats {
-        caveats.add(Warning, "source", printable(text));
+/// One limit of a verdict.
+#[derive(Debug, Serialize)]
+pub struct Caveat {
+    /// A warning if a failure may have been missed, otherwise a note.
+    pub level: Severity,
+    /// A name for programs.
+    pub kind: &'static str,
+    /// For people.
+    pub text: String,
+}
+
+/// What a verdict is based on.
+#[derive(Debug)]
+pub struct CaveatInput<'a> {
+    /// What the logs show.
+    pub report: &'a Report,
+    /// The keys of the report, in the order in which to name them.
+    pub keys: &'a [&'a KeyStats],
+    /// The patterns with which the user has selected keys.
+    pub patterns: &'a [String],
+    /// One for each log.
+    pub counts: &'a [LineCounts],
+    /// The name of each log, ready to be shown.
+    pub names: Vec<String>,
+    /// Warnings that only the source of the logs knows, ready to be shown.
+    pub of_source: Vec<String>,
+    /// Makes a key or a command safe to show.
+    pub escape: fn(&str) -> String,
+}
+
+impl CaveatInput<'_> {
+    /// The warnings, then the notes. Each names up to `limit` logs or keys.
+    pub fn caveats(&self, limit: usize) -> Vec<Caveat> {
+        let mut caveats = Caveats { input: self, limit, all: Vec::new() };
+        for text in &self.of_source {
+            caveats.add(Warning, "source", text);
+        }
+        caveats.of_selection();
+        caveats.of_lines();
+        caveats.of_nodes();
+        caveats.of_keys();
+        caveats.all.sort_by_key(|caveat| caveat.level);
+        caveats.all
     }
-    caveats.of_selection();
-    caveats.of_lines();
-    caveats.of_nodes();
-    caveats.of_keys();
-    caveats.all.sort_by_key(|caveat| caveat.level);
-    caveats.all
+
+    fn key_name(&self, key: &str, database: u32) -> String {
+        key_name(&(self.escape)(key), database)
+    }
 }
 
 struct Caveats<'a> {
-    summary: &'a Summary<'a>,
+    input: &'a CaveatInput<'a>,
     limit: usize,
     all: Vec<Caveat>,
 }
 
 impl Caveats<'_> {
-    fn add(&mut self, level: Level, kind: &'static str, text: impl Into<String>) {
+    fn add(&mut self, level: Severity, kind: &'static str, text: impl Into<String>) {
         self.all.push(Caveat { level, kind, text: text.into() });
     }
 
     /// Adds "`text`: `items`", if there are any.
     fn add_list(
         &mut self,
-        (level, kind, text): (Level, &'static str, &str),
+        (level, kind, text): (Severity, &'static str, &str),
         items: impl Iterator<Item = String>,
     ) {
         let items = list(items, self.limit);
@@ -59,27 +102,33 @@ impl Caveats<'_> {
     /// Lists the logs for which there is a detail.
     fn add_logs(
         &mut self,
-        caveat: (Level, &'static str, &str),
+        caveat: (Severity, &'static str, &str),
         detail: impl Fn(&LineCounts, &NodeStats) -> Option<String>,
     ) {
-        let summary = self.summary;
-        let logs = summary.observation.counts.iter().zip(&summary.observation.report.nodes);
+        let input = self.input;
+        let logs = input.counts.iter().zip(&input.report.nodes);
         let items = logs.enumerate().filter_map(|(node, (counts, stats))| {
-            Some(format!("{} ({})", summary.log_name(node), detail(counts, stats)?))
+            Some(format!("{} ({})", input.names[node], detail(counts, stats)?))
         });
         self.add_list(caveat, items);
     }
 
     /// Lists the keys whose count is not 0.
-    fn add_keys(&mut self, caveat: (Level, &'static str, &str), count: impl Fn(&KeyStats) -> u64) {
-        let keys = self.summary.keys.iter().filter(|it| count(it) > 0);
-        let items = keys.map(|it| format!("{} ({})", key_name(&it.key, it.database), count(it)));
+    fn add_keys(
+        &mut self,
+        caveat: (Severity, &'static str, &str),
+        count: impl Fn(&KeyStats) -> u64,
+    ) {
+        let input = self.input;
+        let keys = input.keys.iter().filter(|it| count(it) > 0);
+        let items =
+            keys.map(|it| format!("{} ({})", input.key_name(&it.key, it.database), count(it)));
         self.add_list(caveat, items);
     }
 
     fn of_selection(&mut self) {
-        let Summary { args, observation, keys, .. } = self.summary;
-        let unmatched = args.keys.iter().filter(|pattern| {
+        let input @ CaveatInput { report, keys, patterns, .. } = self.input;
+        let unmatched = patterns.iter().filter(|pattern| {
             let matcher = WildMatch::new(pattern);
             // An entry such as `order:*` stands for many keys.
             !keys
@@ -87,14 +136,15 @@ impl Caveats<'_> {
                 .any(|it| matcher.matches(&it.key) || WildMatch::new(&it.key).matches(pattern))
         });
         let text = "--key matches no lock (it must match the whole key; * is any text)";
-        self.add_list((Warning, "unmatched_key", text), unmatched.map(|it| key_name(it, 0)));
+        self.add_list((Warning, "unmatched_key", text), unmatched.map(|it| input.key_name(it, 0)));
         if keys.is_empty() {
             let text = "nothing was checked. Capture on the primary (a replica's log shows no locks) \
                         while a lock is acquired and released, or name its keys with --key PATTERN";
             self.add(Warning, "no_locks", text);
         }
-        let others = observation.report.other_keys.iter();
-        let others = others.map(|(pattern, count)| format!("{} ({count})", key_name(pattern, 0)));
+        let others = report.other_keys.iter();
+        let others =
+            others.map(|(pattern, count)| format!("{} ({count})", input.key_name(pattern, 0)));
         let text = "not counted as locks without --key PATTERN";
         self.add_list((Note, "other_keys", text), others);
     }
@@ -122,7 +172,7 @@ impl Caveats<'_> {
         self.add_logs((Warning, "no_records", text), |counts, stats| {
             (stats.requests == 0).then(|| counted(counts.lines, "line"))
         });
-        let nodes = self.summary.observation.report.nodes.iter().filter(|it| it.requests > 1);
+        let nodes = self.input.report.nodes.iter().filter(|it| it.requests > 1);
         let first_end = nodes.map(|it| it.last).min().unwrap_or(i64::MAX);
         let text = "a log begins after another has ended; if they are parts of one server's log, \
                     join them with cat";
@@ -139,12 +189,12 @@ impl Caveats<'_> {
     }
 
     fn of_keys(&mut self) {
-        let summary = self.summary;
-        let report = &summary.observation.report;
+        let input = self.input;
+        let report = input.report;
         let commands = report.unclassified.iter().map(|it| {
-            let key = key_name(&it.key, it.database);
-            let place = summary.place(it.example);
-            format!("{} on {key} ({}, see {place})", printable(&it.command), it.count)
+            let key = input.key_name(&it.key, it.database);
+            let place = it.example.place(&input.names[usize::from(it.example.node)]);
+            format!("{} on {key} ({}, see {place})", (input.escape)(&it.command), it.count)
         });
         let text = "unclassified commands on locks, whose effect is not known";
         self.add_list((Warning, "unclassified", text), commands);
@@ -166,11 +216,11 @@ impl Caveats<'_> {
         let text = "renewals and releases with an unknown outcome may hide a lost key";
         self.add_keys((Note, "unknown_outcomes", text), |it| it.unknown_outcomes);
         let names = |is_listed: fn(&KeyStats) -> bool| {
-            summary
+            input
                 .keys
                 .iter()
                 .filter(move |it| is_listed(it))
-                .map(|it| key_name(&it.key, it.database))
+                .map(|it| input.key_name(&it.key, it.database))
         };
         let text = "renewals create a missing key, so the client does not notice a loss";
         self.add_list((Note, "renewal_creates_key", text), names(|it| it.renewal_creates_key));

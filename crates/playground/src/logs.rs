@@ -1,14 +1,11 @@
 //! Judges `MONITOR` logs as `leasehold diagnose` does.
 
-// The program's own remedies, so that both give the same.
-#[path = "../../../../cli/src/diagnose/advice.rs"]
-mod advice;
-mod caveats;
-mod words;
-
 use leasehold_draw::{Timeline, TimelineBar, TimelineColor, TimelineRow, timeline};
 use leasehold_history::monitor::Logs;
-use leasehold_history::{Finding, MAX_NODES, Meaning, Options, Report, Severity};
+use leasehold_history::{
+    CaveatInput, Finding, MAX_NODES, Meaning, Options, Report, Severity, advice,
+    collect_saved_caveat, words,
+};
 use leasehold_world::counted;
 use serde::Serialize;
 
@@ -16,6 +13,8 @@ use crate::Error;
 
 /// The page shows no more findings.
 const MAX_FINDINGS: usize = 50;
+/// A caveat names no more logs or keys.
+const MAX_ITEMS: usize = 5;
 /// So many leases with a finding are drawn, and as many without.
 const MAX_LEASES: usize = 200;
 /// So many keys are drawn.
@@ -69,9 +68,24 @@ pub(crate) fn diagnose(logs: &[String], keys: &[String]) -> Result<Diagnosis, Er
         counted(report.nodes.iter().map(|it| it.requests).sum::<u64>(), "command"),
         counted(logs.len(), "server"),
     );
-    let mut warnings = caveats::warnings(logs, &report, &counts);
-    warnings.extend(caveats::unmatched(keys, &report));
-    let mut notes = caveats::notes(&report);
+    let mut saved = Vec::new();
+    for line in logs.iter().flat_map(|log| log.lines()) {
+        collect_saved_caveat(line.as_bytes(), &mut saved);
+    }
+    let input = CaveatInput {
+        report: &report,
+        keys: &report.keys.iter().collect::<Vec<_>>(),
+        patterns: keys,
+        counts: &counts,
+        names: (1..=logs.len()).map(|number| format!("server {number}")).collect(),
+        of_source: saved.iter().map(|text| visible(text)).collect(),
+        escape: visible,
+    };
+    let (mut warnings, mut notes) = (Vec::new(), Vec::new());
+    for caveat in input.caveats(MAX_ITEMS) {
+        let list = if caveat.level == Severity::Note { &mut notes } else { &mut warnings };
+        list.push(caveat.text);
+    }
     if let more @ 1.. = report.findings.len().saturating_sub(MAX_FINDINGS) {
         notes.push(format!("not shown: {}; select fewer keys", counted(more, "further finding")));
     }
@@ -86,6 +100,15 @@ pub(crate) fn diagnose(logs: &[String], keys: &[String]) -> Result<Diagnosis, Er
     })
 }
 
+/// Text from a log, with escapes for its invisible characters.
+fn visible(text: &str) -> String {
+    let visible = |it: char| match it {
+        '"' | '\'' | '\\' => it.to_string(),
+        _ => it.escape_debug().to_string(),
+    };
+    text.chars().map(visible).collect()
+}
+
 fn diagnosed(finding: &Finding) -> Diagnosed {
     let evidence = finding.examples.iter().take(1).flat_map(|it| &it.evidence).map(|it| {
         let place = format!("server {}, line {}", it.mark.node + 1, it.mark.line);
@@ -95,10 +118,10 @@ fn diagnosed(finding: &Finding) -> Diagnosed {
         cause: finding.cause.name(),
         severity: finding.cause.severity(),
         sentence: finding.cause.description(),
-        key: words::key_name(&finding.key, finding.database),
+        key: words::key_name(&visible(&finding.key), finding.database),
         count: finding.count,
         seen: finding.seen,
-        remedy: advice::advice(finding.cause, &[finding]),
+        remedy: advice(finding.cause, &[finding]),
         evidence: evidence.collect(),
     }
 }
@@ -116,7 +139,8 @@ fn leases(report: &Report) -> Timeline {
     }
     let is_partial = report.leases_left_out > 0 || report.keys.len() > keys.len();
     let row = |key: (&String, u32)| {
-        let mut row = TimelineRow { name: words::key_name(key.0, key.1), ..TimelineRow::default() };
+        let mut row =
+            TimelineRow { name: words::key_name(&visible(key.0), key.1), ..TimelineRow::default() };
         for lease in report.leases.iter().filter(|it| (&it.key, it.database) == key) {
             let color = match (lease.incidents.is_empty(), lease.held_from) {
                 (false, _) => TimelineColor::Wrong,

@@ -1,11 +1,10 @@
 //! What to change, for each cause.
 
-use leasehold_history::{Cause, Finding, Meaning};
-
-use super::words::duration;
+use crate::words::duration;
+use crate::{Cause, Finding, Meaning};
 
 /// The remedy for some findings of one cause.
-pub(super) fn advice(cause: Cause, findings: &[&Finding]) -> String {
+pub fn advice(cause: Cause, findings: &[&Finding]) -> String {
     let mut text = String::new();
     if let Some(silence) = findings.iter().filter_map(|it| it.longest_silence).max() {
         // Rounded up, so that it does suffice.
