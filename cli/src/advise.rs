@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use indicatif::ProgressBar;
 use leasehold_model::description::{Description, format_duration};
+use leasehold_model::verdict::summary;
 use leasehold_protocol::Span;
 use leasehold_sim::Quantiles;
 use leasehold_sim::advise::{Advice, Estimate, Request, Setting};
@@ -128,7 +129,7 @@ pub(crate) fn run(args: &AdviseArgs) -> Result<ExitStatus, Failure> {
     })?;
     let assumptions = assumptions(args, description.as_ref());
     let mut report = Report::new(Advised { advice: &advice, assumptions: &assumptions });
-    description.iter().for_each(|description| report.heading(1, lock::summary(description)));
+    description.iter().for_each(|description| report.heading(1, summary(description)));
     let times_out = lock.is_none_or(|lock| lock.tasks.is_none() || lock.renewal_timeout.is_some());
     add_table(&mut report, &advice, request.given, times_out);
     report.text(recommendation(&advice, target, times_out));

@@ -19,6 +19,7 @@ mod real_rival;
 pub mod recent;
 pub mod scopes;
 pub mod sweeps;
+pub mod verdict;
 
 pub use activity::Unseen;
 pub use bfs::Outcome;

@@ -3,27 +3,21 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use indicatif::HumanCount;
-use leasehold_model::description::{Description, Lines, Policy, Search, Severity, TickMapping};
-use leasehold_model::{Control, search_case};
-use leasehold_world::{Property, PropertySet, Scope, Settings, Trace, counted};
+use indicatif::{HumanCount, ProgressBar, ProgressFinish};
+use leasehold_model::description::{Description, Policy, TickMapping};
+use leasehold_model::verdict::{self, Explored, Searched, Searcher};
+use leasehold_model::{Control, search_case, with_real_rival};
+use leasehold_world::{Property, Scope, Trace, counted};
 use serde::Serialize;
 
-use super::mismatches::unchecked;
 use super::search::Limits;
-use super::{CheckArgs, real_clients, trace_name};
+use super::{CheckArgs, trace_name};
 use crate::ci::TestCase;
 use crate::exit::{ExitStatus, Failure};
 use crate::layout::bar;
-use crate::lock::{self, Finding, LockFile, Outcome, SettingsFile};
+use crate::lock::{self, LockFile, Outcome, SettingsFile};
 use crate::report::Report;
 use crate::table::constants_of;
-
-/// The checker is compiled for no more.
-const MAX_NODES: u8 = 5;
-
-/// Once a lock has failed, no further search is worth a long wait.
-const STATES_AFTER_FAILURE: usize = 1_000_000;
 
 /// The verdict on a file, with the searches behind it.
 #[derive(Debug, Default, Serialize)]
@@ -34,15 +28,6 @@ pub(super) struct Checked {
     ticks: Option<TickMapping>,
 }
 
-#[derive(Debug, Serialize)]
-pub(super) struct Searched {
-    pub(super) name: String,
-    pub(super) states: usize,
-    truncated: bool,
-    violated: Vec<&'static str>,
-    settings: Settings,
-}
-
 /// Checks files that were read before any search, so that a mistake in the last shows at once.
 pub(super) fn run(
     args: &CheckArgs,
@@ -50,14 +35,9 @@ pub(super) fn run(
     tests: &mut Vec<TestCase>,
 ) -> Result<ExitStatus, Failure> {
     for (path, file) in files {
-        if let LockFile::Description(description) = file
-            && description.scope.config.nodes() > MAX_NODES
-        {
-            let nodes = description.scope.config.nodes();
-            let problem = format!(
-                "nodes: {nodes} exceeds the checker's limit of {MAX_NODES}; check 3, and use `leasehold sim` for {nodes}"
-            );
-            return Err(lock::invalid(path, description.lines.nodes, problem));
+        if let LockFile::Description(description) = file {
+            verdict::ensure_checkable(description)
+                .map_err(|error| Failure::Lock { path: path.into(), error })?;
         }
     }
     let limits = Limits::new(args);
@@ -108,14 +88,13 @@ pub(super) fn check(
     limits: &Limits,
     quiet: bool,
 ) -> Result<Checked, Failure> {
-    let Description { policy, scope, lines, .. } = description;
-    let checker =
-        Checker { policy, lines: Some(lines), expects_renewal: scope.renews(), limits, quiet };
-    let mut checked = checker.run(description.searches())?;
+    let found = verdict::check(description, &LimitedSearcher::new(limits, quiet))?;
+    let mut outcome = Outcome::new(&found, &description.policy, Some(&description.lines));
     let mapping = description.mapping();
-    checked.outcome.lock = lock::summary(description);
-    checked.outcome.scope.extend([lock::ticks(&mapping), lock::premises(description)]);
-    Ok(Checked { ticks: Some(mapping), ..checked })
+    outcome.lock = verdict::summary(description);
+    outcome.scope.insert(0, scope_text(&found.searches));
+    outcome.scope.extend([verdict::ticks(&mapping), verdict::premises(description)]);
+    Ok(Checked { outcome, searches: found.searches, ticks: Some(mapping) })
 }
 
 /// Checks a description that this program has written.
@@ -127,137 +106,62 @@ pub(super) fn check_built_in(text: &str, limits: &Limits, quiet: bool) -> Result
 
 fn check_settings(file: &SettingsFile, limits: &Limits, quiet: bool) -> Result<Checked, Failure> {
     let SettingsFile { settings, mapping, expects_renewal } = file;
-    let checker = Checker {
-        policy: &Policy::default(),
-        lines: None,
-        expects_renewal: *expects_renewal,
-        limits,
-        quiet,
-    };
-    let mut checked = checker
-        .run(vec![Search { name: "the settings".to_owned(), settings: settings.clone() }])?;
-    checked.outcome.lock = format!("{}; {}", settings.lifecycle, constants_of(settings));
-    checked.outcome.scope.extend(mapping.iter().map(lock::ticks));
-    checked.outcome.scope.extend(super::mismatches::idle_roles(settings));
-    Ok(Checked { ticks: mapping.clone(), ..checked })
+    let found =
+        verdict::check_settings(settings, *expects_renewal, &LimitedSearcher::new(limits, quiet))?;
+    let mut outcome = Outcome::new(&found, &Policy::default(), None);
+    outcome.lock = format!("{}; {}", settings.lifecycle, constants_of(settings));
+    outcome.scope.push(scope_text(&found.searches));
+    outcome.scope.extend(mapping.iter().map(verdict::ticks));
+    outcome.scope.extend(super::mismatches::idle_roles(settings));
+    Ok(Checked { outcome, searches: found.searches, ticks: mapping.clone() })
 }
 
-struct Checker<'a> {
-    policy: &'a Policy,
-    /// `None` for JSON settings.
-    lines: Option<&'a Lines>,
-    expects_renewal: bool,
+/// Searches on all cores, within the limits of the options and with a progress bar.
+struct LimitedSearcher<'a> {
     limits: &'a Limits,
-    quiet: bool,
+    bar: ProgressBar,
 }
 
-impl Checker<'_> {
-    fn run(&self, searches: Vec<Search>) -> Result<Checked, Failure> {
-        let bar = bar(0, "{elapsed}  {human_pos} states  {msg}", self.quiet);
-        let on_progress = |states: usize| bar.set_position(states as u64);
-        let mut outcome = Outcome::default();
-        let mut searched = Vec::new();
-        for search in searches {
-            let has_failed = outcome.with(Severity::Error).next().is_some();
-            let Search { name, settings } =
-                if has_failed { search.without_rivals() } else { search };
-            bar.set_message(name.clone());
-            let scope = Scope::new(settings.clone())?;
-            let (report, _) = self.limits.run(&on_progress, |control| {
-                let progress = |states| {
-                    control.should_continue(states)
-                        && !(has_failed && states > STATES_AFTER_FAILURE)
-                };
-                search_case(&scope, &Control { progress: &progress, ..*control })
-            });
-            let report = report.map_err(|error| Failure::Case { case: name.clone(), error })?;
-            let mut new = report.seen_broken.clone();
-            new.retain(|property| {
-                outcome
-                    .findings
-                    .iter()
-                    .all(|it| it.property.for_real_clients() != property.for_real_clients())
-            });
-            outcome.findings.extend(self.findings(&name, &scope, new, &on_progress)?);
-            if !report.truncated {
-                let gaps = unchecked(&report.unseen, self.expects_renewal);
-                outcome.unchecked.extend(gaps.iter().map(|gap| format!("{name}: {gap}")));
-            }
-            outcome.truncated |= report.truncated;
-            outcome.properties = outcome.properties.or(PropertySet::of_scope(&scope));
-            let violated = report.seen_broken.iter().map(|property| property.name()).collect();
-            searched.push(Searched {
-                name,
-                states: report.unique,
-                truncated: report.truncated,
-                violated,
-                settings,
-            });
-        }
-        bar.finish_and_clear();
-        outcome.scope.push(scope_text(&searched));
-        Ok(Checked { outcome: outcome.finish(self.policy), searches: searched, ticks: None })
+impl<'a> LimitedSearcher<'a> {
+    fn new(limits: &'a Limits, quiet: bool) -> Self {
+        let bar = bar(0, "{elapsed}  {human_pos} states  {msg}", quiet);
+        LimitedSearcher { limits, bar: bar.with_finish(ProgressFinish::AndClear) }
     }
 
-    /// A finding for each violated property. What rivals have caused is confirmed with real clients, or
-    /// else marked as possible only.
-    fn findings(
+    fn on_progress(&self) -> impl Fn(usize) + Sync {
+        |states| self.bar.set_position(states as u64)
+    }
+}
+
+impl Searcher for LimitedSearcher<'_> {
+    type Error = Failure;
+
+    fn explore(&self, name: &str, scope: &Scope, max_states: usize) -> Result<Explored, Failure> {
+        self.bar.set_message(name.to_owned());
+        let (report, _) = self.limits.run(&self.on_progress(), |control| {
+            let progress = |states| control.should_continue(states) && states <= max_states;
+            search_case(scope, &Control { progress: &progress, ..*control })
+        });
+        let report = report.map_err(|error| Failure::Case { case: name.to_owned(), error })?;
+        Ok(Explored {
+            states: report.unique,
+            truncated: report.truncated,
+            broken: report.seen_broken,
+            unseen: report.unseen,
+        })
+    }
+
+    fn shortest(
         &self,
         name: &str,
         scope: &Scope,
-        violated: Vec<Property>,
-        on_progress: &(dyn Fn(usize) + Sync),
-    ) -> Result<Vec<Finding>, Failure> {
-        let traces = self.traces(name, scope, &violated, on_progress)?;
-        let is_real = |trace: &Trace| !trace.scope.settings().rivals;
-        let mut findings: Vec<Finding> = Vec::new();
-        for found in violated {
-            let harm = found.for_real_clients();
-            let real = traces.iter().find(|trace| trace.breaks == Some(harm) && is_real(trace));
-            let trace = real.or_else(|| traces.iter().find(|trace| trace.breaks == Some(found)));
-            let property = if real.is_some() { harm } else { found };
-            if findings.iter().any(|it| it.property == property) {
-                continue;
-            }
-            let finding = Finding::new(property, trace.cloned(), scope, self.policy, self.lines);
-            let is_unconfirmed =
-                scope.settings().rivals && real.is_none() && finding.severity != Severity::Harmless;
-            findings.push(if is_unconfirmed { finding.possible_only() } else { finding });
-        }
-        Ok(findings)
-    }
-
-    /// The shortest counterexamples, except of harmless violations.
-    fn traces(
-        &self,
-        name: &str,
-        scope: &Scope,
-        violated: &[Property],
-        on_progress: &(dyn Fn(usize) + Sync),
+        wanted: &[Property],
     ) -> Result<Vec<Trace>, Failure> {
-        let mut wanted = violated.to_vec();
-        wanted.retain(|property| self.policy.severity(*property) != Severity::Harmless);
-        if scope.settings().rivals {
-            return real_clients::traces(name, scope, &wanted, self.limits, on_progress);
-        }
-        let mut traces = self.limits.shortest_traces(name, scope, &wanted, on_progress)?;
-        for trace in traces.iter_mut().filter(|_| self.lines.is_some() && scope.clients() > 1) {
-            // A client that takes no part would only widen the picture.
-            if trace.steps.iter().all(|line| !line.step.contains("c1")) {
-                let alone = Scope::new(Settings {
-                    roles: vec![scope.role(0)],
-                    ..scope.settings().clone()
-                })?;
-                let found = self.limits.shortest_traces(
-                    name,
-                    &alone,
-                    trace.breaks.as_slice(),
-                    on_progress,
-                )?;
-                found.into_iter().for_each(|narrower| *trace = narrower);
-            }
-        }
-        Ok(traces)
+        self.limits.shortest_traces(name, scope, wanted, &self.on_progress())
+    }
+
+    fn with_real_rival(&self, _: &str, possible: &Trace) -> Option<Trace> {
+        self.limits.run(&self.on_progress(), |control| with_real_rival(possible, control)).0
     }
 }
 

@@ -1,7 +1,8 @@
 //! Compares the verdicts of `check` with what must hold and with what is expected.
 
+use leasehold_model::fencing;
 use leasehold_model::scopes::{Case, Group};
-use leasehold_model::{Unseen, fencing};
+use leasehold_model::verdict::unchecked;
 use leasehold_world::{Property, Settings, counted};
 
 use super::CheckArgs;
@@ -45,23 +46,6 @@ pub(super) fn mismatches(
         mismatches.extend(expected::differences(&complete, expectations, &is_complete));
     }
     mismatches
-}
-
-/// Why a complete search has not put the lock to the test, each with a remedy.
-pub(super) fn unchecked(unseen: &Unseen, expects_renewal: bool) -> Vec<String> {
-    if unseen.acquisition {
-        let text = "no client acquired the lock; a role needs starts, and confirmations need as many replicas";
-        return vec![text.to_owned()];
-    }
-    let renewal = "renew_every is set, but no renewal succeeded; a role needs renewals, and a lease time for one";
-    let faults = unseen.faults.iter().map(|fault| format!(
-        "the fault {fault:?} never happened; remove it, or add what it needs (failovers: replicas; \
-         resets: the transport fifo; stalls and overlaps: a renewer task; cancels: the lifecycle joined)"));
-    (expects_renewal && unseen.renewal)
-        .then(|| renewal.to_owned())
-        .into_iter()
-        .chain(faults)
-        .collect()
 }
 
 /// What the roles in a file leave out.

@@ -25,7 +25,6 @@ mod libraries;
 mod mismatches;
 mod mutants;
 mod overview;
-mod real_clients;
 mod reports;
 mod results;
 mod search;

@@ -2,6 +2,7 @@
 
 use indicatif::HumanCount;
 use leasehold_model::scopes::{Case, ScopeName};
+use leasehold_model::verdict::ticks;
 use leasehold_world::counted;
 
 use super::overview::{NEXT, Overview};
@@ -11,7 +12,7 @@ use super::{CheckArgs, mismatches, reports};
 use crate::ci::TestCase;
 use crate::exit::{ExitStatus, Failure, check_writable, print_line};
 use crate::expected;
-use crate::lock::{self, SettingsFile};
+use crate::lock::SettingsFile;
 use crate::report::{Level, Report};
 use crate::shard::Stamp;
 use crate::verdict::Verdict;
@@ -69,7 +70,7 @@ pub(super) fn run(
     let Results { verdicts, mismatches, .. } = &results;
     let mut report = results.tables();
     if let Some(file) = file {
-        file.mapping.iter().for_each(|mapping| report.text(lock::ticks(mapping)));
+        file.mapping.iter().for_each(|mapping| report.text(ticks(mapping)));
         mismatches::idle_roles(&file.settings)
             .for_each(|text| report.finding(Level::Warning, text, ""));
     }

@@ -3,9 +3,10 @@
 use std::path::Path;
 use std::time::Duration;
 
-use leasehold_model::description::{Lines, Origin, Policy, Severity, remedy, sentence};
+use leasehold_model::description::{Lines, Origin, Policy, Severity};
+use leasehold_model::verdict::Violation;
 use leasehold_protocol::Micros;
-use leasehold_world::{Property, Scope, Trace, WorldTime, counted};
+use leasehold_world::{Property, Trace, WorldTime, counted};
 use serde::{Serialize, Serializer};
 
 use crate::check::{trace_name, write_trace};
@@ -44,34 +45,23 @@ fn by_name<S: Serializer>(property: &Property, serializer: S) -> Result<S::Ok, S
 }
 
 impl Finding {
-    pub(crate) fn new(
-        property: Property,
-        trace: Option<Trace>,
-        scope: &Scope,
-        policy: &Policy,
-        lines: Option<&Lines>,
-    ) -> Finding {
+    pub(super) fn new(violation: Violation, policy: &Policy, lines: Option<&Lines>) -> Finding {
+        let Violation { property, severity, possible_only, sentence, remedy, trace } = violation;
         let origin = policy.origin(property, trace.as_ref());
         Finding {
             property,
-            severity: policy.severity(property),
+            severity,
             origin,
-            possible_only: false,
+            possible_only,
             line: lines.map_or(1, |lines| lines.of(property, origin)),
-            sentence: printable(&sentence(property, scope)),
-            remedy: remedy(property, scope, trace.as_ref()),
+            sentence: printable(&sentence),
+            remedy,
             steps: trace.as_ref().map(|trace| trace.steps.len()),
             seed: trace.as_ref().and_then(|trace| trace.seed),
             trace_file: None,
             picture_file: None,
             trace,
         }
-    }
-
-    /// Says that real clients were not seen to cause it.
-    pub(crate) fn possible_only(self) -> Finding {
-        let sentence = format!("possible only, not seen with two real clients: {}", self.sentence);
-        Finding { possible_only: true, sentence, ..self }
     }
 
     /// Writes the trace and its picture to files whose names begin with `prefix`.

@@ -6,10 +6,10 @@ mod settings;
 
 use std::path::{Component, Path};
 
-use leasehold_model::description::{Description, InvalidFile, TickMapping, format_duration};
-use leasehold_world::counted;
+use leasehold_model::description::{Description, InvalidFile};
 
-pub(crate) use finding::{Finding, story};
+use finding::Finding;
+pub(crate) use finding::story;
 pub(crate) use outcome::Outcome;
 pub(crate) use settings::SettingsFile;
 
@@ -76,47 +76,4 @@ pub(crate) fn artifact_prefix(path: &Path) -> String {
     let names = path.components().filter(|part| matches!(part, Component::Normal(_)));
     let names: Vec<_> = names.map(|part| part.as_os_str().to_string_lossy()).collect();
     names[names.len().saturating_sub(4)..].join("-")
-}
-
-/// The lock in one line.
-pub(crate) fn summary(description: &Description) -> String {
-    let settings = description.scope.settings();
-    let renewal = format!(", renewed every {}", format_duration(settings.renew_every));
-    format!(
-        "{}, {}, TTL {}{}; {}",
-        description.library.name(),
-        counted(usize::from(settings.nodes), "node"),
-        format_duration(settings.ttl),
-        if description.scope.renews() { &renewal } else { "" },
-        description.lifecycle(),
-    )
-}
-
-/// What a verdict on this lock takes for granted.
-pub(crate) fn premises(description: &Description) -> String {
-    let preset = description.library.preset();
-    format!(
-        "Model: {}; assumes that work ends when the lease expires. Left out: {}.",
-        preset.source,
-        preset.leaves_out.join("; ")
-    )
-}
-
-/// The ticks of each duration, and what they cannot show.
-pub(crate) fn ticks(mapping: &TickMapping) -> String {
-    let word = |field: &&'static str| match *field {
-        "node_timeout" | "renewal_timeout" => "timeout",
-        "release_within" => "release timeout",
-        "renew_retry" => "retry",
-        other => other,
-    };
-    let durations = mapping.0.iter().map(|duration| {
-        let mut words: Vec<&str> = duration.fields.iter().map(word).collect();
-        words.dedup();
-        format!("{} {} = {}", words.join(" and "), format_duration(duration.micros), duration.ticks)
-    });
-    format!(
-        "Ticks: {}. They keep the order of durations, but lose their ratios and clock drift; `leasehold sim` has both.",
-        durations.collect::<Vec<_>>().join(", ")
-    )
 }

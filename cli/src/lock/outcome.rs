@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use leasehold_model::description::{Policy, Severity};
+use leasehold_model::description::{Lines, Policy, Severity};
+use leasehold_model::verdict::{Status, Verdict};
 use leasehold_world::{Property, PropertySet, counted};
 use serde::Serialize;
 
@@ -17,7 +18,6 @@ pub(crate) struct Outcome {
     pub(crate) file: String,
     /// The lock in one line.
     pub(crate) lock: String,
-    /// Set by [`finish`](Self::finish).
     pub(crate) passed: bool,
     pub(crate) findings: Vec<Finding>,
     /// What should have happened and did not, so that the lock was not put to the test.
@@ -28,53 +28,45 @@ pub(crate) struct Outcome {
     /// The properties that were tested.
     #[serde(skip)]
     pub(crate) properties: PropertySet,
+    #[serde(skip)]
+    status: Status,
 }
 
 impl Outcome {
-    /// Sorts the findings, the worst first, and decides.
-    pub(crate) fn finish(mut self, policy: &Policy) -> Outcome {
-        self.findings.sort_by_key(|it| {
-            (
-                it.severity,
-                it.property != Property::NoStrayMessage,
-                !it.property.harms_users(),
-                it.property,
-            )
-        });
-        for property in policy.denied.iter().filter(|it| !self.properties.contains(**it)) {
-            self.scope.push(format!(
-                "The file denies {:?}, which does not apply to this lock.",
-                property.name()
-            ));
+    /// The caller names the file and the lock, and adds to the scope. JSON settings have no `lines`.
+    pub(crate) fn new(verdict: &Verdict, policy: &Policy, lines: Option<&Lines>) -> Outcome {
+        let violations = verdict.violations().iter().cloned();
+        Outcome {
+            passed: verdict.status() == Status::Passes,
+            findings: violations.map(|it| Finding::new(it, policy, lines)).collect(),
+            unchecked: verdict.unchecked.clone(),
+            truncated: verdict.truncated,
+            scope: verdict.idle_denials(policy),
+            properties: verdict.properties,
+            status: verdict.status(),
+            ..Outcome::default()
         }
-        self.passed = self.status() == ExitStatus::Success;
-        self
     }
 
     pub(crate) fn with(&self, severity: Severity) -> impl Iterator<Item = &Finding> {
         self.findings.iter().filter(move |finding| finding.severity == severity)
     }
 
-    /// A violation is final, even if the rest was not searched.
     pub(crate) fn status(&self) -> ExitStatus {
-        if self.with(Severity::Error).next().is_some() || !self.unchecked.is_empty() {
-            ExitStatus::Failed
-        } else if self.truncated {
-            ExitStatus::Truncated
-        } else {
-            ExitStatus::Success
+        match self.status {
+            Status::Fails | Status::NotChecked => ExitStatus::Failed,
+            Status::Incomplete => ExitStatus::Truncated,
+            Status::Passes => ExitStatus::Success,
         }
     }
 
     /// The verdict in a word.
     pub(crate) fn verdict(&self) -> String {
-        match self.status() {
-            ExitStatus::Success => coloured(Level::Ok, "passes"),
-            ExitStatus::Truncated => coloured(Level::Warning, "TRUNCATED"),
-            _ if self.with(Severity::Error).next().is_none() => {
-                coloured(Level::Error, "NOT CHECKED")
-            }
-            ExitStatus::Failed | ExitStatus::Unsuitable => coloured(Level::Error, "FAILS"),
+        match self.status {
+            Status::Fails => coloured(Level::Error, "FAILS"),
+            Status::NotChecked => coloured(Level::Error, "NOT CHECKED"),
+            Status::Incomplete => coloured(Level::Warning, "TRUNCATED"),
+            Status::Passes => coloured(Level::Ok, "passes"),
         }
     }
 

@@ -5,9 +5,10 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use indicatif::HumanCount;
-use leasehold_model::description::{Description, Fault, Severity};
+use leasehold_model::description::{Description, Severity};
+use leasehold_model::verdict::{self, Verdict, Violation};
 use leasehold_sim::{DescribedLock, Options, ReportKind, Results, Stats, shrink};
-use leasehold_world::{PropertySet, Scope, Settings};
+use leasehold_world::Scope;
 use serde::{Deserialize, Serialize};
 
 use super::results::{Stamped, parse_digest, sum};
@@ -15,7 +16,7 @@ use super::{Output, SimArgs, report, simulate};
 use crate::ci::TestCase;
 use crate::exit::{ExitStatus, Failure};
 use crate::input::read_text;
-use crate::lock::{self, Finding, Outcome};
+use crate::lock::{self, Outcome};
 use crate::merge::{MergeArgs, Parts};
 use crate::report::Report;
 
@@ -53,10 +54,8 @@ struct Lock<'a> {
 impl<'a> Lock<'a> {
     fn parse(path: &'a Path, text: &'a str) -> Result<Lock<'a>, Failure> {
         let description = lock::parse_description(path, text)?;
-        if description.faults.contains(&Fault::Failover) {
-            let problem = "faults: only `leasehold check` has \"failover\"; use \"amnesia\" for a server that loses the key";
-            return Err(lock::invalid(path, description.lines.faults, problem));
-        }
+        verdict::ensure_simulable(&description)
+            .map_err(|error| Failure::Lock { path: path.to_owned(), error })?;
         let described = DescribedLock(Scope::new(description.with_faults())?);
         Ok(Lock { path, text, description, described })
     }
@@ -121,15 +120,8 @@ fn conclude(
     let Lock { path, text, description, described } = lock;
     let (Stamped { stamp, results, .. }, policy) = (stamped, &description.policy);
     let Results { seeds, stats, digest, .. } = results;
-    let rivals = Settings { roles: vec![described.0.role(0); 2], ..description.with_faults() };
-    let mut outcome = Outcome {
-        file: path.display().to_string(),
-        lock: lock::summary(description),
-        truncated: stamp.truncated,
-        scope: vec![scope_text(described, results), lock::premises(description)],
-        properties: PropertySet::of_scope(&Scope::new(rivals)?),
-        ..Outcome::default()
-    };
+    let mut found = Verdict::of_simulation(description)?;
+    found.truncated = stamp.truncated;
     for (property, count) in stats.broken.iter() {
         let mut trace = None;
         if policy.severity(property) != Severity::Harmless {
@@ -141,20 +133,15 @@ fn conclude(
                 stamped.not_reproduced(format!("the trace of seed {}", count.first_seed).into())?;
             }
         }
-        outcome.findings.push(Finding::new(
-            property,
-            trace,
-            &described.0,
-            policy,
-            Some(&description.lines),
-        ));
+        found.add(Violation::new(property, trace, &described.0, policy));
     }
-    let unseen = described.unseen(stats);
-    if outcome.status() == ExitStatus::Success && stamp.is_whole() && !unseen.is_empty() {
-        let text = "these seeds found no failure, but are too few to pass; run more";
-        outcome.unchecked.push(format!("{text} ({})", unseen.join("; ")));
+    if stamp.is_whole() {
+        found.require_seen(&described.unseen(stats));
     }
-    let mut outcome = outcome.finish(policy);
+    let mut outcome = Outcome::new(&found, policy, Some(&description.lines));
+    outcome.file = path.display().to_string();
+    outcome.lock = verdict::summary(description);
+    outcome.scope.splice(..0, [scope_text(described, results), verdict::premises(description)]);
     let prefix = format!("{} sim", lock::artifact_prefix(path));
     let is_saved = stamp.shard.is_none() || output.save.is_some();
     let saved = if is_saved { outcome.save(output.save.as_deref(), &prefix) } else { Ok(()) };

@@ -3,56 +3,61 @@
 
 use leasehold_model::bfs::{self, Until};
 use leasehold_model::concretize::concretize;
-use leasehold_model::description::{Description, Search, Severity, format_duration};
-use leasehold_model::{Control, Reduction, Unseen, WorldModel, with_real_rival};
-use leasehold_world::{Property, PropertySet, Scope, Settings, Trace, with_size};
+use leasehold_model::description::Description;
+use leasehold_model::verdict::{self, Explored, Searcher, Verdict};
+use leasehold_model::{Control, Reduction, WorldModel, with_real_rival};
+use leasehold_world::{Property, Scope, Trace, with_size};
 
-use crate::outcome::{Finding, Outcome, Searched};
+use crate::outcome::Outcome;
 use crate::{Error, Reply};
-
-/// The checker is compiled for no more.
-const MAX_NODES: u8 = 5;
-
-/// Once a lock has failed, no further search is worth a long wait.
-const STATES_AFTER_FAILURE: usize = 1_000_000;
 
 /// Runs all searches of a description, and sends what is known after each.
 pub(crate) fn check(description: &Description, max_states: usize) -> Result<Outcome, Error> {
-    let nodes = description.scope.config.nodes();
-    if nodes > MAX_NODES {
-        let problem = format!(
-            "nodes: {nodes} exceeds the checker's limit of {MAX_NODES}; check 3, and simulate {nodes}"
-        );
-        return Err(Error::at(description.lines.nodes, problem));
+    verdict::ensure_checkable(description).map_err(Error::invalid)?;
+    let found = verdict::check(description, &BreadthFirst { description, max_states })?;
+    let ticks = verdict::ticks(&description.mapping());
+    Ok(Outcome::new(&found, description, format!("Any message may be late or lost. {ticks}")))
+}
+
+struct BreadthFirst<'a> {
+    description: &'a Description,
+    /// The user's limit for each search.
+    max_states: usize,
+}
+
+impl BreadthFirst<'_> {
+    fn for_traces<T>(&self, name: &str, run: impl FnOnce(&Control<'_>) -> T) -> T {
+        with_control(&format!("shortest traces for {name}"), self.max_states, run)
     }
-    let mut outcome = Outcome::new(description);
-    let mut properties = PropertySet::default();
-    for search in description.searches() {
-        let (Search { name, settings }, limit) = if outcome.has_failed() {
-            (search.without_rivals(), max_states.min(STATES_AFTER_FAILURE))
-        } else {
-            (search, max_states)
-        };
-        let scope = Scope::new(settings)?;
-        let found = with_control(&name, limit, |control| explore(&scope, None, control))?;
-        let mut new = found.broken;
-        new.retain(|property| !outcome.has(*property));
-        let task = format!("shortest traces for {name}");
-        let traces = with_control(&task, max_states, |it| traces(description, &scope, &new, it))?;
-        for property in new {
-            outcome.add(finding(property, &traces, &scope, description));
-        }
-        if !found.truncated {
-            let gaps = gaps(&found.unseen, description.scope.renews());
-            outcome.unchecked.extend(gaps.iter().map(|gap| format!("{name}: {gap}")));
-        }
-        outcome.truncated |= found.truncated;
-        outcome.searches.push(Searched { name, states: found.states, truncated: found.truncated });
-        properties = properties.or(PropertySet::of_scope(&scope));
-        Reply::Partial(&outcome).send();
+}
+
+impl Searcher for BreadthFirst<'_> {
+    type Error = Error;
+
+    fn explore(&self, name: &str, scope: &Scope, max_states: usize) -> Result<Explored, Error> {
+        let limit = max_states.min(self.max_states);
+        Ok(with_control(name, limit, |control| explore(scope, None, control))?.0)
     }
-    outcome.scope.push(ticks(description));
-    Ok(outcome.finish(description, properties))
+
+    fn shortest(
+        &self,
+        name: &str,
+        scope: &Scope,
+        wanted: &[Property],
+    ) -> Result<Vec<Trace>, Error> {
+        if wanted.is_empty() {
+            return Ok(Vec::new());
+        }
+        Ok(self.for_traces(name, |control| explore(scope, Some(wanted), control))?.1)
+    }
+
+    fn with_real_rival(&self, name: &str, possible: &Trace) -> Option<Trace> {
+        self.for_traces(name, |control| with_real_rival(possible, control))
+    }
+
+    fn report_progress(&self, so_far: &Verdict) {
+        Reply::Partial(Outcome::partial(so_far, self.description)).send();
+    }
 }
 
 /// Calls `run` with a control that reports progress, and stops a search at `limit` states.
@@ -64,21 +69,12 @@ fn with_control<T>(task: &str, limit: usize, run: impl FnOnce(&Control<'_>) -> T
     run(&Control { threads: 1, progress: &progress, cross_check_up_to: 0 })
 }
 
-/// The result of one search.
-struct Explored {
-    states: usize,
-    truncated: bool,
-    broken: Vec<Property>,
-    unseen: Unseen,
-    traces: Vec<Trace>,
-}
-
 /// Visits all states, or only enough for the shortest traces that violate `wanted`.
 fn explore(
     scope: &Scope,
     wanted: Option<&[Property]>,
     control: &Control<'_>,
-) -> Result<Explored, Error> {
+) -> Result<(Explored, Vec<Trace>), Error> {
     // The sizes of `Description::searches`. Each adds to the download.
     with_size!(
         scope,
@@ -92,7 +88,7 @@ fn explore_sized<const N: usize, const C: usize>(
     scope: &Scope,
     wanted: Option<&[Property]>,
     control: &Control<'_>,
-) -> Result<Explored, Error> {
+) -> Result<(Explored, Vec<Trace>), Error> {
     let (reduction, until) = match wanted {
         None => (Reduction::Order, Until::Exhausted),
         Some(wanted) => (Reduction::Names, Until::Broken(wanted.to_vec())),
@@ -105,87 +101,11 @@ fn explore_sized<const N: usize, const C: usize>(
             traces.push(concretize(&model, &path, property)?);
         }
     }
-    Ok(Explored {
+    let explored = Explored {
         states: search.unique(),
         truncated: search.outcome == bfs::Outcome::Truncated,
         broken: search.broken().collect(),
         unseen: model.findings.unseen(),
-        traces,
-    })
-}
-
-fn shortest(
-    scope: &Scope,
-    wanted: &[Property],
-    control: &Control<'_>,
-) -> Result<Vec<Trace>, Error> {
-    if wanted.is_empty() {
-        return Ok(Vec::new());
-    }
-    Ok(explore(scope, Some(wanted), control)?.traces)
-}
-
-/// Counterexamples with as few clients as possible, except of harmless violations.
-fn traces(
-    description: &Description,
-    scope: &Scope,
-    violated: &[Property],
-    control: &Control<'_>,
-) -> Result<Vec<Trace>, Error> {
-    let mut wanted = violated.to_vec();
-    wanted.retain(|property| description.policy.severity(*property) != Severity::Harmless);
-    let alone = Settings { rivals: false, roles: vec![scope.role(0)], ..scope.settings().clone() };
-    let alone = Scope::new(alone)?;
-    if scope.settings().rivals {
-        let own: Vec<_> = wanted.iter().copied().filter(|it| it.applies(&alone)).collect();
-        let mut traces = shortest(&alone, &own, control)?;
-        wanted.retain(|property| traces.iter().all(|trace| trace.breaks != Some(*property)));
-        for possible in shortest(scope, &wanted, control)? {
-            traces.push(with_real_rival(&possible, control).unwrap_or(possible));
-        }
-        return Ok(traces);
-    }
-    let mut traces = shortest(scope, &wanted, control)?;
-    for trace in &mut traces {
-        if scope.clients() > 1
-            && trace.steps.iter().all(|line| !line.step.contains("c1"))
-            && let Some(narrower) = shortest(&alone, trace.breaks.as_slice(), control)?.pop()
-        {
-            *trace = narrower;
-        }
-    }
-    Ok(traces)
-}
-
-/// Names the harm to real clients if a trace shows it, and otherwise what rivals make possible.
-fn finding(found: Property, traces: &[Trace], scope: &Scope, description: &Description) -> Finding {
-    let harm = found.for_real_clients();
-    let is_real = |trace: &&Trace| trace.breaks == Some(harm) && !trace.scope.settings().rivals;
-    if let Some(real) = traces.iter().find(is_real) {
-        return Finding::new(harm, Some(real), scope, description);
-    }
-    let trace = traces.iter().find(|trace| trace.breaks == Some(found));
-    let mut finding = Finding::new(found, trace, scope, description);
-    finding.possible_only = scope.settings().rivals && finding.severity != Severity::Harmless;
-    finding
-}
-
-/// What a complete search should have seen, and has not.
-fn gaps(unseen: &Unseen, expects_renewal: bool) -> Vec<String> {
-    if unseen.acquisition {
-        return vec!["no client acquired the lock".to_owned()];
-    }
-    let renewal = (expects_renewal && unseen.renewal).then(|| "no renewal succeeded".to_owned());
-    let faults = unseen.faults.iter().map(|fault| format!("the fault {fault:?} never happened"));
-    renewal.into_iter().chain(faults).collect()
-}
-
-fn ticks(description: &Description) -> String {
-    let mapping = description.mapping();
-    let ticks = mapping.0.iter().map(|it| format!("{} = {}", format_duration(it.micros), it.ticks));
-    format!(
-        "Any message may be late or lost. Ticks: {}. They keep the order of durations, but lose \
-         their ratios and clock drift; the simulator has both.",
-        ticks.collect::<Vec<_>>().join(", ")
-    )
+    };
+    Ok((explored, traces))
 }

@@ -43,7 +43,7 @@ enum Request {
 #[serde(rename_all = "snake_case")]
 enum Reply<'a> {
     Progress { task: &'a str, count: u64 },
-    Partial(&'a Outcome),
+    Partial(Outcome),
     Outcome(Outcome),
     Libraries(Vec<(&'static str, String)>),
     View(view::View),
@@ -75,8 +75,8 @@ impl Error {
         Error { message: message.into(), line: None }
     }
 
-    fn at(line: usize, message: impl Into<String>) -> Error {
-        Error { message: message.into(), line: Some(line) }
+    fn invalid(InvalidFile { line, problem }: InvalidFile) -> Error {
+        Error { message: problem, line: Some(line) }
     }
 }
 
@@ -87,7 +87,7 @@ impl<E: std::error::Error> From<E> for Error {
 }
 
 fn parse(description: &str) -> Result<Description, Error> {
-    description.parse().map_err(|InvalidFile { line, problem }| Error::at(line, problem))
+    description.parse().map_err(Error::invalid)
 }
 
 fn answer() -> Result<Reply<'static>, Error> {

@@ -245,7 +245,6 @@ function findingItem(finding, description) {
       "p",
       {},
       element("strong", { className: "severity" }, `${severity}: `),
-      finding.possible_only && "possible only, not seen with two real clients: ",
       `${sentence} `,
       element("span", { className: "muted" }, `[${property}]`),
     ),

@@ -74,11 +74,12 @@ async function assertSame(outcome, expected, read) {
   assert.equal(outcome.lock, expected.lock);
   assert.equal(outcome.status === "passes", expected.passed);
   assert.equal(outcome.truncated, expected.truncated);
-  assert.equal(outcome.unchecked.length, expected.unchecked.length);
+  assert.deepEqual(outcome.unchecked, expected.unchecked);
   assert.equal(outcome.findings.length, expected.findings.length);
   for (const [index, finding] of outcome.findings.entries()) {
     const theirs = expected.findings[index];
-    for (const field of /** @type {const} */ (["property", "severity", "possible_only", "remedy"])) {
+    const fields = ["property", "severity", "possible_only", "sentence", "remedy"];
+    for (const field of /** @type {(keyof typeof finding)[]} */ (fields)) {
       assert.equal(finding[field], theirs[field]);
     }
     if (["error", "warning"].includes(finding.severity)) {
