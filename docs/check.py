@@ -49,6 +49,15 @@ def broken_playground_links() -> Iterator[str]:
             yield f"the playground links to {page}, which is not in the built manual"
 
 
+def untested_dependencies() -> Iterator[str]:
+    """Building the README's example in an empty directory is left to the nightly `.ci/packages`."""
+    shown = [block for language, block in BLOCK.findall(read(README)) if language == "toml"]
+    script = read(ROOT / ".ci/packages")
+    built = re.findall(r"<<'DEPENDENCIES'\n(.*?)^DEPENDENCIES$", script, re.DOTALL | re.MULTILINE)
+    if not built or shown != built:
+        yield "README.md has other dependencies than .ci/packages builds; change both, and run it"
+
+
 def outdated_bench_rows() -> Iterator[str]:
     summary, measured = read(ROOT / "reports/bench.md").split("\n## ", 1)
     rows = [line for line in summary.splitlines() if line.startswith("|")][2:]
@@ -157,6 +166,7 @@ def main() -> int:
         *unlisted_pages(),
         *missing_paths(),
         *broken_playground_links(),
+        *untested_dependencies(),
         *outdated_bench_rows(),
         *unknown_commands(program),
         *wrong_outputs(program),
