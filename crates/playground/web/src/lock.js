@@ -31,6 +31,7 @@ const progress = byId("progress", HTMLProgressElement);
 const progressText = byId("progress-text", HTMLElement);
 const findings = byId("findings", HTMLElement);
 const coverage = byId("coverage", HTMLElement);
+const limit = byId("limit", HTMLSelectElement);
 const seeds = byId("seeds", HTMLInputElement);
 const firstSeed = byId("first-seed", HTMLInputElement);
 
@@ -81,7 +82,7 @@ function forget(reason) {
 }
 
 function check() {
-  const max_states = Number(byId("limit", HTMLSelectElement).value);
+  const max_states = Number(limit.value);
   return search(undefined, (description, onUpdate) =>
     engine.ask("check", { description, max_states }, onUpdate),
   );
@@ -171,8 +172,7 @@ function conclusion({ status, lock, unchecked, findings }, seedCount) {
     case "incomplete":
       return [
         "No verdict.",
-        "A search stopped at the limit of states, so violations may be missing. " +
-          "Raise the limit, or run leasehold check.",
+        `A search stopped at the limit of states, so violations may be missing. ${waysOn()}`,
       ];
     case "passes":
       return seedCount
@@ -182,6 +182,14 @@ function conclusion({ status, lock, unchecked, findings }, seedCount) {
           ]
         : [`Passes${limits}.`, lock];
   }
+}
+
+/** How to get a verdict that needs more states. */
+function waysOn() {
+  const program = "save the description as lock.toml and run: leasehold check lock.toml";
+  return limit.selectedIndex < limit.length - 1
+    ? `Choose more “States per search” and press Check, or ${program}`
+    : `For more states, ${program}`;
 }
 
 /**

@@ -186,6 +186,7 @@ test("a cancelled, truncated, vacuous or impossible search is no pass", async (c
   await press(page, "Check");
   assert.equal(await status(page), "incomplete");
   assert.match(await text(page, "#coverage"), /TRUNCATED/);
+  assert.match(await text(page, "#verdict"), /“States per search”.*leasehold check lock\.toml/);
 
   await page.fill("#seeds", "1");
   await press(page, "Simulate");
