@@ -20,7 +20,7 @@ use crate::report::Report;
 const HELP: &str = "\
 Examples:
   leasehold proxy --listen 127.0.0.1:6390 --to redis://10.0.0.1 --fault 'delay 50ms SET'
-  leasehold proxy --to unix:///run/redis.sock --fault 'drop-reply EVALSHA #3' --fault 'reset 1%'
+  leasehold proxy --to unix:///run/redis.sock --fault 'reply_loss EVALSHA #3' --fault 'reset 1%'
   leasehold proxy --to redis://10.0.0.1 --fault 'partition @10s..20s' --seed 7 --for 1m --json
 
 The proxy runs until Ctrl-C or SIGTERM, and then prints how often each fault was injected. See
@@ -41,7 +41,7 @@ pub(crate) struct ProxyArgs {
     /// The address to listen on; port 0 selects a free port
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:0")]
     listen: SocketAddr,
-    /// A fault to inject, such as 'drop-reply EVALSHA #3'; repeat for each. --help shows the syntax
+    /// A fault to inject, such as 'reply_loss EVALSHA #3'; repeat for each. --help shows the syntax
     #[arg(long = "fault", value_name = "FAULT")]
     faults: Vec<String>,
     /// The seed for faults with a probability or a time range

@@ -6,12 +6,16 @@ use crate::servers::Nodes;
 
 const HELP: &[&str] = &[
     "FAKE <subcommand> [<arg> ...]. Nodes have numbers from 0. Subcommands are:",
-    "ADVANCE <time> [<node>]",
+    "JUMP <time> [<node>]",
     "    Move the clocks of all servers, or of one, by a time such as 10s or -500ms.",
+    "CRASH <node>",
+    "    Restart a server with its keys.",
+    "AMNESIA <node>",
+    "    Restart a server without its keys.",
     "STOP <node> [<time>]",
     "    Stop a server until RESTART, or for a time. It keeps its keys.",
     "RESTART <node> [EMPTY]",
-    "    Restart a server with its keys, or without any.",
+    "    Start a stopped server, with its keys or without any. A running one is restarted.",
     "FAILOVER <node>",
     "    Replace a server by an empty one. Open connections stay with the old one, now read-only.",
     "REPORT",
@@ -38,14 +42,18 @@ fn execute(nodes: &mut Nodes, words: &[&str]) -> Result<String, String> {
             let json = serde_json::to_string(&nodes.report()).map_err(|error| error.to_string())?;
             return Ok(format!("${}\r\n{json}\r\n", json.len()));
         }
-        ("ADVANCE", [time]) => {
+        // `ADVANCE` is the earlier name.
+        ("JUMP" | "ADVANCE", [time]) => {
             let by_us = step_us(time)?;
             (0..nodes.count()).for_each(|node| nodes.step_clock(node, by_us));
         }
-        ("ADVANCE", [time, node]) => nodes.step_clock(number(nodes, node)?, step_us(time)?),
+        ("JUMP" | "ADVANCE", [time, node]) => {
+            nodes.step_clock(number(nodes, node)?, step_us(time)?)
+        }
         ("STOP", [node]) => nodes.restart(number(nodes, node)?, true, Duration::MAX),
         ("STOP", [node, time]) => nodes.restart(number(nodes, node)?, true, duration(time)?),
-        ("RESTART", [node]) => nodes.restart(number(nodes, node)?, true, Duration::ZERO),
+        ("AMNESIA", [node]) => nodes.restart(number(nodes, node)?, false, Duration::ZERO),
+        ("CRASH" | "RESTART", [node]) => nodes.restart(number(nodes, node)?, true, Duration::ZERO),
         ("RESTART", [node, option]) if option.eq_ignore_ascii_case("EMPTY") => {
             nodes.restart(number(nodes, node)?, false, Duration::ZERO);
         }

@@ -8,7 +8,7 @@ use leasehold_history::{Event, History, Note, Options, Request};
 use crate::LockReport;
 use crate::summary::Summary;
 
-/// Its times are real ones, as the clients have them: `FAKE ADVANCE` does not move them.
+/// Its times are real ones, as the clients have them: `FAKE JUMP` does not move them.
 #[derive(Debug)]
 pub(crate) struct Observer {
     history: History,

@@ -76,6 +76,20 @@ impl Nodes {
 }
 
 #[test]
+fn faults_have_the_names_of_the_other_commands() {
+    let mut nodes = Nodes::start(2);
+    for (fault, keeps_key) in
+        [("CRASH 1", true), ("amnesia 1", false), ("JUMP 2h 0", true), ("JUMP 2h", false)]
+    {
+        nodes.ask(1, "SET lock a PX 3600000").unwrap();
+        nodes.ask(0, &format!("FAKE {fault}")).unwrap();
+        assert_eq!(nodes.ask(1, "PING").is_ok(), fault.starts_with("JUMP"), "{fault}");
+        nodes.reconnect(1);
+        assert_eq!(nodes.ask(1, "GET lock").unwrap().is_some(), keeps_key, "{fault}");
+    }
+}
+
+#[test]
 fn a_majority_that_forgets_a_lock_gives_it_to_another_client() {
     let mut nodes = Nodes::start(3);
     nodes.ask_all("SET lock a NX PX 5000");

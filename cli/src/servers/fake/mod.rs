@@ -32,17 +32,17 @@ Examples:
   leasehold fake --nodes 1 -- pytest             one run that is only observed
   leasehold fake                                 three servers, at the ports 7000, 7001 and 7002
   leasehold fake --nodes 1 --port 6379           for libraries that use one server
-  leasehold fake --fault 'delay 1ms..5ms' --fault 'drop-reply SET 5%' --svg locks.svg
+  leasehold fake --fault 'delay 1ms..5ms' --fault 'reply_loss SET 5%' --svg locks.svg
 
 The command finds all servers in REDIS_URLS, separated by commas, and the first in REDIS_URL, or
 REDIS_HOST and REDIS_PORT. A seed decides the faults; the program's own timing is not controlled.
 
 Any client can cause faults while the servers run, for instance with redis-cli -p 7000:
-  FAKE ADVANCE 10s      the clocks of all servers jump, so keys expire
-  FAKE RESTART 0 EMPTY  the first server forgets all locks
-  FAKE HELP             the other commands
+  FAKE JUMP 10s   the clocks of all servers jump, so keys expire
+  FAKE AMNESIA 0  the first server restarts without its data
+  FAKE HELP       the other commands
 
-The servers run in real time, and the clocks of the clients stay as they are: after FAKE ADVANCE a
+The servers run in real time, and the clocks of the clients stay as they are: after FAKE JUMP a
 client may still believe that it holds a lock. Without a command, the servers run until Ctrl-C,
 SIGTERM or --for, and then print who has held which lock.
 

@@ -168,7 +168,7 @@ impl Relay<'_> {
     }
 
     /// Applies the rules to a request. Returns its delivery to the server and whether the
-    /// connection is then closed for the client (`half-open`), or `None` if the request is lost.
+    /// connection is then closed for the client (`late_execution`), or `None` if the request is lost.
     fn inject_faults(&self, message: Message, rng: &mut ChaCha8Rng) -> Option<(Delivery, bool)> {
         let words = words(&message.value);
         let decision = self.network.decide(&words, rng);

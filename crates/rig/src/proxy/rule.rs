@@ -10,14 +10,14 @@ use rand_chacha::rand_core::Rng;
 pub const SYNTAX: &str = "\
 A fault is  WHAT [TIME] [COMMAND,...] [with=ARGUMENT] [#N | /N | P%] [@FROM..UNTIL]
 
-  delay TIME          the request arrives later; TIME may be a range, 1ms..5ms
-  delay-reply TIME    the reply arrives later
-  drop [TIME]         the request is lost, and everything after it on that connection; the
-                      connection is reset after TIME, if given
-  drop-reply [TIME]   the same with the reply: the request is executed
-  half-open TIME      the connection ends for the client; the request arrives after TIME
-  reset               the connection is reset on both sides; the request is lost
-  partition [refuse]  nothing passes; new connections hang, or are refused
+  delay TIME           the request arrives later; TIME may be a range, 1ms..5ms
+  reply_delay TIME     the reply arrives later
+  loss [TIME]          the request is lost, and everything after it on that connection; the
+                       connection is reset after TIME, if given
+  reply_loss [TIME]    the same with the reply: the request is executed
+  late_execution TIME  the connection ends for the client; the request arrives after TIME
+  reset                the connection is reset on both sides; the request is lost
+  partition [refuse]   nothing passes; new connections hang, or are refused
 
   COMMAND      SET, EVALSHA, CLIENT|KILL; all commands if none is named
   with=X       only requests with the argument X: a key, the digest of a script
@@ -94,18 +94,19 @@ fn parse(text: &str) -> Result<Rule, String> {
         |word: &&str| word.starts_with(|c: char| c.is_ascii_digit()) && !word.ends_with('%');
     let time = words.next_if(is_time).map(str::parse::<Range>).transpose()?;
     let required = || time.ok_or_else(|| format!("a time is missing, as in {name} 50ms"));
+    // Where there are two words, the second is an earlier name.
     let fault = match name {
         "delay" => Fault::Delay(required()?),
-        "delay-reply" => Fault::DelayReply(required()?),
-        "drop" => Fault::Drop(time),
-        "drop-reply" => Fault::DropReply(time),
-        "half-open" => Fault::HalfOpen(required()?),
+        "reply_delay" | "delay-reply" => Fault::DelayReply(required()?),
+        "loss" | "drop" => Fault::Drop(time),
+        "reply_loss" | "drop-reply" => Fault::DropReply(time),
+        "late_execution" | "half-open" => Fault::HalfOpen(required()?),
         "reset" => Fault::Reset,
         "partition" => Fault::Partition { refuses: words.next_if_eq(&"refuse").is_some() },
         _ => {
             return Err(format!(
-                "\"{name}\" is not a fault; choose one of delay, delay-reply, drop, drop-reply, \
-                 half-open, reset, partition"
+                "\"{name}\" is not a fault; choose one of delay, reply_delay, loss, reply_loss, \
+                 late_execution, reset, partition"
             ));
         }
     };
@@ -246,6 +247,18 @@ mod tests {
         assert_eq!(selected("reset /400"), [400, 800]);
         assert_eq!((selected("reset 0%").len(), selected("reset 100%").len()), (0, 1_000));
         assert!((70..130).contains(&selected("reset 10%").len()));
+    }
+
+    #[test]
+    fn earlier_names_mean_the_same_faults() {
+        for (name, earlier) in [
+            ("reply_delay", "delay-reply"),
+            ("loss", "drop"),
+            ("reply_loss", "drop-reply"),
+            ("late_execution", "half-open"),
+        ] {
+            assert_eq!(rule(&format!("{name} 5ms")).fault, rule(&format!("{earlier} 5ms")).fault);
+        }
     }
 
     #[test]
