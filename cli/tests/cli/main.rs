@@ -28,6 +28,7 @@ mod fake;
 mod fake_command;
 #[cfg(feature = "servers")]
 mod fake_findings;
+mod fault_words;
 mod first_release;
 mod help;
 mod input_files;

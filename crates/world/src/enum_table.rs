@@ -2,6 +2,7 @@
 
 /// Defines an enum whose variants have names, and its list `ALL`. Each row of the table describes a
 /// variant and names it. If the first line names a method, that method returns the last column.
+/// Without that column, `or "word"` after a name is another word for the variant in files.
 #[macro_export]
 macro_rules! enum_table {
     (
@@ -21,7 +22,7 @@ macro_rules! enum_table {
     };
     (
         $(#[$about:meta])* $Enum:ident;
-        $($(#[doc = $description:literal])* $variant:ident $name:literal;)+
+        $($(#[doc = $description:literal])* $variant:ident $name:literal $(or $alias:literal)?;)+
     ) => {
         $(#[$about])*
         #[derive(
@@ -29,7 +30,7 @@ macro_rules! enum_table {
             serde::Serialize, serde::Deserialize,
         )]
         #[serde(rename_all = "snake_case")]
-        pub enum $Enum { $($(#[doc = $description])* $variant,)+ }
+        pub enum $Enum { $($(#[doc = $description])* $(#[serde(alias = $alias)])? $variant,)+ }
 
         impl $Enum {
             /// All of them, in the order of the tables.

@@ -30,44 +30,52 @@ pub struct Role {
 
 /// How often each fault can occur; 255 for no limit. Delayed and lost messages are always possible
 /// and have no budget.
+///
+/// The aliases are the words of descriptions. Files are written with the names of the fields, which
+/// every release reads.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Faults {
     /// Failed connections (`fifo` only). Their commands become strays, which may still run.
+    #[serde(alias = "reset")]
     pub resets: u8,
     /// Crashes of servers that keep their data.
+    #[serde(alias = "crash")]
     pub crashes_keeping: u8,
     /// Crashes of servers that lose their data.
+    #[serde(alias = "amnesia")]
     pub crashes_losing: u8,
     /// Failovers to a replica.
-    #[serde(skip_serializing_if = "is_zero")]
+    #[serde(alias = "failover", skip_serializing_if = "is_zero")]
     pub failovers: u8,
     /// Ticks that a node's clock skips or adds.
     pub node_slips: u8,
     /// Ticks that a client's clock skips or adds.
     pub client_slips: u8,
     /// Pauses of client processes. Their clocks keep running.
+    #[serde(alias = "pause")]
     pub pauses: u8,
     /// Whether all faults can end. From then on, messages are delivered, nothing fails, and only
     /// one client keeps running. At most 1.
     pub heals: u8,
     /// Pauses of a renewer task between waking up and sending.
+    #[serde(alias = "stall")]
     pub stalls: u8,
     /// Commands that a client library sends again while the first one may still run.
-    #[serde(skip_serializing_if = "is_zero")]
+    #[serde(alias = "resend", skip_serializing_if = "is_zero")]
     pub resends: u8,
     /// Servers that lose their script cache, so that the next extend there fails.
-    #[serde(skip_serializing_if = "is_zero")]
+    #[serde(alias = "scripts", skip_serializing_if = "is_zero")]
     pub script_losses: u8,
     /// Commands that a server refuses with an error.
-    #[serde(skip_serializing_if = "is_zero")]
+    #[serde(alias = "refusal", skip_serializing_if = "is_zero")]
     pub refusals: u8,
     /// Acquisitions that the user cancels.
-    #[serde(skip_serializing_if = "is_zero")]
+    #[serde(alias = "cancel", skip_serializing_if = "is_zero")]
     pub cancels: u8,
     /// Leases that start while the renewer of the previous lease is still running. Both use the
     /// same lock object, so the renewer continues with the new lease.
-    #[serde(skip_serializing_if = "is_zero")]
+    #[serde(alias = "overlap", skip_serializing_if = "is_zero")]
     pub overlaps: u8,
 }
 

@@ -43,7 +43,7 @@ enum_table! {
     /// Messages are slow: they take up to as long as the fault lasts.
     Delay         "delay";
     /// Requests on the present connections never arrive.
-    RequestLoss   "request loss";
+    RequestLoss   "request loss" or "loss";
     /// Replies on the present connections never arrive.
     ReplyLoss     "reply loss";
     /// Connections go silent in both directions without being closed.

@@ -167,13 +167,13 @@ impl<I: WorldTime, const N: usize, const C: usize> Step<I, N, C> {
             "stall" => Step::Stall(client(&mut words)?),
             "pause" => Step::Pause(client(&mut words)?),
             "resume" => Step::Resume(client(&mut words)?),
-            "run" | "reply" | "resend" | "refuse" | "rival" => {
+            "run" | "reply" | "resend" | "refuse" | "refusal" | "rival" => {
                 let (client, node) = (client(&mut words)?, node(&mut words)?);
                 let index = message(&mut words)?;
                 match verb {
                     "run" => Step::Run { client, node, index },
                     "reply" => Step::Reply { client, node, index },
-                    "refuse" => Step::Refuse { client, node, index },
+                    "refuse" | "refusal" => Step::Refuse { client, node, index },
                     "rival" => Step::MeetRival { client, node, index },
                     _ => Step::Resend { client, node, index },
                 }
@@ -182,19 +182,22 @@ impl<I: WorldTime, const N: usize, const C: usize> Step<I, N, C> {
             "connect" => Step::Connect { client: client(&mut words)?, node: node(&mut words)? },
             "crash" => {
                 let node = node(&mut words)?;
-                let keeps = match words.next("keep or lose")? {
-                    "keep" => true,
-                    "lose" => false,
-                    other => return Err(ParseStepError::Bad(other.to_owned(), "keep or lose")),
+                let keeps = match words.rest.next() {
+                    None | Some("keep") => true,
+                    Some("lose") => false,
+                    Some(other) => {
+                        return Err(ParseStepError::Bad(other.to_owned(), "keep or lose"));
+                    }
                 };
                 Step::Crash { node, keeps }
             }
+            "amnesia" => Step::Crash { node: node(&mut words)?, keeps: false },
             "restart" => Step::Restart(node(&mut words)?),
             "failover" => Step::FailOver(node(&mut words)?),
             "promote" => Step::Promote(node(&mut words)?),
             "follow" => Step::Follow { client: client(&mut words)?, node: node(&mut words)? },
             "replicate" => Step::Replicate(node(&mut words)?),
-            "forget" => Step::LoseScripts(node(&mut words)?),
+            "forget" | "scripts" => Step::LoseScripts(node(&mut words)?),
             "load" => Step::LoadScripts(node(&mut words)?),
             "heal" => Step::Heal(client(&mut words)?),
             "advance" => {
