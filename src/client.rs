@@ -25,6 +25,7 @@ use crate::status::KeyStatus;
 use crate::task::Message;
 use crate::task::publisher::Publisher;
 use crate::task::wait_queue::{RequestId, Waiter};
+use crate::ticket::Ticket;
 
 /// Shared by all handles of a client.
 pub(crate) struct Shared {
@@ -48,6 +49,8 @@ pub(crate) struct AcquireOptions<'a> {
     pub(crate) timeout: Option<Duration>,
     /// The key of the counters, if the lock gets a fencing token.
     pub(crate) counter: Option<&'a Arc<str>>,
+    /// The giver's token, if the lock is adopted.
+    pub(crate) ticket: Option<&'a Arc<str>>,
 }
 
 impl Shared {
@@ -63,7 +66,7 @@ impl Shared {
         config: Result<&Arc<Config>, &SettingsError>,
         options: AcquireOptions<'_>,
     ) -> Result<Guard, AcquireError> {
-        let AcquireOptions { retry, timeout, counter } = options;
+        let AcquireOptions { retry, timeout, counter, ticket } = options;
         let config = Arc::clone(config.map_err(|error| *error)?);
         if self.is_cluster && key.slot().is_none() {
             return Err(SettingsError::SeveralSlots.into());
@@ -80,6 +83,7 @@ impl Shared {
             key,
             config,
             counter: counter.cloned(),
+            ticket: ticket.cloned(),
             retry: retry.into(),
             requested_at,
             time_limit: timeout.map(span_of),
@@ -229,6 +233,16 @@ impl Client {
         timeout: Duration,
     ) -> Result<Guard, AcquireError> {
         self.lock(key).acquire_within(timeout).await
+    }
+
+    /// Adopts a lock that was handed over, with the client's settings. See [`Lock::adopt`].
+    ///
+    /// Cancel safe: dropping the future releases the lock if it was already adopted.
+    ///
+    /// # Errors
+    /// See [`Lock::adopt`].
+    pub async fn adopt(&self, ticket: &Ticket) -> Result<Guard, AcquireError> {
+        self.lock_all(ticket.keys()).adopt(ticket).await
     }
 
     /// Runs `work` while holding the lock of `key`, stops it if the lease is lost, and releases the

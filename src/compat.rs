@@ -10,8 +10,9 @@ use crate::{Builder, Lease, Retry, SettingsError, blocking};
 pub mod driver {
     pub use crate::{
         AcquireError, BadUrl, Builder, Client, ConnectError, Endpoint, Event, Events, ExtendError,
-        Guard, IntoEndpoint, Lease, Lock, Loss, NodeError, ReleaseError, Released, SettingsError,
-        Shortfall, UrlProblem, Vote, Votes, WithLockError,
+        Guard, HandoverError, IntoEndpoint, Lease, Lock, Loss, NodeError, ParseTicketError,
+        ReleaseError, Released, SettingsError, Shortfall, Ticket, UrlProblem, Vote, Votes,
+        WithLockError,
     };
     #[cfg(feature = "serde")]
     pub use crate::{ClientConfig, ExtendName};

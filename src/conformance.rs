@@ -52,6 +52,23 @@ impl LeaseCommands {
         }
     }
 
+    /// Encodes the command by which this lease adopts the keys of `giver`. It has one reply.
+    pub fn encode_exchange(
+        &self,
+        out: &mut Vec<u8>,
+        giver: &LeaseCommands,
+        capabilities: &Capabilities,
+        ttl_ms: u64,
+    ) {
+        let ticket = String::from_utf8_lossy(giver.token.text());
+        resp::exchange(out, capabilities, &self.key, (&ticket, &self.token), ttl_ms);
+    }
+
+    /// Decodes the reply to a command that adopts the keys of this lease.
+    pub fn exchange_answer(&self, reply: &Value) -> Option<Answer> {
+        resp::exchange_answer(reply, &String::from_utf8_lossy(self.token.text()))
+    }
+
     /// Decodes one reply to `command`. Of several, the highest answer counts. `None` if no Redis server
     /// sends such a reply.
     pub fn answer(&self, command: Command, reply: &Value) -> Option<Answer> {

@@ -73,6 +73,24 @@ pub enum AcquireError {
         /// Why it was lost.
         loss: Loss,
     },
+    /// The keys of a ticket no longer exist. Acquire the lock instead; others may have held it in between.
+    #[error(
+        "{key:?} was not adopted: the ticket has expired or was used; acquire the lock instead: {last}"
+    )]
+    TicketExpired {
+        /// The key.
+        key: String,
+        /// What the nodes answered.
+        last: Votes,
+    },
+    /// The ticket belongs to another lock. No command was sent.
+    #[error("the ticket is for {ticket:?}, not for {key:?}; adopt it with a lock of the same keys")]
+    OtherKey {
+        /// The key of the lock.
+        key: String,
+        /// The key of the ticket.
+        ticket: String,
+    },
     /// The options of the lock are invalid.
     #[error(transparent)]
     Settings(#[from] SettingsError),
@@ -94,6 +112,8 @@ impl AcquireError {
                 last.as_ref().map_or(*attempts == 0, Votes::is_taken)
             }
             AcquireError::Unavailable { .. }
+            | AcquireError::TicketExpired { .. }
+            | AcquireError::OtherKey { .. }
             | AcquireError::Lost { .. }
             | AcquireError::Settings(_)
             | AcquireError::Closed
@@ -104,9 +124,12 @@ impl AcquireError {
     /// What the nodes answered in the last attempt, if there was one.
     pub fn last_votes(&self) -> Option<&Votes> {
         match self {
-            AcquireError::Taken { last, .. } | AcquireError::Unavailable { last, .. } => Some(last),
+            AcquireError::Taken { last, .. }
+            | AcquireError::Unavailable { last, .. }
+            | AcquireError::TicketExpired { last, .. } => Some(last),
             AcquireError::TimedOut { last, .. } => last.as_ref(),
             AcquireError::Occupied { .. }
+            | AcquireError::OtherKey { .. }
             | AcquireError::Lost { .. }
             | AcquireError::Settings(_)
             | AcquireError::Closed
@@ -255,7 +278,7 @@ pub enum Loss {
     /// The lock reached its maximum hold time ([`Lock::max_hold`](crate::Lock::max_hold)).
     #[error("the lock reached its maximum hold time")]
     HeldTooLong,
-    /// Its guard released the lock.
+    /// Its guard released the lock or handed it over.
     #[error("the lock was released")]
     Released,
     /// The client was shut down while the guard existed.
@@ -288,6 +311,34 @@ pub enum ReleaseError {
     },
     /// The client was shut down, or its runtime has ended. Keys that were not released expire with
     /// their TTL.
+    #[error("the client is closed; keys that were not released expire with their TTL")]
+    Closed,
+}
+
+/// Why [`Guard::hand_over`](crate::Guard::hand_over) returned no ticket. The lock is no longer held.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum HandoverError {
+    /// A node had not answered the `SET` of this lease in time, so the lock was released instead.
+    #[error(
+        "{key:?} was released instead of handed over, because a node did not answer in time; \
+         let the other process acquire it"
+    )]
+    Released {
+        /// The key.
+        key: String,
+    },
+    /// The lease had already ended.
+    #[error("{key:?} cannot be handed over: {loss}{}", LastRenewal(last.as_ref()))]
+    Lost {
+        /// The key.
+        key: String,
+        /// Why the lease ended.
+        loss: Loss,
+        /// What each node answered in the last renewal, if it failed.
+        last: Option<Votes>,
+    },
+    /// The client was shut down, or its runtime has ended.
     #[error("the client is closed; keys that were not released expire with their TTL")]
     Closed,
 }

@@ -66,6 +66,11 @@ pub enum Event {
         /// The key.
         key: String,
     },
+    /// A lock was [handed over](crate::Guard::hand_over).
+    HandedOver {
+        /// The key.
+        key: String,
+    },
     /// Some nodes have not acknowledged a release in time. The client keeps trying to release the
     /// key there; if it ends before, the key expires with its TTL.
     Unsettled {

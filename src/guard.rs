@@ -2,10 +2,11 @@
 
 use std::ops::Deref;
 
-use crate::error::{Loss, ReleaseError, Released};
+use crate::error::{HandoverError, Loss, ReleaseError, Released};
 use crate::lease::Lease;
 use crate::task::Message;
 use crate::task::lease_table::{LeaseStatus, Snapshot};
+use crate::ticket::Ticket;
 
 /// Keeps a lock held. Dereferences to its [`Lease`], which tells whether and until when it is held.
 ///
@@ -103,6 +104,53 @@ impl Guard {
             }
             (_, Some(unsettled)) => Ok(Released::new(&lease.shared.node_names, unsettled)),
             (_, None) => Err(ReleaseError::Closed),
+        }
+    }
+
+    /// Ends the lease without releasing the lock, and returns a ticket with which another process can
+    /// [adopt](crate::Lock::adopt) it. Nobody else can acquire the lock until its keys expire, one TTL
+    /// after the last renewal. Finish the work under the lock first. A
+    /// [minimum hold](crate::Lock::min_hold) is not passed on.
+    ///
+    /// It only waits if a node has not answered the `SET` of this lease: at most for
+    /// [`Builder::release_within`](crate::Builder::release_within), and not beyond the end of the lease.
+    ///
+    /// Not cancel safe: if the future is dropped, the lock is released, or its keys expire if it was
+    /// already handed over.
+    ///
+    /// ```no_run
+    /// # async fn example(old: &leasehold::Client, new: &leasehold::Client)
+    /// # -> Result<(), Box<dyn std::error::Error>> {
+    /// let guard = old.acquire("leader").await?;
+    /// let text = guard.hand_over().await?.to_string();
+    /// // In the other process:
+    /// let guard = new.adopt(&text.parse()?).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// [`HandoverError::Released`] if the wait was too long, [`HandoverError::Lost`] if the lease had
+    /// already ended, [`HandoverError::Closed`] if the client or its runtime has ended.
+    pub async fn hand_over(mut self) -> Result<Ticket, HandoverError> {
+        let lease = &mut self.lease;
+        let end = lease.status().valid_until().unwrap_or_default();
+        lease.shared.send(Message::HandOver { key: lease.key.clone(), request: lease.request });
+        lease.snapshot.wait_for(|snapshot| snapshot.status.is_final()).await;
+        let key = lease.key().to_string();
+        match lease.status() {
+            LeaseStatus::HandedOver(token) => {
+                Ok(Ticket::new(lease.key.clone(), &token, lease.shared.clock.remaining(end)))
+            }
+            LeaseStatus::Released => Err(HandoverError::Released { key }),
+            LeaseStatus::Lost(loss) if loss != Loss::Closed => {
+                Err(HandoverError::Lost { key, loss, last: lease.last_failure() })
+            }
+            LeaseStatus::Lost(_)
+            | LeaseStatus::Acquiring
+            | LeaseStatus::Held { .. }
+            | LeaseStatus::Releasing
+            | LeaseStatus::NotAcquired(_) => Err(HandoverError::Closed),
         }
     }
 

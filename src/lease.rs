@@ -199,9 +199,10 @@ impl Lease {
             Ok(Ok(()) | Err(Some(_))) => Err(self.extend_lost()),
             Ok(Err(None)) | Err(_) => match self.status() {
                 LeaseStatus::Lost(Loss::Closed) => Err(ExtendError::Closed),
-                LeaseStatus::Lost(_) | LeaseStatus::Released | LeaseStatus::Releasing => {
-                    Err(self.extend_lost())
-                }
+                LeaseStatus::Lost(_)
+                | LeaseStatus::Released
+                | LeaseStatus::Releasing
+                | LeaseStatus::HandedOver(_) => Err(self.extend_lost()),
                 LeaseStatus::Acquiring | LeaseStatus::Held { .. } | LeaseStatus::NotAcquired(_) => {
                     Err(ExtendError::Closed)
                 }
@@ -224,7 +225,9 @@ impl Lease {
             LeaseStatus::Held { at_max_hold: true, .. } => Loss::HeldTooLong,
             LeaseStatus::Held { at_max_hold: false, .. } => Loss::Expired,
             LeaseStatus::Lost(loss) => loss,
-            LeaseStatus::Releasing | LeaseStatus::Released => Loss::Released,
+            LeaseStatus::Releasing | LeaseStatus::Released | LeaseStatus::HandedOver(_) => {
+                Loss::Released
+            }
             LeaseStatus::Acquiring | LeaseStatus::NotAcquired(_) => Loss::Closed,
         }
     }
@@ -247,7 +250,8 @@ impl Lease {
             LeaseStatus::Acquiring
             | LeaseStatus::Lost(_)
             | LeaseStatus::Releasing
-            | LeaseStatus::Released => {
+            | LeaseStatus::Released
+            | LeaseStatus::HandedOver(_) => {
                 return Err(AcquireError::Closed);
             }
         };

@@ -67,6 +67,7 @@ mod status;
 mod task;
 #[cfg(feature = "testing")]
 pub mod testing;
+mod ticket;
 mod token;
 mod votes;
 
@@ -98,13 +99,16 @@ pub use builder::Builder;
 pub use client::Client;
 pub use connect_error::{BadUrl, ConnectError, NodeError, SettingsError};
 pub use endpoint::{Endpoint, IntoEndpoint};
-pub use error::{AcquireError, ExtendError, Holder, Loss, ReleaseError, Released, WithLockError};
+pub use error::{
+    AcquireError, ExtendError, HandoverError, Holder, Loss, ReleaseError, Released, WithLockError,
+};
 pub use events::{Event, Events, Risk};
 pub use guard::Guard;
 pub use lease::Lease;
 pub use lock::Lock;
 pub use options::Retry;
 pub use status::{KeyAtNode, KeyState, KeyStatus};
+pub use ticket::{ParseTicketError, Ticket};
 pub use votes::{Shortfall, Vote, Votes};
 
 /// The README's example, compiled.
@@ -116,6 +120,11 @@ pub struct Readme;
 #[cfg(doctest)]
 #[doc = include_str!("../docs/fencing.md")]
 pub struct Fencing;
+
+/// The example of the page on hand-overs, compiled.
+#[cfg(doctest)]
+#[doc = include_str!("../docs/handover.md")]
+pub struct Handover;
 
 /// The examples of the page on deployments, compiled.
 #[cfg(doctest)]

@@ -14,6 +14,7 @@ use crate::key::Key;
 use crate::lease::Lease;
 use crate::options::{Options, Retry, TTL_MAX};
 use crate::protocol::Config;
+use crate::ticket::Ticket;
 
 /// The longest default of [`Lock::grace`].
 const GRACE_MAX: Duration = Duration::from_millis(500);
@@ -161,7 +162,7 @@ impl Lock {
     /// [`AcquireError::Settings`] if the options are invalid, [`AcquireError::Closed`] if the
     /// client or its runtime has ended.
     pub async fn acquire(&self) -> Result<Guard, AcquireError> {
-        self.acquire_with(self.retry, None).await
+        self.acquire_with(self.retry, None, None).await
     }
 
     /// Tries once to acquire the lock.
@@ -175,7 +176,7 @@ impl Lock {
     /// [`AcquireError::Occupied`] if other requests of this client hold the key or wait for it; and
     /// the other errors of [`acquire`](Self::acquire).
     pub async fn try_acquire(&self) -> Result<Guard, AcquireError> {
-        self.acquire_with(Retry::NEVER, None).await
+        self.acquire_with(Retry::NEVER, None, None).await
     }
 
     /// Like [`acquire`](Self::acquire), with a time limit.
@@ -187,15 +188,42 @@ impl Lock {
     /// [`AcquireError::TimedOut`] when the time limit is reached, and the errors of
     /// [`acquire`](Self::acquire).
     pub async fn acquire_within(&self, timeout: Duration) -> Result<Guard, AcquireError> {
-        self.acquire_with(self.retry, Some(timeout)).await
+        self.acquire_with(self.retry, Some(timeout), None).await
+    }
+
+    /// Takes over a lock that was [handed over](Guard::hand_over), with one attempt. Nobody else has held
+    /// it since the giver did. The result is a lease like any other, with the options of this `Lock`.
+    ///
+    /// A ticket is adopted at most once, however often it is delivered; two attempts at the same time may
+    /// both fail. The request goes ahead of others of this client that wait for the lock.
+    ///
+    /// Cancel safe: dropping the future releases the lock if it was already adopted.
+    ///
+    /// # Errors
+    /// [`AcquireError::TicketExpired`] if the keys are gone, [`AcquireError::Taken`] if the ticket was
+    /// adopted before or someone else has the lock now, [`AcquireError::OtherKey`] if it belongs to
+    /// another lock, and the other errors of [`try_acquire`](Self::try_acquire). After
+    /// [`AcquireError::Unavailable`], the same ticket may still work.
+    pub async fn adopt(&self, ticket: &Ticket) -> Result<Guard, AcquireError> {
+        if ticket.key != self.key {
+            let (key, ticket) = (self.key.display_name().to_string(), ticket.key().to_string());
+            return Err(AcquireError::OtherKey { key, ticket });
+        }
+        match self.acquire_with(Retry::NEVER, None, Some(&ticket.token)).await {
+            Err(AcquireError::Unavailable { key, last, .. }) if last.rules_out_token() => {
+                Err(AcquireError::TicketExpired { key, last })
+            }
+            other => other,
+        }
     }
 
     async fn acquire_with(
         &self,
         retry: Retry,
         timeout: Option<Duration>,
+        ticket: Option<&Arc<str>>,
     ) -> Result<Guard, AcquireError> {
-        let options = AcquireOptions { retry, timeout, counter: self.counter.as_ref() };
+        let options = AcquireOptions { retry, timeout, counter: self.counter.as_ref(), ticket };
         if let Some(time) = self.min_hold.filter(|time| *time > TTL_MAX) {
             return Err(SettingsError::MinHoldTooLong(time).into());
         }

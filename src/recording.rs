@@ -81,13 +81,13 @@ mod enabled {
             &self,
             LeaseId(lease): LeaseId,
             moment: Moment<Micros>,
-            input: Input<Token>,
+            (input, transfers): (Input<Token>, bool),
             output: &Output<Micros>,
             machine: &Lease<Micros, Token>,
         ) {
             self.write(|| {
                 let (input, after) = (recorded_input(input), After::of(machine));
-                Line::Step(Step { lease, moment, input, output: *output, after })
+                Line::Step(Step { lease, moment, input, transfers, output: *output, after })
             });
         }
 
@@ -183,7 +183,7 @@ mod disabled {
             &self,
             _: LeaseId,
             _: Moment<Micros>,
-            _: Input<Token>,
+            _: (Input<Token>, bool),
             _: &Output<Micros>,
             _: &Lease<Micros, Token>,
         ) {

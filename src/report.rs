@@ -97,6 +97,11 @@ impl Reporter {
         self.events.send(|| Event::Released { key: key.to_string() });
     }
 
+    pub(crate) fn handed_over(&self, key: &str, request: RequestId) {
+        tracing::debug!(key, lease = request.0, "lease handed over");
+        self.events.send(|| Event::HandedOver { key: key.to_string() });
+    }
+
     pub(crate) fn unsettled(&self, key: &str, request: RequestId, nodes: NodeSet) {
         let nodes = Released::new(&self.node_names, nodes).unsettled;
         tracing::warn!(

@@ -3,8 +3,15 @@
 /// The value stored under the keys of a lease: 12 random bytes as 16 characters of standard base64, new
 /// for every attempt. Only the tokens of clients that want the same key at the same time must differ. That
 /// a billion tokens contain two that are the same has a probability of one in a hundred billion.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Token([u8; 16]);
+
+/// Whoever knows the token can release or adopt the lock.
+impl std::fmt::Debug for Token {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&short_hash(&self.0))
+    }
+}
 
 impl Token {
     pub(crate) fn from_bytes(bytes: [u8; 12]) -> Token {

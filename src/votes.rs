@@ -34,7 +34,7 @@ pub enum Shortfall {
 pub enum Vote {
     /// The node set or renewed the key.
     Granted,
-    /// The key to renew does not exist.
+    /// The key to renew or adopt does not exist.
     Missing,
     /// The key has the value of another holder.
     Taken,
@@ -158,6 +158,12 @@ impl Votes {
         // An attempt ends as soon as it cannot win, which may be after a single `Taken`.
         let is_decisive = !is_majority(willing, total) && is_majority(willing + taken, total);
         excludes_majority(taken, total) || self.is_attempt && is_decisive
+    }
+
+    /// Whether so many nodes lack the token that was compared that no majority can store it.
+    pub(crate) fn rules_out_token(&self) -> bool {
+        let without = self.votes.iter().filter(|vote| matches!(vote, Vote::Missing | Vote::Taken));
+        excludes_majority(without.count(), self.votes.len())
     }
 
     /// How long the restart guard still prevents a majority, whatever the other nodes answer;

@@ -4,11 +4,14 @@
 use leasehold_world::{Role, Scope, Settings};
 
 /// A client that acquires once and may release at any time.
-const STOPPING: Role = Role { starts: 1, renewals: 0, stops: true, ttl: None };
+const STOPPING: Role =
+    Role { starts: 1, renewals: 0, stops: true, ttl: None, hands_over: false, adopts: false };
 /// A client that acquires once and holds the lock until its lease ends.
-const HOLDING: Role = Role { starts: 1, renewals: 0, stops: false, ttl: None };
+const HOLDING: Role =
+    Role { starts: 1, renewals: 0, stops: false, ttl: None, hands_over: false, adopts: false };
 /// A client that acquires up to two leases, renews once, and may release at any time.
-const RENEWING: Role = Role { starts: 2, renewals: 1, stops: true, ttl: None };
+const RENEWING: Role =
+    Role { starts: 2, renewals: 1, stops: true, ttl: None, hands_over: false, adopts: false };
 
 /// Two clients that compete for a lock. With three nodes and without reductions, the complete state
 /// space is too large for a search; see [`crate::held_model`].

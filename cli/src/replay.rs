@@ -114,10 +114,7 @@ pub(crate) fn load(
 /// Reads a trace file.
 pub(crate) fn read(path: &Path) -> Result<Trace, Failure> {
     let text = read_history(path)?;
-    text.parse().map_err(|error| match crate::compat::hand_over_in_trace(&text) {
-        Some(reason) => Failure::Input { path: path.to_owned(), reason },
-        None => Failure::Trace { path: path.to_owned(), error },
-    })
+    text.parse().map_err(|error| Failure::Trace { path: path.to_owned(), error })
 }
 
 /// The trace with a note beside each step that says what it did.

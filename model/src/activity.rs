@@ -77,7 +77,7 @@ fn faults_in<const N: usize, const C: usize>(
     let client = |c: u8| &before.clients[usize::from(c)];
     let mut faults = Faults::default();
     match step {
-        Step::Start(c) => faults.overlaps = (!client(c).may_start(false)).into(),
+        Step::Start(c) | Step::Adopt(c) => faults.overlaps = (!client(c).may_start(false)).into(),
         Step::Stop(c) => faults.cancels = (!client(c).may_believe()).into(),
         Step::Stall(_) => faults.stalls = 1,
         Step::Pause(_) => faults.pauses = 1,
@@ -94,6 +94,7 @@ fn faults_in<const N: usize, const C: usize>(
             faults.client_slips = (clients != [Ticks(1); C]).into();
         }
         Step::Tick(_)
+        | Step::HandOver(_)
         | Step::Task(..)
         | Step::Resume(_)
         | Step::Run { .. }

@@ -89,6 +89,7 @@ fn event(report: Report<Ticks>) -> Event<Ticks> {
         Report::Lost(cause) => Event::Lost { cause, round },
         Report::AlreadyTaken => Event::Lost { cause: LossCause::Taken, round },
         Report::Released { unsettled } => Event::Released { unsettled },
+        Report::HandedOver => Event::Released { unsettled: Default::default() },
     }
 }
 

@@ -201,7 +201,7 @@ impl Observer for CauseTracker {
                 self.record_missing_keys(world, KeyState::Lost);
                 self.record_crash(world, scope);
             }
-            Step::Start(client) => {
+            Step::Start(client) | Step::Adopt(client) => {
                 let present = usize::from(world.clients[usize::from(client)].generation % 2);
                 let tracked = &mut self.clients[usize::from(client)];
                 tracked
@@ -225,6 +225,7 @@ impl Observer for CauseTracker {
                 }
             }
             Step::Stop(_)
+            | Step::HandOver(_)
             | Step::Reset { .. }
             | Step::Connect { .. }
             | Step::Stall(_)

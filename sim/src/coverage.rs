@@ -17,7 +17,7 @@ pub fn not_covered(stats: &Stats, options: &Options) -> Vec<&'static str> {
         used && stats.faults.of(fault) == 0
     });
     let mut missing: Vec<&str> = faults.map(Fault::name).collect();
-    if matches!(options.profile, Profile::Swarm | Profile::Hostile) {
+    if matches!(options.profile, Profile::Swarm | Profile::Hostile | Profile::HandOver) {
         let reports = ReportKind::ALL.into_iter();
         let reports =
             reports.filter(|&it| expects_report(options, it) && stats.reports.of(it) == 0);
@@ -46,6 +46,7 @@ fn expects_report(options: &Options, report: ReportKind) -> bool {
             !is_joined(options) && (options.extend == Extend::Touch || options.clients != Some(1))
         }
         ReportKind::LostExpired | ReportKind::Unsettled => is_joined(options),
+        ReportKind::HandedOver => options.profile == Profile::HandOver,
         // A quorum keeps the key of a valid lease, unless an assumption is violated.
         ReportKind::LostGone | ReportKind::LostTaken => false,
     }
@@ -62,6 +63,11 @@ fn expects_danger(options: &Options, danger: Property) -> bool {
         | Property::ReleasesSent
         | Property::RenewalsRetried
         | Property::TrueReports => is_joined(options),
+        // With fewer than three nodes, no `SET` is pending when a lease is handed over.
+        Property::QuietHandOver if options.nodes.is_some_and(|nodes| nodes < 3) => false,
+        Property::QuietHandOver | Property::AdoptedOnce | Property::Succession => {
+            options.profile == Profile::HandOver
+        }
         Property::RoomForMessages
         | Property::StopEnds
         | Property::BoundedStop

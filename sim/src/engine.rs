@@ -639,7 +639,8 @@ impl<'a, I: WorldTime, const N: usize, const C: usize> Engine<'a, I, N, C> {
         let overlaps = state.may_start(self.world.faults.overlaps > 0);
         let room = self.world.pipes[c].iter().all(|pipe| pipe.len() <= MAX_MESSAGES_TO_ACQUIRE);
         let starts = room && (ready || overlaps && self.sample_fault(Fault::Overlap).is_some());
-        if starts && self.try_take(Step::Start(client)) {
+        let start = if scope.role(client).adopts { Step::Adopt } else { Step::Start };
+        if starts && self.try_take(start(client)) {
             self.users[c].acquisition_scheduled = false;
             self.users[c].started_at = self.world.clients[c].now;
             self.maybe_pause(client);
@@ -649,18 +650,31 @@ impl<'a, I: WorldTime, const N: usize, const C: usize> Engine<'a, I, N, C> {
                 let cancel = Event::Inject { fault: Fault::Cancel, client, node: 0, length: 0 };
                 self.schedule(at, cancel);
             }
-        } else if self.users[c].busy_retries < MAX_BUSY_RETRIES {
+        } else if self.users[c].busy_retries < MAX_BUSY_RETRIES && !scope.role(client).adopts {
             self.users[c].busy_retries += 1;
             let after = self.idle_time(client) + 1;
             self.schedule(self.now + after, Event::Acquire(client));
         }
     }
 
-    /// Lets the user of a client release the lease after its work is done.
+    /// Lets the user of a client release the lease or hand it over, after its work is done.
     fn finish(&mut self, client: u8, generation: u8) {
         let is_present = self.world.clients[usize::from(client)].generation == generation;
-        if is_present && self.holds(client) && self.try_take(Step::Stop(client)) {
+        let hands_over = self.plan.scope.role(client).hands_over && self.rng.chance(700_000);
+        let end = if hands_over { Step::HandOver } else { Step::Stop };
+        if is_present && self.holds(client) && self.try_take(end(client)) {
             self.maybe_pause(client);
+        }
+    }
+
+    /// Delivers a ticket to some adopters, mostly in time.
+    fn deliver_ticket(&mut self) {
+        for client in 0..self.clients() {
+            if self.plan.scope.role(client).adopts && self.rng.chance(700_000) {
+                let longest = self.plan.scope.config.ttl() * NANOS / self.rng.pick([1, 10, 1_000]);
+                let at = self.now + self.rng.below(longest);
+                self.schedule(at, Event::Acquire(client));
+            }
         }
     }
 
@@ -674,6 +688,9 @@ impl<'a, I: WorldTime, const N: usize, const C: usize> Engine<'a, I, N, C> {
         let c = usize::from(client);
         if matches!(report, Some(Report::Acquired { .. } | Report::Extended { .. })) {
             self.maybe_pause(client);
+        }
+        if report == Some(Report::HandedOver) {
+            self.deliver_ticket();
         }
         let state = &self.world.clients[c];
         let generation = state.generation;
@@ -692,7 +709,11 @@ impl<'a, I: WorldTime, const N: usize, const C: usize> Engine<'a, I, N, C> {
                 let end = self.end_of_work(client);
                 self.schedule(self.true_time_at(client, end), Event::Finish { client, generation });
             }
-        } else if is_over && !self.users[c].acquisition_scheduled && state.starts_left > 0 {
+        } else if is_over
+            && !self.users[c].acquisition_scheduled
+            && state.starts_left > 0
+            && !self.plan.scope.role(client).adopts
+        {
             self.users[c].acquisition_scheduled = true;
             self.users[c].denials_in_a_row += u32::from(self.users[c].last_held != generation);
             let after = self.idle_time(client);

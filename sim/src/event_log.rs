@@ -95,11 +95,11 @@ impl Observer for EventLog {
         let mut found = Vec::new();
         let mut actor = None;
         match *step {
-            Step::Stop(c) => {
+            Step::Stop(c) | Step::HandOver(c) => {
                 found.push(LogEvent::StopAccepted(lease(c)));
                 actor = Some(c);
             }
-            Step::Start(c) | Step::Tick(c) | Step::Task(c, _) => actor = Some(c),
+            Step::Start(c) | Step::Adopt(c) | Step::Tick(c) | Step::Task(c, _) => actor = Some(c),
             Step::Stall(c) => found.push(LogEvent::RenewerPaused(c)),
             Step::Pause(c) => found.push(LogEvent::ClientPaused(c)),
             Step::Resume(c) => found.push(LogEvent::ClientResumed(c)),
@@ -225,6 +225,6 @@ fn reported_event<I>(lease: Value, effects: &Effects<I>) -> Option<LogEvent> {
         Report::Acquired { .. } | Report::Extended { .. } => Some(LogEvent::LeaseHeld(lease)),
         Report::RenewalFailed => Some(LogEvent::RenewalFailed(lease)),
         Report::Denied { .. } | Report::AlreadyTaken => None,
-        Report::Lost(_) | Report::Released { .. } => None,
+        Report::Lost(_) | Report::Released { .. } | Report::HandedOver => None,
     }
 }

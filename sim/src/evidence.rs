@@ -41,7 +41,8 @@ pub(crate) fn chain(log: &EventLog, failure: &FailureDetails) -> Vec<Reason> {
         | ReportKind::Extended
         | ReportKind::RenewalFailed
         | ReportKind::Released
-        | ReportKind::Unsettled => {}
+        | ReportKind::Unsettled
+        | ReportKind::HandedOver => {}
     }
     chain.into_reasons()
 }

@@ -220,6 +220,8 @@ pub enum Profile {
     Repair,
     /// Up to 64 clients.
     Contention,
+    /// The faults of `swarm`, while clients hand their leases over and adopt them.
+    HandOver,
     /// A single fault, in every seed. `overlap` also pauses renewal tasks, because leases cannot
     /// overlap otherwise, and `refusal` resets some connections.
     Only(Fault),
@@ -236,6 +238,7 @@ impl Profile {
             Profile::Restart,
             Profile::Repair,
             Profile::Contention,
+            Profile::HandOver,
         ];
         named.into_iter().chain(Fault::ALL.map(Profile::Only))
     }
@@ -250,6 +253,7 @@ impl Profile {
             Profile::Restart => "restart",
             Profile::Repair => "repair",
             Profile::Contention => "contention",
+            Profile::HandOver => "handover",
             Profile::Only(fault) => fault.name(),
         }
     }
@@ -265,7 +269,8 @@ impl Profile {
             | Profile::Drift
             | Profile::Restart
             | Profile::Repair
-            | Profile::Contention => true,
+            | Profile::Contention
+            | Profile::HandOver => true,
         }
     }
 
@@ -275,6 +280,7 @@ impl Profile {
             |faults: &[Fault], how| if faults.contains(&fault) { how } else { Frequency::Never };
         match self {
             Profile::Calm => Frequency::Never,
+            Profile::HandOver => Profile::Swarm.frequency_of(fault),
             // If `CLIENT KILL` may be refused, some properties do not apply.
             Profile::Swarm | Profile::Hostile if fault == Fault::Refusal => Frequency::Never,
             Profile::Swarm if fault.is_assumed() => Frequency::Sometimes,

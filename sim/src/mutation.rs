@@ -47,6 +47,12 @@ fn campaign(mutant: Mutant) -> MutantCampaign {
         Mutant::MissingIsForeign => (Profile::Only(Fault::Amnesia), Transport::Fifo),
         Mutant::RefusedKillIsDone => (Profile::Only(Fault::Refusal), Transport::Fifo),
         Mutant::ReleaseBeforeDrain | Mutant::ExtendRecreates => (Profile::Swarm, Transport::Pooled),
+        Mutant::HandOverUndrained
+        | Mutant::BelievesAfterHandOver
+        | Mutant::ReleaseAfterHandOver
+        | Mutant::AdoptOnTrust
+        | Mutant::AdoptAnyValue
+        | Mutant::AdoptRecreates => (Profile::HandOver, Transport::Fifo),
         Mutant::QuorumLessOne
         | Mutant::QuorumHalf
         | Mutant::FromFirstAnswer

@@ -129,11 +129,14 @@ impl Plan {
         // Redis counts whole milliseconds.
         let other_ttl = (guarded && two_ttls).then_some(ttl * 3 / 2 / 1_000 * 1_000);
         let longest_ttl = other_ttl.unwrap_or(ttl);
-        let role = |_| Role {
+        let hands_over = profile == Profile::HandOver && lifecycle == Lifecycle::Joined;
+        let role = |client: u8| Role {
             starts: rng.between(1, 10) as u8,
             renewals: rng.between(2, 24) as u8,
             stops: rng.chance(900_000),
             ttl: other_ttl.filter(|_| rng.chance(500_000)),
+            hands_over,
+            adopts: hands_over && client > 0 && (client == 1 || rng.chance(500_000)),
         };
         let roles = (0..clients).map(role).collect();
 
@@ -192,7 +195,11 @@ fn draw_size(options: &Options, rng: &mut Rng) -> (u8, u8) {
     let any = rng.between(1, MAX_NODES as i64) as u8;
     let nodes = if rng.chance(250_000) { any } else { usual };
     let (few, many) = (rng.pick([1, 2, 2, 3]), rng.pick([4, 8, 16, 64]));
-    let clients = if options.profile == Profile::Contention { many } else { few };
+    let clients = if options.profile == Profile::Contention {
+        many
+    } else {
+        few + u8::from(options.profile == Profile::HandOver)
+    };
     (
         options.nodes.unwrap_or(nodes).clamp(1, MAX_NODES as u8),
         options.clients.unwrap_or(clients).clamp(1, MAX_CLIENTS as u8),

@@ -39,6 +39,9 @@ impl RunStats {
                     | Property::BoundedStop
                     | Property::Claimed
                     | Property::ClosedStaysEmpty
+                    | Property::QuietHandOver
+                    | Property::AdoptedOnce
+                    | Property::Succession
             );
             property.situation().is_some() && (!is_special || property.applies(&plan.scope))
         };

@@ -36,6 +36,8 @@ enum_table! {
     Released "released";
     /// The lock was released, but not every node acknowledged it in time.
     Unsettled "released, unsettled";
+    /// The lease was handed over.
+    HandedOver "handed over";
 }
 
 impl ReportKind {
@@ -52,6 +54,7 @@ impl ReportKind {
             Report::Lost(LossCause::Taken) => ReportKind::LostTaken,
             Report::Released { unsettled } if unsettled.is_empty() => ReportKind::Released,
             Report::Released { .. } => ReportKind::Unsettled,
+            Report::HandedOver => ReportKind::HandedOver,
         }
     }
 

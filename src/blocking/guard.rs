@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use super::runtime::Runtime;
-use crate::{ExtendError, Lease, Loss, ReleaseError, Released};
+use crate::{ExtendError, HandoverError, Lease, Loss, ReleaseError, Released, Ticket};
 
 /// [`crate::Guard`] for blocking code: keeps a lock held. Dropping it releases the lock in the
 /// background.
@@ -46,6 +46,15 @@ impl Guard {
     /// Lets the release free the lock at once. See [`crate::Guard::cancel_min_hold`].
     pub fn cancel_min_hold(&self) {
         self.inner.cancel_min_hold();
+    }
+
+    /// Ends the lease, and returns a ticket for the next holder. See [`crate::Guard::hand_over`].
+    ///
+    /// # Errors
+    /// See [`crate::Guard::hand_over`].
+    pub fn hand_over(self) -> Result<Ticket, HandoverError> {
+        let Guard { inner, runtime } = self;
+        runtime.wait(inner.hand_over())
     }
 
     /// Releases the lock and waits for the nodes to acknowledge it. See [`crate::Guard::release`].

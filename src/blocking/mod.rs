@@ -34,7 +34,7 @@ pub use guard::Guard;
 
 use crate::{
     AcquireError, Builder, ConnectError, Events, IntoEndpoint, KeyStatus, Lease, ReleaseError,
-    Released, WithLockError,
+    Released, Ticket, WithLockError,
 };
 use runtime::Runtime;
 
@@ -103,6 +103,14 @@ impl Client {
     /// See [`crate::Lock::acquire_within`].
     pub fn acquire_within(&self, key: &str, timeout: Duration) -> Result<Guard, AcquireError> {
         self.lock(key).acquire_within(timeout)
+    }
+
+    /// Adopts a lock that was handed over, with the client's settings.
+    ///
+    /// # Errors
+    /// See [`crate::Lock::adopt`].
+    pub fn adopt(&self, ticket: &Ticket) -> Result<Guard, AcquireError> {
+        self.lock_all(ticket.keys()).adopt(ticket)
     }
 
     /// Runs `work` while holding the lock of `key`. See [`Lock::run`].
@@ -180,6 +188,14 @@ impl Lock {
     /// See [`crate::Lock::acquire_within`].
     pub fn acquire_within(&self, timeout: Duration) -> Result<Guard, AcquireError> {
         self.guard(self.runtime.wait(self.inner.acquire_within(timeout)))
+    }
+
+    /// Takes over a lock that was handed over.
+    ///
+    /// # Errors
+    /// See [`crate::Lock::adopt`].
+    pub fn adopt(&self, ticket: &Ticket) -> Result<Guard, AcquireError> {
+        self.guard(self.runtime.wait(self.inner.adopt(ticket)))
     }
 
     fn guard(&self, acquired: Result<crate::Guard, AcquireError>) -> Result<Guard, AcquireError> {

@@ -91,6 +91,32 @@ pub(crate) fn set(
     1
 }
 
+/// Replaces `ticket` by `token`. Several keys need the script: with a command for each, a failed exchange
+/// could leave some of them to a lease that sends no release there.
+pub(crate) fn exchange(
+    out: &mut Vec<u8>,
+    capabilities: &Capabilities,
+    key: &Key,
+    (ticket, token): (&str, &Token),
+    ttl_ms: u64,
+) -> usize {
+    let token = token.text().as_slice();
+    let mut command = redis::Cmd::new();
+    match key {
+        Key::One(name) if !capabilities.scripts => {
+            command.arg("SET").arg(&**name).arg(token).arg("IFEQ").arg(ticket);
+            command.arg("PX").arg(ttl_ms).arg("GET");
+        }
+        Key::One(_) | Key::Several(_) => {
+            let names: Vec<&str> = key.names().collect();
+            command.arg("EVAL").arg(scripts::EXCHANGE).arg(names.len()).arg(names);
+            command.arg(ticket).arg(ttl_ms).arg(token);
+        }
+    }
+    command.write_packed_command(out);
+    1
+}
+
 /// `SET IFEQ` sets the TTL again if the key has the token. `GET` makes the server reply with the value
 /// that the key has had.
 pub(crate) fn extend(
@@ -261,8 +287,17 @@ pub(crate) fn load_script(out: &mut Vec<u8>, script: &str) {
 pub(crate) fn answer(command: Command, reply: &Value, token: &Token) -> Option<Answer> {
     match command {
         Command::Set => set_answer(reply),
-        Command::Extend | Command::Release => compare_answer(reply, token),
+        Command::Extend | Command::Release => compare_answer(reply, token.text()),
         Command::Kill => kill_answer(reply),
+    }
+}
+
+/// Decodes the reply to an [`exchange`], or to a `SET` by which the adopter repairs its key later.
+pub(crate) fn exchange_answer(reply: &Value, ticket: &str) -> Option<Answer> {
+    if *reply == Value::Okay {
+        Some(Answer::Done)
+    } else {
+        compare_answer(reply, ticket.as_bytes())
     }
 }
 
@@ -276,14 +311,14 @@ fn set_answer(reply: &Value) -> Option<Answer> {
     }
 }
 
-/// Decodes the reply to an extend or release. Scripts reply with a number, like `DELIFEQ` and `DELEX`,
+/// Decodes the reply to an extend, exchange or release. Scripts reply with a number, like `DELIFEQ` and `DELEX`,
 /// and `SET GET` with the previous value.
-fn compare_answer(reply: &Value, token: &Token) -> Option<Answer> {
+fn compare_answer(reply: &Value, token: &[u8]) -> Option<Answer> {
     match reply {
         Value::Int(1) => Some(Answer::Done),
         Value::Int(0) => Some(Answer::Foreign),
         Value::Int(-1) | Value::Nil => Some(Answer::Missing),
-        Value::BulkString(value) if value == token.text() => Some(Answer::Done),
+        Value::BulkString(value) if value == token => Some(Answer::Done),
         Value::BulkString(_) => Some(Answer::Foreign),
         Value::ServerError(error) if is_other_type(error) => Some(Answer::Foreign),
         Value::ServerError(_) => Some(Answer::Refused),

@@ -46,6 +46,15 @@ return 1
 "
 );
 
+/// Sets every key to a new token, the third argument, if all have this one.
+pub(crate) const EXCHANGE: &str = if_not_taken!(
+    "\
+if missing then return -1 end
+for _, key in ipairs(KEYS) do redis.call('SET', key, ARGV[3], 'PX', ARGV[2]) end
+return 1
+"
+);
+
 /// Like [`EXTEND`], but also sets missing keys again. Other libraries extend this way; only the
 /// conformance tests use it, to compare it with the model.
 #[cfg(feature = "__conformance")]

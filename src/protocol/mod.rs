@@ -28,6 +28,7 @@
 //! - **Renewal** is another round, with a command that sets the key's TTL again.
 //! - **Stopping** ends the belief first and releases the key afterwards. A renewal that is still
 //!   pending cannot bring the key back, because the release runs after it.
+//! - **A [hand-over](lease::hand_over)** passes the lock to another lease without a release.
 //! - **Clean-up** continues after the user was told that the lease is over. It is complete when
 //!   every node has acknowledged the release and no command of the lease can still run.
 //!
@@ -55,7 +56,8 @@
 //!   granted. Once that moment has passed, it never believes in the lease again.
 //! - After [`Input::Stop`], only releases and `CLIENT KILL` are sent.
 //! - At most one `SET` or extend per lease and node is pending.
-//! - Every node that may store the token is in [`Lease::owed`] until it has acknowledged a release.
+//! - Every node that may store the token is in [`Lease::owed`] until it has acknowledged a release, or the
+//!   lease is handed over.
 //! - At no node does a release overtake an earlier command of its lease.
 //!
 //! # Modules

@@ -29,6 +29,8 @@ pub(crate) struct LeaseState {
     /// Not used if `counter` is `None`.
     pub(crate) fencing: Fencing,
     counter: Option<Arc<str>>,
+    /// The giver's token, if the lease has started with a ticket.
+    pub(crate) ticket: Option<Arc<str>>,
     /// The end of the minimum hold.
     pub(crate) keep_until: Option<Micros>,
     pub(crate) key: Key,
@@ -54,12 +56,17 @@ impl LeaseState {
         fencing: Fencing,
         placement: Placement,
     ) -> LeaseState {
+        let mut machine = Lease::default();
+        if waiter.ticket.is_some() {
+            machine.adopt_on_start();
+        }
         LeaseState {
             id,
-            machine: Lease::default(),
+            machine,
             schedule: Schedule::default(),
             fencing,
             counter: waiter.counter.clone(),
+            ticket: waiter.ticket.clone(),
             keep_until: None,
             key: waiter.key.clone(),
             placement,
@@ -83,6 +90,14 @@ impl LeaseState {
         can_follow
     }
 
+    /// Takes the request from an undecided attempt that has no ticket. The caller must stop the lease.
+    pub(crate) fn withdraw(&mut self) -> Option<Box<Waiter>> {
+        self.waiter.take_if(|waiter| {
+            waiter.ticket.is_none()
+                && waiter.handle.read(|snapshot| snapshot.status == LeaseStatus::Acquiring)
+        })
+    }
+
     pub(crate) fn counter(&self) -> Option<Counter> {
         let key = Arc::clone(self.counter.as_ref()?);
         Some(Counter {
@@ -98,10 +113,9 @@ impl LeaseState {
         self.machine.is_settled() || over && self.machine.owed().is_empty() && unresolved.is_empty()
     }
 
-    /// Whether the lease was stopped, and whether other clients can acquire the lock again.
+    /// Whether the lease has sent its releases, and whether other clients can acquire the lock again.
     fn progress(&self) -> (bool, bool) {
-        let is_stopped =
-            !matches!(self.machine.phase(), Phase::Idle | Phase::Acquiring | Phase::Held);
+        let is_stopped = self.machine.phase().sends_releases();
         (is_stopped, self.machine.phase().is_over() || self.machine.is_free(&self.config))
     }
 
@@ -159,7 +173,7 @@ impl LeaseState {
             // The fencing token could not be stored.
             let _ = self.handle(context.moment, Input::Stop, reporter);
         }
-        if self.machine.phase() == Phase::Stopping {
+        if self.machine.phase() == Phase::Stopping && !self.machine.is_handing_over() {
             // The deadline for the releases is now. They must not wait for the next message, or a new
             // `SET` of the same key could be sent before them.
             let released = self.handle(context.moment, Input::Tick, reporter);
@@ -185,8 +199,11 @@ impl LeaseState {
         input: Input<Token>,
         reporter: &Reporter,
     ) -> Output<Micros> {
+        let phase = self.machine.phase();
+        let transfers = phase == Phase::Idle && self.machine.is_adopting()
+            || phase == Phase::Held && self.machine.is_handing_over();
         let output = self.machine.handle(&self.config, moment, input);
-        reporter.recorder.step(self.id, moment, input, &output, &self.machine);
+        reporter.recorder.step(self.id, moment, (input, transfers), &output, &self.machine);
         output
     }
 
@@ -236,6 +253,10 @@ impl LeaseState {
                     self.publish_votes(Some(context.votes.renewal(config, &round)));
                 }
                 self.lose(cause.into(), reporter);
+            }
+            Event::Released { .. } if self.machine.is_handed_over() => {
+                self.publish_status(LeaseStatus::HandedOver(self.machine.token()));
+                reporter.handed_over(self.key.display_name(), self.request);
             }
             // The release itself was reported when the lock became free, if it did.
             Event::Released { unsettled } if !unsettled.is_empty() => {

@@ -64,6 +64,8 @@ pub(crate) enum LeaseStatus {
     NotAcquired(Failure),
     Lost(Loss),
     Released,
+    /// The token is a ticket now.
+    HandedOver(Token),
 }
 
 impl LeaseStatus {
@@ -75,7 +77,8 @@ impl LeaseStatus {
             | LeaseStatus::Releasing
             | LeaseStatus::NotAcquired(_)
             | LeaseStatus::Lost(_)
-            | LeaseStatus::Released => None,
+            | LeaseStatus::Released
+            | LeaseStatus::HandedOver(_) => None,
         }
     }
 
@@ -89,7 +92,10 @@ impl LeaseStatus {
     pub(crate) fn is_final(self) -> bool {
         match self {
             LeaseStatus::Acquiring | LeaseStatus::Held { .. } | LeaseStatus::Releasing => false,
-            LeaseStatus::NotAcquired(_) | LeaseStatus::Lost(_) | LeaseStatus::Released => true,
+            LeaseStatus::NotAcquired(_)
+            | LeaseStatus::Lost(_)
+            | LeaseStatus::Released
+            | LeaseStatus::HandedOver(_) => true,
         }
     }
 }
@@ -114,7 +120,7 @@ pub(crate) enum LeaseEnd {
     Denied { waiter: Box<Waiter>, delay: Option<Span> },
     /// The lease was stopped. A `SET` on the same connections would follow its releases.
     Releasing,
-    /// The lease was lost, or released so that other clients can acquire the lock.
+    /// The lease was lost, handed over, or released so that other clients can acquire the lock.
     Over,
 }
 
@@ -135,6 +141,8 @@ pub(crate) struct StepOutput {
     pub(crate) route: Route,
     pub(crate) key: Key,
     pub(crate) token: Token,
+    /// The token that each `SET` must replace, if the lease adopts the lock.
+    pub(crate) ticket: Option<Arc<str>>,
     pub(crate) ttl_ms: u64,
     pub(crate) commands: Commands,
     pub(crate) counter: Option<Counter>,
@@ -224,9 +232,21 @@ impl LeaseTable {
         self.leases.get_mut(&id).is_some_and(|lease| lease.redirect(shard))
     }
 
-    /// The token of a lease; the default value if there is no such lease any more.
-    pub(crate) fn token(&self, id: LeaseId) -> Token {
-        self.leases.get(&id).map(|lease| lease.machine.token()).unwrap_or_default()
+    /// The token of a lease, and that of its ticket if it has one.
+    pub(crate) fn tokens(&self, id: LeaseId) -> Option<(Token, Option<&str>)> {
+        self.leases.get(&id).map(|lease| (lease.machine.token(), lease.ticket.as_deref()))
+    }
+
+    /// Makes the stop that follows a hand-over.
+    pub(crate) fn hand_over_on_stop(&mut self, id: LeaseId) {
+        if let Some(lease) = self.leases.get_mut(&id) {
+            lease.machine.hand_over_on_stop();
+        }
+    }
+
+    /// See [`LeaseState::withdraw`].
+    pub(crate) fn withdraw(&mut self, id: LeaseId) -> Option<Box<Waiter>> {
+        self.leases.get_mut(&id)?.withdraw()
     }
 
     /// Whether the lease is held and its key should exist at `node`.
@@ -327,6 +347,7 @@ impl LeaseTable {
             route: lease.placement.send(commands),
             key: lease.key.clone(),
             token: lease.machine.token(),
+            ticket: lease.ticket.as_ref().filter(|_| lease.machine.is_adopting()).cloned(),
             ttl_ms: u64::try_from(validity::key_ttl_ms(lease.config.ttl())).unwrap_or(0),
             commands,
             counter: lease.counter(),

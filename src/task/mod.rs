@@ -43,6 +43,8 @@ pub(crate) enum Message {
     Acquire(Box<Waiter>),
     /// Release the lock, or cancel the request if it has no lock yet.
     Stop { key: Key, request: RequestId },
+    /// End the lease, and leave its keys to an adopter.
+    HandOver { key: Key, request: RequestId },
     /// Renew the lease now.
     Extend { key: Key, request: RequestId, reply: oneshot::Sender<RenewalResult> },
     /// Set or remove the end of the lease's minimum hold.
@@ -181,6 +183,12 @@ impl Task {
                 Some(Message::Acquire(_)) => {}
                 Some(Message::Stop { key, request }) => {
                     if let Some(id) = self.queues.leave(&key, request, self.now) {
+                        self.step(id, Input::Stop);
+                    }
+                }
+                Some(Message::HandOver { key, request }) => {
+                    if let Some(id) = self.queues.lease_of(&key, request) {
+                        self.leases.hand_over_on_stop(id);
                         self.step(id, Input::Stop);
                     }
                 }
@@ -361,6 +369,7 @@ impl Task {
             route,
             key,
             token,
+            ticket,
             ttl_ms,
             commands,
             counter,
@@ -381,8 +390,9 @@ impl Task {
         for at in commands.set {
             let node = &mut self.nodes[first_node + usize::from(at)];
             ask(node);
-            node.send_lease_command(id, Command::Set, counts, |out, capabilities| {
-                resp::set(out, capabilities, &key, &token, ttl_ms)
+            node.send_lease_command(id, Command::Set, counts, |out, capabilities| match &ticket {
+                None => resp::set(out, capabilities, &key, &token, ttl_ms),
+                Some(ticket) => resp::exchange(out, capabilities, &key, (ticket, &token), ttl_ms),
             });
         }
         for at in commands.extend {

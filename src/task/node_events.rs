@@ -297,9 +297,13 @@ impl Task {
         command: Command,
         reply: &Value,
     ) -> bool {
-        let Some(answer) = resp::answer(command, reply, &self.leases.token(id)) else {
-            return false;
+        let answer = match (command, self.leases.tokens(id)) {
+            (Command::Set, Some((_, Some(ticket)))) => resp::exchange_answer(reply, ticket),
+            // The lease is gone, and may have been an adopter.
+            (Command::Set, None) => resp::exchange_answer(reply, ""),
+            (_, tokens) => resp::answer(command, reply, &tokens.unwrap_or_default().0),
         };
+        let Some(answer) = answer else { return false };
         // First, because a denied attempt is repeated if the slot has moved.
         let redirection = self.nodes[at].connection.handle_redirection(reply);
         let is_redirected = match redirection {

@@ -52,7 +52,10 @@ impl Publisher {
                 drop(state);
                 self.0.ended.notify_waiters();
             }
-            LeaseStatus::NotAcquired(_) | LeaseStatus::Lost(_) | LeaseStatus::Released => {
+            LeaseStatus::NotAcquired(_)
+            | LeaseStatus::Lost(_)
+            | LeaseStatus::Released
+            | LeaseStatus::HandedOver(_) => {
                 self.0.wake_caller(state);
                 self.0.ended.notify_waiters();
             }

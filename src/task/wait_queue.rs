@@ -24,6 +24,8 @@ pub(crate) struct Waiter {
     pub(crate) config: Arc<Config>,
     /// The key of the counters, if the lock has a fencing token.
     pub(crate) counter: Option<Arc<str>>,
+    /// The giver's token, if the request adopts the lock.
+    pub(crate) ticket: Option<Arc<str>>,
     pub(crate) retry: Retry,
     pub(crate) requested_at: Micros,
     /// How long the caller waits at most.
@@ -117,6 +119,37 @@ impl WaitQueues {
         }
         queue.waiting.push_back(waiter);
         JoinResult::Queued
+    }
+
+    /// The lease of the first request, unless it has sent its releases.
+    pub(crate) fn active_lease(&self, key: &Key) -> Option<LeaseId> {
+        if let Head::Active(_, id) = self.queues.get(key)?.head { Some(id) } else { None }
+    }
+
+    /// Lets a request with a ticket go first: the others cannot get the lock before it. `withdrawn` is
+    /// the request whose attempt was cancelled for it. The caller must then start the attempt.
+    pub(crate) fn make_way(&mut self, key: &Key, withdrawn: Option<Box<Waiter>>) {
+        let Some(queue) = self.queues.get_mut(key) else { return };
+        self.vacant.retain(|vacant| vacant != key);
+        let (first, due) = match std::mem::replace(&mut queue.head, Head::Vacant) {
+            Head::Retrying(waiter, at) => (Some(waiter), Some(at)),
+            Head::Unused(until) => (None, Some(until)),
+            Head::Vacant | Head::Active(..) | Head::Releasing(..) => (withdrawn, None),
+        };
+        if let Some(at) = due {
+            self.retries.remove(&(at, key.clone()));
+        }
+        if let Some(waiter) = first {
+            queue.waiting.push_front(waiter);
+        }
+    }
+
+    /// Removes the requests that allow one attempt, and would now have to wait for an adopter.
+    pub(crate) fn take_impatient(&mut self, key: &Key) -> VecDeque<Box<Waiter>> {
+        let Some(queue) = self.queues.get_mut(key) else { return VecDeque::new() };
+        let (impatient, waiting) = queue.waiting.drain(..).partition(|it| it.has_one_attempt());
+        queue.waiting = waiting;
+        impatient
     }
 
     /// The first request starts an attempt as lease `id`. Creates the queue if there is none.

@@ -36,6 +36,9 @@ impl Task {
         if waiter.counter.is_some() {
             self.nodes.iter_mut().for_each(|node| node.warn_about_fencing());
         }
+        if waiter.ticket.is_some() {
+            return self.adopt(waiter);
+        }
         match self.queues.join(waiter) {
             JoinResult::First(waiter) => self.start_or_pause(waiter),
             JoinResult::Queued => {}
@@ -43,6 +46,23 @@ impl Task {
                 self.leases.reject(waiter, Failure::Occupied { ahead });
             }
         }
+    }
+
+    /// Starts the attempt of a request with a ticket at once, unless this client holds or adopts the lock.
+    fn adopt(&mut self, waiter: Box<Waiter>) {
+        let active = self.queues.active_lease(&waiter.key);
+        let withdrawn = active.and_then(|id| self.leases.withdraw(id));
+        if active.is_some() && withdrawn.is_none() {
+            return self.leases.reject(waiter, Failure::Occupied { ahead: 1 });
+        }
+        self.queues.make_way(&waiter.key, withdrawn);
+        for other in self.queues.take_impatient(&waiter.key) {
+            self.leases.reject(other, Failure::Occupied { ahead: 1 });
+        }
+        if let Some(id) = active {
+            self.step(id, Input::Stop);
+        }
+        self.start_attempt(waiter);
     }
 
     /// Starts an attempt, unless this client has to leave the lock to others for a while.

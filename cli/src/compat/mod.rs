@@ -8,29 +8,6 @@ use std::path::PathBuf;
 
 use crate::exit::{ExitStatus, Failure, check_writable, print_line, print_warning, write};
 
-/// The reason in every message about the hand-over.
-const NO_HAND_OVER: &str = "the hand-over of a lease, which this version does not have";
-
-/// The values of options that selected the hand-over, its properties and its mutants.
-const HAND_OVER_VALUES: [(&str, &[&str]); 5] = [
-    ("--scope", &["handover"]),
-    ("--profile", &["handover"]),
-    ("--claim", &HAND_OVER_PROPERTIES),
-    ("--property", &HAND_OVER_PROPERTIES),
-    (
-        "--mutant",
-        &[
-            "adopt-any-value",
-            "adopt-on-trust",
-            "adopt-recreates",
-            "believes-after-hand-over",
-            "hand-over-undrained",
-            "release-after-hand-over",
-        ],
-    ),
-];
-const HAND_OVER_PROPERTIES: [&str; 3] = ["quiet hand-over", "adopted once", "succession"];
-
 /// What has become of an option.
 #[derive(Clone, Copy)]
 enum Change {
@@ -115,7 +92,6 @@ pub(crate) fn translate(arguments: Vec<OsString>) -> Result<Vec<OsString>, Failu
             None => (text, None),
         };
         let value = attached.or_else(|| rest.peek()?.to_str()).map(str::to_owned);
-        refuse_hand_over(option, value.as_deref().unwrap_or_default())?;
         let (name, new_value) = match change(&command, option) {
             None => (option, None),
             Some(Change::Renamed(name)) => (name, None),
@@ -169,22 +145,6 @@ fn durations(numbers: &str, Unit(suffix, microseconds): Unit) -> Option<String> 
         }
     };
     Some(numbers.split(',').map(duration).collect::<Option<Vec<_>>>()?.join(","))
-}
-
-fn refuse_hand_over(option: &str, value: &str) -> Result<(), Failure> {
-    if HAND_OVER_VALUES.iter().any(|(name, values)| *name == option && values.contains(&value)) {
-        return Err(Failure::Argument(format!(
-            "{option} {value:?} needs {NO_HAND_OVER}; choose another value, or use commit 4f57b8e"
-        )));
-    }
-    Ok(())
-}
-
-/// Why a trace that cannot be read will never replay, if its clients hand over or adopt a lease.
-pub(crate) fn hand_over_in_trace(text: &str) -> Option<String> {
-    let scope = text.lines().find(|line| line.starts_with("scope "))?;
-    (scope.contains("\"hands_over\"") || scope.contains("\"adopts\""))
-        .then(|| format!("the trace needs {NO_HAND_OVER}; replay it with commit 4f57b8e"))
 }
 
 /// Commands that each make one of the reports of `check --write`.

@@ -9,8 +9,6 @@ use leasehold_protocol::{Config, Input, Lease, Micros};
 use leasehold_record::{Line, RecordedToken, Step, is_blank_or_comment};
 use serde_json::{Value, json};
 
-use super::NO_HAND_OVER;
-
 /// Returns the recording in version 2, or `None` if it is not one of version 1. Invalid lines are
 /// left for the reader to report. The error says why a valid recording cannot be replayed.
 pub(crate) fn upgrade(text: &str) -> Result<Option<String>, String> {
@@ -66,7 +64,8 @@ impl Converter {
                 None => drop(self.kill_results.remove(&node)),
             }
         } else if let Some(step) = line.get_mut("step").filter(|step| step.is_object()) {
-            self.input(&mut step["input"])?;
+            convert_hand_over(step);
+            self.input(&mut step["input"]);
             if let Some(lease) = step["lease"].as_u64().and_then(|it| self.leases.get_mut(&it)) {
                 lease.step(step)?;
             }
@@ -74,12 +73,7 @@ impl Converter {
         Ok(())
     }
 
-    fn input(&mut self, input: &mut Value) -> Result<(), String> {
-        if *input == "hand_over" || input.get("adopt").is_some() {
-            return Err(format!(
-                "the recording needs {NO_HAND_OVER}; check it with commit 4f57b8e"
-            ));
-        }
+    fn input(&mut self, input: &mut Value) {
         if let Some(Value::String(token)) = input.get_mut("start") {
             let next = self.tokens.len();
             *token = format!("{:016}", self.tokens.entry(token.clone()).or_insert(next));
@@ -93,7 +87,6 @@ impl Converter {
                 None => input["answer"]["answer"] = json!("not_sent"),
             }
         }
-        Ok(())
     }
 }
 
@@ -122,6 +115,12 @@ impl OldLease {
             step["after"]["due"] = due.clone();
         }
         let replayed = self.replay(step).unwrap_or_default();
+        let is_waiting = step["after"]["phase"] == "stopping";
+        if is_waiting && self.machine.is_handed_over() && !self.machine.pending().is_empty() {
+            return Err("the hand-over waits for a renewal, which the client no longer does; \
+                        record again, or check the recording with commit 4f57b8e"
+                .to_owned());
+        }
         if let Some(event) = step.pointer_mut("/output/tell") {
             complete_event(event, &replayed["output"]["tell"]);
         }
@@ -138,8 +137,34 @@ impl OldLease {
         if nodes.any(|node| node >= self.config.nodes()) {
             return None;
         }
-        step.output = self.machine.handle(&self.config, step.moment, step.input);
+        step.output = step.replay(&mut self.machine, &self.config);
         serde_json::to_value(step).ok()
+    }
+}
+
+/// A hand-over had inputs, phases, a command and an event of its own.
+fn convert_hand_over(step: &mut Value) {
+    if let Some(token) = step.pointer("/input/adopt/token").cloned() {
+        (step["input"], step["transfers"]) = (json!({ "start": token }), json!(true));
+    } else if step["input"] == "hand_over" {
+        (step["input"], step["transfers"]) = (json!("stop"), json!(true));
+    }
+    for (field, old, new) in [
+        ("/input/answer/command", "adopt", "set"),
+        ("/after/phase", "handing_over", "stopping"),
+        ("/after/phase", "handed_over", "released"),
+    ] {
+        if let Some(value) = step.pointer_mut(field).filter(|value| *value == old) {
+            *value = json!(new);
+        }
+    }
+    if let Some(Value::Object(commands)) = step.pointer_mut("/output/send")
+        && let Some(nodes) = commands.remove("adopt")
+    {
+        commands.insert("set".to_owned(), nodes);
+    }
+    if step.pointer("/output/tell/handed_over").is_some() {
+        step["output"]["tell"] = json!({ "released": { "unsettled": [] } });
     }
 }
 

@@ -69,7 +69,7 @@ impl SettingsFile {
             parse_json(path, text, WHAT, REMEDY)?
         };
         if !fields.contains_key("roles") {
-            settings.roles = vec![Role { starts: 1, renewals: 1, stops: true, ttl: None }];
+            settings.roles = vec![Role { starts: 1, renewals: 1, stops: true, ..Role::default() }];
         }
         let mapping = has_units.then(|| TickMapping::of(&settings));
         if let Some(mapping) = &mapping {

@@ -53,15 +53,22 @@ pub(crate) const OPTION_NAMES: [&str; 7] =
     ["profile", "lifecycle", "extend", "transport", "nodes", "clients", "mutant"];
 
 impl SeedOptions {
-    pub(super) fn options(&self) -> Options {
+    pub(super) fn options(&self) -> Result<Options, Failure> {
         let SeedOptions { profile, lifecycle, extend, transport, mutant, nodes, clients } = *self;
-        Options { profile, lifecycle, extend, transport, mutant, nodes, clients }
+        if profile == Profile::HandOver && (lifecycle != Lifecycle::Joined || clients == Some(1)) {
+            return Err(Failure::Argument(
+                "--profile handover needs two or more clients with the lifecycle joined; leave \
+                 --lifecycle and --clients out"
+                    .to_owned(),
+            ));
+        }
+        Ok(Options { profile, lifecycle, extend, transport, mutant, nodes, clients })
     }
 
     /// Simulates one seed and returns its trace, up to the step that violates `property`. Without
     /// `property`, up to the first false "lock already taken" or else the first violation.
     pub(crate) fn record(&self, seed: u64, property: Option<Property>) -> Result<Trace, Failure> {
-        let options = self.options();
+        let options = self.options()?;
         let Some(property) = property else { return Ok(record(seed, &options).1) };
         record_breaking(seed, &options, property).ok_or_else(|| {
             let name = property.name();

@@ -128,7 +128,7 @@ fn dispatch(args: &SimArgs, tests: &mut Vec<TestCase>) -> Result<ExitStatus, Fai
     if let [path] = &args.file[..] {
         return file::run(args, path, &stop, tests);
     }
-    let options = args.seed_options.options();
+    let options = args.seed_options.options()?;
     let results = simulate(args, &stop, |seeds, threads, progress| {
         campaign(seeds, &options, threads, &|results| progress(results.runs(), results.failed))
     })?;

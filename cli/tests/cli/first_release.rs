@@ -1,6 +1,6 @@
 //! Commands and files of the first release (commit 4f57b8e) work, or are refused with the reason.
-//! The traces in `tests/first_release` are from its reports. The recording is constructed from its
-//! format and state machine, with every kind of event.
+//! The traces in `tests/first_release` are from its reports. Its client wrote `hand-over.jsonl`;
+//! `recording.jsonl` is constructed from its format and state machine, with every kind of event.
 
 use std::path::Path;
 
@@ -67,20 +67,16 @@ fn removed_options_name_their_replacement() {
 }
 
 #[test]
-fn what_needs_the_hand_over_says_so() {
+fn the_hand_over_has_the_same_names() {
     let files = files();
-    files.edit("old.jsonl", "\"input\":\"stop\"", "\"input\":\"hand_over\"");
-    for line in [
-        "replay adopt.trace",
-        "shrink adopt.trace",
-        "conform old.jsonl",
-        "sim --profile handover",
-        "check --scope=handover",
-        "check --mutant adopt-on-trust",
-        "replay 7 --claim succession",
-    ] {
-        assert_ends(&files.run(line), 2, "needs the hand-over of a lease");
-    }
+    assert_ends(&files.run("replay adopt.trace"), 1, "violates \"window exclusion\"");
+    files.write("old.jsonl", include_str!("../first_release/hand-over.jsonl"));
+    assert_ends(&files.run("conform old.jsonl"), 0, "followed 3 leases");
+    assert_ends(&files.run("shrink adopt.trace"), 0, "adopt c1");
+    assert_ends(&files.run("sim --profile handover --seeds 0..1000"), 0, "a ticket is adopted");
+    let mutated = "sim --profile handover --seeds 0..1000 --mutant hand-over-undrained";
+    assert_ends(&files.run(mutated), 1, "quiet hand-over");
+    assert_ends(&files.run("sim --profile handover --lifecycle sleep"), 2, "lifecycle joined");
 }
 
 #[test]

@@ -17,8 +17,10 @@ use leasehold_tests::{Program, binary, is_installed, now, program_path};
 use leasehold_world::{Lifecycle, Trace, replay};
 
 /// Mutants of the client. They don't change what servers do.
-const CLIENT_MUTANTS: [&str; 26] = [
+const CLIENT_MUTANTS: [&str; 30] = [
     "acquired-too-late",
+    "adopt-on-trust",
+    "believes-after-hand-over",
     "believes-at-end",
     "deny-without-release",
     "extend-after-expiry",
@@ -26,6 +28,7 @@ const CLIENT_MUTANTS: [&str; 26] = [
     "from-first-answer",
     "from-round-end",
     "guard-own-ttl",
+    "hand-over-undrained",
     "late-answers-count",
     "loss-told-late",
     "missing-is-foreign",
@@ -35,6 +38,7 @@ const CLIENT_MUTANTS: [&str; 26] = [
     "quorum-half",
     "quorum-less-one",
     "refused-kill-is-done",
+    "release-after-hand-over",
     "release-before-drain",
     "release-only-once",
     "release-without-limit",
@@ -47,7 +51,9 @@ const CLIENT_MUTANTS: [&str; 26] = [
 ];
 
 /// Mutants of a script. Each with its answer, or the key that it leaves, and that of the real script.
-const SCRIPT_MUTANTS: [(&str, (&str, &str)); 4] = [
+const SCRIPT_MUTANTS: [(&str, (&str, &str)); 6] = [
+    ("adopt-any-value", ("done", "foreign (0)")),
+    ("adopt-recreates", ("done", "missing (-1)")),
     ("extend-adds-ttl", ("c0/1 10999 ms", "c0/1 5999 ms")),
     ("extend-any-value", ("done", "foreign (0)")),
     ("extend-recreates", ("done", "missing (-1)")),

@@ -1,7 +1,6 @@
 //! Draws commands, their execution by the nodes, and replies.
 
 use leasehold_protocol::{Answer, Command};
-use leasehold_world::narrate::verb;
 use svg::node::element::Group;
 
 use crate::bars::stub;
@@ -117,18 +116,18 @@ fn never_executed(step: usize, scene: &Scene, layout: &Layout) -> Group {
 
 /// One line per command: the nodes it was sent to, and whether it was dropped.
 fn undelivered_labels(undelivered: &[&Message]) -> Vec<String> {
-    let mut lines: Vec<(Command, bool, String)> = Vec::new();
+    let mut lines: Vec<(&str, bool, String)> = Vec::new();
     for message in undelivered {
-        let (command, dropped) = (message.command, message.dropped.is_some());
+        let (command, dropped) = (message.verb, message.dropped.is_some());
         let node = format!(" n{}", message.node);
         match lines.iter_mut().find(|line| (line.0, line.1) == (command, dropped)) {
             Some((_, _, nodes)) => nodes.push_str(&node),
             None => lines.push((command, dropped, node)),
         }
     }
-    let text = |(command, dropped, nodes): (Command, bool, String)| {
+    let text = |(command, dropped, nodes): (&str, bool, String)| {
         let outcome = if dropped { "dropped" } else { "not executed yet" };
-        format!("{}{nodes}: {outcome}", verb(command))
+        format!("{command}{nodes}: {outcome}")
     };
     lines.into_iter().map(text).collect()
 }
@@ -161,7 +160,7 @@ pub(crate) fn executions(scene: &Scene, layout: &Layout) -> Group {
 
 /// The command and its answer, on one line if they fit.
 fn execution_label(message: &Message, execution: Execution) -> Vec<String> {
-    let mut command = verb(message.command).to_owned();
+    let mut command = message.verb.to_owned();
     if execution.outdated && message.command != Command::Kill {
         command += &format!(" c{}/{}", message.client, message.generation);
     }
@@ -187,7 +186,7 @@ pub(crate) fn lines_at(scene: &Scene, step: usize) -> usize {
 
 /// The label next to the client that receives the reply.
 pub(crate) fn reply_label(message: &Message, execution: Execution) -> String {
-    format!("n{}: {} {}", message.node, verb(message.command), answer_text(execution.answer))
+    format!("n{}: {} {}", message.node, message.verb, answer_text(execution.answer))
 }
 
 fn answer_text(answer: Answer) -> &'static str {

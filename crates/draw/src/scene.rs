@@ -93,6 +93,8 @@ pub(crate) struct Message {
     pub(crate) client: u8,
     pub(crate) node: u8,
     pub(crate) command: Command,
+    /// The name of the command.
+    pub(crate) verb: &'static str,
     /// The number of the client's lease that the command belongs to, starting at 1.
     pub(crate) generation: u8,
     pub(crate) sent: usize,

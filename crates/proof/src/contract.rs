@@ -254,7 +254,8 @@ impl View<Values> {
             pending: per_node(lease.pending()),
             pending_set: per_node(lease.pending_set()),
             disconnected: per_node(lease.disconnected()),
-            owed: per_node(lease.owed()),
+            // To the proof, a hand-over is a release that is never sent.
+            owed: per_node(lease.owed()) | lease.is_handed_over().into(),
         }
     }
 }

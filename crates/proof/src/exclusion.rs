@@ -4,7 +4,8 @@
 //!
 //! The theorem holds for any number of nodes, clients, leases and renewals. All that is known of
 //! quorums is that two of them share a node. The network may delay, lose, repeat and reorder
-//! commands, and servers may restart without their data.
+//! commands, and servers may restart without their data. Any `SET` may be the exchange of a
+//! [hand-over](leasehold_protocol::lease::hand_over), which replaces the key of a lease that has ended.
 //!
 //! Moments are true time, which nobody can read. The contract speaks of the client's clock instead.
 //! That clock never runs backwards, so moments have the same order on both. `validity` is the longest
@@ -81,6 +82,8 @@ const QUORUMS: &str = "two quorums share a node";
 const LIFE: &str = "a key lives at least as long as a client believes in it";
 const SET_NX: &str = "SET changes no existing key";
 /// A premise.
+pub const EXCHANGES: &str = "an exchange replaces only the key of a lease that has ended";
+/// A premise.
 pub const EXTENDS_OWN: &str = "an extend changes only the key of its own lease";
 /// A premise.
 pub const RELEASES_OWN: &str = "a release deletes only the key of its own lease";
@@ -90,8 +93,8 @@ const KEEPS_KEYS: &str = "a server loses keys only when it restarts";
 
 /// What the theorem assumes about servers, clocks and quorums. It assumes nothing else but the
 /// [contract](crate::contract::contract).
-pub const PREMISES: [&str; 7] =
-    [QUORUMS, LIFE, SET_NX, EXTENDS_OWN, RELEASES_OWN, GUARD, KEEPS_KEYS];
+pub const PREMISES: [&str; 8] =
+    [QUORUMS, LIFE, SET_NX, EXCHANGES, EXTENDS_OWN, RELEASES_OWN, GUARD, KEEPS_KEYS];
 
 /// The invariant, which holds for every lease and node.
 pub fn invariant<L: Logic>(pair: &Pair<L>) -> [(&'static str, L::Bool); 9] {
@@ -367,6 +370,7 @@ pub(crate) fn steps(
     let is_set = constant("is-set", "Bool");
     let recreates = constant("recreates", "Bool");
     let refuses = constant("refuses", "Bool");
+    let exchanges = constant("exchanges", "Bool");
     let drops = |premise| without.drops::<Smt>(premise);
     let (no, now) = (Term::from(false), state.now);
 
@@ -382,7 +386,14 @@ pub(crate) fn steps(
     let is_own = before.has_key & before.key.equals(lease);
     let transits = state.transit;
 
-    let (done, after) = run_command(&pair, transit.is_set, recreates, without);
+    // To an exchange, a key with the ticket is as good as none. Where it fails, the node refuses it.
+    let is_ticket = exchanges & ((state.lease)(before.key, node).is_over() | drops(EXCHANGES));
+    let run = |is_set: Term| {
+        let mut pair = pair;
+        pair.node.has_key = pair.node.has_key & !(is_set & is_ticket);
+        run_command(&pair, is_set, recreates, without)
+    };
+    let (done, after) = run(transit.is_set);
     let (done, after) = (done & !refuses, Node::choose(refuses, before, after));
     let granted = Node { granted_to: lease, granted_until: now + pair.validity, ..after };
     let replied = Transit { command: no, reply: true.into(), reply_done: done, ..transit };
@@ -392,7 +403,7 @@ pub(crate) fn steps(
         }),
         ..state.with_node(node, Node::choose(done & pair.lease.awaited, granted, after))
     };
-    let (_, after_late) = run_command(&pair, is_set, recreates, without);
+    let (_, after_late) = run(is_set);
     let without_key = state.with_node(node, Node { has_key: no, ..before });
     let restarted = State {
         transit: of_pair(move |l, n| {

@@ -325,7 +325,7 @@ impl Replay {
         let Some(lease_state) = self.leases.get_mut(&lease) else {
             return Err(MismatchKind::UnknownLease(lease));
         };
-        let replayed = lease_state.machine.handle(&lease_state.config, step.moment, step.input);
+        let replayed = step.replay(&mut lease_state.machine, &lease_state.config);
         if replayed != step.output {
             return Err(MismatchKind::Output { lease, recorded: step.output, replayed });
         }
@@ -380,12 +380,10 @@ fn may_have_effect(before: &Lease<Micros, RecordedToken>, step: &Step) -> bool {
         Input::Tick => before.deadline().is_some_and(|due| due <= now),
         Input::Stop => match before.phase() {
             Phase::Acquiring | Phase::Held => true,
-            Phase::Idle
-            | Phase::Stopping
-            | Phase::Draining
-            | Phase::Releasing
-            | Phase::Released
-            | Phase::Lost => false,
+            Phase::Stopping => before.is_handing_over(),
+            Phase::Idle | Phase::Draining | Phase::Releasing | Phase::Released | Phase::Lost => {
+                false
+            }
         },
         Input::Start(_) | Input::Answer { .. } | Input::Reset { .. } | Input::Connected { .. } => {
             true

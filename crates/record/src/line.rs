@@ -96,11 +96,30 @@ pub struct Step {
     /// The input.
     #[serde(with = "InputDef")]
     pub input: Input<RecordedToken>,
+    /// Whether a start adopts a ticket, or a stop hands the lease over.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub transfers: bool,
     /// The output.
     #[serde(with = "output")]
     pub output: Output<Micros>,
     /// The state of the lease after the call.
     pub after: After,
+}
+
+impl Step {
+    /// Repeats the call on `lease`.
+    pub fn replay(
+        &self,
+        lease: &mut Lease<Micros, RecordedToken>,
+        config: &Config,
+    ) -> Output<Micros> {
+        if self.transfers && self.input == Input::Stop {
+            lease.hand_over_on_stop();
+        } else if self.transfers {
+            lease.adopt_on_start();
+        }
+        lease.handle(config, self.moment, self.input)
+    }
 }
 
 /// The visible state of a lease.

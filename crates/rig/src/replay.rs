@@ -275,15 +275,24 @@ impl Replay<'_> {
         if command == Command::Kill {
             return self.kill_failed_connections(client, node);
         }
+        let giver = (!executed.ticket.is_none()).then(|| lease(executed.ticket)).transpose()?;
         let lease = lease(value)?;
         self.values.insert(lease.value(), value);
         let mut bytes = Vec::new();
         let capabilities = &self.nodes[usize::from(node)].capabilities;
-        lease.encode(&mut bytes, command, capabilities, ttl_ms, false);
+        if let Some(giver) = &giver {
+            lease.encode_exchange(&mut bytes, giver, capabilities, ttl_ms);
+        } else {
+            lease.encode(&mut bytes, command, capabilities, ttl_ms, false);
+        }
         let connection = self.connection(client, node, stray)?;
         connection.send(&bytes)?;
         let reply = connection.reply()?;
-        let (mut actual, reply) = (lease.answer(command, &reply), reply_text(&reply));
+        let mut actual = match &giver {
+            Some(giver) => giver.exchange_answer(&reply),
+            None => lease.answer(command, &reply),
+        };
+        let reply = reply_text(&reply);
         let needed = scope.settings().confirmations;
         if needed > 0 {
             // The last replica lags. With a frozen clock, waiting for it would never time out.
@@ -598,6 +607,8 @@ pub fn breaks_a_script(scope: &Scope) -> bool {
                 | Mutant::ExtendAnyValue
                 | Mutant::ExtendRecreates
                 | Mutant::ExtendAddsTtl
+                | Mutant::AdoptAnyValue
+                | Mutant::AdoptRecreates
         )
     )
 }

@@ -13,6 +13,8 @@ pub struct Action<I> {
     pub generation: u8,
     /// The commands to send.
     pub commands: Commands,
+    /// Whether the `SET`s are exchanges.
+    pub exchanges: bool,
     /// The report to the user.
     pub report: Option<Report<I>>,
     /// Whether the report is the result of a renewal.
@@ -33,6 +35,7 @@ impl<I> Action<I> {
         Action {
             generation,
             commands: Commands::default(),
+            exchanges: false,
             report: None,
             renewal_outcome: false,
             late_loss: false,

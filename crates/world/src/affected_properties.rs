@@ -177,6 +177,8 @@ const BY_CLIENTS: PropertySet = PropertySet::of(&[
     Property::RenewalsRetried,
     Property::StopEnds,
     Property::BoundedStop,
+    Property::AdoptedOnce,
+    Property::Succession,
 ]);
 /// The same for a reply after which the client neither sends nor reports anything.
 const BY_QUIET_REPLIES: PropertySet = PropertySet::of(&[
@@ -214,6 +216,8 @@ pub fn affected_properties<I: WorldTime, const N: usize, const C: usize>(
         Step::Start(_)
         | Step::Tick(_)
         | Step::Stop(_)
+        | Step::HandOver(_)
+        | Step::Adopt(_)
         | Step::Task(..)
         | Step::Resume(_)
         | Step::Reply { .. }
@@ -255,6 +259,7 @@ const COVERS_BY_KEYS: PropertySet = PropertySet::of(&[
     Property::Residue,
     Property::OwnKeysOnly,
     Property::TrueCause,
+    Property::Succession,
 ]);
 /// Covers that running an extend can reach: its reply is in transit.
 const COVERS_BY_EXTENDS: PropertySet = PropertySet::of(&[Property::NothingReportedAfter]);
@@ -285,6 +290,7 @@ const COVERS_BY_TIME: PropertySet = PropertySet::of(&[
     Property::Continuity,
     Property::NoZombie,
     Property::TrueCause,
+    Property::Succession,
     Property::BoundedRelease,
     Property::BoundedAcquire,
     Property::TrueReports,
@@ -317,6 +323,8 @@ pub fn affected_covers<I, const N: usize, const C: usize>(
         Step::Start(_)
         | Step::Tick(_)
         | Step::Stop(_)
+        | Step::HandOver(_)
+        | Step::Adopt(_)
         | Step::Task(..)
         | Step::Reply { .. }
         | Step::Reset { .. }

@@ -162,7 +162,8 @@ struct Progress {
 }
 
 fn follow_lease(config: &Config, steps: &Lines<'_>) -> (Progress, Result<(), Stop>) {
-    let scope = match scope_of(config) {
+    let adopts = steps.first().is_some_and(|(_, start)| start.transfers);
+    let scope = match scope_of(config, adopts) {
         Ok(scope) => scope,
         Err(error) => return (Progress::default(), Err(PathMismatchKind::Scope(error).into())),
     };
@@ -180,10 +181,10 @@ fn follow_lease(config: &Config, steps: &Lines<'_>) -> (Progress, Result<(), Sto
 }
 
 /// A scope with one client that may do anything, and all faults that affect it.
-fn scope_of(config: &Config) -> Result<Scope, ScopeError> {
+fn scope_of(config: &Config, adopts: bool) -> Result<Scope, ScopeError> {
     const ANY: u8 = u8::MAX;
     let settings = config.settings();
-    let role = Role { starts: 1, renewals: ANY, stops: true, ttl: None };
+    let role = Role { starts: 1, renewals: ANY, stops: true, ttl: None, hands_over: true, adopts };
     Scope::new(Settings {
         extend: settings.extend.name().to_owned(),
         transport: settings.transport.name().to_owned(),

@@ -35,6 +35,8 @@ pub enum Report<I> {
         /// Nodes that have not acknowledged the release.
         unsettled: NodeSet,
     },
+    /// The value of the lease is a ticket now.
+    HandedOver,
 }
 
 /// A command that a node has run in this step.
@@ -48,6 +50,8 @@ pub struct Executed {
     pub command: Command,
     /// The value of its lease.
     pub value: Value,
+    /// The value that it had to replace; none unless it is an exchange.
+    pub ticket: Value,
     /// The result.
     pub answer: Answer,
     /// Whether it is a stray: the client has given up the connection on which it was sent.
@@ -65,6 +69,8 @@ pub struct Effects<I> {
     pub executed: Option<Executed>,
     /// The reply that a client has received.
     pub heard: Option<(Command, Answer)>,
+    /// Whether the `SET`s that were sent, run or answered are exchanges.
+    pub exchanges: bool,
     /// The report to the user.
     pub report: Option<Report<I>>,
     /// Nodes whose value was changed by a command or by time, or that restart guards count again.
@@ -76,7 +82,15 @@ pub struct Effects<I> {
 impl<I> Default for Effects<I> {
     fn default() -> Self {
         let (sent, changed) = (Commands::default(), NodeSet::EMPTY);
-        Effects { sent, executed: None, heard: None, report: None, changed, broken_clause: None }
+        Effects {
+            sent,
+            executed: None,
+            heard: None,
+            exchanges: false,
+            report: None,
+            changed,
+            broken_clause: None,
+        }
     }
 }
 
@@ -112,6 +126,8 @@ pub enum Violation {
     Contract,
     /// A command created a key at a node that is [closed](crate::rivals).
     StoredWhileClosed,
+    /// A command that can create or delete the key ran after its lease was handed over.
+    AfterHandOver,
 }
 
 /// The violations in the last step only: states that differ in older violations are the same.

@@ -46,6 +46,8 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
             Step::Start(client)
             | Step::Tick(client)
             | Step::Stop(client)
+            | Step::HandOver(client)
+            | Step::Adopt(client)
             | Step::Task(client, _)
             | Step::Stall(client)
             | Step::Pause(client)
@@ -91,7 +93,7 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
         let Some(survivor) = self.recovery.survivor() else { return };
         self.message_steps(scope, steps);
         self.client_steps(scope, survivor, steps);
-        steps.retain(|step| !matches!(step, Step::Stop(_) | Step::Stall(_)));
+        steps.retain(|step| !matches!(step, Step::Stop(_) | Step::HandOver(_) | Step::Stall(_)));
         let down = (0..scope.config.nodes()).filter(|&node| self.nodes[usize::from(node)].down);
         steps.extend(down.map(Step::Restart));
     }
@@ -110,7 +112,14 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
         };
         let role = scope.role(c);
         if starts && client.may_start(self.faults.overlaps > 0) {
-            steps.push(Step::Start(c));
+            if !role.adopts || self.recovery.survivor().is_some() {
+                steps.push(Step::Start(c));
+            } else if !self.tickets.last.is_none() {
+                steps.push(Step::Adopt(c));
+            }
+        }
+        if role.hands_over && client.may_believe() {
+            steps.push(Step::HandOver(c));
         }
         if role.stops && client.may_stop(self.faults.cancels > 0) {
             steps.push(Step::Stop(c));

@@ -161,6 +161,11 @@ impl<I: Hash, const N: usize, const C: usize> Hash for World<I, N, C> {
             add(Packing::of(&(pipes, guards)));
             add(Packing::of(client));
         }
+        if !self.tickets.last.is_none() {
+            let mut tickets = PortableHasher::default();
+            self.tickets.hash(&mut tickets);
+            add(tickets.finish());
+        }
         state.write_u64(all);
     }
 }

@@ -62,7 +62,9 @@ impl<I: WorldTime> ClientProgram<I> for LeaseholdClient<I> {
 
     fn releasing(&self) -> bool {
         match self.lease.phase() {
-            Phase::Stopping | Phase::Draining | Phase::Releasing => true,
+            // A hand-over that fails is followed by a release with its own time limit.
+            Phase::Stopping => !self.lease.is_handing_over(),
+            Phase::Draining | Phase::Releasing => true,
             Phase::Idle | Phase::Acquiring | Phase::Held | Phase::Released | Phase::Lost => false,
         }
     }
@@ -88,7 +90,9 @@ impl<I: WorldTime> ClientProgram<I> for LeaseholdClient<I> {
     }
 
     fn may_stop(&self, may_cancel: bool) -> bool {
-        self.held() || may_cancel && self.lease.phase() == Phase::Acquiring
+        self.held()
+            || may_cancel
+                && (self.lease.phase() == Phase::Acquiring || self.lease.is_handing_over())
     }
 
     fn may_renew(&self, scope: &Scope, renewals_left: u8) -> bool {
@@ -110,6 +114,17 @@ impl<I: WorldTime> ClientProgram<I> for LeaseholdClient<I> {
 
     fn stop(&mut self, context: &Context<'_, I>) -> Action<I> {
         self.handle(context, Input::Stop, false)
+    }
+
+    fn adopt(&mut self, context: &Context<'_, I>) -> Action<I> {
+        self.previous = std::mem::take(&mut self.lease);
+        self.lease.adopt_on_start();
+        self.handle(context, Input::Start(Value::new(context.client, context.generation)), false)
+    }
+
+    fn hand_over(&mut self, context: &Context<'_, I>) -> Action<I> {
+        self.lease.hand_over_on_stop();
+        self.stop(context)
     }
 
     fn tick(&mut self, context: &Context<'_, I>) -> Action<I> {
@@ -227,6 +242,7 @@ impl<I: WorldTime> LeaseholdClient<I> {
         // The library reports the release as soon as a quorum is cleaned up.
         let becomes_free = is_releasing(lease) && lease.is_free(config) && !before.is_free(config);
         let uncleared = match output.event {
+            _ if lease.is_handed_over() => None,
             Some(Event::Released { unsettled }) => Some(unsettled),
             _ => becomes_free.then(|| lease.unsettled()),
         };
@@ -237,7 +253,8 @@ impl<I: WorldTime> LeaseholdClient<I> {
         Action {
             generation,
             commands: output.commands,
-            report: output.event.map(report),
+            exchanges: lease.is_adopting(),
+            report: output.event.map(|event| report(event, lease)),
             renewal_outcome: matches!(
                 output.event,
                 Some(Event::Extended { .. } | Event::RenewalFailed(_))
@@ -255,14 +272,15 @@ pub(crate) fn is_releasing<I>(lease: &Lease<I, Value>) -> bool {
     lease.phase().sends_releases() && !lease.phase().is_over()
 }
 
-/// Converts an event of the state machine to a report.
-pub(crate) fn report<I>(event: Event<I>) -> Report<I> {
+/// Converts an event of `lease` to a report.
+pub(crate) fn report<I: WorldTime>(event: Event<I>, lease: &Lease<I, Value>) -> Report<I> {
     match event {
         Event::Acquired { valid_until, .. } => Report::Acquired { valid_until },
         Event::Denied(round) => Report::Denied { taken: !round.tally.foreign.is_empty() },
         Event::Extended { valid_until, .. } => Report::Extended { valid_until },
         Event::RenewalFailed(_) => Report::RenewalFailed,
         Event::Lost { cause, .. } => Report::Lost(cause),
+        Event::Released { .. } if lease.is_handed_over() => Report::HandedOver,
         Event::Released { unsettled } => Report::Released { unsettled },
     }
 }
@@ -278,6 +296,7 @@ pub fn reports_taken<I>(report: &Report<I>) -> bool {
         | Report::Extended { .. }
         | Report::RenewalFailed
         | Report::Lost(LossCause::Expired | LossCause::HeldTooLong | LossCause::Gone)
-        | Report::Released { .. } => false,
+        | Report::Released { .. }
+        | Report::HandedOver => false,
     }
 }

@@ -39,6 +39,7 @@ pub mod rivals;
 pub mod scope;
 pub mod step;
 pub mod task_client;
+pub mod tickets;
 pub mod time;
 pub mod trace;
 pub mod world;

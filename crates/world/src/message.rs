@@ -66,7 +66,10 @@ impl std::fmt::Debug for Value {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Message(u16);
 
-const COMMANDS: [Command; 4] = [Command::Set, Command::Extend, Command::Release, Command::Kill];
+/// The last one is an exchange, which is a `SET` to its lease.
+const COMMANDS: [Command; 5] =
+    [Command::Set, Command::Extend, Command::Release, Command::Kill, Command::Set];
+const EXCHANGE: u16 = 5;
 const ANSWERS: [Answer; 7] = [
     Answer::Done,
     Answer::Missing,
@@ -86,6 +89,17 @@ impl Message {
     #[inline]
     pub fn new(command: Command, generation: u8) -> Message {
         Message((command as u16 + 1) | u16::from(generation) << 8)
+    }
+
+    /// The `SET` of a lease that adopts a [ticket](crate::tickets), just sent on the current connection.
+    pub fn exchange(generation: u8) -> Message {
+        Message(EXCHANGE | u16::from(generation) << 8)
+    }
+
+    /// Whether it is an [`exchange`](Self::exchange), or the reply to one.
+    #[inline]
+    pub fn is_exchange(self) -> bool {
+        self.0 & 7 == EXCHANGE
     }
 
     /// The command.
@@ -332,7 +346,7 @@ impl Pipe {
         } else {
             self.messages[index] = message.0 | OLDEST << 6;
         }
-        let again = Message::new(message.command(), message.generation());
+        let again = Message(message.0 & !ANSWER);
         let _ = self.push(again);
     }
 

@@ -65,6 +65,8 @@ impl<T: Copy + Default, const N: usize, const C: usize> MessageTags<T, N, C> {
             Step::Start(_)
             | Step::Tick(_)
             | Step::Stop(_)
+            | Step::HandOver(_)
+            | Step::Adopt(_)
             | Step::Task(..)
             | Step::Stall(_)
             | Step::Pause(_)

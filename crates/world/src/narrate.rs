@@ -15,18 +15,23 @@ pub fn narrate<I: WorldTime, const N: usize, const C: usize>(
 ) -> String {
     let mut parts = vec![step_text(step, effects)];
     if let Some(executed) = &effects.executed {
-        parts.push(execution(executed));
+        parts.push(execution(executed, effects));
     }
     if let (Step::Reply { client, node, .. }, Some((command, answer))) = (step, effects.heard) {
-        let result = if answer == Answer::Done { "OK" } else { result_text(command, answer) };
-        parts.push(format!("c{client} receives n{node}'s reply to {}: {result}", verb(command)));
+        let result = if answer == Answer::Done {
+            "OK"
+        } else {
+            result_text(command, answer, effects.exchanges)
+        };
+        let verb = effects.verb(command);
+        parts.push(format!("c{client} receives n{node}'s reply to {verb}: {result}"));
     }
     if let Some(report) = &effects.report {
         parts.push(report_text(report));
     }
     for (command, nodes) in effects.sent.in_order() {
         if !nodes.is_empty() {
-            parts.push(format!("sends {} to {}", verb(command), names(nodes)));
+            parts.push(format!("sends {} to {}", effects.verb(command), names(nodes)));
         }
     }
     if let Some(clause) = effects.broken_clause {
@@ -45,6 +50,10 @@ fn step_text<I: WorldTime, const N: usize, const C: usize>(
         Step::Tick(c) if effects.sent.extend.is_empty() => format!("c{c}'s timer fires"),
         Step::Tick(c) => format!("c{c} renews the lease"),
         Step::Stop(c) => format!("c{c} stops: it no longer believes that it holds the lock"),
+        Step::HandOver(c) => {
+            format!("c{c} hands over: it no longer believes that it holds the lock")
+        }
+        Step::Adopt(c) => format!("c{c} tries to adopt the lock"),
         Step::Task(c, task) => match task {
             TaskMove::Timeout => format!("c{c}'s round times out"),
             TaskMove::Unlock => format!("c{c} unlocks"),
@@ -115,22 +124,26 @@ fn time_text<I: WorldTime>(nodes: &[I], clients: &[I]) -> String {
     text
 }
 
-fn execution(executed: &Executed) -> String {
+fn execution<I>(executed: &Executed, effects: &Effects<I>) -> String {
     let Executed { node, command, value, answer, stray, .. } = *executed;
     let connection = if stray { " from an abandoned connection" } else { "" };
-    let result = result_text(command, answer);
+    let result = result_text(command, answer, effects.exchanges);
     let server = if executed.at_old_primary { "the old primary of " } else { "" };
-    format!("{server}n{node} runs {} of {value:?}{connection}: {result}", verb(command))
+    format!("{server}n{node} runs {} of {value:?}{connection}: {result}", effects.verb(command))
 }
 
 /// The result of a command that a node has run.
-fn result_text(command: Command, answer: Answer) -> &'static str {
+fn result_text(command: Command, answer: Answer, is_exchange: bool) -> &'static str {
     match (command, answer) {
+        (Command::Set, Answer::Done) if is_exchange => "key holds the new value",
+        (Command::Set, Answer::Foreign) if is_exchange => "key holds another value",
         (Command::Set, Answer::Done) => "key set",
         (Command::Set, Answer::Foreign) => "key already exists",
         (Command::Extend, Answer::Done) => "key has the full TTL",
         (Command::Release, Answer::Done) => "key deleted",
-        (Command::Extend | Command::Release, Answer::Missing) => "key does not exist",
+        (Command::Set | Command::Extend | Command::Release, Answer::Missing) => {
+            "key does not exist"
+        }
         (Command::Extend | Command::Release, Answer::Foreign) => "key holds another value",
         (Command::Set, Answer::Unconfirmed) => "key set, not yet confirmed by enough replicas",
         (Command::Kill, Answer::Done) => "commands of failed connections will not run any more",
@@ -150,6 +163,7 @@ fn report_text<I: WorldTime>(report: &Report<I>) -> String {
         Report::Extended { valid_until } => {
             format!("EXTENDED, valid until {} on its clock", valid_until.offset())
         }
+        Report::HandedOver => "HANDED OVER".to_owned(),
         Report::RenewalFailed => "renewal failed".to_owned(),
         Report::AlreadyTaken => "ERROR \"lock already taken\"".to_owned(),
         Report::Lost(LossCause::Expired) => "LOST: expired".to_owned(),
@@ -170,6 +184,13 @@ pub fn verb(command: Command) -> &'static str {
         Command::Extend => "extend",
         Command::Release => "release",
         Command::Kill => "KILL",
+    }
+}
+
+impl<I> Effects<I> {
+    /// The [`verb`] for a command of this step.
+    pub fn verb(&self, command: Command) -> &'static str {
+        if self.exchanges && command == Command::Set { "exchange" } else { verb(command) }
     }
 }
 

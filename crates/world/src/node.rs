@@ -69,6 +69,25 @@ impl<I: WorldTime> Node<I> {
         }
     }
 
+    /// Replaces `ticket` by `value`, with the script of `mutant` if there is one.
+    pub fn exchange(
+        &mut self,
+        ticket: Value,
+        value: Value,
+        config: &Config,
+        mutant: Option<Mutant>,
+    ) -> Answer {
+        self.expire();
+        if self.key.is_none() && mutant != Some(Mutant::AdoptRecreates) {
+            Answer::Missing
+        } else if self.key.is_none() || self.key == ticket || mutant == Some(Mutant::AdoptAnyValue)
+        {
+            self.store(value, config.ttl())
+        } else {
+            Answer::Foreign
+        }
+    }
+
     fn store(&mut self, value: Value, ttl: Span) -> Answer {
         self.key = value;
         self.gone_at = self.now.key_gone_at(ttl);

@@ -25,6 +25,12 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
         if compares && changed_others && !before.is_none() {
             self.violations.insert(Violation::ForeignKeyTouched);
         }
+        let creates = stores && before != value;
+        if value == self.tickets.last
+            && (creates || command == Command::Set || command == Command::Release)
+        {
+            self.violations.insert(Violation::AfterHandOver);
+        }
         let client = &mut self.clients[usize::from(c)];
         let present = value.generation() == client.generation;
         let Some(released) = client.released_at(value.generation()) else { return };

@@ -153,6 +153,16 @@ pub trait ClientProgram<I: WorldTime>: Copy {
     /// Stops the current lease.
     fn stop(&mut self, context: &Context<'_, I>) -> Action<I>;
 
+    /// Starts a lease with a ticket. A valid scope allows it only for programs that can.
+    fn adopt(&mut self, context: &Context<'_, I>) -> Action<I> {
+        Action::nothing(context.generation)
+    }
+
+    /// Hands the lease over. A valid scope allows it only for programs that can.
+    fn hand_over(&mut self, context: &Context<'_, I>) -> Action<I> {
+        Action::nothing(context.generation)
+    }
+
     /// Handles a deadline.
     fn tick(&mut self, context: &Context<'_, I>) -> Action<I> {
         Action::nothing(context.generation)

@@ -205,6 +205,27 @@ enum_table! {
         verdict: "a key was created at a restarted node while a lease that it forgot could be valid",
         situation: "a client that can still send a SET is connected to a closed node",
     };
+    /// After a hand-over, no command of the giver creates or deletes a key. Assumes that a command runs
+    /// at most once.
+    QuietHandOver "quiet hand-over", Texts {
+        // What `named` makes of the name.
+        alias: "quiet hand over",
+        verdict: "a SET or release ran after its lease was handed over",
+        situation: "a hand-over waits for a command",
+    };
+    /// At most one lease acquires the lock with a ticket. Assumes that no failover undoes an exchange.
+    AdoptedOnce "adopted once", Texts {
+        alias: "adopted twice",
+        verdict: "two leases acquired the lock with the same ticket",
+        situation: "a ticket is adopted",
+    };
+    /// A ticket is adopted only if nobody has acquired the lock since the hand-over. Same assumptions as
+    /// [`WindowExclusion`](Self::WindowExclusion).
+    Succession "succession", Texts {
+        alias: "holder before the adopter",
+        verdict: "another client held the lock between the giver and the adopter",
+        situation: "an exchange is in transit to a node that no longer stores the ticket",
+    };
 }
 
 impl Property {
@@ -238,6 +259,8 @@ impl Property {
                 | Property::NoZombie
                 | Property::NoRevival
                 | Property::StopEnds
+                | Property::AdoptedOnce
+                | Property::Succession
         )
     }
 
@@ -256,6 +279,10 @@ impl Property {
             Property::OwnKeysOnly => scope.is_contended(),
             Property::Continuity => scope.is_contended() && scope.renews(),
             Property::Claimed => scope.settings().rivals,
+            Property::QuietHandOver => scope.hands_over(),
+            Property::AdoptedOnce | Property::Succession => {
+                scope.settings().roles.iter().any(|role| role.adopts)
+            }
             Property::ClosedStaysEmpty => {
                 let Faults { crashes_keeping, crashes_losing, .. } = scope.settings().faults;
                 scope.settings().rivals
@@ -321,6 +348,9 @@ impl Property {
                     || world.claims(0) >= majority(scope.config.nodes())
             }
             Property::ClosedStaysEmpty => !world.violations.contains(Violation::StoredWhileClosed),
+            Property::QuietHandOver => !world.violations.contains(Violation::AfterHandOver),
+            Property::AdoptedOnce => world.tickets.adoptions <= 1,
+            Property::Succession => world.tickets.adoptions == 0 || !world.tickets.has_interloper,
             Property::NoRenewalAfterStop => !world.violations.contains(Violation::RenewalAfterStop),
             Property::OrderAtNode => !world.violations.contains(Violation::ExtendAfterRelease),
             Property::NothingReportedAfter => {
@@ -400,6 +430,7 @@ fn no_leftover<I: WorldTime, const N: usize, const C: usize>(
 ) -> bool {
     among.into_iter().map(|n| &world.nodes[usize::from(n)]).all(|node| {
         node.key.is_none()
+            || world.tickets.may_include(node.key)
             || !world.clients[usize::from(node.key.client())].settled(node.key.generation())
     })
 }

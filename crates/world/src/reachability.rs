@@ -153,6 +153,14 @@ impl<I: WorldTime, const N: usize, const C: usize> ClientView<'_, I, N, C> {
                 client.task_client().is_some_and(|tasks| tasks.waits_for_renewer(scope))
             }
             Property::BoundedStop => client.renewing() && self.shows(Property::StopEnds, scope),
+            Property::QuietHandOver => self.lease().is_some_and(Lease::is_handing_over),
+            Property::AdoptedOnce => self.world.tickets.adoptions > 0,
+            Property::Succession => {
+                let ticket = self.world.tickets.used_by(client.value(self.c));
+                let lacks_ticket = |n: u8| self.world.nodes[usize::from(n)].key != ticket;
+                self.lease().is_some_and(Lease::is_adopting)
+                    && self.messages().sets.into_iter().any(lacks_ticket)
+            }
             Property::RoomForMessages | Property::NoRevival | Property::Contract => false,
         }
     }

@@ -26,6 +26,12 @@ pub struct Role {
     /// Its TTL, if it differs from that of the scope.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ttl: Option<Span>,
+    /// Whether it may hand a lease over (`joined` only).
+    #[serde(skip_serializing_if = "is_zero")]
+    pub hands_over: bool,
+    /// Whether its leases start with the last [ticket](crate::tickets), instead of an acquisition.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub adopts: bool,
 }
 
 /// How often each fault can occur; 255 for no limit. Delayed and lost messages are always possible
@@ -70,7 +76,7 @@ pub struct Faults {
     /// Commands that a server refuses with an error.
     #[serde(alias = "refusal", skip_serializing_if = "is_zero")]
     pub refusals: u8,
-    /// Acquisitions that the user cancels.
+    /// Acquisitions and hand-overs that the user cancels.
     #[serde(alias = "cancel", skip_serializing_if = "is_zero")]
     pub cancels: u8,
     /// Leases that start while the renewer of the previous lease is still running. Both use the
@@ -323,6 +329,12 @@ pub enum ScopeError {
          search of its own, and those faults with real clients"
     )]
     Rivals,
+    /// Nothing could be handed over or adopted.
+    #[error(
+        "hands_over and adopts need the lifecycle \"joined\" and no rivals, and adopts needs a \
+         role with hands_over"
+    )]
+    HandOver,
 }
 
 /// Valid constants. Every step of the model depends on them.
@@ -382,6 +394,12 @@ impl Scope {
             && (settings.roles.len() > 1 || settings.replicas | failovers | heals > 0)
         {
             return Err(ScopeError::Rivals);
+        }
+        let hands_over = settings.roles.iter().any(|role| role.hands_over);
+        if hands_over && (lifecycle != Lifecycle::Joined || settings.rivals)
+            || !hands_over && settings.roles.iter().any(|role| role.adopts)
+        {
+            return Err(ScopeError::HandOver);
         }
         let protocol = leasehold_protocol::Settings {
             nodes: settings.nodes,
@@ -497,16 +515,22 @@ impl Scope {
         self.settings.roles.iter().any(|role| role.stops)
     }
 
+    /// Whether any client may hand a lease over.
+    pub fn hands_over(&self) -> bool {
+        self.settings.roles.iter().any(|role| role.hands_over)
+    }
+
     /// Whether a `CLIENT KILL` can be refused, so that commands on a failed connection may run at any
     /// time.
     pub fn may_refuse_kills(&self) -> bool {
         self.settings.faults.refusals > 0 && self.settings.faults.resets > 0
     }
 
-    /// Whether all clients have the same role, so that they are interchangeable.
+    /// Whether all clients have the same role, so that they are interchangeable. Tickets are not
+    /// renamed with their clients.
     #[inline]
     pub fn clients_alike(&self) -> bool {
-        self.settings.roles.windows(2).all(|pair| pair[0] == pair[1])
+        self.settings.roles.windows(2).all(|pair| pair[0] == pair[1] && !pair[0].hands_over)
     }
 
     /// Passes an input to a lease of `client`, with the mutant if there is one.

@@ -9,6 +9,7 @@
 //! take c0, drop c0  ... takes or drops the mutex     enter c0         ... takes the mutex
 //! cancel c0         ... sets the cancel flag         leave c0         ... drops it
 //! join c0           ... has waited for the renewer   abort c0         c0 stops after a failure
+//! handover c0       c0 hands its lease over          adopt c1         c1 starts with the ticket
 //! run c0 n1 #0      n1 runs message 0 from c0        reply c0 n1 #0   c0 receives its reply
 //! reset c0 n1       the connection fails             connect c0 n1    c0 reconnects to n1
 //! crash n1 keep     n1 crashes (keep or lose data)   restart n1       n1 restarts
@@ -140,6 +141,10 @@ pub enum Step<I, const N: usize, const C: usize> {
     },
     /// A rival loads the scripts that a server has lost.
     LoadScripts(u8),
+    /// The user of a client hands the lease over.
+    HandOver(u8),
+    /// A client starts to adopt the last [ticket](crate::tickets).
+    Adopt(u8),
 }
 
 impl<I, const N: usize, const C: usize> Step<I, N, C> {
@@ -149,6 +154,8 @@ impl<I, const N: usize, const C: usize> Step<I, N, C> {
             Step::Start(client)
             | Step::Tick(client)
             | Step::Stop(client)
+            | Step::HandOver(client)
+            | Step::Adopt(client)
             | Step::Task(client, _)
             | Step::Stall(client)
             | Step::Pause(client)

@@ -13,6 +13,7 @@ use crate::properties::majority;
 use crate::recovery::Recovery;
 use crate::scope::{Faults, Scope};
 use crate::step::Step;
+use crate::tickets::Tickets;
 use crate::time::WorldTime;
 
 /// The complete state of the model. `I` is the type of clocks. There is room for `N` nodes and `C`
@@ -32,6 +33,8 @@ pub struct World<I, const N: usize, const C: usize> {
     pub faults: Faults,
     /// Whether all faults have ended, and which client keeps running.
     pub recovery: Recovery<I>,
+    /// The leases that were handed over.
+    pub tickets: Tickets<C>,
     /// The violations in the last step.
     pub violations: Violations,
 }
@@ -47,6 +50,7 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
             guarded_until: [[I::default(); N]; C],
             faults: scope.settings().faults,
             recovery: Recovery::default(),
+            tickets: Tickets::default(),
             violations: Violations::default(),
         }
     }
@@ -57,7 +61,14 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
         let mut effects = Effects::default();
         let may_change_clients = !matches!(step, Step::Run { .. } | Step::MeetRival { .. });
         match step {
-            Step::Start(c) => self.start(scope, c, &mut effects),
+            Step::Start(c) => self.start(scope, c, false, &mut effects),
+            Step::Adopt(c) => self.start(scope, c, true, &mut effects),
+            Step::HandOver(c) => self.act(
+                scope,
+                c,
+                &mut effects,
+                |program, context| with_program!(program, it => it.hand_over(context)),
+            ),
             Step::Tick(c) => self.act(
                 scope,
                 c,
@@ -179,13 +190,14 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
         self.apply_action(scope, c, action, effects);
     }
 
-    fn start(&mut self, scope: &Scope, c: u8, effects: &mut Effects<I>) {
+    fn start(&mut self, scope: &Scope, c: u8, adopts: bool, effects: &mut Effects<I>) {
         self.recovery.tried = self.recovery.survivor().is_some();
         let client = &mut self.clients[usize::from(c)];
         if self.recovery.survivor().is_none() {
             client.starts_left = spend(client.starts_left);
         }
         client.generation = client.generation.saturating_add(1);
+        self.tickets.start(client.value(c), adopts);
         if let Some(released) = client.released_at(client.generation) {
             *released = NodeSet::EMPTY;
         }
@@ -202,7 +214,7 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
             scope,
             c,
             effects,
-            |program, context| with_program!(program, it => it.start(context)),
+            |program, context| with_program!(program, it => if adopts { it.adopt(context) } else { it.start(context) }),
         );
     }
 
@@ -260,11 +272,18 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
                 }
             }
             effects.report = Some(report);
+            self.observe_tickets(c, &action);
         }
         for (command, nodes) in action.commands.in_order() {
             for node in nodes {
                 let pipe = &mut self.pipes[usize::from(c)][usize::from(node)];
-                if !pipe.push(Message::new(command, action.generation)) {
+                let message = if action.exchanges && command == Command::Set {
+                    effects.exchanges = true;
+                    Message::exchange(action.generation)
+                } else {
+                    Message::new(command, action.generation)
+                };
+                if !pipe.push(message) {
                     self.violations.insert(Violation::PipeFull);
                 }
             }
@@ -304,7 +323,13 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
         let value = Value::new(c, message.generation());
         let node = &mut self.nodes[usize::from(n)];
         let (before, gone_at) = (node.key, node.gone_at);
-        let mut answer = node.run(command, value, scope.config_of(c), scope.mutant);
+        let ticket = self.tickets.replaced_by(c, message);
+        let mut answer = if message.is_exchange() {
+            effects.exchanges = true;
+            node.exchange(ticket, value, scope.config_of(c), scope.mutant)
+        } else {
+            node.run(command, value, scope.config_of(c), scope.mutant)
+        };
         if scope.settings().confirmations > 0 {
             answer = node.confirm(scope, command, answer);
         }
@@ -326,8 +351,16 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
         pipe.answer(at, answer);
         let stray = message.age() > 0;
         let at_old_primary = pipe.link == Link::OldPrimary;
-        effects.executed =
-            Some(Executed { client: c, node: n, command, value, answer, stray, at_old_primary });
+        effects.executed = Some(Executed {
+            client: c,
+            node: n,
+            command,
+            value,
+            ticket,
+            answer,
+            stray,
+            at_old_primary,
+        });
         self.check_execution(scope, c, n, command, value, (before, changed && before != value));
     }
 
@@ -345,6 +378,7 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
         let Some(answer) = message.answer() else { return };
         pipe.remove(usize::from(index));
         effects.heard = Some((message.command(), answer));
+        effects.exchanges = message.is_exchange();
         let client = &mut self.clients[usize::from(c)];
         if answer == Answer::Refused {
             // A client that is told that the script is missing loads it again before it sends

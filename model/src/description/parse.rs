@@ -205,7 +205,7 @@ fn lifecycle(table: &Field<'_>) -> Result<Tasks> {
 
 fn renewal(file: &Field<'_>, settings: &mut Settings) -> Result<()> {
     let field = file.get("renew_every");
-    let mut role = Role { starts: 1, renewals: u8::MAX, stops: true, ttl: None };
+    let mut role = Role { starts: 1, renewals: u8::MAX, stops: true, ..Role::default() };
     if field.as_str() != Some("never") {
         settings.renew_every = field.duration()?.unwrap_or(settings.renew_every);
         if settings.max_hold.is_some_and(|longest| longest <= settings.renew_every) {

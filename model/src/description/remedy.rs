@@ -80,7 +80,9 @@ pub fn remedy(property: Property, scope: &Scope, trace: Option<&Trace>) -> &'sta
         Property::WindowExclusion
         | Property::ValidityBacked
         | Property::Claimed
-        | Property::ClosedStaysEmpty => {
+        | Property::ClosedStaysEmpty
+        | Property::AdoptedOnce
+        | Property::Succession => {
             "see in the trace why the key ended early; clocks that slip need a larger drift allowance"
         }
         Property::RenewalsRetried if scope.is_custom() => {
@@ -95,6 +97,7 @@ pub fn remedy(property: Property, scope: &Scope, trace: Option<&Trace>) -> &'sta
         | Property::BoundedAcquire
         | Property::ReleasesSent
         | Property::TrueReports
+        | Property::QuietHandOver
         | Property::Contract => {
             "unless your settings plant this defect, report it to Leasehold with the trace"
         }

@@ -1,12 +1,12 @@
-//! The scope `ci`: larger constants for the cases of `quick`, the other faults, and every pair of faults.
-//! Some cases leave out the protection against a fault, to show that it is needed.
+//! The scope `ci`: larger constants for the cases of `quick`, the other faults, hand-overs, and every pair
+//! of faults. Some cases leave out the protection against a fault, to show that it is needed.
 
 use leasehold_protocol::{Extend, Transport};
 use leasehold_world::{Faults, Role, Settings};
 
 use super::{
     ANY_NUMBER, Case, Group, case, contended, contender, default_settings, every_lifecycle,
-    fencing_case, holder, is_joined, pairs, quick, with_rivals,
+    fencing_case, hand_over, holder, is_joined, pairs, quick, with_rivals,
 };
 
 pub(super) fn cases() -> Vec<Case> {
@@ -16,6 +16,7 @@ pub(super) fn cases() -> Vec<Case> {
             .concat(),
     );
     cases.push(fencing_case("three nodes", 0, false));
+    cases.extend(hand_over::cases());
     cases.extend(pairs::pairs());
     cases
 }

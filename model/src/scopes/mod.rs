@@ -13,6 +13,7 @@ use leasehold_protocol::{Extend, Mutant, Span, Transport};
 use leasehold_world::{Lifecycle, Role, Scope, ScopeError, Settings};
 
 mod ci;
+mod hand_over;
 pub mod mutants;
 mod nightly;
 mod pairs;
@@ -86,6 +87,8 @@ pub enum Group {
     Failover,
     /// Fencing tokens.
     Fencing,
+    /// Leases that are handed over and adopted.
+    HandOver,
     /// Two faults in one search.
     Pairs,
     /// Six faults in one search.
@@ -98,7 +101,7 @@ pub enum Group {
 
 impl Group {
     /// All groups, in the order of the tables.
-    pub const ALL: [Group; 16] = [
+    pub const ALL: [Group; 17] = [
         Group::Hazards,
         Group::Exclusion,
         Group::Faults,
@@ -112,6 +115,7 @@ impl Group {
         Group::Renewal,
         Group::Failover,
         Group::Fencing,
+        Group::HandOver,
         Group::Pairs,
         Group::Combined,
         Group::Sizes,
@@ -133,6 +137,7 @@ impl Group {
             Group::Renewal => "renewal",
             Group::Failover => "failover",
             Group::Fencing => "fencing",
+            Group::HandOver => "handover",
             Group::Pairs => "pairs",
             Group::Combined => "combined",
             Group::Sizes => "sizes",
@@ -160,6 +165,7 @@ impl Group {
             Group::Renewal => "Renewals start at any moment while the lease is held",
             Group::Failover => "A replica takes over, and clients wait for it",
             Group::Fencing => "A later holder gets a greater fencing token",
+            Group::HandOver => "A lease is handed over, and its ticket is used at any time",
             Group::Pairs => "Every pair of faults, with any number of clients",
             Group::Combined => "Six faults at once, with any number of clients",
             Group::Sizes => "More nodes and more clients",
@@ -285,7 +291,10 @@ impl Case {
     /// Whether `cli/expected.json` lists the case. In the others every property must hold, and only the
     /// reports have their numbers of states.
     pub fn has_expectation(&self) -> bool {
-        !matches!(self.group, Group::Pairs | Group::Combined | Group::Sizes | Group::File)
+        !matches!(
+            self.group,
+            Group::HandOver | Group::Pairs | Group::Combined | Group::Sizes | Group::File
+        )
     }
 
     /// Whether the case checks the library's own protocol within its assumptions, so that every

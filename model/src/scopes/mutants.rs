@@ -4,7 +4,7 @@
 use leasehold_protocol::{Extend, Mutant, Transport};
 use leasehold_world::{Faults, Property, Role, Settings};
 
-use super::{contended, contender, default_settings, holder};
+use super::{contended, contender, default_settings, hand_over, holder};
 
 /// A mutant, and the scope in which it must be found.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -135,6 +135,18 @@ fn scope(mutant: Mutant) -> MutantScope {
         }
         Mutant::ExtendAddsTtl => (Property::Residue, "one client", default_settings()),
         Mutant::ReleaseWithoutLimit => (Property::BoundedRelease, "one client", default_settings()),
+        Mutant::HandOverUndrained | Mutant::ReleaseAfterHandOver => {
+            (Property::QuietHandOver, "a hand-over", hand_over::plain())
+        }
+        Mutant::BelievesAfterHandOver => {
+            (Property::WindowExclusion, "a hand-over", hand_over::plain())
+        }
+        Mutant::AdoptOnTrust | Mutant::AdoptAnyValue => {
+            (Property::WindowExclusion, "a hand-over, a competitor", hand_over::with_competitor())
+        }
+        Mutant::AdoptRecreates => {
+            (Property::Succession, "a hand-over, a competitor", hand_over::with_competitor())
+        }
     };
     MutantScope { mutant, property, settings, place }
 }

@@ -276,7 +276,7 @@ fn held_after_expiry<const N: usize, const C: usize>(world: &TickWorld<N, C>) ->
 /// The library's protocol on `nodes` nodes, with clients that acquire once and hold until the lease
 /// expires.
 fn base_settings(nodes: u8, ttl: Span, ttls: &[Option<Span>]) -> Settings {
-    let role = |&ttl: &Option<Span>| Role { starts: 1, renewals: 0, stops: false, ttl };
+    let role = |&ttl: &Option<Span>| Role { starts: 1, ttl, ..Role::default() };
     Settings { nodes, ttl, roles: ttls.iter().map(role).collect(), ..Settings::default() }
 }
 

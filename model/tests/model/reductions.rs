@@ -197,6 +197,18 @@ fn the_start_time_does_not_split_states() {
     }
 }
 
+#[test]
+fn reductions_keep_the_verdicts_of_a_hand_over() {
+    let giver = Role { starts: 2, renewals: 1, hands_over: true, ..Role::default() };
+    let adopter = Role { starts: 1, stops: true, adopts: true, ..Role::default() };
+    let small = small(Lifecycle::Joined, Extend::Touch, Transport::Fifo);
+    for mutant in [None, Some(Mutant::AdoptRecreates), Some(Mutant::ReleaseAfterHandOver)] {
+        let mutant = mutant.map(|mutant| mutant.name().to_owned());
+        let roles = vec![giver, adopter];
+        compare::<1, 2>(&Settings { nodes: 1, roles, mutant, ..small.clone() });
+    }
+}
+
 /// The next lease may start while the renewal task of the previous one is still running.
 #[test]
 fn reductions_keep_the_verdicts_of_overlapping_leases() {
@@ -256,6 +268,8 @@ fn swapped<I: Copy>(step: Step<I, 2, 2>) -> Step<I, 2, 2> {
         Step::Start(c) => Step::Start(other(c)),
         Step::Tick(c) => Step::Tick(other(c)),
         Step::Stop(c) => Step::Stop(other(c)),
+        Step::HandOver(c) => Step::HandOver(other(c)),
+        Step::Adopt(c) => Step::Adopt(other(c)),
         Step::Task(c, task) => Step::Task(other(c), task),
         Step::Stall(c) => Step::Stall(other(c)),
         Step::Pause(c) => Step::Pause(other(c)),

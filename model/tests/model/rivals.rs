@@ -177,6 +177,7 @@ fn project<const N: usize, const C: usize>(world: &TickWorld<N, C>, c: usize) ->
     }
     world.clients[0].ghost.other_believed = false;
     World {
+        tickets: Default::default(),
         nodes: world.nodes,
         pipes: [world.pipes[0]],
         clients: [world.clients[0]],

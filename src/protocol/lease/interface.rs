@@ -95,7 +95,8 @@ pub enum Event<I> {
         /// The renewal that was in progress, if any.
         round: Round<I>,
     },
-    /// The release has completed or timed out.
+    /// The release has completed or timed out, or the lease was
+    /// [handed over](super::Lease::is_handed_over).
     Released {
         /// Nodes that are not cleaned up yet. The lease goes on trying.
         unsettled: NodeSet,

@@ -21,6 +21,8 @@
 //! When a connection fails, the server may still execute what it has received. The next connection
 //! therefore sends `CLIENT KILL` for the failed one first: after the reply, nothing sent on it can
 //! run.
+//!
+//! A lease can also be [handed over](hand_over) instead of released.
 
 use super::answer::{Answer, Command};
 use super::config::{Config, Extend, Transport};
@@ -29,10 +31,12 @@ use super::node_set::NodeSet;
 use super::round::{Round, Verdict};
 use super::validity;
 
+pub mod hand_over;
 mod interface;
 mod mutants;
 mod symmetry;
 
+use hand_over::Transfer;
 pub use interface::{Commands, Event, Input, LossCause, Moment, Output, Phase};
 pub use mutants::{Mutant, UnknownMutant};
 
@@ -40,6 +44,7 @@ pub use mutants::{Mutant, UnknownMutant};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Lease<I, V> {
     phase: Phase,
+    transfer: Transfer,
     token: V,
     /// When the lease ends. Set only in [`Phase::Held`].
     valid_until: I,
@@ -138,7 +143,7 @@ impl<I: Instant, V: Copy> Lease<I, V> {
     /// lock. Who waits for the release need not wait for the other nodes.
     pub fn is_free(&self, config: &Config) -> bool {
         let settled = NodeSet::all(config.nodes()).without(self.unsettled());
-        self.phase.sends_releases() && settled.len() >= config.quorum()
+        self.phase.sends_releases() && settled.len() >= config.quorum() && !self.is_handed_over()
     }
 
     /// Whether a renewal may start: the lease is held and no renewal is in progress.
@@ -277,6 +282,7 @@ impl<I: Instant, V: Copy> Lease<I, V> {
             self.hold_until = settings.max_hold.map(|longest| now.plus(longest));
             self.valid_until = self.hold_until.map_or(until, |end| end.min(until));
             self.phase = Phase::Held;
+            self.transfer = Transfer::None;
             self.close_round();
             step.output.event = Some(Event::Acquired { began, valid_until: self.valid_until });
             return;
@@ -323,23 +329,24 @@ impl<I: Instant, V: Copy> Lease<I, V> {
         self.close_round();
         self.valid_until = I::default();
         self.hold_until = None;
+        if self.is_handing_over() {
+            self.transfer = Transfer::None;
+        }
     }
 
     // ---- stop and release ----------------------------------------------------------------------
 
     fn stop(&mut self, step: &mut Step<'_, I>) {
         match self.phase {
-            Phase::Held => {
+            Phase::Held if self.is_handing_over() => self.begin_hand_over(step),
+            Phase::Stopping if !self.is_handing_over() => {}
+            Phase::Held | Phase::Stopping => {
                 self.end(Phase::Stopping);
                 self.timeout_at = step.moment.now;
             }
             Phase::Acquiring => self.begin_release(step),
             Phase::Idle => self.phase = Phase::Released,
-            Phase::Stopping
-            | Phase::Draining
-            | Phase::Releasing
-            | Phase::Released
-            | Phase::Lost => {}
+            Phase::Draining | Phase::Releasing | Phase::Released | Phase::Lost => {}
         }
     }
 
@@ -379,11 +386,13 @@ impl<I: Instant, V: Copy> Lease<I, V> {
         step.output.event = Some(Event::Released { unsettled: self.unsettled() });
     }
 
-    /// Continues the release after a node was removed from `pending`.
+    /// Continues the release or hand-over after a node was removed from `pending`.
     fn continue_release(&mut self, step: &mut Step<'_, I>) {
         if self.phase.sends_releases() {
             self.send_releases(step);
             self.advance_release(step);
+        } else if self.phase == Phase::Stopping && self.is_handing_over() {
+            self.advance_hand_over(step);
         }
     }
 
@@ -450,7 +459,7 @@ impl<I: Instant, V: Copy> Lease<I, V> {
             Answer::Done | Answer::Missing => true,
             // The old command may still run at any time. That is harmless for an extend that never
             // creates a key. After a `SET`, this lease sends no more rounds to the node.
-            Answer::Refused | Answer::NotSent => !self.may_create_key(step.config, node),
+            Answer::Refused | Answer::NotSent => !self.creating(step.config).contains(node),
             Answer::Foreign | Answer::Unknown | Answer::Unconfirmed => false,
         };
         if harmless {
@@ -459,16 +468,11 @@ impl<I: Instant, V: Copy> Lease<I, V> {
         }
     }
 
-    /// Whether the pending command at `node` can create the key.
-    fn may_create_key(&self, config: &Config, node: u8) -> bool {
-        config.extend() == Extend::TouchOrSet || self.pending_set.contains(node)
-    }
-
     /// Nothing sent on the failed connections can run any more.
     fn clear_disconnected(&mut self, config: &Config, node: u8) {
         if self.disconnected.contains(node) {
             // If an earlier `CLIENT KILL` was refused, the command may have run after the release.
-            if self.may_create_key(config, node) {
+            if self.creating(config).contains(node) {
                 self.owed.insert(node);
             }
             self.clear_pending(node);
@@ -552,7 +556,23 @@ mod tests {
             assert_eq!(fixture.lease.phase(), Phase::Held);
             fixture
         }
+
+        /// A held lease that waits for [`LATE_SET`], with a time limit of 5 for its release.
+        fn held_with_pending_set() -> Fixture {
+            let mut fixture = Fixture::start(|settings| settings.release_within = 5);
+            let _ = fixture.answer(0, 0, Answer::Done);
+            let _ = fixture.answer(0, 1, Answer::Done);
+            fixture
+        }
+
+        fn hand_over(&mut self) -> Output<Micros> {
+            self.lease.hand_over_on_stop();
+            self.handle(0, Input::Stop)
+        }
     }
+
+    const LATE_SET: Input<u32> =
+        Input::Answer { node: 2, command: Command::Set, answer: Answer::Done };
 
     #[test]
     fn an_acquisition_below_min_validity_is_denied() {
@@ -597,6 +617,54 @@ mod tests {
         let _ = fixture.answer(1, 1, Answer::Done);
         let late = fixture.answer(1, 2, Answer::Missing);
         assert_eq!(late.commands.set, NodeSet::only(2));
+    }
+
+    #[test]
+    fn a_hand_over_waits_for_a_set_but_not_for_an_extend() {
+        let handed_over = Some(Event::Released { unsettled: NodeSet::EMPTY });
+        let mut fixture = Fixture::acquired(|_| {});
+        let _ = fixture.handle(30, Input::Renew);
+        assert_eq!(fixture.hand_over(), Output { event: handed_over, ..Output::NOTHING });
+        assert!(fixture.lease.is_handed_over() && !fixture.lease.is_free(&fixture.config));
+        assert_eq!(fixture.answer(1, 0, Answer::Missing), Output::NOTHING);
+
+        let mut fixture = Fixture::held_with_pending_set();
+        assert_eq!(fixture.hand_over(), Output::NOTHING);
+        assert!(!fixture.lease.believes(Micros(0)));
+        assert_eq!(fixture.handle(1, LATE_SET), Output { event: handed_over, ..Output::NOTHING });
+        assert!(fixture.lease.is_handed_over() && fixture.lease.is_settled());
+    }
+
+    #[test]
+    fn a_hand_over_that_is_late_or_stopped_releases() {
+        for (after, inputs) in
+            [(5, [Input::Tick; 2]), (5, [LATE_SET; 2]), (0, [Input::Stop, Input::Tick])]
+        {
+            let mut fixture = Fixture::held_with_pending_set();
+            let _ = fixture.hand_over();
+            let released = inputs.map(|input| fixture.handle(after, input).commands.release);
+            assert_eq!(released[0].or(released[1]), NodeSet::all(3), "{inputs:?}");
+            assert!(!fixture.lease.is_handed_over() && !fixture.lease.is_handing_over());
+        }
+    }
+
+    #[test]
+    fn a_lease_that_has_expired_is_not_handed_over() {
+        let mut fixture = Fixture::acquired(|_| {});
+        fixture.now = 100;
+        assert!(matches!(fixture.hand_over().event, Some(Event::Lost { .. })));
+        assert!(!fixture.lease.is_handed_over() && !fixture.lease.is_handing_over());
+    }
+
+    #[test]
+    fn only_the_first_round_of_an_adopter_exchanges() {
+        let mut fixture = Fixture { lease: Lease::default(), ..Fixture::start(|_| {}) };
+        fixture.lease.adopt_on_start();
+        let _ = fixture.handle(0, Input::Start(8));
+        let _ = fixture.answer(0, 0, Answer::Done);
+        assert!(fixture.lease.is_adopting());
+        let _ = fixture.answer(0, 1, Answer::Done);
+        assert!(fixture.lease.believes(Micros(0)) && !fixture.lease.is_adopting());
     }
 
     #[test]

@@ -11,7 +11,7 @@ use core::str::FromStr;
 
 use super::{
     Answer, Command, Config, Event, Extend, Input, Instant, Lease, Moment, NodeSet, Output, Phase,
-    Transport,
+    Transfer, Transport,
 };
 use crate::round::Tally;
 
@@ -79,9 +79,21 @@ pub enum Mutant {
     ExtendAddsTtl,
     /// The release has no time limit.
     ReleaseWithoutLimit,
+    /// A hand-over does not wait for pending `SET`s.
+    HandOverUndrained,
+    /// The giver still believes in a lease that it has handed over.
+    BelievesAfterHandOver,
+    /// The giver releases a lease that it has handed over.
+    ReleaseAfterHandOver,
+    /// The adopter believes before any node has replied.
+    AdoptOnTrust,
+    /// The exchange script does not compare the key's value with the ticket.
+    AdoptAnyValue,
+    /// The exchange script creates a missing key.
+    AdoptRecreates,
 }
 
-const NAMES: [(Mutant, &str); 30] = [
+const NAMES: [(Mutant, &str); 36] = [
     (Mutant::QuorumLessOne, "quorum-less-one"),
     (Mutant::QuorumHalf, "quorum-half"),
     (Mutant::NoDrift, "no-drift"),
@@ -112,6 +124,12 @@ const NAMES: [(Mutant, &str); 30] = [
     (Mutant::RenewsTwice, "renews-twice"),
     (Mutant::ExtendAddsTtl, "extend-adds-ttl"),
     (Mutant::ReleaseWithoutLimit, "release-without-limit"),
+    (Mutant::HandOverUndrained, "hand-over-undrained"),
+    (Mutant::BelievesAfterHandOver, "believes-after-hand-over"),
+    (Mutant::ReleaseAfterHandOver, "release-after-hand-over"),
+    (Mutant::AdoptOnTrust, "adopt-on-trust"),
+    (Mutant::AdoptAnyValue, "adopt-any-value"),
+    (Mutant::AdoptRecreates, "adopt-recreates"),
 ];
 
 impl Mutant {
@@ -228,6 +246,26 @@ impl Mutant {
                     *valid_until = valid_until.plus(-late);
                     lease.valid_until = *valid_until;
                 }
+                return output;
+            }
+            Mutant::HandOverUndrained if lease.is_handing_over() => {
+                lease.pending_set = NodeSet::EMPTY
+            }
+            Mutant::BelievesAfterHandOver | Mutant::ReleaseAfterHandOver
+                if lease.is_handing_over() =>
+            {
+                let before = *lease;
+                let mut output = lease.handle(config, moment, input);
+                if lease.is_handed_over() && self == Mutant::ReleaseAfterHandOver {
+                    output.commands.release = before.owed.and(moment.reachable);
+                } else if lease.is_handed_over() && before.phase == Phase::Held {
+                    (lease.phase, lease.valid_until) = (Phase::Held, before.valid_until);
+                }
+                return output;
+            }
+            Mutant::AdoptOnTrust if lease.is_adopting() && lease.phase == Phase::Idle => {
+                let output = lease.handle(&Config { quorum: 0, ..*config }, moment, input);
+                lease.transfer = Transfer::Adopting;
                 return output;
             }
             _ => {}

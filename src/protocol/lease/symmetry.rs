@@ -23,7 +23,9 @@ impl<I: Hash, V: Hash> Hash for Lease<I, V> {
         state.write_u64(NodeSet::in_one_word([done, missing, foreign, failed]));
         round.asked.hash(state);
         self.pending_set.hash(state);
-        state.write_u8(*phase as u8 | u8::from(hold_until.is_some()) << 7);
+        state.write_u8(
+            *phase as u8 | (self.transfer as u8) << 4 | u8::from(hold_until.is_some()) << 7,
+        );
         hold_until.as_ref().unwrap_or(valid_until).hash(state);
         token.hash(state);
         valid_until.hash(state);

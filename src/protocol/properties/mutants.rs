@@ -38,6 +38,13 @@ fn changes_the_state_machine(mutant: Mutant) -> bool {
         | Mutant::ExtendAddsTtl
         | Mutant::GuardOwnTtl
         | Mutant::NoRetryAfterFailure => false,
+        // No script hands a lease over. The checker and the simulator detect these.
+        Mutant::HandOverUndrained
+        | Mutant::BelievesAfterHandOver
+        | Mutant::ReleaseAfterHandOver
+        | Mutant::AdoptOnTrust
+        | Mutant::AdoptAnyValue
+        | Mutant::AdoptRecreates => false,
         Mutant::QuorumLessOne
         | Mutant::QuorumHalf
         | Mutant::NoDrift

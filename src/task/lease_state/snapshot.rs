@@ -44,7 +44,10 @@ impl LeaseState {
                 snapshot.status = status;
                 true
             }
-            LeaseStatus::NotAcquired(_) | LeaseStatus::Lost(_) | LeaseStatus::Released => false,
+            LeaseStatus::NotAcquired(_)
+            | LeaseStatus::Lost(_)
+            | LeaseStatus::Released
+            | LeaseStatus::HandedOver(_) => false,
         })
     }
 

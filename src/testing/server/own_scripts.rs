@@ -16,6 +16,7 @@ pub struct OwnScripts;
 enum Action {
     Acquire,
     Extend,
+    Exchange,
     #[cfg(feature = "__conformance")]
     ExtendOrSet,
     Release,
@@ -35,6 +36,7 @@ const ACTIONS: &[(&str, Action)] = &[
     (scripts::RELEASE_AND_PUBLISH, Action::ReleaseAndNotify),
     (scripts::EXTEND, Action::Extend),
     (scripts::ACQUIRE, Action::Acquire),
+    (scripts::EXCHANGE, Action::Exchange),
     (scripts::RELEASE, Action::Release),
     (scripts::RELEASE_AND_PUBLISH_TO, Action::ReleaseAndNotifyTo),
     (scripts::RELEASE_LATER, Action::ReleaseLater),
@@ -75,6 +77,7 @@ impl ScriptEngine for OwnScripts {
         let result = match action {
             Action::Acquire => run.acquire(),
             Action::Extend => run.extend(),
+            Action::Exchange => run.exchange(argument(2)),
             #[cfg(feature = "__conformance")]
             Action::ExtendOrSet => run.extend_or_set(),
             Action::Release => run.release(None),
@@ -171,6 +174,14 @@ impl<'a> Run<'a, '_> {
             self.call(&[b"PEXPIRE", key, self.ttl_ms])?;
         }
         Ok(1)
+    }
+
+    fn exchange(&mut self, successor: &'a [u8]) -> Result<i64, Ended> {
+        if self.any_missing()? {
+            return Ok(-1);
+        }
+        self.token = successor;
+        self.set_all()
     }
 
     #[cfg(feature = "__conformance")]

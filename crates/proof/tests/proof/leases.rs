@@ -75,7 +75,6 @@ fn inputs(nodes: u8) -> Vec<Input<()>> {
 fn can_occur(lease: &TestLease, input: Input<()>) -> bool {
     let awaited = lease.pending().without(lease.disconnected());
     match input {
-        Input::Answer { command: Command::Set, answer: Answer::Missing, .. } => false,
         Input::Answer { node, command: command @ (Command::Set | Command::Extend), .. } => {
             let is_set = lease.pending_set().contains(node);
             awaited.contains(node) && is_set == (command == Command::Set)
@@ -108,6 +107,18 @@ fn moments(nodes: u8, input: Input<()>) -> impl Iterator<Item = Moment<Ticks>> {
     })
 }
 
+/// The lease as its user may prepare it for this input. An adopter takes the steps of any other lease, so
+/// one node is enough for it.
+fn prepared(lease: TestLease, input: Input<()>, nodes: u8) -> impl Iterator<Item = TestLease> {
+    let mut transfers = lease;
+    if input == Input::Stop {
+        transfers.hand_over_on_stop();
+    } else if input == Input::Start(()) && nodes == 1 {
+        transfers.adopt_on_start();
+    }
+    [lease].into_iter().chain((transfers != lease).then_some(transfers))
+}
+
 /// The same lease with its nodes in the order of their states.
 fn sorted(lease: TestLease, nodes: u8) -> TestLease {
     let mut order: Vec<u8> = (0..nodes).collect();
@@ -136,7 +147,10 @@ pub(crate) fn visit_calls(
         };
         // The clock always shows 0, and time passes by making everything older.
         add(lease.shift(-1, oldest));
-        for &input in inputs.iter().filter(|input| can_occur(&lease, **input)) {
+        let possible = inputs.iter().filter(|input| can_occur(&lease, **input));
+        let calls =
+            possible.flat_map(|&input| prepared(lease, input, nodes).map(move |it| (it, input)));
+        for (lease, input) in calls {
             let mut last = lease;
             for moment in moments(nodes, input) {
                 let mut after = lease;

@@ -142,7 +142,7 @@ fn the_proof_covers_the_use_of_fencing_tokens() {
 
 /// Mutants that change what a server does, and the premise that they violate. The others do not
 /// endanger the lock, so no theorem needs the rule that they break.
-const OUTSIDE_THE_CONTRACT: [(Mutant, &str); 14] = [
+const OUTSIDE_THE_CONTRACT: [(Mutant, &str); 19] = [
     (Mutant::ReleaseAnyValue, exclusion::RELEASES_OWN),
     (Mutant::ExtendAnyValue, exclusion::EXTENDS_OWN),
     (Mutant::ExtendRecreates, release_order::EXTENDS),
@@ -157,9 +157,15 @@ const OUTSIDE_THE_CONTRACT: [(Mutant, &str); 14] = [
     (Mutant::StopWithoutRelease, MISSING_COMMANDS),
     (Mutant::ReleaseOnlyOnce, MISSING_COMMANDS),
     (Mutant::NoRetryAfterFailure, MISSING_COMMANDS),
+    (Mutant::AdoptAnyValue, exclusion::EXCHANGES),
+    (Mutant::BelievesAfterHandOver, exclusion::EXCHANGES),
+    (Mutant::AdoptRecreates, SUCCESSION),
+    (Mutant::HandOverUndrained, SUCCESSION),
+    (Mutant::ReleaseAfterHandOver, SUCCESSION),
 ];
 
 const LONG_TTL: &str = "nothing: no theorem needs keys to expire";
+const SUCCESSION: &str = "nothing: no theorem says who gets the lock after a hand-over";
 const REPORTS: &str = "nothing: no theorem is about reports";
 const MISSING_COMMANDS: &str = "nothing: the theorems allow that commands are not sent";
 

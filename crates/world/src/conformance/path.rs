@@ -15,6 +15,9 @@ use crate::world::World;
 /// The value of another client.
 const FOREIGN: (u8, u8) = (1, 1);
 
+/// The value of the lease that an adopter gets the lock from.
+const TICKET: (u8, u8) = (2, 1);
+
 /// The path of one lease in the model.
 pub(super) struct Path<'a, const N: usize> {
     scope: &'a Scope,
@@ -102,7 +105,8 @@ impl<'a, const N: usize> Path<'a, N> {
     ) -> Result<(), Stop> {
         self.set_guarded(recorded.moment.guarded);
         let effects = self.apply_step(step)?;
-        let reported = recorded.output.event.map(report);
+        let lease = self.world.clients[0].leasehold().map(|it| it.lease).unwrap_or_default();
+        let reported = recorded.output.event.map(|event| report(event, &lease));
         if effects.sent != recorded.output.commands || effects.report != reported {
             return Err(PathMismatchKind::OtherOutput(step.to_string()).into());
         }
@@ -137,7 +141,12 @@ impl<'a, const N: usize> Path<'a, N> {
         later: &Lines<'_>,
     ) -> Result<Option<Step<Micros, N, 1>>, Stop> {
         let next = match step.input {
+            Input::Start(_) if step.transfers => {
+                self.world.tickets.last = Value::new(TICKET.0, TICKET.1);
+                Step::Adopt(0)
+            }
             Input::Start(_) => Step::Start(0),
+            Input::Stop if step.transfers => Step::HandOver(0),
             Input::Renew => return Ok(self.if_permitted(Step::Tick(0))),
             Input::Tick => {
                 let due = self.world.clients[0].is_urgent(self.scope);
@@ -207,7 +216,9 @@ impl<'a, const N: usize> Path<'a, N> {
             self.apply_step(Step::Refuse { client: 0, node, index })?;
             return Ok(Some(Step::Reply { client: 0, node, index }));
         }
-        if !self.set_key_for(usize::from(node), command, answer) {
+        let ticket =
+            pipe.get(abandoned).map_or(Value::NONE, |it| self.world.tickets.replaced_by(0, it));
+        if !self.set_key_for(usize::from(node), (command, ticket), answer) {
             return Err(Stop::NotModelled("a command that was not confirmed"));
         }
         let executed = self.apply_step(Step::Run { client: 0, node, index })?.executed;
@@ -221,7 +232,12 @@ impl<'a, const N: usize> Path<'a, N> {
     }
 
     /// Sets the key to a value that leads to this reply. Returns whether there is one.
-    fn set_key_for(&mut self, at: usize, command: Command, answer: Answer) -> bool {
+    fn set_key_for(
+        &mut self,
+        at: usize,
+        (command, ticket): (Command, Value),
+        answer: Answer,
+    ) -> bool {
         let value = |(client, generation)| Value::new(client, generation);
         let own = self.world.clients[0].value(0);
         let node = &mut self.world.nodes[at];
@@ -231,7 +247,8 @@ impl<'a, const N: usize> Path<'a, N> {
             (_, Answer::Refused | Answer::NotSent | Answer::Unknown | Answer::Unconfirmed) => {
                 return false;
             }
-            (_, Answer::Missing) | (Command::Set, Answer::Done) => Value::NONE,
+            (_, Answer::Missing) => Value::NONE,
+            (Command::Set, Answer::Done) => ticket,
             (_, Answer::Foreign) => value(FOREIGN),
             (Command::Extend | Command::Release, Answer::Done) => own,
         };
@@ -242,7 +259,8 @@ impl<'a, const N: usize> Path<'a, N> {
 }
 
 /// The violations that are possible with one client, each with its property.
-const VIOLATIONS: [(Violation, Property); 9] = [
+const VIOLATIONS: [(Violation, Property); 10] = [
+    (Violation::AfterHandOver, Property::QuietHandOver),
     (Violation::Contract, Property::Contract),
     (Violation::RenewalAfterStop, Property::NoRenewalAfterStop),
     (Violation::ExtendAfterRelease, Property::OrderAtNode),

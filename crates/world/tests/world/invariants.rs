@@ -21,7 +21,15 @@ const CLIENTS: usize = 2;
 type World = leasehold_world::World<Ticks, NODES, CLIENTS>;
 type Step = leasehold_world::Step<Ticks, NODES, CLIENTS>;
 
-fn scope(extend: &str, transport: &str) -> Scope {
+/// The extend operation, the transport, and whether the second client adopts the leases of the first.
+const VARIANTS: [(&str, &str, bool); 4] = [
+    ("touch", "fifo", false),
+    ("touch_or_set", "fifo", false),
+    ("touch", "pooled", false),
+    ("touch", "fifo", true),
+];
+
+fn scope((extend, transport, hands_over): (&str, &str, bool)) -> Scope {
     let faults = Faults {
         resets: 3,
         crashes_keeping: 1,
@@ -29,7 +37,7 @@ fn scope(extend: &str, transport: &str) -> Scope {
         cancels: 2,
         ..Faults::default()
     };
-    let role = Role { starts: 3, renewals: 6, stops: true, ttl: None };
+    let role = Role { starts: 3, renewals: 6, stops: true, hands_over, ..Role::default() };
     Scope::new(Settings {
         ttl: 6,
         drift_ppm: 0,
@@ -39,7 +47,7 @@ fn scope(extend: &str, transport: &str) -> Scope {
         node_timeout: 2,
         release_within: 2,
         max_ttl: Some(6),
-        roles: vec![role; CLIENTS],
+        roles: vec![role, Role { adopts: hands_over, ..role }],
         faults,
         ..settings(extend, transport)
     })
@@ -105,7 +113,9 @@ fn release_order_state(
             is_stray: command(&|message| message.age() > 0),
             reply: command(&|message| message.answer().is_some()),
             reply_done: command(&|message| message.answer() == Some(Answer::Done)),
-            reply_missing: command(&|message| message.answer() == Some(Answer::Missing)),
+            reply_missing: command(&|message| {
+                message.command() == Command::Extend && message.answer() == Some(Answer::Missing)
+            }),
             kill_sent: nodes(&|node| {
                 pipe(node).iter().any(|sent| sent.command() == Command::Kill && sent.age() == 0)
             }),
@@ -262,8 +272,7 @@ fn the_model_satisfies_the_invariants_of_the_proof() {
     let mut runner = TestRunner::deterministic();
     let picks = prop::collection::vec(any::<prop::sample::Index>(), 150);
     let (mut valid, mut strays, mut released, mut restarted) = (0, 0, 0, 0);
-    for (extend, transport) in [("touch", "fifo"), ("touch_or_set", "fifo"), ("touch", "pooled")] {
-        let scope = scope(extend, transport);
+    for scope in VARIANTS.map(scope) {
         for _ in 0..1000 {
             let (mut world, mut history) = (World::new(&scope), History::new());
             for pick in picks.new_tree(&mut runner).unwrap().current() {
@@ -299,8 +308,7 @@ fn what_a_node_does_is_a_step_of_the_proof() {
     let mut runner = TestRunner::deterministic();
     let picks = prop::collection::vec(any::<prop::sample::Index>(), 150);
     let mut taken = BTreeSet::new();
-    for (extend, transport) in [("touch", "fifo"), ("touch_or_set", "fifo"), ("touch", "pooled")] {
-        let scope = scope(extend, transport);
+    for scope in VARIANTS.map(scope) {
         let states = |world: &World| -> BTreeMap<Value, release_order::State<Values>> {
             let state = |owned: &Owned| (owned.token, release_order_state(world, &scope, owned));
             leases(world).iter().filter(|owned| owned.token.generation() > 0).map(state).collect()

@@ -21,7 +21,7 @@ pub(crate) fn settings(extend: &str, transport: &str) -> Settings {
         renew_retry: 5,
         node_timeout: 10,
         release_within: 15,
-        roles: vec![Role { starts: 1, renewals: 1, stops: true, ttl: None }],
+        roles: vec![Role { starts: 1, renewals: 1, stops: true, ..Role::default() }],
         max_ttl: Some(60),
         repair: true,
         ..Settings::default()
@@ -31,7 +31,7 @@ pub(crate) fn settings(extend: &str, transport: &str) -> Settings {
 /// A scope in ticks: one client with three renewals, one failed connection and one pause.
 fn renewing(renews_any_time: bool) -> Scope {
     let faults = Faults { resets: 1, pauses: 1, ..Faults::default() };
-    let roles = vec![Role { starts: 1, renewals: 3, stops: true, ttl: None }];
+    let roles = vec![Role { starts: 1, renewals: 3, stops: true, ..Role::default() }];
     let (ttl, renew_every, renew_retry, node_timeout) = (9, 3, 2, 2);
     Scope::new(Settings {
         ttl,
