@@ -6,6 +6,7 @@ mod blocking;
 mod clocks;
 mod failover;
 mod fencing;
+mod hand_over;
 mod hazards;
 mod interop;
 mod permissions;

@@ -1,11 +1,10 @@
 //! Futures can be dropped at every await point: no key is left behind, and nothing hangs.
 
 use std::future::Future;
-use std::pin::pin;
-use std::task::Poll;
 
 use leasehold::testing::Nodes;
 use leasehold::{AcquireError, Client, Loss};
+use leasehold_client_sim::cancel_after;
 use tokio::time::{sleep, timeout};
 
 use crate::{at_once, ms, settle, take};
@@ -17,33 +16,14 @@ fn start_nodes() -> Nodes {
     nodes
 }
 
-/// Polls `future` up to `max_polls` times, each time after it was woken, and then drops it. Returns
-/// its output if it completed.
-async fn poll_times<F: Future>(future: F, max_polls: usize) -> Option<F::Output> {
-    let mut future = pin!(future);
-    let mut left = max_polls;
-    std::future::poll_fn(|cx| {
-        if left == 0 {
-            return Poll::Ready(None);
-        }
-        left -= 1;
-        match future.as_mut().poll(cx) {
-            Poll::Ready(output) => Poll::Ready(Some(output)),
-            Poll::Pending if left == 0 => Poll::Ready(None),
-            Poll::Pending => Poll::Pending,
-        }
-    })
-    .await
-}
-
 /// Drops the future of `call` after 0 polls, then a new one after 1 poll, and so on until one
 /// completes. Runs `check` after each. Returns the number of polls that the future needs.
 async fn drop_after_every_poll<F: Future>(
     call: impl Fn() -> F,
     mut check: impl AsyncFnMut(),
-) -> usize {
+) -> u32 {
     for polls in 0..1_000 {
-        let output = poll_times(call(), polls).await;
+        let output = cancel_after(polls, call()).await;
         let is_complete = output.is_some();
         drop(output);
         check().await;
@@ -92,7 +72,7 @@ async fn an_acquisition_dropped_after_any_poll_leaves_no_key_at_a_stalled_node()
             // Without the timeout the acquisition would retry forever if two nodes are stopped, or
             // one is and another has a different value.
             for polls in 0..6 {
-                drop(poll_times(timeout(ms(60), client.acquire("k")), polls).await);
+                drop(cancel_after(polls, timeout(ms(60), client.acquire("k"))).await);
             }
             (0..stalled).for_each(|node| nodes.reconnect(node));
             nodes.command(2, &["DEL", "k"]);
@@ -113,7 +93,7 @@ async fn an_acquisition_dropped_on_a_stalled_connection_leaves_no_key() {
     let client = Client::connect(&nodes).await.unwrap();
     for polls in 0..5 {
         nodes.isolate(0);
-        drop(poll_times(timeout(ms(30), client.acquire("k")), polls).await);
+        drop(cancel_after(polls, timeout(ms(30), client.acquire("k"))).await);
         nodes.reconnect(0);
         let last = at_once(client.acquire("last")).await.unwrap();
         assert!(last.release().await.unwrap().unsettled.is_empty());
@@ -127,7 +107,7 @@ async fn a_release_dropped_after_any_poll_still_releases() {
     let client = Client::connect(&nodes).await.unwrap();
     for polls in 0..4 {
         let guard = client.acquire("k").await.unwrap();
-        drop(poll_times(guard.release(), polls).await);
+        drop(cancel_after(polls, guard.release()).await);
         assert_released(&nodes).await;
     }
 }
@@ -176,7 +156,7 @@ async fn a_shutdown_dropped_after_its_first_poll_still_ends_the_client() {
     let client = Client::connect(&nodes).await.unwrap();
     let guard = client.acquire("k").await.unwrap();
     let other = client.clone();
-    drop(poll_times(client.shutdown(), 1).await);
+    drop(cancel_after(1, client.shutdown()).await);
     assert_eq!(at_once(guard.lost()).await, Loss::Closed);
     assert_released(&nodes).await;
     assert!(matches!(other.acquire("k").await, Err(AcquireError::Closed)));

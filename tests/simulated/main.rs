@@ -14,6 +14,7 @@ mod event_reads;
 mod faults;
 mod fencing;
 mod first_release;
+mod hand_over;
 mod holders;
 mod hopeless;
 mod hosts;

@@ -16,7 +16,8 @@ const OVERLAP_CHECK: Duration = Duration::from_millis(5);
 #[derive(Default)]
 pub(crate) struct Holders {
     present: Vec<Holder>,
-    last_id: u64,
+    /// The keys of every acquisition so far.
+    pub(crate) acquisitions: Vec<Vec<u8>>,
     /// The fencing tokens that were used with each key.
     tokens: BTreeMap<u8, Vec<UsedToken>>,
 }
@@ -32,7 +33,7 @@ struct UsedToken {
 /// A client that believes to hold a lock.
 #[derive(Clone)]
 struct Holder {
-    id: u64,
+    id: usize,
     keys: Vec<u8>,
     lease: Lease,
     grant: Grant,
@@ -86,9 +87,9 @@ impl Monitor {
             None => self.majority_value(&name),
         };
         let mut holders = self.holders();
-        holders.last_id += 1;
+        holders.acquisitions.push(keys.to_vec());
         let holder = Holder {
-            id: holders.last_id,
+            id: holders.acquisitions.len(),
             keys: keys.to_vec(),
             lease: lease.clone(),
             grant: Grant {

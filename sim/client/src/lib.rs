@@ -18,6 +18,7 @@ mod rng;
 mod run;
 mod shrink;
 mod stats;
+mod tickets;
 mod timeline;
 mod workload;
 
@@ -31,3 +32,4 @@ pub use run::{Outcome, replay, simulate};
 pub use shrink::{shrink, shrink_predicted};
 pub use stats::{Situation, Stats};
 pub use timeline::Entry;
+pub use workload::cancel_after;

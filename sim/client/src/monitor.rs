@@ -8,6 +8,7 @@ use leasehold::testing::{Host, Nodes};
 use leasehold_record::Recorder;
 use leasehold_world::{enum_table, judge_recording};
 use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::deployment::history::{Cause, History};
@@ -16,6 +17,7 @@ use crate::holders::Holders;
 use crate::plan::{ClientPlan, Plan};
 use crate::run::Outcome;
 use crate::stats::{Situation, Stats};
+use crate::tickets::Posted;
 use crate::timeline::Entry;
 
 /// Something that must never happen.
@@ -78,6 +80,8 @@ enum_table! {
     FalseOutage "false outage";
     /// The votes of an expired lease do not show why it was not renewed.
     NoCause  "expiry without a cause";
+    /// A ticket was adopted twice, or after someone else had held the lock.
+    Succession "holder before the adopter";
 }
 
 /// Shared by all tasks of a run. Cheap to clone.
@@ -93,6 +97,7 @@ struct Shared {
     state: Mutex<State>,
     holders: Mutex<Holders>,
     history: Mutex<History>,
+    tickets: watch::Sender<Vec<Posted>>,
 }
 
 #[derive(Default)]
@@ -126,11 +131,17 @@ impl Monitor {
             state: Mutex::default(),
             holders: Mutex::default(),
             history: Mutex::default(),
+            tickets: watch::Sender::default(),
         }))
     }
 
     pub(crate) fn holders(&self) -> MutexGuard<'_, Holders> {
         self.0.holders.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// All tickets so far.
+    pub(crate) fn tickets(&self) -> &watch::Sender<Vec<Posted>> {
+        &self.0.tickets
     }
 
     /// The history up to now. It is empty for independent nodes.

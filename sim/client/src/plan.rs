@@ -126,6 +126,13 @@ pub struct Request {
     /// Whether its future is dropped, and after how many polls.
     #[serde(default, skip_serializing_if = "is_default")]
     pub cancelled_after: Option<u32>,
+    /// Whether it hands the lock over instead of releasing it. Not with `with_lock`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub hands_over: bool,
+    /// Set if it waits for the next ticket of its keys, and adopts that this much later. Not with
+    /// `with_lock`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub adopts_after_ms: Option<u64>,
 }
 
 /// The text is not a plan.
@@ -187,6 +194,14 @@ impl Plan {
             if let Some(index) = client.requests.iter().position(|it| it.keys.is_empty()) {
                 return invalid(format!(
                     "`clients[{number}].requests[{index}]` has no keys; add one, such as 0"
+                ));
+            }
+            let transfers = |it: &Request| it.hands_over || it.adopts_after_ms.is_some();
+            if let Some(index) = client.requests.iter().position(|it| it.with_lock && transfers(it))
+            {
+                return invalid(format!(
+                    "`clients[{number}].requests[{index}]` cannot hand over or adopt under \
+                     `with_lock`; remove one of them"
                 ));
             }
         }
@@ -274,11 +289,18 @@ const DURATION_MS: u64 = 60_000;
 
 impl Plan {
     /// Draws a plan: a virtual minute with up to eight clients, eight keys and many faults.
-    /// Every third seed has a [`Deployment`] instead of independent nodes.
+    /// Every third seed has a [`Deployment`] instead of independent nodes, and every seventh has
+    /// hand-overs.
     pub fn from_seed(seed: u64) -> Plan {
-        if seed % 3 == 1 {
-            return Plan::with_deployment(seed);
+        let mut plan =
+            if seed % 3 == 1 { Plan::with_deployment(seed) } else { Plan::with_nodes(seed) };
+        if seed % 7 == 5 {
+            plan.draw_hand_overs();
         }
+        plan
+    }
+
+    fn with_nodes(seed: u64) -> Plan {
         let rng = &mut Rng::new(seed, 0);
         let nodes = rng.pick(&[1, 3, 3, 3, 5]);
         let ttl_ms = rng.log_between(200, 30_000);
@@ -435,6 +457,7 @@ impl Request {
             extends: rng.percent(10),
             drops_guard: rng.percent(20),
             cancelled_after: rng.percent(10).then(|| rng.between(1, 12) as u32),
+            ..Request::default()
         }
     }
 }

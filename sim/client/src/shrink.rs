@@ -161,11 +161,13 @@ impl Search<'_> {
                 self.attempt(|plan| simplify(&mut plan.clients[client]));
             }
             for request in 0..self.best.clients[client].requests.len() {
-                let simplify: [fn(&mut crate::Request); 6] = [
+                let simplify: [fn(&mut crate::Request); 8] = [
                     |request| request.keys = vec![0],
                     |request| request.wait_ms = None,
                     |request| request.with_lock = false,
                     |request| request.extends = false,
+                    |request| request.hands_over = false,
+                    |request| request.adopts_after_ms = None,
                     |request| request.drops_guard = false,
                     |request| request.cancelled_after = None,
                 ];
@@ -245,6 +247,7 @@ fn times(plan: &mut Plan) -> Vec<&mut u64> {
         for request in &mut client.requests {
             times.extend([&mut request.at_ms, &mut request.hold_ms]);
             times.extend(request.wait_ms.as_mut());
+            times.extend(request.adopts_after_ms.as_mut());
         }
     }
     times

@@ -37,6 +37,10 @@ enum_table! {
     Sentinel "run with Sentinels";
     Cluster "run with a cluster";
     Wait "run in which clients wait for replicas";
+    HandedOver "lock handed over";
+    NotHandedOver "lock released instead of handed over";
+    Adopted "ticket adopted";
+    NotAdopted "ticket not adopted";
 }
 
 /// The statistics of one run, or the sum over several runs.

@@ -46,6 +46,7 @@ fn describe(event: &Event) -> String {
         Event::RenewalFailed { key, votes } => format!("could not renew {key}: {votes}"),
         Event::Lost { key, loss, .. } => format!("lost {key}: {loss}"),
         Event::Released { key } => format!("released {key}"),
+        Event::HandedOver { key } => format!("handed {key} over"),
         Event::Unsettled { key, nodes } => {
             format!("got no acknowledgement for the release of {key} from {}", nodes.join(", "))
         }

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use leasehold::Retry;
 use leasehold::{
-    AcquireError, Client, Guard, Lease, Lock, Loss, ReleaseError, Vote, WithLockError,
+    AcquireError, Client, Guard, HandoverError, Lease, Lock, Loss, ReleaseError, Vote,
+    WithLockError,
 };
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, sleep_until, timeout};
@@ -119,9 +120,13 @@ impl User {
         if self.request.with_lock {
             return self.run_with_lock(lock).await;
         }
-        let acquired = match wait_ms {
-            None => lock.try_acquire().await,
-            Some(wait_ms) => lock.acquire_within(Duration::from_millis(wait_ms)).await,
+        let acquired = match (self.request.adopts_after_ms, wait_ms) {
+            (Some(delay_ms), _) => match self.adopt(&lock, delay_ms).await {
+                Some(guard) => Ok(guard),
+                None => return,
+            },
+            (None, None) => lock.try_acquire().await,
+            (None, Some(wait_ms)) => lock.acquire_within(Duration::from_millis(wait_ms)).await,
         };
         // A lock shares the settings of the client, which would count as an unfinished request.
         drop(lock);
@@ -146,6 +151,36 @@ impl User {
         self.release(guard).await;
     }
 
+    async fn adopt(&self, lock: &Lock, delay_ms: u64) -> Option<Guard> {
+        let posted = self.monitor.receive(&self.request, delay_ms).await?;
+        let adopted = lock.adopt(&posted.ticket).await;
+        let who = || format!("client {}", self.number);
+        match &adopted {
+            Ok(_) => {
+                self.monitor.count(Situation::Adopted);
+                self.monitor.check_succession(self.number, &posted);
+            }
+            Err(AcquireError::Closed) => self.closed(),
+            Err(error) => {
+                self.monitor.count(Situation::NotAdopted);
+                self.monitor.tell(|| (who(), format!("gave up: {error}")));
+            }
+        }
+        adopted.ok()
+    }
+
+    async fn hand_over(&self, guard: Guard) {
+        match guard.hand_over().await {
+            Ok(ticket) => {
+                self.monitor.count(Situation::HandedOver);
+                self.monitor.post(&self.request.keys, ticket);
+            }
+            Err(HandoverError::Released { .. }) => self.monitor.count(Situation::NotHandedOver),
+            Err(HandoverError::Closed) => self.closed(),
+            Err(_) => {}
+        }
+    }
+
     async fn hold(&self, lease: &Lease, belief: &Belief, hold: Duration) {
         sleep(hold / 2).await;
         if self.request.extends {
@@ -158,6 +193,9 @@ impl User {
     }
 
     async fn release(&self, guard: Guard) {
+        if self.request.hands_over {
+            return self.hand_over(guard).await;
+        }
         if self.request.drops_guard {
             self.monitor.count(Situation::Dropped);
             return drop(guard);
@@ -317,8 +355,8 @@ impl User {
     }
 }
 
-/// Drops `future` after it was polled `polls` times.
-async fn cancel_after<F: Future>(polls: u32, future: F) -> Option<F::Output> {
+/// Drops `future` after it was polled `polls` times. Returns its output if it has completed.
+pub async fn cancel_after<F: Future>(polls: u32, future: F) -> Option<F::Output> {
     let mut future = pin!(future);
     let mut left = polls;
     std::future::poll_fn(|cx| {

@@ -1,0 +1,46 @@
+//! The exchange of tokens on real servers, with a script and with `SET IFEQ`.
+
+use leasehold::AcquireError;
+use leasehold::blocking::Client;
+use leasehold_tests::{LONG_TTL, Server, TIMEOUT, programs};
+
+fn connect(server: &Server) -> Client {
+    let builder = leasehold::Client::builder().node(server.url()).connect_timeout(TIMEOUT);
+    Client::connect_with(builder.ttl(LONG_TTL)).unwrap()
+}
+
+/// Hands the keys over and adopts them once; a second adoption changes nothing.
+fn hand_over(server: &Server, keys: &[&str]) {
+    let (giver, adopter) = (connect(server), connect(server));
+    let ticket = giver.lock_all(keys.iter().copied()).acquire().unwrap().hand_over().unwrap();
+    let given = server.get(keys[0]).unwrap();
+    let guard = adopter.adopt(&ticket.to_string().parse().unwrap()).unwrap();
+    let adopted = server.get(keys[0]).unwrap();
+    assert_ne!(given, adopted);
+    assert!(giver.adopt(&ticket).unwrap_err().is_taken());
+    for key in keys {
+        assert_eq!(server.get(key).as_ref(), Some(&adopted));
+        assert!(server.query::<i64>(&["PTTL", key]) > 0);
+    }
+    guard.extend().unwrap();
+    guard.release().unwrap();
+    assert!(matches!(giver.adopt(&ticket), Err(AcquireError::TicketExpired { .. })));
+    assert!(keys.iter().all(|key| server.get(key).is_none()));
+}
+
+#[test]
+fn a_ticket_is_adopted_once_on_every_server() {
+    for program in programs() {
+        let server = Server::start_program(program);
+        hand_over(&server, &["k"]);
+        hand_over(&server, &["a", "b"]);
+        let knows = |command: &str| {
+            let info: Vec<redis::Value> = server.query(&["COMMAND", "INFO", command]);
+            info != [redis::Value::Nil]
+        };
+        if knows("DELIFEQ") || knows("DELEX") {
+            server.query::<()>(&["ACL", "SETUSER", "default", "-@scripting"]);
+            hand_over(&server, &["k"]);
+        }
+    }
+}
