@@ -123,6 +123,20 @@ fn another_process_becomes_the_leader_when_the_first_one_stops() {
 }
 
 #[test]
+fn the_lock_stays_taken_between_two_versions_of_a_service() {
+    let nodes = one_server();
+    let mut ticket = String::new();
+    for _ in 0..2 {
+        let environment = Vec::from_iter((!ticket.is_empty()).then_some(("TICKET", &*ticket)));
+        let mut service = Running::start("handover", &nodes, &environment);
+        assert_eq!(service.line(), "working");
+        signal(service.child.id(), "INT");
+        ticket = service.end();
+        assert!(ticket.contains(&nodes[0].get("service").unwrap()), "{ticket}");
+    }
+}
+
+#[test]
 fn an_order_is_processed_by_one_request_at_a_time() {
     let nodes = one_server();
     let mut service = Running::start("web", &nodes, &[("LISTEN", "127.0.0.1:0")]);
