@@ -214,10 +214,16 @@ impl<'a> Run<'a, '_> {
             |word: &&[u8]| *word != claim.token && facts.token(word).is_some_and(|it| it.is_stored);
         if claim.outcome == Outcome::Done
             && claim.form != Form::Shared
-            && self.words.iter().any(is_old_value)
+            && let Some(ticket) = self.words.iter().copied().find(is_old_value)
         {
             // Compare and swap.
             roles.learn(self.script, Role::Acquire);
+            if has_compared
+                && claim.ttl.is_some()
+                && [ticket, claim.token].into_iter().all(looks_like_token)
+            {
+                return Operation::Exchange { ticket, claim };
+            }
             return Operation::Overwrite { ttl: claim.ttl, always: true };
         }
         // At the start of a log, this may also be the renewal of an earlier lease. Then it is learned later.

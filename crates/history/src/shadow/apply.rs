@@ -5,8 +5,8 @@ use super::slot::{Place, Source};
 use super::state::{Attempt, LeaseId};
 use crate::NEVER;
 use crate::cause::Cause;
-use crate::classify::Operation;
 use crate::classify::roles::{PLAIN, Role};
+use crate::classify::{Claim, Operation};
 use crate::names::{says_lock, text};
 
 impl Place<'_> {
@@ -21,6 +21,7 @@ impl Place<'_> {
             Operation::Leave(claim) => {
                 self.present(claim, Role::Release, source);
             }
+            Operation::Exchange { ticket, claim } => self.exchange(ticket, claim, source),
             Operation::Delete => self.delete(source),
             Operation::Expire(ttl) => {
                 self.follows_read();
@@ -33,6 +34,15 @@ impl Place<'_> {
             }
             Operation::Unknown(name) => self.unknown(name),
         }
+    }
+
+    /// Ends one lease and begins the next. Data is replaced like that too, so it is no sign of a lock.
+    fn exchange(&mut self, ticket: &[u8], claim: Claim<'_>, source: Source<'_>) {
+        let (was_lock, had_release_script) = (self.key.is_lock, self.key.has_release_script);
+        self.release(Claim { token: ticket, ..claim }, source);
+        self.acquire(claim, source);
+        (self.key.is_lock, self.key.has_release_script) = (was_lock, had_release_script);
+        self.key.is_data = true;
     }
 
     /// It may have done anything to the key.

@@ -97,3 +97,24 @@ fn sessions_and_caches_that_are_filled_again_are_no_locks() {
         assert_eq!(report(steps).keys.len(), 0, "{steps}");
     }
 }
+
+#[test]
+fn a_hand_over_is_a_release_and_an_acquisition() {
+    let names = [
+        ("adopt!", "EVAL x 1 k token-of-a 1000 $ | GET k"),
+        ("adopt", "EVAL x 1 k token-of-a 1000 $ | GET k | SET k $ PX 1000"),
+    ];
+    let start = format!("{HEALTHY}; 100 a lock; 400 a renew; 500 b adopt");
+    check(
+        &names,
+        &start,
+        &[
+            ("800 b renew; 900 b unlock", None),
+            ("600 c adopt!; 900 b unlock; 950 c adopt!", None),
+            ("1600 b renew!", Some((ExpiredNobodyHolds, 1))),
+        ],
+    );
+    let report = report(&format!("{start}; 900 b unlock").replace("adopt", names[1].1));
+    assert_eq!(report.leases.len(), 3);
+    assert!(report.leases.iter().all(|lease| lease.second_holder.is_none()), "{report:?}");
+}
