@@ -3,6 +3,11 @@
 /// A command to one node. Each is a **single message**: there is no fallback that sends a second
 /// one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[cfg_attr(
+    feature = "serde",
+    derive(serde::Serialize, serde::Deserialize),
+    serde(rename_all = "snake_case")
+)]
 pub enum Command {
     /// `SET key value NX PX ttl`.
     Set,
@@ -26,6 +31,11 @@ impl Command {
 ///
 /// A node that has not replied has none of these: it may still do anything.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[cfg_attr(
+    feature = "serde",
+    derive(serde::Serialize, serde::Deserialize),
+    serde(rename_all = "snake_case")
+)]
 pub enum Answer {
     /// The command ran and succeeded.
     Done,

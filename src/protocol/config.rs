@@ -10,6 +10,11 @@ use super::validity::Drift;
 
 /// What a renewal does at a node where the key is missing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[cfg_attr(
+    feature = "serde",
+    derive(serde::Serialize, serde::Deserialize),
+    serde(rename_all = "snake_case")
+)]
 pub enum Extend {
     /// Nothing: the script only sets the TTL of a key that holds the token. The library uses this.
     #[default]
@@ -21,6 +26,11 @@ pub enum Extend {
 
 /// How the commands of one client reach one node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[cfg_attr(
+    feature = "serde",
+    derive(serde::Serialize, serde::Deserialize),
+    serde(rename_all = "snake_case")
+)]
 pub enum Transport {
     /// One connection per node: commands run in the order of sending. The library uses this.
     #[default]

@@ -21,6 +21,7 @@ pub trait Instant: Copy + Ord + Hash + Debug + Default {
 
 /// Microseconds, used by the library and the simulator.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Micros(pub i64);
 
 /// Ticks, used by the model checker. One tick is the shortest duration that it distinguishes.

@@ -90,6 +90,8 @@ pub mod replicas;
 pub mod restart_guard;
 pub mod retry;
 pub mod round;
+#[cfg(feature = "serde")]
+mod serde_impls;
 pub mod several_keys;
 pub mod sharing;
 pub mod validity;

@@ -22,16 +22,37 @@ pub enum Verdict {
 
 /// The nodes by their reply to one round. A node that has not replied is in none of the sets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[cfg_attr(
+    feature = "serde",
+    derive(serde::Serialize, serde::Deserialize),
+    serde(deny_unknown_fields)
+)]
 pub struct Tally {
     /// Replied [`Answer::Done`].
+    #[cfg_attr(
+        feature = "serde",
+        serde(default, skip_serializing_if = "crate::serde_impls::is_default")
+    )]
     pub done: NodeSet,
     /// Replied [`Answer::Missing`].
+    #[cfg_attr(
+        feature = "serde",
+        serde(default, skip_serializing_if = "crate::serde_impls::is_default")
+    )]
     pub missing: NodeSet,
     /// Replied [`Answer::Foreign`].
+    #[cfg_attr(
+        feature = "serde",
+        serde(default, skip_serializing_if = "crate::serde_impls::is_default")
+    )]
     pub foreign: NodeSet,
     /// Cannot grant this round for another reason: the command was refused, not sent, not confirmed
     /// by enough replicas, or skipped because an earlier one is still pending there, or the
     /// connection failed.
+    #[cfg_attr(
+        feature = "serde",
+        serde(default, skip_serializing_if = "crate::serde_impls::is_default")
+    )]
     pub failed: NodeSet,
 }
 
@@ -54,10 +75,19 @@ impl Tally {
 /// Only the first reply of each node counts, and only if the command was sent to that node. So a
 /// late reply to an earlier round cannot change this one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[cfg_attr(
+    feature = "serde",
+    derive(serde::Serialize, serde::Deserialize),
+    serde(deny_unknown_fields)
+)]
 pub struct Round<I> {
     /// The client's clock when the round started, read **before** the first command was sent.
     pub t0: I,
     /// The nodes to which the command was sent.
+    #[cfg_attr(
+        feature = "serde",
+        serde(default, skip_serializing_if = "crate::serde_impls::is_default")
+    )]
     pub asked: NodeSet,
     /// The replies so far.
     pub tally: Tally,

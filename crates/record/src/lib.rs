@@ -10,12 +10,12 @@
 //! `docs/recordings.md`. It contains tokens: with the token of a lease, anyone can release it.
 
 mod cluster;
+mod config;
 mod conform;
 mod connections;
 mod describe;
 mod line;
 mod reader;
-mod text;
 mod writer;
 
 pub use conform::{Mismatch, MismatchKind, ReplayStats, conform};

@@ -5,7 +5,6 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use super::text::{AnswerDef, InputDef, MomentDef, PhaseDef, config, output, set};
 use leasehold_protocol::{Answer, Config, Input, Lease, Micros, Moment, NodeSet, Output, Phase};
 
 /// A token: the 16 characters that are the value of the lease's keys.
@@ -80,7 +79,7 @@ pub struct LeaseStart {
     /// Its key, or several keys separated by commas.
     pub key: String,
     /// Its configuration.
-    #[serde(with = "config")]
+    #[serde(with = "crate::config")]
     pub config: Config,
 }
 
@@ -91,16 +90,13 @@ pub struct Step {
     /// The number of the lease.
     pub lease: u64,
     /// The time and the state of the nodes.
-    #[serde(with = "MomentDef")]
     pub moment: Moment<Micros>,
     /// The input.
-    #[serde(with = "InputDef")]
     pub input: Input<RecordedToken>,
     /// Whether a start adopts a ticket, or a stop hands the lease over.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub transfers: bool,
     /// The output.
-    #[serde(with = "output")]
     pub output: Output<Micros>,
     /// The state of the lease after the call.
     pub after: After,
@@ -127,7 +123,6 @@ impl Step {
 #[serde(deny_unknown_fields)]
 pub struct After {
     /// [`Lease::phase`].
-    #[serde(with = "PhaseDef")]
     pub phase: Phase,
     /// [`Lease::valid_until`], in microseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -136,11 +131,15 @@ pub struct After {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub due: Option<i64>,
     /// [`Lease::pending`].
-    #[serde(default, skip_serializing_if = "set::is_empty", with = "set")]
+    #[serde(default, skip_serializing_if = "is_empty")]
     pub unresolved: NodeSet,
     /// [`Lease::owed`].
-    #[serde(default, skip_serializing_if = "set::is_empty", with = "set")]
+    #[serde(default, skip_serializing_if = "is_empty")]
     pub owed: NodeSet,
+}
+
+fn is_empty(nodes: &NodeSet) -> bool {
+    *nodes == NodeSet::EMPTY
 }
 
 impl After {
@@ -211,7 +210,7 @@ pub enum NodeEvent {
     /// This number of `CLIENT KILL` commands was sent, before any other command.
     Kills(u32),
     /// One of them was answered.
-    Killed(#[serde(with = "AnswerDef")] Answer),
+    Killed(Answer),
     /// Releases that the server answered with an error are sent again.
     #[serde(rename = "try_again")]
     RetryReleases,

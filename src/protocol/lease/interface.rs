@@ -6,6 +6,11 @@ use super::super::round::Round;
 
 /// The phase of a lease.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[cfg_attr(
+    feature = "serde",
+    derive(serde::Serialize, serde::Deserialize),
+    serde(rename_all = "snake_case")
+)]
 pub enum Phase {
     /// Not started.
     #[default]
@@ -54,6 +59,11 @@ impl Phase {
 
 /// Why a lease was lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[cfg_attr(
+    feature = "serde",
+    derive(serde::Serialize, serde::Deserialize),
+    serde(rename_all = "snake_case")
+)]
 pub enum LossCause {
     /// `valid_until` passed without a successful renewal.
     Expired,
@@ -68,6 +78,11 @@ pub enum LossCause {
 
 /// An event to report to the user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(
+    feature = "serde",
+    derive(serde::Serialize, serde::Deserialize),
+    serde(rename_all = "snake_case", deny_unknown_fields)
+)]
 pub enum Event<I> {
     /// The lease is held.
     Acquired {
@@ -105,6 +120,11 @@ pub enum Event<I> {
 
 /// An input of the state machine. `V` is the type of tokens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(
+    feature = "serde",
+    derive(serde::Serialize, serde::Deserialize),
+    serde(rename_all = "snake_case", deny_unknown_fields)
+)]
 pub enum Input<V> {
     /// Acquire the lock with this token, which must never have been used before. Only in
     /// [`Phase::Idle`].
@@ -142,6 +162,11 @@ pub enum Input<V> {
 
 /// The time and the state of the nodes when an input is handled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(
+    feature = "serde",
+    derive(serde::Serialize, serde::Deserialize),
+    serde(deny_unknown_fields)
+)]
 pub struct Moment<I> {
     /// The client's own clock, read **after** the cause of the input and **before** any command is
     /// sent for it.
@@ -150,19 +175,44 @@ pub struct Moment<I> {
     pub reachable: NodeSet,
     /// Nodes that may have restarted without their data (see
     /// [`restart_guard`](crate::restart_guard)). They take part in no round, but do get releases.
+    #[cfg_attr(
+        feature = "serde",
+        serde(default, skip_serializing_if = "crate::serde_impls::is_default")
+    )]
     pub guarded: NodeSet,
 }
 
 /// The nodes to which each command is sent. The order of the fields is the order of sending.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+#[cfg_attr(
+    feature = "serde",
+    derive(serde::Serialize, serde::Deserialize),
+    serde(deny_unknown_fields)
+)]
 pub struct Commands {
     /// [`Command::Kill`], before anything else on that connection.
+    #[cfg_attr(
+        feature = "serde",
+        serde(default, skip_serializing_if = "crate::serde_impls::is_default")
+    )]
     pub kill: NodeSet,
     /// [`Command::Set`].
+    #[cfg_attr(
+        feature = "serde",
+        serde(default, skip_serializing_if = "crate::serde_impls::is_default")
+    )]
     pub set: NodeSet,
     /// [`Command::Extend`].
+    #[cfg_attr(
+        feature = "serde",
+        serde(default, skip_serializing_if = "crate::serde_impls::is_default")
+    )]
     pub extend: NodeSet,
     /// [`Command::Release`].
+    #[cfg_attr(
+        feature = "serde",
+        serde(default, skip_serializing_if = "crate::serde_impls::is_default")
+    )]
     pub release: NodeSet,
 }
 
@@ -187,10 +237,20 @@ impl Commands {
 /// What to do after one input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[must_use]
+#[cfg_attr(
+    feature = "serde",
+    derive(serde::Serialize, serde::Deserialize),
+    serde(deny_unknown_fields)
+)]
 pub struct Output<I> {
     /// The commands to send now.
+    #[cfg_attr(
+        feature = "serde",
+        serde(rename = "send", default, skip_serializing_if = "crate::serde_impls::is_default")
+    )]
     pub commands: Commands,
     /// The event to report to the user.
+    #[cfg_attr(feature = "serde", serde(rename = "tell", skip_serializing_if = "Option::is_none"))]
     pub event: Option<Event<I>>,
 }
 
