@@ -37,16 +37,16 @@
 //! ```text
 //! loop {
 //!     // Wait for the next deadline, a reply, a failed or new connection, or a request of the user:
-//!     let (now, input) = wait_for(lease.deadline().min(schedule.next()));
-//!     let output = lease.handle(&config, Moment { now, reachable, guarded }, input);
-//!     schedule.note(&config, &lease, now, output.event, random);
+//!     let (now, input) = wait_for(managed.deadline());
+//!     let moment = Moment { now, reachable, guarded };
+//!     let output = managed.handle(&config, now, input, random, |lease, input| lease.handle(&config, moment, input));
 //!     for (command, nodes) in output.commands.in_order() { send(command, nodes) }
 //!     report(output.event);
 //! }
 //! ```
 //!
-//! The library runs this loop on tokio, with time in microseconds. The model checker runs it with
-//! time in ticks and tries every possible next input; the simulator chooses the inputs from a seed.
+//! The library runs this loop on tokio, with a [`ManagedLease`] and time in microseconds. The model
+//! checker runs its parts with time in ticks and tries every possible next input; the simulator chooses the inputs from a seed.
 //! To prove that the checker and the simulator detect defects, tests inject one at a time
 //! ([`Mutant`]).
 //!
@@ -63,7 +63,7 @@
 //! # Modules
 //!
 //! Read them in this order: [`validity`] (the drift formula), [`round`] (one command to N nodes),
-//! [`lease`] (the state machine), [`renewal`] and [`retry`] (when to try again), [`sharing`] (when other
+//! [`lease`] (the state machine), [`managed`] (with renewals and fencing), [`renewal`] and [`retry`] (when to try again), [`sharing`] (when other
 //! clients get the lock), [`process`] and
 //! [`restart_guard`] (which server process replies, and since when its replies count), [`primary`] (which server
 //! to use during a failover), [`replicas`] (which replies a `WAIT` confirms), [`placement`] (which shard of a
@@ -79,6 +79,7 @@ pub mod config;
 pub mod fencing;
 pub mod instant;
 pub mod lease;
+pub mod managed;
 pub mod node_set;
 pub mod placement;
 pub mod primary;
@@ -103,6 +104,7 @@ pub use instant::{Instant, Micros, Span, Ticks};
 pub use lease::{
     Commands, Event, Input, Lease, LossCause, Moment, Mutant, Output, Phase, UnknownMutant,
 };
+pub use managed::ManagedLease;
 pub use node_set::{NodeSet, Nodes};
 pub use renewal::Schedule;
 pub use retry::{Attempts, Refusal, Retry};

@@ -11,8 +11,8 @@ use crate::key::Key;
 use crate::protocol::placement::Placement;
 use crate::protocol::several_keys::Repairs;
 use crate::protocol::{
-    Commands, Config, Event, Fencing, Input, Instant, Lease, Micros, Moment, NodeSet, Output,
-    Phase, Schedule, Verdict,
+    Commands, Config, Event, Fencing, Input, Instant, Lease, ManagedLease, Micros, NodeSet, Output,
+    Phase, Verdict,
 };
 use crate::report::Reporter;
 use crate::task::lease_table::{
@@ -24,10 +24,7 @@ use crate::votes::Votes;
 
 pub(crate) struct LeaseState {
     pub(crate) id: LeaseId,
-    pub(crate) machine: Lease<Micros, Token>,
-    schedule: Schedule<Micros>,
-    /// Not used if `counter` is `None`.
-    pub(crate) fencing: Fencing,
+    pub(crate) managed: ManagedLease<Micros, Token>,
     counter: Option<Arc<str>>,
     /// The giver's token, if the lease has started with a ticket.
     pub(crate) ticket: Option<Arc<str>>,
@@ -56,15 +53,14 @@ impl LeaseState {
         fencing: Fencing,
         placement: Placement,
     ) -> LeaseState {
-        let mut machine = Lease::default();
+        let fencing = waiter.counter.is_some().then_some(fencing);
+        let mut managed = ManagedLease { fencing, ..ManagedLease::default() };
         if waiter.ticket.is_some() {
-            machine.adopt_on_start();
+            managed.lease.adopt_on_start();
         }
         LeaseState {
             id,
-            machine,
-            schedule: Schedule::default(),
-            fencing,
+            managed,
             counter: waiter.counter.clone(),
             ticket: waiter.ticket.clone(),
             keep_until: None,
@@ -83,7 +79,8 @@ impl LeaseState {
     /// The owner of the slot has replied that another shard imports it. Returns whether the lease goes
     /// there; then so does the next attempt.
     pub(crate) fn redirect(&mut self, shard: usize) -> bool {
-        let can_follow = self.placement.asked(shard, self.counter.is_some(), self.machine.phase());
+        let can_follow =
+            self.placement.asked(shard, self.counter.is_some(), self.managed.lease.phase());
         if let Some(waiter) = self.waiter.as_mut().filter(|_| can_follow) {
             waiter.redirection = Some(shard);
         }
@@ -99,48 +96,44 @@ impl LeaseState {
     }
 
     pub(crate) fn counter(&self) -> Option<Counter> {
-        let key = Arc::clone(self.counter.as_ref()?);
-        Some(Counter {
-            key,
-            to_store: self.fencing.to_store(),
-            is_recounting: self.fencing.is_recounting(),
-        })
+        let (key, fencing) = (Arc::clone(self.counter.as_ref()?), self.managed.fencing?);
+        Some(Counter { key, to_store: fencing.to_store(), is_recounting: fencing.is_recounting() })
     }
 
     pub(crate) fn is_removable(&self, unkillable: NodeSet) -> bool {
-        let over = self.machine.phase().is_over();
-        let unresolved = self.machine.pending().without(unkillable);
-        self.machine.is_settled() || over && self.machine.owed().is_empty() && unresolved.is_empty()
+        let over = self.managed.lease.phase().is_over();
+        let unresolved = self.managed.lease.pending().without(unkillable);
+        self.managed.lease.is_settled()
+            || over && self.managed.lease.owed().is_empty() && unresolved.is_empty()
     }
 
     /// Whether the lease has sent its releases, and whether other clients can acquire the lock again.
     fn progress(&self) -> (bool, bool) {
-        let is_stopped = self.machine.phase().sends_releases();
-        (is_stopped, self.machine.phase().is_over() || self.machine.is_free(&self.config))
+        let is_stopped = self.managed.lease.phase().sends_releases();
+        (
+            is_stopped,
+            self.managed.lease.phase().is_over() || self.managed.lease.is_free(&self.config),
+        )
     }
 
     /// Schedules a renewal for now, or for the end of the current renewal.
     pub(crate) fn request_renewal(&mut self, now: Micros, reply: oneshot::Sender<RenewalResult>) {
         // If the lease has ended, dropping `reply` tells the caller.
-        if self.machine.valid_until().is_some() {
+        if self.managed.lease.valid_until().is_some() {
             self.queued_extends.push(reply);
             self.schedule_queued_extends(now);
         }
     }
 
     fn schedule_queued_extends(&mut self, now: Micros) {
-        if !self.queued_extends.is_empty() && self.machine.may_renew() {
-            self.schedule.renew_now(now);
+        if !self.queued_extends.is_empty() && self.managed.lease.may_renew() {
+            self.managed.schedule.renew_now(now);
         }
-    }
-
-    pub(crate) fn next_deadline(&self) -> Option<Micros> {
-        self.machine.deadline().into_iter().chain(self.schedule.next()).min()
     }
 
     /// The input for the state machine when the deadline has passed.
     pub(crate) fn deadline_input(&self, now: Micros) -> Input<Token> {
-        self.schedule.input(now)
+        self.managed.schedule.input(now)
     }
 
     /// Runs one step of the state machine and publishes its result.
@@ -159,27 +152,19 @@ impl LeaseState {
             self.placement.connection_failed();
         }
         self.repairs.correct(&mut input);
-        let Output { mut commands, mut event } = self.handle(context.moment, input, reporter);
-        if matches!(self.key, Key::Several(_)) {
-            self.repairs.sent(commands, self.machine.phase());
-        }
-        self.schedule.note(&self.config, &self.machine, now, event, random.next());
-        if self.counter.is_some() {
-            event = event.and_then(|event| {
-                self.fencing.handle(&self.config, now, event, &mut self.schedule)
-            });
-        }
-        if matches!(event, Some(Event::Denied(_))) && self.machine.phase() == Phase::Held {
-            // The fencing token could not be stored.
-            let _ = self.handle(context.moment, Input::Stop, reporter);
-        }
-        if self.machine.phase() == Phase::Stopping && !self.machine.is_handing_over() {
-            // The deadline for the releases is now. They must not wait for the next message, or a new
-            // `SET` of the same key could be sent before them.
-            let released = self.handle(context.moment, Input::Tick, reporter);
-            commands.release = released.commands.release;
-            event = event.or(released.event);
-        }
+        let LeaseState { id, managed, config, repairs, key, .. } = self;
+        // The only call of the state machine, so that recordings are complete.
+        let call = |lease: &mut Lease<Micros, Token>, input| {
+            let transfers = lease.phase() == Phase::Idle && lease.is_adopting()
+                || lease.phase() == Phase::Held && lease.is_handing_over();
+            let output = lease.handle(config, context.moment, input);
+            reporter.recorder.step(*id, context.moment, (input, transfers), &output, lease);
+            if matches!(key, Key::Several(_)) {
+                repairs.sent(output.commands, lease.phase());
+            }
+            output
+        };
+        let Output { commands, event } = managed.handle(config, now, input, random.next(), call);
         let denied = event.and_then(|event| self.publish(event, context, random, reporter));
         self.schedule_queued_extends(now);
         self.publish_stop(reporter);
@@ -190,21 +175,6 @@ impl LeaseState {
             (None, (_, false)) => Some(LeaseEnd::Releasing),
         };
         (commands, end)
-    }
-
-    /// The only call of the state machine, so that recordings are complete.
-    fn handle(
-        &mut self,
-        moment: Moment<Micros>,
-        input: Input<Token>,
-        reporter: &Reporter,
-    ) -> Output<Micros> {
-        let phase = self.machine.phase();
-        let transfers = phase == Phase::Idle && self.machine.is_adopting()
-            || phase == Phase::Held && self.machine.is_handing_over();
-        let output = self.machine.handle(&self.config, moment, input);
-        reporter.recorder.step(self.id, moment, (input, transfers), &output, &self.machine);
-        output
     }
 
     /// Publishes an event to the handle, the logs, the event stream and the metrics. Returns the end of a
@@ -222,7 +192,7 @@ impl LeaseState {
             Event::Acquired { valid_until, .. } => {
                 self.publish_fencing_token();
                 self.publish_held(valid_until);
-                let token = self.machine.token();
+                let token = self.managed.lease.token();
                 reporter.acquired(self.key.display_name(), &token, self.waiter.as_deref(), now);
             }
             Event::Extended { valid_until, .. } => {
@@ -254,8 +224,8 @@ impl LeaseState {
                 }
                 self.lose(cause.into(), reporter);
             }
-            Event::Released { .. } if self.machine.is_handed_over() => {
-                self.publish_status(LeaseStatus::HandedOver(self.machine.token()));
+            Event::Released { .. } if self.managed.lease.is_handed_over() => {
+                self.publish_status(LeaseStatus::HandedOver(self.managed.lease.token()));
                 reporter.handed_over(self.key.display_name(), self.request);
             }
             // The release itself was reported when the lock became free, if it did.
@@ -282,7 +252,7 @@ impl LeaseState {
     /// The lease is still held. Its end may even have moved, if the renewal only left less than the
     /// minimum validity.
     fn renewal_failed(&mut self, votes: Arc<Votes>, reporter: &Reporter) {
-        let end = self.machine.valid_until();
+        let end = self.managed.lease.valid_until();
         if let Some(end) = end.filter(|end| Some(*end) != self.published_end()) {
             self.publish_held(end);
         }
@@ -293,7 +263,7 @@ impl LeaseState {
 
     /// Publishes the end of a lease that was not released.
     pub(crate) fn lose(&mut self, loss: Loss, reporter: &Reporter) {
-        let held = self.machine.valid_until().is_some() || self.published_end().is_some();
+        let held = self.managed.lease.valid_until().is_some() || self.published_end().is_some();
         if held && self.publish_status(LeaseStatus::Lost(loss)) {
             let votes = self.published_votes();
             reporter.lost(self.key.display_name(), self.request, loss, votes.as_ref());

@@ -216,7 +216,7 @@ impl LeaseTable {
     }
 
     pub(crate) fn believes(&self, id: LeaseId, now: Micros) -> bool {
-        self.leases.get(&id).is_some_and(|lease| lease.machine.believes(now))
+        self.leases.get(&id).is_some_and(|lease| lease.managed.lease.believes(now))
     }
 
     pub(crate) fn placement_mut(&mut self, id: LeaseId) -> Option<&mut Placement> {
@@ -234,13 +234,13 @@ impl LeaseTable {
 
     /// The token of a lease, and that of its ticket if it has one.
     pub(crate) fn tokens(&self, id: LeaseId) -> Option<(Token, Option<&str>)> {
-        self.leases.get(&id).map(|lease| (lease.machine.token(), lease.ticket.as_deref()))
+        self.leases.get(&id).map(|lease| (lease.managed.lease.token(), lease.ticket.as_deref()))
     }
 
     /// Makes the stop that follows a hand-over.
     pub(crate) fn hand_over_on_stop(&mut self, id: LeaseId) {
         if let Some(lease) = self.leases.get_mut(&id) {
-            lease.machine.hand_over_on_stop();
+            lease.managed.lease.hand_over_on_stop();
         }
     }
 
@@ -251,7 +251,7 @@ impl LeaseTable {
 
     /// Whether the lease is held and its key should exist at `node`.
     pub(crate) fn expects_key(&self, id: LeaseId, node: u8, now: Micros) -> bool {
-        let machine = self.leases.get(&id).map(|lease| &lease.machine);
+        let machine = self.leases.get(&id).map(|lease| &lease.managed.lease);
         machine.is_some_and(|lease| lease.believes(now) && lease.owed().contains(node))
     }
 
@@ -264,7 +264,7 @@ impl LeaseTable {
     pub(crate) fn next_due(&mut self, now: Micros) -> Option<LeaseId> {
         while let Some(&(_, id)) = self.deadlines.first().filter(|(at, _)| *at <= now) {
             let lease = self.leases.get_mut(&id)?;
-            if lease.next_deadline().is_some_and(|at| at <= now) {
+            if lease.managed.deadline().is_some_and(|at| at <= now) {
                 return Some(id);
             }
             self.deadlines.pop_first();
@@ -278,7 +278,7 @@ impl LeaseTable {
     pub(crate) fn unsettled(&self) -> NodeSet {
         self.leases
             .values()
-            .map(|lease| lease.machine.unsettled())
+            .map(|lease| lease.managed.lease.unsettled())
             .fold(NodeSet::EMPTY, NodeSet::or)
     }
 
@@ -314,8 +314,8 @@ impl LeaseTable {
 
     /// A node has counted after a `SET` of this lease.
     pub(crate) fn counted(&mut self, id: LeaseId, count: Count) {
-        if let Some(lease) = self.leases.get_mut(&id) {
-            lease.fencing.counted(count);
+        if let Some(fencing) = self.leases.get_mut(&id).and_then(|it| it.managed.fencing.as_mut()) {
+            fencing.counted(count);
         }
     }
 
@@ -346,8 +346,8 @@ impl LeaseTable {
             request: lease.request,
             route: lease.placement.send(commands),
             key: lease.key.clone(),
-            token: lease.machine.token(),
-            ticket: lease.ticket.as_ref().filter(|_| lease.machine.is_adopting()).cloned(),
+            token: lease.managed.lease.token(),
+            ticket: lease.ticket.as_ref().filter(|_| lease.managed.lease.is_adopting()).cloned(),
             ttl_ms: u64::try_from(validity::key_ttl_ms(lease.config.ttl())).unwrap_or(0),
             commands,
             counter: lease.counter(),
@@ -378,7 +378,7 @@ impl LeaseTable {
 /// Leaves an earlier deadline in place: most leases are released before it, so correcting it later costs
 /// less.
 fn update_deadline(deadlines: &mut BTreeSet<(Micros, LeaseId)>, lease: &mut LeaseState) {
-    let Some(at) = lease.next_deadline() else { return };
+    let Some(at) = lease.managed.deadline() else { return };
     if let Some(stored) = lease.stored_deadline {
         if stored <= at {
             return;

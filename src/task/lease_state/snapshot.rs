@@ -22,13 +22,15 @@ impl LeaseState {
     pub(crate) fn publish_held(&self, valid_until: Micros) {
         // A new end makes the votes of earlier failures obsolete.
         self.publish_votes(None);
-        let at_max_hold = self.machine.loss_at_end() == LossCause::HeldTooLong;
+        let at_max_hold = self.managed.lease.loss_at_end() == LossCause::HeldTooLong;
         self.publish_status(LeaseStatus::Held { valid_until, at_max_hold });
     }
 
     /// Does not wake the handle.
     pub(crate) fn publish_fencing_token(&self) {
-        if let (Some(waiter), Some(token)) = (&self.waiter, self.fencing.token()) {
+        if let (Some(waiter), Some(token)) =
+            (&self.waiter, self.managed.fencing.and_then(|it| it.token()))
+        {
             waiter.handle.update(|snapshot| {
                 snapshot.fencing_token = token;
                 false
@@ -86,7 +88,7 @@ impl LeaseState {
     /// Tells the handle when the lease is no longer held, even if the step had no event: a stop has
     /// none until the release has ended. Also tells it when the lock is free again.
     pub(crate) fn publish_stop(&mut self, reporter: &Reporter) {
-        if self.machine.valid_until().is_some() {
+        if self.managed.lease.valid_until().is_some() {
             return;
         }
         if self.published_end().is_some() {
@@ -94,7 +96,7 @@ impl LeaseState {
         }
         self.queued_extends.clear();
         self.answer_extends(|| Err(None));
-        if self.machine.is_free(&self.config) && self.publish_released(NodeSet::EMPTY) {
+        if self.managed.lease.is_free(&self.config) && self.publish_released(NodeSet::EMPTY) {
             reporter.released(self.key.display_name(), self.request);
         }
     }
