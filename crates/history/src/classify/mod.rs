@@ -51,11 +51,8 @@ pub(crate) enum Operation<'a> {
     Release(Claim<'a>),
     /// A holder that has locked more than once unlocks once.
     Leave(Claim<'a>),
-    /// A hand-over: the token of the claim replaces the `ticket`, which the key has stored.
-    Exchange {
-        ticket: &'a [u8],
-        claim: Claim<'a>,
-    },
+    /// The token replaces another one, which the client has named.
+    Exchange(Claim<'a>),
     Delete,
     Expire(i64),
     /// Another value is stored, if `always` or if the key exists.
@@ -75,7 +72,7 @@ impl<'a> Operation<'a> {
             Acquire(claim)
             | Renew(claim)
             | Restore { claim, .. }
-            | Exchange { claim, .. }
+            | Exchange(claim)
             | Release(claim)
             | Leave(claim) => Some(claim),
             Delete | Expire(_) | Overwrite { .. } | Count | Unknown(_) => None,

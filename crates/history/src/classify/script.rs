@@ -222,7 +222,7 @@ impl<'a> Run<'a, '_> {
                 && claim.ttl.is_some()
                 && [ticket, claim.token].into_iter().all(looks_like_token)
             {
-                return Operation::Exchange { ticket, claim };
+                return Operation::Exchange(claim);
             }
             return Operation::Overwrite { ttl: claim.ttl, always: true };
         }

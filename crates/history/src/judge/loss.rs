@@ -114,8 +114,12 @@ impl Judge<'_> {
 
     /// The holder has not come back. If its key was deleted or flushed, that may be a clean-up after it.
     fn unnoticed_loss(&self, copy: &NodeLease) -> Option<Incident> {
-        let loss =
-            copy.mishaps().loss.as_ref().filter(|_| copy.release.is_none() || copy.has_failed())?;
+        let loss = copy
+            .mishaps()
+            .loss
+            .as_ref()
+            .filter(|loss| !loss.is_exchange)
+            .filter(|_| copy.release.is_none() || copy.has_failed())?;
         let second = self.second_holder(self.promised_until() - TOLERANCE);
         // The value that was written over it is the token of the next holder.
         let is_forced = self.lease.successor.as_deref().is_some_and(|(id, second)| {

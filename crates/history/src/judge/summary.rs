@@ -25,11 +25,14 @@ impl Judge<'_> {
         self.latest_of_majority(|copy| copy.expires)
     }
 
-    /// A deletion counts, unless the holder comes back or its library checks tokens.
+    /// A deletion counts, unless the holder comes back or its library checks tokens. So does an exchange,
+    /// unless the holder comes back.
     fn released_at(&self, copy: &NodeLease) -> Option<i64> {
         let deletion = copy.mishaps().loss.as_ref().filter(|loss| {
             let is_last = !copy.has_failed() && (loss.is_own || !self.key.checks_token);
-            self.is_release(loss) || loss.cause == Cause::DeletedByThirdParty && is_last
+            self.is_release(loss)
+                || loss.cause == Cause::DeletedByThirdParty && is_last
+                || loss.is_exchange && !copy.has_failed()
         });
         copy.release.map(|it| it.mark.at).or(deletion.map(|it| it.mark.at))
     }

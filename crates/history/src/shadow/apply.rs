@@ -21,7 +21,7 @@ impl Place<'_> {
             Operation::Leave(claim) => {
                 self.present(claim, Role::Release, source);
             }
-            Operation::Exchange { ticket, claim } => self.exchange(ticket, claim, source),
+            Operation::Exchange(claim) => self.exchange(claim, source),
             Operation::Delete => self.delete(source),
             Operation::Expire(ttl) => {
                 self.follows_read();
@@ -36,13 +36,12 @@ impl Place<'_> {
         }
     }
 
-    /// Ends one lease and begins the next. Data is replaced like that too, so it is no sign of a lock.
-    fn exchange(&mut self, ticket: &[u8], claim: Claim<'_>, source: Source<'_>) {
-        let (was_lock, had_release_script) = (self.key.is_lock, self.key.has_release_script);
-        self.release(Claim { token: ticket, ..claim }, source);
-        self.acquire(claim, source);
-        (self.key.is_lock, self.key.has_release_script) = (was_lock, had_release_script);
+    /// Ends one lease and begins the next. Data is replaced like that too.
+    fn exchange(&mut self, claim: Claim<'_>, source: Source<'_>) {
         self.key.is_data = true;
+        let loss = Loss { is_exchange: true, ..self.loss(Cause::Overwritten, source) };
+        self.empty(&loss, source.client);
+        self.acquire(claim, source);
     }
 
     /// It may have done anything to the key.

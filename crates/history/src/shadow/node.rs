@@ -40,11 +40,13 @@ pub(crate) struct Loss {
     pub(crate) culprit: Option<String>,
     /// Whether the culprit is a connection of the holder.
     pub(crate) is_own: bool,
+    /// Whether the culprit has named the token, as after a hand-over.
+    pub(crate) is_exchange: bool,
 }
 
 impl Loss {
     pub(crate) fn new(cause: Cause, mark: Mark) -> Loss {
-        Loss { cause, mark, culprit: None, is_own: false }
+        Loss { cause, mark, culprit: None, is_own: false, is_exchange: false }
     }
 }
 

@@ -111,10 +111,11 @@ fn a_hand_over_is_a_release_and_an_acquisition() {
         &[
             ("800 b renew; 900 b unlock", None),
             ("600 c adopt!; 900 b unlock; 950 c adopt!", None),
+            ("700 a renew!; 750 a unlock!; 900 b unlock", Some((Overwritten, 1))),
             ("1600 b renew!", Some((ExpiredNobodyHolds, 1))),
         ],
     );
     let report = report(&format!("{start}; 900 b unlock").replace("adopt", names[1].1));
     assert_eq!(report.leases.len(), 3);
-    assert!(report.leases.iter().all(|lease| lease.second_holder.is_none()), "{report:?}");
+    assert_eq!(report.keys[0].replaced, 0, "{report:?}");
 }
