@@ -114,6 +114,7 @@ impl Guard {
     ///
     /// It only waits if a node has not answered the `SET` of this lease: at most for
     /// [`Builder::release_within`](crate::Builder::release_within), and not beyond the end of the lease.
+    /// After that, it [releases](Self::release) the lock, which may take as long again.
     ///
     /// Not cancel safe: if the future is dropped, the lock is released, or its keys expire if it was
     /// already handed over.

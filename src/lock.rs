@@ -210,7 +210,7 @@ impl Lock {
             return Err(AcquireError::OtherKey { key, ticket });
         }
         match self.acquire_with(Retry::NEVER, None, Some(&ticket.token)).await {
-            Err(AcquireError::Unavailable { key, last, .. }) if last.rules_out_token() => {
+            Err(AcquireError::Unavailable { key, last, .. }) if last.rules_out_ticket() => {
                 Err(AcquireError::TicketExpired { key, last })
             }
             other => other,

@@ -160,10 +160,13 @@ impl Votes {
         excludes_majority(taken, total) || self.is_attempt && is_decisive
     }
 
-    /// Whether so many nodes lack the token that was compared that no majority can store it.
-    pub(crate) fn rules_out_token(&self) -> bool {
-        let without = self.votes.iter().filter(|vote| matches!(vote, Vote::Missing | Vote::Taken));
-        excludes_majority(without.count(), self.votes.len())
+    /// Whether no majority can store the ticket after this failed adoption. It has released what it has
+    /// exchanged, also where the answer was not needed.
+    pub(crate) fn rules_out_ticket(&self) -> bool {
+        let is_gone = |vote: &&Vote| {
+            matches!(vote, Vote::Missing | Vote::Taken | Vote::Granted | Vote::NotNeeded)
+        };
+        excludes_majority(self.votes.iter().filter(is_gone).count(), self.votes.len())
     }
 
     /// How long the restart guard still prevents a majority, whatever the other nodes answer;

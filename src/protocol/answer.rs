@@ -83,7 +83,7 @@ impl Answer {
     /// importing server has answered. A missing key may be back at the other server, so it proves nothing.
     #[must_use]
     pub fn from_importer(self, command: Command) -> Answer {
-        let is_unproved = (command, self) == (Command::Extend, Answer::Missing);
+        let is_unproved = command.is_of_round() && self == Answer::Missing;
         if is_unproved { Answer::Refused } else { self }
     }
 

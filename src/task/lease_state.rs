@@ -263,7 +263,9 @@ impl LeaseState {
 
     /// Publishes the end of a lease that was not released.
     pub(crate) fn lose(&mut self, loss: Loss, reporter: &Reporter) {
-        let held = self.managed.lease.valid_until().is_some() || self.published_end().is_some();
+        let held = self.managed.lease.valid_until().is_some()
+            || self.published_end().is_some()
+            || self.managed.lease.is_handing_over();
         if held && self.publish_status(LeaseStatus::Lost(loss)) {
             let votes = self.published_votes();
             reporter.lost(self.key.display_name(), self.request, loss, votes.as_ref());

@@ -72,6 +72,31 @@ async fn a_late_or_wrong_ticket_creates_no_key() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_ticket_is_worth_another_attempt_only_while_a_majority_may_have_it() {
+    let nodes = Nodes::start(3);
+    let ticket = ticket_for(&nodes, &["k"]).await;
+    let client = connect(&nodes).await;
+    nodes.stop(0);
+    sleep(ms(3_100)).await;
+    assert!(matches!(client.adopt(&ticket).await, Err(AcquireError::TicketExpired { .. })));
+    nodes.stop(1);
+    settle().await;
+    assert!(matches!(client.adopt(&ticket).await, Err(AcquireError::Unavailable { .. })));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_shutdown_ends_the_wait_of_a_hand_over() {
+    let nodes = Nodes::start(3);
+    let client = connect(&nodes).await;
+    nodes.isolate(2);
+    let handing_over = tokio::spawn(client.acquire("k").await.unwrap().hand_over());
+    settle().await;
+    client.shutdown().await.unwrap();
+    assert_eq!(handing_over.await.unwrap(), Err(HandoverError::Closed));
+    assert_eq!(nodes.holding("k"), 0);
+}
+
+#[tokio::test(start_paused = true)]
 async fn several_keys_are_adopted_together_or_not_at_all() {
     let nodes = Nodes::start(1);
     let client = connect(&nodes).await;
