@@ -8,7 +8,6 @@ use leasehold::testing::{Host, Nodes};
 use leasehold_record::Recorder;
 use leasehold_world::{enum_table, judge_recording};
 use serde::{Deserialize, Serialize};
-use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::deployment::history::{Cause, History};
@@ -17,7 +16,7 @@ use crate::holders::Holders;
 use crate::plan::{ClientPlan, Plan};
 use crate::run::Outcome;
 use crate::stats::{Situation, Stats};
-use crate::tickets::Posted;
+use crate::tickets::Tickets;
 use crate::timeline::Entry;
 
 /// Something that must never happen.
@@ -97,7 +96,7 @@ struct Shared {
     state: Mutex<State>,
     holders: Mutex<Holders>,
     history: Mutex<History>,
-    tickets: watch::Sender<Vec<Posted>>,
+    tickets: Tickets,
 }
 
 #[derive(Default)]
@@ -131,7 +130,7 @@ impl Monitor {
             state: Mutex::default(),
             holders: Mutex::default(),
             history: Mutex::default(),
-            tickets: watch::Sender::default(),
+            tickets: Tickets::default(),
         }))
     }
 
@@ -140,7 +139,7 @@ impl Monitor {
     }
 
     /// All tickets so far.
-    pub(crate) fn tickets(&self) -> &watch::Sender<Vec<Posted>> {
+    pub(crate) fn tickets(&self) -> &Tickets {
         &self.0.tickets
     }
 

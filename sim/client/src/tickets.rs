@@ -1,8 +1,10 @@
 //! Hand-overs: which requests make them, how tickets reach adopters, and what an adoption guarantees.
 
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use leasehold::Ticket;
+use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
 use crate::monitor::{Monitor, ViolationKind};
@@ -19,6 +21,30 @@ pub(crate) struct Posted {
     pub(crate) ticket: Ticket,
     /// How many locks had been acquired before.
     after: usize,
+}
+
+/// All tickets of a run. Not a `watch` channel, which wakes its receivers in a random order.
+#[derive(Default)]
+pub(crate) struct Tickets {
+    posted: Mutex<Vec<Posted>>,
+    news: Notify,
+}
+
+impl Tickets {
+    fn posted(&self) -> MutexGuard<'_, Vec<Posted>> {
+        self.posted.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Waits for the next ticket of these keys.
+    async fn next(&self, keys: &[u8]) -> Posted {
+        let known = self.posted().len();
+        loop {
+            self.news.notified().await;
+            if let Some(posted) = self.posted()[known..].iter().find(|it| it.keys == keys) {
+                return posted.clone();
+            }
+        }
+    }
 }
 
 impl Plan {
@@ -51,17 +77,14 @@ impl Monitor {
     /// A request for `keys` has handed its lock over.
     pub(crate) fn post(&self, keys: &[u8], ticket: Ticket) {
         let after = self.holders().acquisitions.len();
-        self.tickets().send_modify(|all| all.push(Posted { keys: keys.to_vec(), ticket, after }));
+        self.tickets().posted().push(Posted { keys: keys.to_vec(), ticket, after });
+        self.tickets().news.notify_waiters();
     }
 
     /// Waits for the next ticket of the request's keys, and for as long as its delivery takes.
     pub(crate) async fn receive(&self, request: &Request, delay_ms: u64) -> Option<Posted> {
-        let mut tickets = self.tickets().subscribe();
-        let known = tickets.borrow().len();
-        let find = |all: &[Posted]| all[known..].iter().find(|it| it.keys == request.keys).cloned();
         let limit = Duration::from_millis(request.wait_ms.unwrap_or(0));
-        let posted =
-            find(&timeout(limit, tickets.wait_for(|all| find(all).is_some())).await.ok()?.ok()?)?;
+        let posted = timeout(limit, self.tickets().next(&request.keys)).await.ok()?;
         sleep(Duration::from_millis(delay_ms)).await;
         Some(posted)
     }

@@ -33,7 +33,7 @@ fn runs_are_the_same_everywhere() {
     let one = campaign(0..200, 1, &|_| true);
     let three = campaign(0..200, 3, &|_| true);
     assert_eq!(one, three);
-    assert_eq!(format!("{:016x}", one.digest), "8266e539a730bfe6");
+    assert_eq!(format!("{:016x}", one.digest), "3fcc386220cbcc72");
 }
 
 #[test]
