@@ -349,6 +349,10 @@ fn descriptions() -> impl Strategy<Value = Description> {
     })
 }
 
+fn compare_on_two_nodes(description: &Description) {
+    compare::<2, 1>(&Settings { nodes: 2, ..description.searches().pop().unwrap().settings });
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { max_shrink_iters: 30, ..ProptestConfig::with_cases(24) })]
 
@@ -357,11 +361,17 @@ proptest! {
         let settings = description.searches().pop().unwrap().settings;
         let holder = settings.roles[0];
         let on_one_node = |roles| Settings { nodes: 1, roles, ..settings.clone() };
-        compare::<2, 1>(&Settings { nodes: 2, ..settings.clone() });
         compare::<1, 1>(&on_one_node(vec![Role { renewals: 2, ..holder }]));
         if description.faults.is_empty() {
+            compare_on_two_nodes(&description);
             let roles = vec![holder, Role { starts: 1, ..Role::default() }];
             compare::<1, 2>(&Settings { rivals: false, ..on_one_node(roles) });
         }
+    }
+
+    #[test]
+    #[ignore = "takes up to a minute for each description: .ci/nightly runs it"]
+    fn reductions_keep_the_verdicts_under_faults_on_two_nodes(description in descriptions()) {
+        compare_on_two_nodes(&description);
     }
 }
