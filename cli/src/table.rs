@@ -117,14 +117,17 @@ pub(crate) fn constants_of(settings: &Settings) -> String {
     let mut parts = vec![format!("nodes {}", settings.nodes)];
     for (index, role) in settings.roles.iter().enumerate() {
         let ttl = role.ttl.map_or(String::new(), |ttl| format!(", TTL {ttl}"));
-        let stops = if role.stops { ", stops" } else { "" };
+        let abilities =
+            [(role.adopts, ", adopts"), (role.hands_over, ", hands over"), (role.stops, ", stops")];
+        let does: String =
+            abilities.iter().filter(|(can, _)| *can).map(|(_, text)| *text).collect();
         let (leases, renewals) = (role.starts, limit(role.renewals));
         let who = if settings.rivals {
             "each of any number of clients".to_owned()
         } else {
             format!("c{index}")
         };
-        parts.push(format!("{who}: leases {leases}, renewals {renewals}{stops}{ttl}"));
+        parts.push(format!("{who}: leases {leases}, renewals {renewals}{does}{ttl}"));
     }
     let Settings { ttl, renew_every, node_timeout, release_within, .. } = settings;
     parts.push(format!(

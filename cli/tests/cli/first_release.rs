@@ -72,7 +72,7 @@ fn the_hand_over_has_the_same_names() {
     assert_ends(&files.run("replay adopt.trace"), 1, "violates \"window exclusion\"");
     files.write("old.jsonl", include_str!("../first_release/hand-over.jsonl"));
     assert_ends(&files.run("conform old.jsonl"), 0, "followed 3 leases");
-    assert_ends(&files.run("shrink adopt.trace"), 0, "adopt c1");
+    assert_ends(&files.run("shrink adopt.trace"), 0, "c1 tries to adopt");
     assert_ends(&files.run("sim --profile handover --seeds 0..1000"), 0, "a ticket is adopted");
     let mutated = "sim --profile handover --seeds 0..1000 --mutant hand-over-undrained";
     assert_ends(&files.run(mutated), 1, "quiet hand-over");

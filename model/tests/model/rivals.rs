@@ -87,7 +87,8 @@ fn wherever_real_clients_hold_a_lock_twice_an_obligation_is_broken() {
 #[test]
 fn rivals_find_every_mutant_that_needs_several_clients() {
     let mut contended = mutant_scopes();
-    contended.retain(|it| it.settings.roles.len() > 1);
+    // Rivals never adopt a lease.
+    contended.retain(|it| it.settings.roles.len() > 1 && !it.settings.roles[0].hands_over);
     assert!(contended.len() >= 12);
     for trial in contended {
         let is_exclusion = trial.property == Property::WindowExclusion;

@@ -187,3 +187,15 @@ fn unsupported_sizes_are_refused() {
         "nodes: 7, clients: 1; choose 1 to 5 nodes with 1 or 2 clients, or 3 nodes with 3 clients"
     );
 }
+
+#[test]
+fn a_ticket_is_adopted_twice_only_if_the_exchange_creates_keys() {
+    let giver = Role { starts: 1, hands_over: true, ..Role::default() };
+    let adopter = Role { starts: 2, stops: true, adopts: true, ..Role::default() };
+    let roles = vec![giver, adopter];
+    for mutant in [None, Some(Mutant::AdoptRecreates.name().to_owned())] {
+        let is_mutated = mutant.is_some();
+        let settings = Settings { nodes: 1, roles: roles.clone(), mutant, ..contended(0, false) };
+        assert_eq!(check(settings).seen_broken.contains(&Property::AdoptedOnce), is_mutated);
+    }
+}

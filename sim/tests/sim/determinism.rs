@@ -37,7 +37,7 @@ fn the_digests_of_every_profile_are_fixed() {
 }
 
 /// Only an intended change to the protocol, the world or the simulator may alter these.
-const DIGESTS: [(&str, u64, u64); 23] = [
+const DIGESTS: [(&str, u64, u64); 24] = [
     ("calm", 0xd65081333b37b2d8, 0xdde7d32a7af239d7),
     ("swarm", 0xc8f74a4d6a178b8e, 0xdc9c0062e5f1f81f),
     ("hostile", 0x54f5223d3fbd616c, 0x13a779b2fdb88095),
@@ -45,6 +45,7 @@ const DIGESTS: [(&str, u64, u64); 23] = [
     ("restart", 0x3bf81c37eb64ecbf, 0x475a297f26d642b0),
     ("repair", 0xce689769badbb6f6, 0x475a297f26d642b0),
     ("contention", 0xec5ddfade48bd58b, 0xa92551a99054616d),
+    ("handover", 0xb7bb3d3145db9c1b, 0x72a34be50fe9a245),
     ("delay", 0x751aa7b4e04f8999, 0x750dcb4398042075),
     ("loss", 0x5b1c70dea69b47fd, 0x5d06955053233ef7),
     ("partition", 0x8096c26782182e4c, 0xe2ede15f9a6ad758),
