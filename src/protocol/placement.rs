@@ -180,3 +180,26 @@ impl Placement {
 pub fn inputs_of_move<V>() -> [Input<V>; 2] {
     [Input::Reset { node: 0 }, Input::Connected { node: 0, new_process: true }]
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::node_set::NodeSet;
+
+    /// The move may have been cancelled, so the key or the ticket may still be at the owner.
+    #[test]
+    fn a_key_that_the_importer_lacks_sends_the_lease_back_to_the_owner() {
+        let (owner, importer, node) = (0, 1, NodeSet::only(0));
+        for (command, commands) in [
+            (Command::Set, Commands { set: node, ..Commands::default() }),
+            (Command::Extend, Commands { extend: node, ..Commands::default() }),
+        ] {
+            let mut placement = Placement::new(owner, Some(importer));
+            placement.send(commands);
+            let answer = placement.answered(command, Answer::Missing);
+            assert_eq!(answer, Ok(Answer::Refused), "{command:?}");
+            assert!(placement.relocate::<()>().is_some(), "{command:?}");
+            assert_eq!(placement.shard(), owner);
+        }
+    }
+}
