@@ -28,8 +28,9 @@ fn failing_property(mutant: Option<Mutant>) -> Option<&'static str> {
     })
 }
 
-/// Whether the mutant changes the state machine. The others change the scripts that run on servers,
-/// or what decides about the inputs of the lease: the restart guard and the schedule of renewals.
+/// Whether the mutant changes the part of the state machine that these tests run. The others change the
+/// hand-over, the scripts that run on servers, or what decides about the inputs of the lease: the restart
+/// guard and the schedule of renewals.
 fn changes_the_state_machine(mutant: Mutant) -> bool {
     match mutant {
         Mutant::ReleaseAnyValue
@@ -77,5 +78,13 @@ fn every_mutant_of_the_state_machine_breaks_a_property() {
     assert_eq!(failing_property(None), None);
     for mutant in Mutant::all().filter(|mutant| changes_the_state_machine(*mutant)) {
         assert!(failing_property(Some(mutant)).is_some(), "{}", mutant.name());
+    }
+}
+
+#[test]
+#[ignore = "runs every property to its end for each mutant: .ci/nightly runs it"]
+fn no_other_mutant_breaks_a_property() {
+    for mutant in Mutant::all().filter(|mutant| !changes_the_state_machine(*mutant)) {
+        assert_eq!(failing_property(Some(mutant)), None, "{}", mutant.name());
     }
 }
