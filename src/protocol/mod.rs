@@ -39,16 +39,18 @@
 //!     // Wait for the next deadline, a reply, a failed or new connection, or a request of the user:
 //!     let (now, input) = wait_for(managed.deadline());
 //!     let moment = Moment { now, reachable, guarded };
-//!     let output = managed.handle(&config, now, input, random, |lease, input| lease.handle(&config, moment, input));
+//!     let output = managed.handle(&config, now, input, random, |lease, input| {
+//!         lease.handle(&config, moment, input)
+//!     });
 //!     for (command, nodes) in output.commands.in_order() { send(command, nodes) }
 //!     report(output.event);
 //! }
 //! ```
 //!
 //! The library runs this loop on tokio, with a [`ManagedLease`] and time in microseconds. The model
-//! checker runs its parts with time in ticks and tries every possible next input; the simulator chooses the inputs from a seed.
-//! To prove that the checker and the simulator detect defects, tests inject one at a time
-//! ([`Mutant`]).
+//! checker runs its parts with time in ticks and tries every possible next input; the simulator
+//! chooses the inputs from a seed. To prove that the checker and the simulator detect defects, tests
+//! inject one at a time ([`Mutant`]).
 //!
 //! # Invariants
 //!
@@ -63,8 +65,8 @@
 //! # Modules
 //!
 //! Read them in this order: [`validity`] (the drift formula), [`round`] (one command to N nodes),
-//! [`lease`] (the state machine), [`managed`] (with renewals and fencing), [`renewal`] and [`retry`] (when to try again), [`sharing`] (when other
-//! clients get the lock), [`process`] and
+//! [`lease`] (the state machine), [`managed`] (with renewals and fencing), [`renewal`] and [`retry`]
+//! (when to try again), [`sharing`] (when other clients get the lock), [`process`] and
 //! [`restart_guard`] (which server process replies, and since when its replies count), [`primary`] (which server
 //! to use during a failover), [`replicas`] (which replies a `WAIT` confirms), [`placement`] (which shard of a
 //! cluster to use), [`several_keys`].

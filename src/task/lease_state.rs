@@ -109,11 +109,8 @@ impl LeaseState {
 
     /// Whether the lease has sent its releases, and whether other clients can acquire the lock again.
     fn progress(&self) -> (bool, bool) {
-        let is_stopped = self.managed.lease.phase().sends_releases();
-        (
-            is_stopped,
-            self.managed.lease.phase().is_over() || self.managed.lease.is_free(&self.config),
-        )
+        let lease = &self.managed.lease;
+        (lease.phase().sends_releases(), lease.phase().is_over() || lease.is_free(&self.config))
     }
 
     /// Schedules a renewal for now, or for the end of the current renewal.

@@ -237,7 +237,7 @@ impl LeaseTable {
         self.leases.get(&id).map(|lease| (lease.managed.lease.token(), lease.ticket.as_deref()))
     }
 
-    /// Makes the stop that follows a hand-over.
+    /// Turns the next stop of the lease into a hand-over.
     pub(crate) fn hand_over_on_stop(&mut self, id: LeaseId) {
         if let Some(lease) = self.leases.get_mut(&id) {
             lease.managed.lease.hand_over_on_stop();

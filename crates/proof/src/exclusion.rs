@@ -386,7 +386,7 @@ pub(crate) fn steps(
     let is_own = before.has_key & before.key.equals(lease);
     let transits = state.transit;
 
-    // To an exchange, a key with the ticket is as good as none. Where it fails, the node refuses it.
+    // An exchange acts like a `SET` that treats the ticket as absent. A failed one counts as refused.
     let is_ticket = exchanges & ((state.lease)(before.key, node).is_over() | drops(EXCHANGES));
     let run = |is_set: Term| {
         let mut pair = pair;

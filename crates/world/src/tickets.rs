@@ -1,7 +1,7 @@
 //! The tickets of leases that were [handed over](leasehold_protocol::lease::hand_over).
 //!
-//! Nothing is assumed about the way of a ticket. Until the next hand-over, any adopter may use it at any
-//! time: at once, after its keys have expired, several times, or never.
+//! Nothing is assumed about how a ticket is delivered. Until the next hand-over, any adopter may use it at
+//! any time: at once, after its keys have expired, several times, or never.
 
 use std::hash::{Hash, Hasher};
 

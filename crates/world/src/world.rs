@@ -210,12 +210,13 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
             client.ghost.previous_saw_other_value = saw_other_value;
             self.faults.overlaps = spend(self.faults.overlaps);
         }
-        self.act(
-            scope,
-            c,
-            effects,
-            |program, context| with_program!(program, it => if adopts { it.adopt(context) } else { it.start(context) }),
-        );
+        self.act(scope, c, effects, |program, context| {
+            if adopts {
+                with_program!(program, it => it.adopt(context))
+            } else {
+                with_program!(program, it => it.start(context))
+            }
+        });
     }
 
     /// Sends the commands of a client and checks its report. Records violations of the properties
