@@ -1,0 +1,53 @@
+// The report card's program for go-redsync.
+package main
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/go-redsync/redsync/v4"
+	pools "github.com/go-redsync/redsync/v4/redis"
+	"github.com/go-redsync/redsync/v4/redis/goredis/v9"
+	"github.com/redis/go-redis/v9"
+
+	"leasehold/card/card"
+)
+
+func main() { card.Main(readme, careful) }
+
+func connect(newClient func(string) *redis.Client) *redsync.Redsync {
+	var nodes []pools.Pool
+	for _, address := range card.Addresses() {
+		nodes = append(nodes, goredis.NewPool(newClient(address)))
+	}
+	return redsync.New(nodes...)
+}
+
+func readme() error {
+	mutex := connect(card.DefaultClient).NewMutex(card.Key, redsync.WithExpiry(card.TTL))
+	if err := mutex.Lock(); err != nil {
+		return err
+	}
+	return errors.Join(card.Work(context.Background(), card.ShortSteps), card.Check(mutex.Unlock()))
+}
+
+func careful() error {
+	locks := connect(card.CarefulClient)
+	return card.Careful(func() card.Lease {
+		mutex := locks.NewMutex(card.Key, redsync.WithExpiry(card.TTL),
+			redsync.WithTimeoutFactor(float64(card.Timeout/2)/float64(card.TTL)))
+		return card.Lease{
+			Acquire: mutex.TryLockContext,
+			Renew: func(ctx context.Context) (time.Duration, error) {
+				return card.TTL, card.Check(mutex.ExtendContext(ctx))
+			},
+			Release: func(ctx context.Context) error {
+				if mutex.Value() == "" {
+					return nil // TryLock has cleaned up after its failure.
+				}
+				return card.Check(mutex.UnlockContext(ctx))
+			},
+		}
+	})
+}

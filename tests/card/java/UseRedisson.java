@@ -1,0 +1,56 @@
+import java.util.concurrent.ThreadLocalRandom;
+import org.redisson.Redisson;
+import org.redisson.api.RLock;
+import org.redisson.config.Config;
+
+/** The report card's program for the RLock of Redisson. */
+final class UseRedisson {
+    private UseRedisson() {}
+
+    public static void main(String[] arguments) {
+        Work.run(arguments[0], UseRedisson::readme, UseRedisson::careful);
+    }
+
+    private static Config config() {
+        Config config = new Config().setLockWatchdogTimeout(Work.TTL_MS);
+        // The default of 24 idle connections only slows the start.
+        config.useSingleServer().setAddress(Work.server().toString()).setConnectionMinimumIdleSize(2);
+        return config;
+    }
+
+    private static void readme() throws InterruptedException {
+        RLock lock = Redisson.create(config()).getLock(Work.KEY);
+        lock.lock();
+        try {
+            Work.work();
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    private static void careful() throws InterruptedException {
+        // The timeout stays long: it also applies while the JVM starts. The caller's clock covers it.
+        RLock lock = Redisson.create(config()).getLock(Work.KEY);
+        Work.workCarefully(() -> new Work.Lease() {
+            // The thread's id is part of the token, and any number may stand for it.
+            private final long owner = ThreadLocalRandom.current().nextLong(1, Long.MAX_VALUE);
+
+            @Override
+            public boolean acquire() {
+                return lock.tryLockAsync(owner).toCompletableFuture().join();
+            }
+
+            // The watchdog renews, so this asks how long it has made the key last, and whose it is.
+            @Override
+            public long renew() {
+                long left = lock.remainTimeToLive();
+                return lock.isHeldByThread(owner) ? left : 0;
+            }
+
+            @Override
+            public void release() {
+                lock.unlockAsync(owner).toCompletableFuture().join();
+            }
+        });
+    }
+}

@@ -1,0 +1,30 @@
+//! The report card's program for Leasehold.
+
+use leasehold::{Client, Guard};
+use leasehold_card::{KEY, Outcome, STEPS, TTL, is_careful, step, urls, work};
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> Outcome {
+    // Without `fresh_servers`, the first lock would wait for servers that have only just started.
+    let client = Client::builder().nodes(urls()?).ttl(TTL).fresh_servers(true).connect().await?;
+    let guard = client.acquire(KEY).await?;
+    let outcome = if is_careful() { careful(&guard).await } else { readme(&guard).await };
+    guard.release().await?;
+    client.shutdown().await?;
+    outcome
+}
+
+async fn readme(guard: &Guard) -> Outcome {
+    tokio::select! {
+        () = work(STEPS) => Ok(()),
+        loss = guard.lost() => Err(loss.into()),
+    }
+}
+
+async fn careful(guard: &Guard) -> Outcome {
+    for order in STEPS {
+        guard.ensure_held()?;
+        step(order).await;
+    }
+    Ok(())
+}
