@@ -30,7 +30,8 @@ pub fn advice(cause: Cause, findings: &[&Finding]) -> String {
     text
 }
 
-fn remedy(cause: Cause) -> &'static str {
+/// The part of the [`advice`] that does not depend on the findings.
+pub fn remedy(cause: Cause) -> &'static str {
     match cause {
         Cause::TakenAfterExpiry => {
             "Raise the TTL or renew in time, and end the work when the lease ends. Only fencing \

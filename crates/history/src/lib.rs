@@ -31,7 +31,7 @@ mod tally;
 mod verb;
 pub mod words;
 
-pub use advice::advice;
+pub use advice::{advice, remedy};
 pub use cause::{Cause, Severity};
 pub use caveats::{Caveat, CaveatInput, SAVED_CAVEAT, collect_saved_caveat};
 pub use names::Token;

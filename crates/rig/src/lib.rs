@@ -33,7 +33,7 @@ pub use built_in::built_in_traces;
 pub use clock::Clock;
 pub use connection::Connection;
 pub use error::RigError;
-pub use program::Program;
+pub use program::{Program, try_to_run};
 pub use proxy::Proxy;
 pub use replica::Replica;
 pub use server::Server;

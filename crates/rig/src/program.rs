@@ -108,7 +108,11 @@ impl Program {
     }
 }
 
-fn try_to_run(program: &Path) -> Result<(), String> {
+/// Checks that `program` is a server.
+///
+/// # Errors
+/// The reason why it is not.
+pub fn try_to_run(program: &Path) -> Result<(), String> {
     let mut command = Command::new(program);
     command.arg("--version").stdin(Stdio::null()).stderr(Stdio::null());
     let output = command.output().map_err(|error| error.to_string())?;

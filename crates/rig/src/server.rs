@@ -21,6 +21,7 @@ pub struct Server {
     process: Process,
     directory: TempDir,
     program: Program,
+    executable: PathBuf,
     arguments: Vec<String>,
     clock: Option<Clock>,
 }
@@ -32,7 +33,15 @@ impl Server {
     /// # Errors
     /// If the program is missing or does not start.
     pub fn start(program: Program, settings: &[&str]) -> Result<Server, RigError> {
-        Server::launch(program, settings, |_| Ok(None))
+        Server::launch(program, installed(program)?, settings, |_| Ok(None))
+    }
+
+    /// Like [`start`](Self::start), for any executable that takes the options of `redis-server`.
+    ///
+    /// # Errors
+    /// If it does not start.
+    pub fn start_executable(executable: &Path, settings: &[&str]) -> Result<Server, RigError> {
+        Server::launch(Program::Redis, executable, settings, |_| Ok(None))
     }
 
     /// Like [`start`](Self::start), with a frozen wall clock. [`clock`](Self::clock) controls it.
@@ -40,7 +49,8 @@ impl Server {
     /// # Errors
     /// If the program is missing or does not start, or on a platform without controlled clocks.
     pub fn start_with_clock(program: Program, settings: &[&str]) -> Result<Server, RigError> {
-        Server::launch(program, settings, |directory| Clock::create(directory).map(Some))
+        let clock = |directory: &Path| Clock::create(directory).map(Some);
+        Server::launch(program, installed(program)?, settings, clock)
     }
 
     /// Starts Redis with a free TCP port as the value of `option`, such as `--port`. Also returns the port.
@@ -60,6 +70,7 @@ impl Server {
 
     fn launch(
         program: Program,
+        executable: &Path,
         settings: &[&str],
         clock: impl FnOnce(&Path) -> Result<Option<Clock>, RigError>,
     ) -> Result<Server, RigError> {
@@ -67,8 +78,9 @@ impl Server {
         let directory = directory.map_err(RigError::system("creating a directory for a server"))?;
         let clock = clock(directory.path())?;
         let arguments: Vec<String> = settings.iter().copied().map(String::from).collect();
-        let process = start_process(program, directory.path(), &arguments, clock.as_ref())?;
-        let mut server = Server { process, directory, program, arguments, clock };
+        let process = start_process(executable, directory.path(), &arguments, clock.as_ref())?;
+        let executable = executable.to_owned();
+        let mut server = Server { process, directory, program, executable, arguments, clock };
         server.wait_until_ready()?;
         Ok(server)
     }
@@ -189,8 +201,8 @@ impl Server {
     /// If the new server does not start.
     pub fn restart(&mut self) -> Result<(), RigError> {
         self.kill();
-        let Server { program, directory, arguments, clock, .. } = self;
-        self.process = start_process(*program, directory.path(), arguments, clock.as_ref())?;
+        let Server { executable, directory, arguments, clock, .. } = self;
+        self.process = start_process(executable, directory.path(), arguments, clock.as_ref())?;
         self.wait_until_ready()
     }
 }
@@ -204,14 +216,17 @@ pub(crate) fn version(info: &InfoDict) -> Option<String> {
     })
 }
 
+fn installed(program: Program) -> Result<&'static Path, RigError> {
+    program.path()?.ok_or(RigError::Missing { program: program.name(), advice: program.advice() })
+}
+
 fn start_process(
-    program: Program,
+    executable: &Path,
     directory: &Path,
     arguments: &[String],
     clock: Option<&Clock>,
 ) -> Result<Process, RigError> {
-    let missing = RigError::Missing { program: program.name(), advice: program.advice() };
-    let mut command = killed_with_parent(&[program.path()?.ok_or(missing)?]);
+    let mut command = killed_with_parent(&[executable]);
     if arguments.iter().any(|argument| argument == "--sentinel") {
         // A Sentinel stores its state in its configuration file.
         fs::write(directory.join("conf"), "")

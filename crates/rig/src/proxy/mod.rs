@@ -6,7 +6,7 @@
 
 mod network;
 mod relay;
-mod resp;
+pub mod resp;
 mod rule;
 
 pub use network::{Counts, FaultCount};

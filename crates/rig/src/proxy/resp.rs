@@ -7,26 +7,32 @@ use redis::Value;
 
 /// A RESP message: its bytes and its parsed value.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Message {
-    pub(super) bytes: Vec<u8>,
-    pub(super) value: Value,
+pub struct Message {
+    /// As they were received.
+    pub bytes: Vec<u8>,
+    /// What they mean.
+    pub value: Value,
 }
 
 /// The stream is not RESP.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct NotResp;
+pub struct NotResp;
 
 /// Received bytes that do not form a complete message yet.
 #[derive(Debug, Default)]
-pub(super) struct Buffer(Vec<u8>);
+pub struct Buffer(Vec<u8>);
 
 impl Buffer {
-    pub(super) fn push(&mut self, bytes: &[u8]) {
+    /// Adds received bytes.
+    pub fn push(&mut self, bytes: &[u8]) {
         self.0.extend_from_slice(bytes);
     }
 
     /// Removes and returns the first message, or `None` if it is incomplete.
-    pub(super) fn message(&mut self) -> Result<Option<Message>, NotResp> {
+    ///
+    /// # Errors
+    /// If the bytes are not RESP. They stay in the buffer.
+    pub fn message(&mut self) -> Result<Option<Message>, NotResp> {
         let Some(length) = first_length(&self.0)? else { return Ok(None) };
         let value = redis::parse_redis_value(&self.0[..length]).map_err(|_| NotResp)?;
         let bytes = self.0.drain(..length).collect();
@@ -34,7 +40,7 @@ impl Buffer {
     }
 
     /// Removes and returns all bytes.
-    pub(super) fn rest(&mut self) -> Vec<u8> {
+    pub fn rest(&mut self) -> Vec<u8> {
         std::mem::take(&mut self.0)
     }
 }
@@ -74,7 +80,7 @@ fn first_length(bytes: &[u8]) -> Result<Option<usize>, NotResp> {
 }
 
 /// Returns the command name and the arguments of a request.
-pub(super) fn words(request: &Value) -> Vec<&[u8]> {
+pub fn words(request: &Value) -> Vec<&[u8]> {
     let Value::Array(words) = request else { return Vec::new() };
     let texts = words.iter().filter_map(|word| {
         if let Value::BulkString(text) = word { Some(text.as_slice()) } else { None }
@@ -84,7 +90,7 @@ pub(super) fn words(request: &Value) -> Vec<&[u8]> {
 
 /// Whether a message from the server is not a reply to a request: a RESP 3 push, or a RESP 2
 /// message to a subscriber.
-pub(super) fn is_push(message: &Value, is_subscriber: bool) -> bool {
+pub fn is_push(message: &Value, is_subscriber: bool) -> bool {
     let kind = words(message).first().copied().unwrap_or_default();
     let is_for_subscribers = kind.ends_with(b"message") || kind.ends_with(b"subscribe");
     matches!(message, Value::Push { .. }) || is_subscriber && is_for_subscribers
