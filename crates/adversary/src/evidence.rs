@@ -1,0 +1,222 @@
+//! What a judged run proves, given its plan: which hazards it shows, and whether its faults hit.
+
+use leasehold_history::Cause;
+use leasehold_world::counted;
+
+use crate::judge::{Judgement, Sign, Symptom, judge};
+use crate::profile::Lock;
+use crate::runner::Play;
+use crate::timeline::timeline;
+use crate::trace::{Effect, End, Event, MS, Micros, Request, SECOND, Trace};
+use crate::verdict::Finding;
+use crate::{Fault, Hazard, Plan, Role, Step};
+
+/// A release within this time after a renewal's reply has waited for it.
+const JOIN: Micros = 250 * MS;
+
+/// Whether the faults of a run have created the situation that they aim at.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Hit {
+    Yes,
+    No,
+    /// The machine has stalled, which is a fault that is not in the plan.
+    Stalled,
+    /// The fault has also stopped the work.
+    BlockedWork,
+}
+
+/// What one run proves.
+#[derive(Debug)]
+pub(crate) struct Evidence {
+    pub(crate) hit: Hit,
+    pub(crate) findings: Vec<(Hazard, Finding)>,
+    pub(crate) has_harmless_stray: bool,
+}
+
+/// The hazard that a symptom proves after these faults.
+fn hazard(symptom: Symptom, plan: &Plan) -> Option<Hazard> {
+    let last = plan.steps.last();
+    let is_at_one_node = last.is_some_and(|step| step.node.is_some());
+    let fault = last.map(|step| step.fault);
+    let has = |fault: Fault| plan.steps.iter().any(|step| step.fault == fault);
+    Some(match (symptom, fault) {
+        (Symptom::NotServed | Symptom::WorksOn, Some(Fault::Down)) if is_at_one_node => {
+            Hazard::NeedsAllNodes
+        }
+        (Symptom::NotServed | Symptom::WorksOn, _) if is_at_one_node => Hazard::WaitsForAllNodes,
+        (Symptom::WorksOn, Some(Fault::Steal | Fault::Amnesia)) => Hazard::WorksAfterRefusedRenewal,
+        (Symptom::WorksOn, Some(Fault::Pause)) => Hazard::WorksAfterPause,
+        (Symptom::WorksOn, Some(Fault::Refusal | Fault::Reset | Fault::ReplyLoss)) => {
+            Hazard::RenewerDies
+        }
+        (Symptom::WorksOn, Some(Fault::Scripts))
+        | (Symptom::ScriptNotResent, Some(Fault::Scripts)) => Hazard::NeedsScriptCache,
+        (Symptom::WorksOn, _) => Hazard::WorksAfterExpiry,
+        (Symptom::StartsWithout, Some(Fault::Steal | Fault::Busy)) => Hazard::WorksAfterDenial,
+        (Symptom::StartsWithout, Some(Fault::ReplyDelay)) => Hazard::StartsAfterExpiry,
+        (Symptom::StartsWithout, Some(_)) => Hazard::FailsOpen,
+        (Symptom::DeletedRival | Symptom::ChangedRival(Role::Release | Role::Cleanup), _) => {
+            Hazard::DeletedByAnothersRelease
+        }
+        (Symptom::ChangedRival(_), _) => Hazard::RenewsAnothersLock,
+        (Symptom::UndidLease, _) => Hazard::DeletedByLateCleanup,
+        (Symptom::Stray, _) => Hazard::RenewalAfterOwnRelease,
+        (Symptom::RecreatedKey, _) => Hazard::RenewalRecreatesKey,
+        (Symptom::NoTtl, _) => Hazard::NoTtl,
+        (Symptom::IdleKey, _) if has(Fault::ReplyLoss) && plan.steps.len() == 1 => {
+            Hazard::BlockedByOwnKey
+        }
+        (Symptom::Spins, _) => Hazard::RetriesWithoutPause,
+        (Symptom::FutileRenewals, _) => Hazard::ExpiresDespiteRenewals,
+        (Symptom::EndlessRenewer, _) => Hazard::RenewerNeverStops,
+        (
+            Symptom::NotServed
+            | Symptom::ScriptNotResent
+            | Symptom::StartsWithout
+            | Symptom::IdleKey
+            | Symptom::HarmlessStray,
+            _,
+        ) => return None,
+    })
+}
+
+/// Whether a symptom is wrong whatever the faults and the timing were.
+fn is_self_evident(symptom: Symptom) -> bool {
+    matches!(
+        symptom,
+        Symptom::DeletedRival | Symptom::ChangedRival(_) | Symptom::UndidLease | Symptom::NoTtl
+    )
+}
+
+/// Whether a run that goes on can show no more about the hazards that it aims at.
+pub(crate) fn is_decided(play: &Play, trace: &Trace) -> bool {
+    let judgement = judge(&play.profile, trace);
+    let is_shown = |wanted: &Hazard| {
+        let is_refuted = judgement.is_served
+            && matches!(wanted, Hazard::NeedsAllNodes | Hazard::WaitsForAllNodes);
+        is_refuted
+            || judgement.signs.iter().any(|sign| hazard(sign.symptom, &play.plan) == Some(*wanted))
+    };
+    !play.wanted.is_empty() && play.wanted.iter().all(is_shown)
+}
+
+/// A finding that `play` does not want counts only if it is self-evident.
+pub(crate) fn evidence(play: &Play, trace: &Trace) -> Evidence {
+    let Play { profile, plan, wanted, .. } = play;
+    let lock = &profile.locks[play.lock];
+    let judgement = judge(profile, trace);
+    let since = trace.fired(0).map(|(at, _)| at);
+    let has_stalled = |lock: &Lock, until: Micros| {
+        let from = since.unwrap_or(until - lock.ttl.unwrap_or(0)) - lock.ttl.unwrap_or(0);
+        trace.has_stalled(lock.tolerated_stall(), from, until)
+    };
+    let mut hit = hit(lock, plan, trace, &judgement);
+    if hit == Hit::Yes && !plan.steps.is_empty() && has_stalled(lock, trace.until) {
+        hit = Hit::Stalled;
+    }
+    let has_begun = plan.steps.is_empty() || trace.fired(plan.steps.len() - 1).is_some();
+    let mut findings: Vec<(Hazard, Finding)> = Vec::new();
+    let mut add = |hazard: Hazard, sign: &Sign, remedy: String| {
+        let own = judgement.ledger.latest(&sign.key).map(|lease| lease.lock);
+        let index = own.filter(|_| plan.steps.is_empty()).unwrap_or(play.lock);
+        let lock = &profile.locks[index];
+        let is_sure = is_self_evident(sign.symptom)
+            || has_begun
+                && !has_stalled(lock, sign.at)
+                && (wanted.is_empty() || wanted.contains(&hazard));
+        if is_sure && lock.is_chosen && findings.iter().all(|(known, _)| *known != hazard) {
+            let timeline = timeline(profile, trace, &judgement, sign);
+            let text = sign.text.clone();
+            findings.push((
+                hazard,
+                Finding { lock: index, plan: plan.clone(), text, timeline, remedy },
+            ));
+        }
+    };
+    for sign in &judgement.signs {
+        if let Some(hazard) = hazard(sign.symptom, plan) {
+            add(hazard, sign, hazard.remedy());
+        }
+    }
+    for logged in
+        trace.logged.iter().filter(|logged| judgement.ledger.latest(&logged.key).is_some())
+    {
+        if !is_explained(logged.hazard, &logged.key, &judgement) {
+            let text = format!(
+                "{} of {} in an undisturbed run",
+                counted(logged.count, "lease"),
+                logged.key
+            );
+            let sign =
+                Sign { symptom: Symptom::NotServed, at: logged.at, key: logged.key.clone(), text };
+            add(logged.hazard, &sign, logged.remedy.clone());
+        }
+    }
+    Evidence { hit, findings, has_harmless_stray: judgement.sign(Symptom::HarmlessStray).is_some() }
+}
+
+/// Whether the proxy, which also sees replies and output, knows better than the history.
+fn is_explained(logged: Hazard, key: &str, judgement: &Judgement) -> bool {
+    let is_expiry = matches!(
+        logged,
+        Hazard::Logged(
+            Cause::TakenAfterExpiry
+                | Cause::ExpiredNobodyHolds
+                | Cause::NeverReleased
+                | Cause::WriteRefused
+        )
+    );
+    let is_futile = judgement.sign(Symptom::FutileRenewals).is_some_and(|sign| sign.key == key);
+    matches!(
+        logged,
+        Hazard::RenewalAfterOwnRelease
+            | Hazard::RenewerNeverStops
+            | Hazard::Logged(Cause::LongHold)
+    ) || is_expiry && is_futile
+}
+
+fn hit(lock: &Lock, plan: &Plan, trace: &Trace, judgement: &Judgement) -> Hit {
+    if !matches!(trace.end, End::Exited(_) | End::CutOff | End::Decided) {
+        return Hit::No;
+    }
+    let is_hit = |(index, step): (usize, &Step)| {
+        let has_fired = trace.fired(index).is_some();
+        let mut met = trace.requests().filter(|(_, request)| request.fault == Some(step.fault));
+        match (step.fault, step.role) {
+            (Fault::Hold, _) => met.any(|(at, held)| has_raced(lock, trace, at, held)),
+            // A program that sends no clean-up has none that could be late.
+            (Fault::Late, Role::Cleanup) if index > 0 => true,
+            (Fault::Steal, Role::Acquire) => judgement.has_met_rival,
+            (Fault::ReplyLoss | Fault::ReplyDelay | Fault::Kill, Role::Acquire) if index == 0 => {
+                met.any(|(_, request)| request.effect() == Effect::Added)
+            }
+            _ => has_fired,
+        }
+    };
+    if !plan.steps.iter().enumerate().all(is_hit) {
+        Hit::No
+    } else if trace.events.iter().any(|(_, event)| matches!(event, Event::WriteBlocked)) {
+        Hit::BlockedWork
+    } else {
+        Hit::Yes
+    }
+}
+
+/// Whether the program wanted to release while a renewal was held, which ran `at` this time.
+fn has_raced(lock: &Lock, trace: &Trace, at: Micros, held: &Request) -> bool {
+    let later = trace.requests().map(|(_, request)| request).filter(|other| {
+        let is_own = held.token.zip(other.token).is_none_or(|(one, other)| one == other);
+        (other.node, &other.key) == (held.node, &held.key) && is_own && other.arrived > held.arrived
+    });
+    let arrivals = |role| {
+        later.clone().filter(move |other| other.role() == Some(role)).map(|other| other.arrived)
+    };
+    let Some(release) = arrivals(Role::Release).min() else { return false };
+    // A renewal just before the release repeats the held one, or is the last tick of its timer.
+    let went_on = arrivals(Role::Renew).any(|renewal| renewal < release - JOIN);
+    let tail =
+        lock.longest(|lease| if lease.steps > 0 { lease.length - lease.last_step } else { 0 });
+    let was_waiting = release <= at + JOIN + tail.min(SECOND);
+    let has_outlasted_work = at - held.arrived >= lock.longest(|lease| lease.quiet);
+    release < at && !held.is_abandoned || !went_on && (was_waiting || has_outlasted_work)
+}

@@ -1,0 +1,174 @@
+//! Which keys are locks, and what each kind of request does to them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use wildmatch::WildMatch;
+
+use super::by_request;
+use crate::profile::{Lock, Usage, mask};
+use crate::trace::{Effect, Hint, NEVER, Request, Trace, tokens};
+
+/// The requests on one key in one run, from the one that created it on a condition.
+type Uses<'a> = Vec<&'a Request>;
+
+/// The keys with one pattern.
+#[derive(Default)]
+struct Group<'a> {
+    /// With the number of their run.
+    keys: Vec<(usize, Uses<'a>)>,
+    is_chosen: bool,
+}
+
+/// The locks of a program; first those that match one of `chosen`.
+pub(super) fn find(traces: &[Trace], chosen: &[String]) -> Vec<Lock> {
+    let filters: Vec<WildMatch> = chosen.iter().map(|pattern| WildMatch::new(pattern)).collect();
+    let mut groups: BTreeMap<String, Group<'_>> = BTreeMap::new();
+    for (run, trace) in traces.iter().enumerate() {
+        for (key, uses) in candidates(trace) {
+            let masked = mask(key, '*');
+            let filter = filters.iter().position(|filter| filter.matches(key));
+            // A choice may be narrower than the mask, as `orders:7`.
+            let narrower = filter.filter(|filter| !filters[*filter].matches(&masked));
+            let group =
+                groups.entry(narrower.map_or(masked, |filter| chosen[filter].clone())).or_default();
+            group.is_chosen = filter.is_some();
+            group.keys.push((run, uses));
+        }
+    }
+    join_random_names(&mut groups);
+    let mut locks: Vec<Lock> =
+        groups.iter().filter_map(|(pattern, group)| lock(pattern, group)).collect();
+    let has_confirmed = locks.iter().any(|lock| lock.is_confirmed);
+    locks.retain(|lock| lock.is_confirmed || lock.is_chosen || !has_confirmed);
+    locks.iter_mut().for_each(|lock| lock.is_chosen |= chosen.is_empty());
+    locks.sort_by_key(|lock| !lock.is_chosen);
+    locks
+}
+
+/// The keys that a request has created on a condition. Those that it names after a lock are that
+/// lock's queues and signals.
+fn candidates(trace: &Trace) -> BTreeMap<&str, Uses<'_>> {
+    let mut keys: BTreeMap<&str, Uses<'_>> = BTreeMap::new();
+    for parts in by_request(trace) {
+        let creates = |part: &Request| {
+            part.is_conditional && part.before.is_none() && !tokens(&part.after).is_empty()
+        };
+        let has_ttl =
+            |part: &Request| part.after.as_ref().is_some_and(|after| after.expires < NEVER);
+        let any_ttl = parts.iter().any(|part| creates(part) && has_ttl(part));
+        let mut has_lock = false;
+        for part in parts {
+            if let Some(uses) = keys.get_mut(part.key.as_str()) {
+                uses.push(part);
+                has_lock = true;
+            } else if !has_lock && creates(part) && has_ttl(part) == any_ttl {
+                keys.insert(&part.key, vec![part]);
+                has_lock = true;
+            }
+        }
+    }
+    keys
+}
+
+/// Names without digits can be random, too. Patterns that only one run each has, and that are
+/// acquired alike, become one.
+fn join_random_names(groups: &mut BTreeMap<String, Group<'_>>) {
+    let mut lonely: BTreeMap<String, Vec<(String, usize)>> = BTreeMap::new();
+    for (pattern, group) in groups.iter() {
+        let (run, uses) = &group.keys[0];
+        if group.keys.iter().all(|(other, _)| other == run) {
+            lonely.entry(uses[0].signature.clone()).or_default().push((pattern.clone(), *run));
+        }
+    }
+    for patterns in lonely.values().filter(|all| all.iter().any(|(_, run)| *run != all[0].1)) {
+        let mut joined = Group::default();
+        for group in patterns.iter().filter_map(|(pattern, _)| groups.remove(pattern)) {
+            joined.keys.extend(group.keys);
+            joined.is_chosen |= group.is_chosen;
+        }
+        let first = &patterns[0].0;
+        let ends =
+            first.char_indices().filter(|(_, letter)| !letter.is_alphanumeric() && *letter != '*');
+        let prefixes = ends.map(|(start, letter)| &first[..start + letter.len_utf8()]);
+        let shared = prefixes
+            .take_while(|prefix| patterns.iter().all(|(other, _)| other.starts_with(prefix)));
+        let group = groups.entry(format!("{}*", shared.last().unwrap_or_default())).or_default();
+        group.keys.extend(joined.keys);
+        group.is_chosen |= joined.is_chosen;
+    }
+}
+
+/// The lock that a group of keys is, unless they are only created.
+fn lock(pattern: &str, group: &Group<'_>) -> Option<Lock> {
+    let requests = || group.keys.iter().flat_map(|(_, uses)| uses.iter().copied());
+    let usages = usages(requests());
+    let does = |wanted: fn(&Usage) -> bool| usages.values().any(wanted);
+    let is_named =
+        ["lock", "mutex", "lease"].iter().any(|word| pattern.to_lowercase().contains(word));
+    let is_released = does(|usage| usage.releases);
+    let is_renewed = requests().any(|request| request.effect() == Effect::Renewed);
+    let shows_token = does(|usage| usage.has_token && (usage.releases || usage.renews));
+    let is_denied = requests().any(|request| {
+        usages[&request.signature].acquires
+            && request.before.is_some()
+            && request.effect() == Effect::None
+    });
+    if !(is_released || is_renewed && shows_token || is_named || group.is_chosen) {
+        return None;
+    }
+    // The holder of a shared lock would not keep the program out.
+    let joins = |request: &&Request| request.before.is_some() && request.effect() == Effect::Added;
+    let shared: BTreeSet<&str> =
+        requests().filter(joins).map(|request| &*request.signature).collect();
+    let dumped = requests().filter(|request| !request.dump.is_empty());
+    let rival = dumped.min_by_key(|request| shared.contains(&*request.signature))?;
+    let nodes =
+        group.keys.iter().map(|(_, uses)| uses.iter().map(|request| request.node).collect());
+    let is_one_key = requests().all(|request| request.key == rival.key);
+    Some(Lock {
+        pattern: pattern.to_owned(),
+        example: if is_one_key { rival.key.clone() } else { String::new() },
+        is_chosen: group.is_chosen,
+        is_confirmed: is_released && (shows_token || is_renewed || is_denied)
+            || is_named && (is_released || is_renewed),
+        nodes: nodes.max_by_key(BTreeSet::len)?,
+        rival: rival.dump.clone(),
+        usages,
+        ..Lock::default()
+    })
+}
+
+fn usages<'a>(requests: impl Iterator<Item = &'a Request>) -> BTreeMap<String, Usage> {
+    let mut seen: BTreeMap<&str, (Usage, Hint, bool)> = BTreeMap::new();
+    for request in requests {
+        let (usage, hint, has_effect) = seen.entry(&request.signature).or_default();
+        usage.has_token |= request.token.is_some();
+        usage.needs_cache |= request.needs_cache;
+        if request.error.is_none() {
+            *hint = request.hint;
+        }
+        *has_effect |= request.effect() != Effect::None;
+        match request.effect() {
+            Effect::Added if request.before.is_none() || request.token.is_some() => {
+                usage.acquires = true
+            }
+            Effect::Removed if request.after.is_none() || request.token.is_some() => {
+                usage.releases = true
+            }
+            Effect::Armed => usage.arms = true,
+            Effect::Renewed | Effect::Replaced => usage.renews = true,
+            Effect::None | Effect::Counted | Effect::Added | Effect::Removed => {}
+        }
+    }
+    let has_release = seen.values().any(|(usage, ..)| usage.releases);
+    let completed = seen.into_iter().map(|(signature, (mut usage, hint, has_effect))| {
+        if !has_effect {
+            // A renewal or a release may have failed every time.
+            usage.renews = hint == Hint::Expires;
+            usage.is_fixture = hint == Hint::Deletes && has_release && !usage.has_token;
+            usage.releases = hint == Hint::Deletes && !usage.is_fixture;
+        }
+        (signature.to_owned(), usage)
+    });
+    completed.collect()
+}

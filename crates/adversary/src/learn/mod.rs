@@ -1,0 +1,220 @@
+//! From undisturbed runs to a profile.
+
+mod locks;
+mod work;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::judge::{Judgement, judge};
+use crate::ledger::{Lease, Ledger};
+use crate::profile::{Lock, Profile, Sample};
+use crate::trace::{Effect, Event, MS, Micros, Request, Trace};
+use crate::work::{candidate, template};
+use crate::{Fault, Role};
+
+/// What the user has said about the program.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Hints<'a> {
+    /// Patterns of the locks to disturb. Without any, all are.
+    pub(crate) keys: &'a [String],
+    /// The expression for lines of work.
+    pub(crate) work: Option<&'a str>,
+}
+
+/// `background` has the kinds of lines and writes that are known not to be work.
+pub(crate) fn learn(traces: &[Trace], hints: Hints<'_>, background: &BTreeSet<String>) -> Profile {
+    let mut profile = Profile {
+        locks: locks::find(traces, hints.keys),
+        scripts: traces.iter().flat_map(|trace| trace.scripts.iter().cloned()).collect(),
+        duration: traces.iter().map(|trace| trace.until).max().unwrap_or(0),
+        ..Profile::default()
+    };
+    for trace in traces {
+        let keys = lock_keys(&profile, trace);
+        let data = by_request(trace)
+            .filter(|parts| parts.iter().all(|part| !keys.contains_key(&*part.key)));
+        profile.data_nodes.extend(data.map(|parts| parts[0].node));
+    }
+    let traces: Vec<Trace> = traces.iter().map(|trace| with_roles(&profile, trace)).collect();
+    let judged =
+        |profile: &Profile| traces.iter().map(|trace| judge(profile, trace)).collect::<Vec<_>>();
+    let judgements = judged(&profile);
+    let workers =
+        judgements.iter().map(|judged| overlaps(&mut profile.locks, &judged.ledger.leases));
+    let workers = workers.max().unwrap_or(1);
+    let runs: Vec<(&Trace, &Judgement)> = traces.iter().zip(&judgements).collect();
+    profile.usual_lines = usual_lines(&runs);
+    profile.work = work::find(&profile, &runs, hints.work, background);
+    profile.work.workers = workers;
+    let judgements = judged(&profile);
+    let names_keys = profile.work.names_keys;
+    for (index, lock) in profile.locks.iter_mut().enumerate() {
+        measure(index, lock, &traces, &judgements, names_keys);
+    }
+    profile
+}
+
+/// The events of each request: one for each of its keys.
+fn by_request(trace: &Trace) -> impl Iterator<Item = Vec<&Request>> {
+    let mut parts = trace.requests().map(|(_, request)| request).peekable();
+    std::iter::from_fn(move || {
+        let mut same = vec![parts.next()?];
+        same.extend(std::iter::from_fn(|| parts.next_if(|next| next.position > 0)));
+        Some(same)
+    })
+}
+
+fn lock_keys<'a>(profile: &Profile, trace: &'a Trace) -> BTreeMap<&'a str, usize> {
+    let mut keys = BTreeMap::new();
+    for (_, request) in trace.requests() {
+        if !keys.contains_key(request.key.as_str()) {
+            let lock = profile.lock_acquired_by(&request.key, &request.signature);
+            keys.extend(lock.map(|lock| (request.key.as_str(), lock)));
+        }
+    }
+    keys
+}
+
+/// An undisturbed run as it would have been recorded with the profile.
+pub(crate) fn with_roles(profile: &Profile, trace: &Trace) -> Trace {
+    let keys = lock_keys(profile, trace);
+    let mut requests = by_request(trace);
+    let mut ledger = Ledger::default();
+    let mut events = Vec::new();
+    for (at, event) in &trace.events {
+        let Event::Request(request) = event else {
+            events.push((*at, event.clone()));
+            continue;
+        };
+        let parts = if request.position == 0 { requests.next() } else { None };
+        if let Some(&lock) = keys.get(request.key.as_str()) {
+            let mut request = request.clone();
+            request.part = Some((lock, ledger.role(&profile.locks[lock], &request)));
+            ledger.apply(&profile.locks, *at, &request);
+            events.push((*at, Event::Request(request)));
+        } else if request.is_write
+            && parts.is_some_and(|parts| parts.iter().all(|part| !keys.contains_key(&*part.key)))
+        {
+            let (signature, key) = (request.signature.clone(), request.key.clone());
+            events.push((*at, Event::Write { signature, key }));
+        }
+    }
+    Trace {
+        events,
+        until: trace.until,
+        end: trace.end,
+        logged: trace.logged.clone(),
+        scripts: Vec::new(),
+    }
+}
+
+/// Marks the locks that are held together with another key. Returns the most leases held at once.
+fn overlaps(locks: &mut [Lock], leases: &[Lease]) -> usize {
+    let mut held: Vec<&Lease> = Vec::new();
+    let mut most = 1;
+    for lease in leases {
+        held.retain(|earlier| earlier.until > lease.from);
+        for other in held.iter().filter(|other| other.key != lease.key) {
+            locks[other.lock].is_concurrent = true;
+            locks[lease.lock].is_concurrent = true;
+        }
+        held.push(lease);
+        most = most.max(held.len());
+    }
+    most
+}
+
+/// A line that only follows stray renewals is the complaint about them.
+fn usual_lines(runs: &[(&Trace, &Judgement)]) -> BTreeSet<String> {
+    let mut lines = BTreeSet::new();
+    for (trace, judgement) in runs {
+        let follows_stray = |at: Micros| {
+            let next = judgement.strays.partition_point(|stray| stray.0 <= at);
+            judgement.strays[..next].last().is_some_and(|stray| at - stray.0 < 20 * MS)
+        };
+        lines.extend(
+            trace.lines().filter(|(at, _)| !follows_stray(*at)).map(|(_, line)| template(line)),
+        );
+    }
+    lines
+}
+
+fn measure(index: usize, lock: &mut Lock, traces: &[Trace], runs: &[Judgement], names_keys: bool) {
+    let mut intervals = Vec::new();
+    for (trace, run) in traces.iter().zip(runs) {
+        let own = run.ledger.leases.iter().enumerate().filter(|(_, lease)| lease.lock == index);
+        let mut samples = Vec::new();
+        let mut per_key: BTreeMap<&str, usize> = BTreeMap::new();
+        for (number, lease) in own {
+            let steps: Vec<Micros> = if lock.is_concurrent && !names_keys {
+                let first = run.steps.partition_point(|step| step.at < lease.from);
+                run.steps[first..]
+                    .iter()
+                    .map(|step| step.at)
+                    .take_while(|at| lease.covers(*at))
+                    .collect()
+            } else {
+                run.steps_of(number).collect()
+            };
+            samples.push(sample(lease, &steps, trace.until));
+            lock.ttl = lock.ttl.max(lease.ttl);
+            let grants = std::iter::once(&lease.from).chain(&lease.renewals);
+            intervals.extend(grants.zip(&lease.renewals).map(|(before, at)| at - before));
+            *per_key.entry(&lease.key).or_default() += 1;
+        }
+        lock.samples.push(samples);
+        let denied = trace.requests().filter(|(_, request)| request.is_denied());
+        let contended = denied.filter_map(|(_, request)| per_key.get(request.key.as_str()));
+        lock.contenders = contended.fold(lock.contenders, |most, leases| most.max(*leases).max(2));
+    }
+    lock.interval = median(intervals);
+}
+
+fn sample(lease: &Lease, steps: &[Micros], end: Micros) -> Sample {
+    let until = lease.until.min(end);
+    let waits_after =
+        |count: usize, until: Micros| steps[..count].iter().rposition(|at| until - at > 50 * MS);
+    let last_wait = waits_after(steps.len(), until);
+    let late_step = last_wait.and_then(|last| waits_after(last, steps[last]));
+    Sample {
+        length: until - lease.from,
+        renewals: lease.renewals.len() as u32,
+        quiet: until - lease.last_grant(),
+        is_released: lease.let_go.is_some(),
+        has_expired: lease.has_expired(end),
+        steps: steps.len(),
+        first_step: steps.first().map_or(0, |at| at - lease.from),
+        last_step: steps.last().map_or(0, |at| at - lease.from),
+        late_step: late_step.map(|index| index as u32 + 1),
+    }
+}
+
+fn median(mut times: Vec<Micros>) -> Option<Micros> {
+    times.sort_unstable();
+    times.get(times.len() / 2).copied()
+}
+
+/// The kinds of lines and writes that went on while the first attempt was delayed. They come from
+/// another part of the program, because its work still waits for the lock.
+pub(crate) fn background(trace: &Trace) -> BTreeSet<String> {
+    let is_start = |event: &Event| matches!(event, Event::Fault { fault: Fault::Delay, .. });
+    let waiting = trace.events.iter().skip_while(|(_, event)| !is_start(event));
+    let waiting =
+        waiting.take_while(|(_, event)| !matches!(event, Event::GaveUp | Event::Request(_)));
+    waiting.filter_map(|(_, event)| Some(candidate(event)?.kind)).collect()
+}
+
+/// Learns from a stalled run whether a lock is renewed when its work takes longer.
+pub(crate) fn add_renewals(lock: &mut Lock, index: usize, stalled: &Trace) {
+    for (_, request) in stalled.requests() {
+        let is_renewal = request.effect() == Effect::Renewed
+            || request.role() == Some(Role::Renew) && request.error.is_none();
+        if is_renewal && request.part.is_some_and(|(lock, _)| lock == index) {
+            let usage = lock.usages.entry(request.signature.clone()).or_default();
+            usage.renews = true;
+            usage.has_token |= request.token.is_some();
+            usage.needs_cache |= request.needs_cache;
+            lock.renews_after_stall = true;
+        }
+    }
+}

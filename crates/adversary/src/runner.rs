@@ -1,0 +1,179 @@
+//! Runs the program many times at once, within limits.
+
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::thread;
+
+use serde::{Deserialize, Serialize};
+
+use crate::trace::{End, Micros, Trace};
+use crate::{Hazard, Plan, Profile};
+
+/// What one run is to do.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Order {
+    /// `None`: only watch, to learn the program.
+    pub play: Option<Play>,
+    /// When the run is ended at the latest.
+    pub timeout: Micros,
+}
+
+/// A run with faults.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Play {
+    pub(crate) profile: Profile,
+    /// The index of the lock to disturb.
+    pub(crate) lock: usize,
+    pub(crate) plan: Plan,
+    /// The run ends once it has shown these. Without any, all hazards count.
+    pub(crate) wanted: Vec<Hazard>,
+}
+
+/// How far a test has come.
+#[derive(Clone, Copy, Debug)]
+pub enum Progress<'a> {
+    /// A phase with this name and number of tasks begins.
+    Phase(&'a str, usize),
+    /// One of its tasks is done.
+    Done,
+}
+
+/// Runs the program.
+pub trait Player: Sync {
+    /// Why it could not.
+    type Error: Send;
+
+    /// Runs it once on fresh servers. Calls `started` when its start-up no longer needs a core.
+    ///
+    /// # Errors
+    /// If the servers or the program cannot be started.
+    fn play(&self, order: &Order, started: &mut dyn FnMut()) -> Result<Trace, Self::Error>;
+
+    /// Shows how far the test has come.
+    fn show(&self, progress: Progress<'_>);
+}
+
+pub(crate) struct Runner<'a, P: Player> {
+    pub(crate) player: &'a P,
+    timeout: Micros,
+    running: Semaphore,
+    /// Start-ups cost most of the CPU time; the rest of a run is mostly sleep.
+    starting: Semaphore,
+    is_serial: AtomicBool,
+    is_stopped: AtomicBool,
+    runs: AtomicUsize,
+    error: Mutex<Option<P::Error>>,
+}
+
+impl<'a, P: Player> Runner<'a, P> {
+    pub(crate) fn new(player: &'a P, jobs: usize, timeout: Micros) -> Self {
+        Runner {
+            player,
+            timeout,
+            running: Semaphore::new(jobs),
+            // The first run may have to build or install the program.
+            starting: Semaphore::new(1),
+            is_serial: AtomicBool::new(jobs == 1),
+            is_stopped: AtomicBool::new(false),
+            runs: AtomicUsize::new(0),
+            error: Mutex::new(None),
+        }
+    }
+
+    /// Call these two only while nothing runs.
+    pub(crate) fn take_turns(&self) {
+        *locked(&self.running.free) = 1;
+        self.is_serial.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn use_all_cores(&self) {
+        *locked(&self.starting.free) = thread::available_parallelism().map_or(1, usize::from);
+    }
+
+    pub(crate) fn is_serial(&self) -> bool {
+        self.is_serial.load(Ordering::Relaxed)
+    }
+
+    /// Whether the user or an error has ended the test. Runs then end at once.
+    pub(crate) fn is_stopped(&self) -> bool {
+        self.is_stopped.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn run(&self, play: Option<&Play>) -> Trace {
+        let _running = self.running.acquire();
+        let mut starting = Some(self.starting.acquire());
+        let interrupted = Trace { end: End::Interrupted, ..Trace::default() };
+        if self.is_stopped() {
+            return interrupted;
+        }
+        self.runs.fetch_add(1, Ordering::Relaxed);
+        let order = Order { play: play.cloned(), timeout: self.timeout };
+        let trace = self.player.play(&order, &mut || starting = None).unwrap_or_else(|error| {
+            locked(&self.error).get_or_insert(error);
+            interrupted
+        });
+        self.is_stopped.fetch_or(trace.end == End::Interrupted, Ordering::Relaxed);
+        trace
+    }
+
+    /// The number of runs, or the first error.
+    pub(crate) fn finish(self) -> Result<usize, P::Error> {
+        let error = locked(&self.error).take();
+        error.map_or(Ok(self.runs.into_inner()), Err)
+    }
+}
+
+/// Maps `items` on up to `threads` threads, and keeps their order.
+pub(crate) fn in_parallel<T: Sync, R: Send>(
+    items: &[T],
+    threads: usize,
+    map: impl Fn(&T) -> R + Sync,
+) -> Vec<R> {
+    let next = AtomicUsize::new(0);
+    let results = Mutex::new(Vec::new());
+    thread::scope(|scope| {
+        for _ in 0..threads.min(items.len()) {
+            scope.spawn(|| {
+                loop {
+                    let index = next.fetch_add(1, Ordering::Relaxed);
+                    let Some(item) = items.get(index) else { return };
+                    let result = map(item);
+                    locked(&results).push((index, result));
+                }
+            });
+        }
+    });
+    let mut results = results.into_inner().unwrap_or_else(PoisonError::into_inner);
+    results.sort_by_key(|(index, _)| *index);
+    results.into_iter().map(|(_, result)| result).collect()
+}
+
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+struct Semaphore {
+    free: Mutex<usize>,
+    freed: Condvar,
+}
+
+struct Permit<'a>(&'a Semaphore);
+
+impl Semaphore {
+    fn new(permits: usize) -> Semaphore {
+        Semaphore { free: Mutex::new(permits), freed: Condvar::new() }
+    }
+
+    fn acquire(&self) -> Permit<'_> {
+        let free = self.freed.wait_while(locked(&self.free), |free| *free == 0);
+        *free.unwrap_or_else(PoisonError::into_inner) -= 1;
+        Permit(self)
+    }
+}
+
+impl Drop for Permit<'_> {
+    fn drop(&mut self) {
+        *locked(&self.0.free) += 1;
+        self.0.freed.notify_one();
+    }
+}

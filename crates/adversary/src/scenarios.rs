@@ -1,0 +1,354 @@
+//! Which plans to play against a lock, and why some hazards cannot be checked.
+
+use leasehold_history::words::duration;
+
+use crate::profile::{Lock, Profile, Sample};
+use crate::symptoms::SHORTEST_SILENT_LEASE;
+use crate::trace::{Micros, SECOND};
+use crate::verdict::Outcome;
+use crate::{Fault, Hazard, Plan, Role, Step};
+
+/// With random work, so many runs at most make it likely that one disturbs a long job.
+const MOST_HITS: usize = 8;
+/// The chance that none of them does.
+const ACCEPTED_MISS: f64 = 0.02;
+
+const SHOW_WORK: &str = "print a line such as \"work orders:42\" for each step, unbuffered and only \
+                         under the lock, and add --work '^work (\\S+)'";
+
+/// Runs that aim at some hazards.
+#[derive(Clone, Debug)]
+pub(crate) struct Scenario {
+    pub(crate) lock: usize,
+    /// Each hazard, with its outcome if the faults hit and it is not seen.
+    pub(crate) aims: Vec<(Hazard, Outcome)>,
+    /// If one does not hit, the next is tried.
+    pub(crate) plans: Vec<Plan>,
+    /// So many runs must hit.
+    pub(crate) hits: usize,
+    /// Whether a finding would come so late that its second run should not wait for the first.
+    pub(crate) is_slow: bool,
+}
+
+/// The scenarios of a lock, and the outcomes that need none.
+#[derive(Debug, Default)]
+pub(crate) struct Agenda {
+    pub(crate) scenarios: Vec<Scenario>,
+    pub(crate) outcomes: Vec<(Hazard, Outcome)>,
+}
+
+/// Which lease to disturb, and in how many runs.
+#[derive(Clone, Copy)]
+struct Choice {
+    skip: usize,
+    hits: usize,
+}
+
+const FIRST: Choice = Choice { skip: 0, hits: 1 };
+
+/// A hazard that can be looked for, with its outcome if it is not seen; or else its outcome.
+type Aim = Result<Outcome, Outcome>;
+
+struct Planner<'a> {
+    profile: &'a Profile,
+    index: usize,
+    lock: &'a Lock,
+    longest_ttl: Micros,
+    agenda: Agenda,
+}
+
+/// No scenario waits for a TTL above `longest_ttl`.
+pub(crate) fn agenda(profile: &Profile, index: usize, longest_ttl: Micros) -> Agenda {
+    let lock = &profile.locks[index];
+    let mut planner = Planner { profile, index, lock, longest_ttl, agenda: Agenda::default() };
+    planner.at_release();
+    planner.at_renewal();
+    planner.at_work();
+    planner.at_acquisition();
+    planner.at_one_node();
+    planner.agenda
+}
+
+/// The plan that shows whether a lock is renewed when its work takes longer, if that is open.
+pub(crate) fn provocation(lock: &Lock, longest_ttl: Micros) -> Option<Plan> {
+    lock.ttl.filter(|ttl| *ttl <= longest_ttl && !lock.is_renewed() && !outlasts_renewal(lock))?;
+    let choice = choose(lock, |_| true, |lease| lease.steps > 0)?;
+    Some(Plan { skip: choice.skip, steps: vec![Step::first(Fault::Stall, Role::Work)] })
+}
+
+fn outlasts_renewal(lock: &Lock) -> bool {
+    lock.ttl.is_some_and(|ttl| lock.longest(|lease| lease.length) > ttl * 9 / 10)
+}
+
+/// A fault hits the first `eligible` lease after those that are skipped. It must be one that `suits`.
+fn choose(
+    lock: &Lock,
+    eligible: impl Fn(&Sample) -> bool,
+    suits: impl Fn(&Sample) -> bool,
+) -> Option<Choice> {
+    let suits = |lease: &Sample| eligible(lease) && suits(lease);
+    if lock.is_steady() {
+        let is_always = |index: &usize| lock.samples.iter().all(|run| suits(&run[*index]));
+        if let Some(skip) = (0..lock.lease_count()).find(is_always) {
+            return Some(Choice { skip, hits: 1 });
+        }
+    }
+    let skip = lock.samples.iter().filter_map(|run| run.iter().position(suits)).min()?;
+    let pool =
+        lock.samples.iter().flat_map(|run| run.iter().skip(skip)).filter(|lease| eligible(lease));
+    let miss = pool.clone().filter(|lease| !suits(lease)).count() as f64 / pool.count() as f64;
+    let hits = (1..=MOST_HITS).find(|hits| miss.powi(*hits as i32) <= ACCEPTED_MISS)?;
+    Some(Choice { skip, hits })
+}
+
+impl Planner<'_> {
+    fn add(&mut self, aims: Vec<(Hazard, Aim)>, choice: Choice, plans: &[&[Step]]) {
+        let mut open = Vec::new();
+        for (hazard, aim) in aims {
+            match aim {
+                Ok(outcome) => open.push((hazard, outcome)),
+                Err(outcome) => self.agenda.outcomes.push((hazard, outcome)),
+            }
+        }
+        let is_slow = plans.iter().take(1).copied().flatten().any(|step| {
+            let waits = step.fault.pauses() || step.fault == Fault::ReplyDelay;
+            step.fault == Fault::Hold
+                || step.fault == Fault::Partition && step.node.is_some()
+                || waits && self.lock.ttl > Some(5 * SECOND)
+        });
+        let plans = plans.iter().map(|steps| Plan { skip: choice.skip, steps: steps.to_vec() });
+        if !open.is_empty() {
+            let (lock, hits) = (self.index, choice.hits);
+            self.agenda.scenarios.push(Scenario {
+                lock,
+                aims: open,
+                plans: plans.collect(),
+                hits,
+                is_slow,
+            });
+        }
+    }
+
+    fn at_release(&mut self) {
+        let is_released = self.lock.leases().any(|lease| lease.is_released);
+        let released = |aim: Aim| {
+            if is_released {
+                aim
+            } else {
+                Err(Outcome::not_applicable("the lock is never released"))
+            }
+        };
+        let steal = Step::first(Fault::Steal, Role::Release);
+        self.add(vec![(Hazard::DeletedByAnothersRelease, released(open()))], FIRST, &[&[steal]]);
+
+        let aim = vec![(Hazard::RenewalAfterOwnRelease, self.renewed().and(released(open())))];
+        let (choice, plans) = self.races();
+        self.add(aim, choice, &plans.iter().map(Vec::as_slice).collect::<Vec<_>>());
+
+        let endless = self.renewed().and(released(open()));
+        self.agenda
+            .outcomes
+            .push((Hazard::RenewerNeverStops, endless.unwrap_or_else(|outcome| outcome)));
+    }
+
+    /// Plans in which a renewal is on its way when the work ends, the surest first.
+    fn races(&self) -> (Choice, Vec<Vec<Step>>) {
+        let lock = self.lock;
+        let hold = |number| Step { number, ..Step::first(Fault::Hold, Role::Renew) };
+        let is_renewed =
+            |lease: &Sample| lease.is_released && (lease.renewals > 0 || lock.renews_after_stall);
+        let skip = choose(lock, is_renewed, |_| true).map_or(0, |choice| choice.skip);
+        let chosen = || lock.samples.iter().filter_map(|run| run.get(skip));
+        let is_alone = self.profile.can_attribute(lock);
+        let late_step = chosen().map(|lease| lease.late_step).min().flatten().filter(|_| is_alone);
+        let stall =
+            |number| Step { number: Some(number), ..Step::first(Fault::ShortStall, Role::Work) };
+        let last = chosen().map(|lease| lease.renewals).min().unwrap_or(0).max(1);
+        let mut plans = Vec::new();
+        if lock.renews_after_stall {
+            plans.push(vec![stall(late_step.unwrap_or(1)), hold(Some(1))]);
+        } else if lock.is_steady() {
+            plans.extend(late_step.map(|step| vec![stall(step), hold(Some(1))]));
+            plans.extend([vec![hold(Some(last))], vec![hold(None)]]);
+        } else {
+            let plans = vec![vec![hold(None)], vec![hold(Some(last))], vec![hold(None)]];
+            return (Choice { skip, hits: 2 }, plans);
+        }
+        (Choice { skip, hits: 1 }, plans)
+    }
+
+    fn at_renewal(&mut self) {
+        let lock = self.lock;
+        let stall = Step::first(Fault::Stall, Role::Work);
+        let at_renewal = |fault, stalls: bool| {
+            let stall = stalls.then_some(stall);
+            stall.into_iter().chain([Step::first(fault, Role::Renew)]).collect::<Vec<_>>()
+        };
+        let has_work = |lease: &Sample| lease.steps > 0;
+        let usual = if lock.renews_after_stall { choose(lock, has_work, |_| true) } else { None };
+        let usual = usual.unwrap_or(FIRST);
+        let notice = self.profile.work.time_to_notice();
+        let needed = lock.ttl.unwrap_or(0) + notice;
+        let long = choose(lock, |lease| lease.renewals > 0, |lease| lease.last_step >= needed);
+        let after_stall = lock.stall_margin() + notice;
+        let stalled =
+            choose(lock, has_work, |lease| lease.last_step - lease.first_step >= after_stall);
+        let stalled = stalled.filter(|_| long.is_none() && self.waits().is_ok());
+        let outlasts = |is_long: bool| {
+            let enough = if is_long { open() } else { Err(too_short(needed)) };
+            self.renewed().and(self.sees_work()).and(enough)
+        };
+        let choice = long.or(stalled);
+        let stalls = stalled.is_some() || lock.renews_after_stall;
+        let damage = (Hazard::RenewsAnothersLock, self.renewed());
+        let refused = outlasts(choice.is_some()).and(self.attributes());
+        let expiry = outlasts(choice.is_some());
+        // After a stall, a renewer has no time for a second try.
+        let dies = outlasts(long.is_some()).and(self.attributes());
+
+        let aims = vec![damage, (Hazard::WorksAfterRefusedRenewal, refused)];
+        self.add(aims, choice.unwrap_or(usual), &[&at_renewal(Fault::Steal, stalls)]);
+        let aims = vec![(Hazard::WorksAfterExpiry, expiry)];
+        self.add(aims, choice.unwrap_or(usual), &[&at_renewal(Fault::Partition, stalls)]);
+        self.add(
+            vec![(Hazard::RenewerDies, dies)],
+            long.unwrap_or(usual),
+            &[&at_renewal(Fault::Refusal, false)],
+        );
+        let aims = vec![(Hazard::RenewalRecreatesKey, self.renewed())];
+        self.add(aims, usual, &[&at_renewal(Fault::Amnesia, lock.renews_after_stall)]);
+
+        let futile = self.renewed().and_then(|clean| {
+            let ttl = lock.ttl.unwrap_or(0);
+            let is_kept = lock.longest(|lease| lease.length) > ttl;
+            let has_tried = lock.leases().any(|lease| lease.renewals > 0) || is_kept;
+            if has_tried { Ok(clean) } else { Err(too_short(ttl)) }
+        });
+        self.agenda
+            .outcomes
+            .push((Hazard::ExpiresDespiteRenewals, futile.unwrap_or_else(|outcome| outcome)));
+    }
+
+    fn at_work(&mut self) {
+        let notice = self.profile.work.time_to_notice();
+        let lasts = |lease: &Sample| lease.last_step - lease.first_step >= notice;
+        let choice = choose(self.lock, |lease| lease.steps > 0, lasts);
+        let enough = choice.map_or(Err(too_short(notice)), |_| open());
+        let aim = self.waits().and(self.sees_work()).and(enough).and(self.attributes());
+        let pause = Step::first(Fault::Pause, Role::Work);
+        self.add(vec![(Hazard::WorksAfterPause, aim)], choice.unwrap_or(FIRST), &[&[pause]]);
+    }
+
+    fn at_acquisition(&mut self) {
+        let at = |fault| Step::first(fault, Role::Acquire);
+        let working = choose(self.lock, |_| true, |lease| lease.steps > 0);
+        let starts = self.sees_work().and(working.map_or(Err(no_work(self.profile)), |_| open()));
+        let working = working.unwrap_or(FIRST);
+        let alone = starts.clone().and(self.attributes());
+        self.add(vec![(Hazard::NoTtl, open())], FIRST, &[&[at(Fault::Kill)]]);
+        self.add(vec![(Hazard::BlockedByOwnKey, self.waits())], FIRST, &[&[at(Fault::ReplyLoss)]]);
+        let aims = vec![(Hazard::StartsAfterExpiry, self.waits().and(alone.clone()))];
+        self.add(aims, working, &[&[at(Fault::ReplyDelay)]]);
+        let aims = vec![(Hazard::WorksAfterDenial, alone), (Hazard::RetriesWithoutPause, open())];
+        self.add(aims, working, &[&[at(Fault::Steal)]]);
+        self.add(vec![(Hazard::FailsOpen, starts)], working, &[&[at(Fault::Down)]]);
+        for failure in [Fault::Busy, Fault::Reset] {
+            let plan = [at(failure), Step::first(Fault::Late, Role::Cleanup)];
+            self.add(vec![(Hazard::DeletedByLateCleanup, open())], FIRST, &[&plan]);
+        }
+
+        // Some libraries load their scripts with each acquisition.
+        let cached = || self.lock.usages.values().filter(|usage| usage.needs_cache);
+        let roles = [
+            (Role::Renew, cached().any(|usage| usage.renews) && self.lock.interval.is_some()),
+            (Role::Release, cached().any(|usage| usage.releases)),
+            (Role::Acquire, cached().any(|usage| usage.acquires)),
+        ];
+        let role = roles.into_iter().find(|(_, is_cached)| *is_cached).map(|(role, _)| role);
+        let aim = role
+            .map_or(Err(Outcome::not_applicable("no script is called by its digest")), |_| open());
+        let flush = Step::first(Fault::Scripts, role.unwrap_or(Role::Acquire));
+        self.add(vec![(Hazard::NeedsScriptCache, aim)], FIRST, &[&[flush]]);
+    }
+
+    fn at_one_node(&mut self) {
+        let lock = self.lock;
+        let is_visible = lock.has_work() && self.profile.can_attribute(lock)
+            || lock.leases().all(|lease| lease.length >= SHORTEST_SILENT_LEASE)
+            || !lock.is_steady() && lock.longest(|lease| lease.length) >= 5 * SHORTEST_SILENT_LEASE;
+        let aim = match lock.nodes.len() {
+            ..3 => Err(Outcome::not_applicable("the lock has fewer than three servers")),
+            _ if !is_visible => Err(no_work(self.profile)),
+            _ => open(),
+        };
+        let nodes = lock.nodes.iter().copied();
+        let node = nodes.min_by_key(|node| self.profile.data_nodes.contains(node));
+        for (hazard, fault) in
+            [(Hazard::NeedsAllNodes, Fault::Down), (Hazard::WaitsForAllNodes, Fault::Partition)]
+        {
+            let step = Step { node, ..Step::first(fault, Role::Acquire) };
+            self.add(vec![(hazard, aim.clone())], FIRST, &[&[step]]);
+        }
+    }
+
+    fn renewed(&self) -> Aim {
+        let lock = self.lock;
+        if lock.is_renewed() {
+            return open();
+        }
+        let Some(ttl) = lock.ttl else {
+            return Err(Outcome::not_applicable("the lock has no TTL"));
+        };
+        if outlasts_renewal(lock) || lock.was_stalled {
+            return Err(Outcome::not_applicable("the lock is not renewed"));
+        }
+        let reason = "no renewal was seen, but the jobs may be too short for one";
+        Err(Outcome::not_checked(reason, &longer_job(ttl)))
+    }
+
+    fn sees_work(&self) -> Aim {
+        if self.lock.has_work() { open() } else { Err(no_work(self.profile)) }
+    }
+
+    /// Work without the lock may still be seen while no other key is held.
+    fn attributes(&self) -> Aim {
+        if self.profile.can_attribute(self.lock) {
+            return open();
+        }
+        Ok(Outcome::not_checked(
+            "several keys are held at once, and the work names none",
+            SHOW_WORK,
+        ))
+    }
+
+    /// For scenarios that wait until a lease has ended.
+    fn waits(&self) -> Aim {
+        match self.lock.ttl {
+            None => Err(Outcome::not_applicable("the lock has no TTL")),
+            Some(ttl) if ttl > self.longest_ttl => Err(Outcome::not_checked(
+                format!("the TTL of {} is too long to wait for", duration(ttl)),
+                &format!(
+                    "use a shorter TTL in the test, or add --timeout {}s",
+                    4 * ttl / SECOND + 4
+                ),
+            )),
+            Some(_) => open(),
+        }
+    }
+}
+
+fn open() -> Aim {
+    Ok(Outcome::clean())
+}
+
+fn no_work(profile: &Profile) -> Outcome {
+    Outcome::not_checked(profile.work.problem.as_deref().unwrap_or("no work was seen"), SHOW_WORK)
+}
+
+fn too_short(needed: Micros) -> Outcome {
+    Outcome::not_checked("the work ends too soon", &longer_job(needed))
+}
+
+fn longer_job(needed: Micros) -> String {
+    format!("let a job work for {}s, or use a shorter TTL in the test", needed / SECOND + 1)
+}

@@ -1,0 +1,157 @@
+//! Follows a plan: which fault is due at a request or a step of work, and when the run has had its time.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::ledger::Ledger;
+use crate::runner::Play;
+use crate::trace::{Key, MS, Micros, Request, SECOND};
+use crate::{Fault, MAX_NODES, Role, Step};
+
+/// How long a late request waits for the next try. Clients time out after up to five seconds.
+pub(super) const LATE: Micros = 7 * SECOND;
+/// How long a program gets to give up on a lock, and to work without it.
+const PATIENCE: Micros = 8 * SECOND;
+
+#[derive(Debug, Default)]
+pub(super) struct Director {
+    /// The key that the first fault has met. All others happen to it.
+    pub(super) target: Option<Key>,
+    /// With leases to skip, the keys that are acquired after them.
+    eligible: BTreeSet<Key>,
+    nodes: [Progress; MAX_NODES],
+    /// The steps of work since the last fault.
+    work: BTreeMap<Key, u32>,
+    /// The index of the latest step that has happened, and when it first did.
+    latest: Option<(usize, Micros)>,
+}
+
+/// How far the plan has come at one server.
+#[derive(Debug, Default)]
+struct Progress {
+    next: usize,
+    counts: BTreeMap<(Key, Role), u32>,
+}
+
+impl Director {
+    /// The step that is due at a request, with its index.
+    pub(super) fn at_request(
+        &mut self,
+        play: &Play,
+        ledger: &Ledger,
+        request: &Request,
+    ) -> Option<(usize, Step)> {
+        let (_, role) = request.part.filter(|(lock, _)| *lock == play.lock)?;
+        let (key, now) = (&request.key, request.arrived);
+        if role == Role::Acquire
+            && play.plan.skip > 0
+            && ledger.latest(key).is_none_or(|lease| !lease.covers(now))
+            && ledger.leases.iter().filter(|lease| lease.lock == play.lock).count()
+                >= play.plan.skip
+        {
+            self.eligible.insert(key.clone());
+        }
+        self.may_disturb(play, key).then_some(())?;
+        let progress = &mut self.nodes[request.node];
+        let index = progress.next;
+        let step = *play.plan.steps.get(index)?;
+        let count = progress.counts.entry((key.clone(), role)).or_default();
+        *count += 1;
+        if step.role != role
+            || step.number.is_some_and(|number| number != *count)
+            || step.node.is_some_and(|node| node != request.node)
+        {
+            return None;
+        }
+        if step.number.is_some() {
+            self.target = Some(key.clone());
+            self.advance(index, step.node.is_none().then_some(request.node));
+        }
+        self.note(index, now);
+        Some((index, step))
+    }
+
+    /// The step that is due at a step of work under one of these keys, with its index and the key.
+    pub(super) fn at_work(
+        &mut self,
+        play: &Play,
+        keys: Vec<Key>,
+        now: Micros,
+    ) -> Option<(usize, Step, Key)> {
+        let index = self.latest.map_or(0, |(index, _)| index + 1);
+        let step = *play.plan.steps.get(index).filter(|step| step.role == Role::Work)?;
+        let key = keys.into_iter().find(|key| self.may_disturb(play, key))?;
+        let count = self.work.entry(key.clone()).or_default();
+        *count += 1;
+        if step.number.is_some_and(|number| number != *count) {
+            return None;
+        }
+        self.target = Some(key.clone());
+        self.advance(index, None);
+        self.note(index, now);
+        Some((index, step, key))
+    }
+
+    fn may_disturb(&self, play: &Play, key: &Key) -> bool {
+        self.target.as_ref().is_none_or(|target| target == key)
+            && (play.plan.skip == 0 || self.eligible.contains(key))
+    }
+
+    /// Goes past a step at one server, or at all.
+    fn advance(&mut self, index: usize, only: Option<usize>) {
+        for (node, progress) in self.nodes.iter_mut().enumerate() {
+            if only.is_none_or(|only| only == node) {
+                *progress = Progress { next: index + 1, counts: BTreeMap::new() };
+            }
+        }
+        self.work.clear();
+    }
+
+    fn note(&mut self, index: usize, now: Micros) {
+        if self.latest.is_none_or(|(latest, _)| latest < index) {
+            self.latest = Some((index, now));
+        }
+    }
+
+    pub(super) fn has_begun(&self) -> bool {
+        self.latest.is_some()
+    }
+
+    /// When to end a run, because its faults have shown all that they can or will not happen.
+    pub(super) fn deadline(&self, play: &Play) -> Micros {
+        let Some((index, since)) = self.latest else {
+            return 2 * play.profile.duration + 30 * SECOND;
+        };
+        let lock = &play.profile.locks[play.lock];
+        let step = play.plan.steps[index];
+        let ttl = lock.ttl.unwrap_or(SECOND);
+        let job = lock.longest(|lease| lease.length);
+        let notice = play.profile.work.time_to_notice() + lock.longest(|lease| lease.first_step);
+        let after_expiry = ttl + notice + SECOND;
+        let effect = match (step.fault, step.role) {
+            (Fault::Delay, _) => delay(play),
+            (Fault::Stall | Fault::ShortStall, _) => ttl + 200 * MS,
+            (Fault::Hold, _) if step.number.is_none() => 2 * job + 2 * SECOND,
+            (Fault::Hold, _) => job + ttl + 2 * SECOND,
+            (Fault::Late, _) => longest_lateness(play) + SECOND,
+            (Fault::Down | Fault::Partition, _) if step.node.is_some() => {
+                (3 * ttl + SECOND).clamp(PATIENCE, 60 * SECOND)
+            }
+            (Fault::Down | Fault::Steal, Role::Acquire) => PATIENCE + notice,
+            (Fault::Steal, Role::Release | Role::Cleanup) => 2 * SECOND,
+            (Fault::Busy | Fault::Reset, Role::Acquire) if ttl > PATIENCE => PATIENCE,
+            _ => after_expiry,
+        };
+        let next = play.plan.steps.get(index + 1).filter(|next| next.role != Role::Cleanup);
+        since + effect + next.map_or(0, |_| job + SECOND)
+    }
+}
+
+/// How long [`Fault::Late`] lasts at most.
+pub(super) fn longest_lateness(play: &Play) -> Micros {
+    LATE + if play.profile.locks[play.lock].contenders > 1 { play.profile.duration } else { 0 }
+}
+
+/// How long [`Fault::Delay`] lasts: long enough for a step, if that needed no lock.
+pub(super) fn delay(play: &Play) -> Micros {
+    (play.profile.work.gap * 5 / 2).clamp(300 * MS, 3 * SECOND)
+}

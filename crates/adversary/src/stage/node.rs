@@ -1,0 +1,187 @@
+//! A private server, and the proxy's own connection to it.
+
+use std::cell::Cell;
+use std::io;
+use std::path::Path;
+
+use leasehold_rig::Server;
+use leasehold_rig::proxy::resp::{Buffer, Message};
+use redis::Value;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::UnixStream;
+use tokio::sync::Mutex;
+
+use super::request::upper;
+
+/// What each key has: its expiry in milliseconds since 1970 or -1, whether that is exact, its dump, and
+/// its value or its fields. Arguments: the connection that sends the next request, the database, and
+/// whether to dump.
+pub(super) const PROBE: &str = "\
+redis.call('select', ARGV[2])
+local states = {}
+for i, key in ipairs(KEYS) do
+  local kind, values, exact = redis.call('type', key).ok, {}, 1
+  local expires = redis.pcall('pexpiretime', key)
+  if type(expires) ~= 'number' then
+    local now, left = redis.call('time'), redis.call('pttl', key)
+    expires, exact = left < 0 and left or now[1] * 1000 + math.floor(now[2] / 1000) + left, 0
+  end
+  if kind == 'string' and redis.call('strlen', key) <= 1024 then values = {redis.call('get', key)} end
+  if kind == 'hash' and redis.call('hlen', key) <= 256 then values = redis.call('hgetall', key) end
+  states[i] = {expires, exact, ARGV[3] == '1' and #values > 0 and redis.call('dump', key) or '', values}
+end
+return states";
+
+/// A connection to a server.
+#[derive(Debug)]
+pub(super) struct Upstream {
+    stream: UnixStream,
+    buffer: Buffer,
+}
+
+impl Upstream {
+    pub(super) async fn open(socket: &Path) -> io::Result<Upstream> {
+        Ok(Upstream { stream: UnixStream::connect(socket).await?, buffer: Buffer::default() })
+    }
+
+    pub(super) async fn send(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.stream.write_all(bytes).await
+    }
+
+    /// This is cancel safe.
+    pub(super) async fn receive(&mut self) -> io::Result<Message> {
+        loop {
+            if let Some(message) = self.buffer.message().map_err(|_| io::ErrorKind::InvalidData)? {
+                return Ok(message);
+            }
+            let mut bytes = Vec::with_capacity(1 << 16);
+            if self.stream.read_buf(&mut bytes).await? == 0 {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+            self.buffer.push(&bytes);
+        }
+    }
+
+    pub(super) async fn ask(&mut self, words: &[&[u8]]) -> io::Result<Value> {
+        self.send(&redis::Cmd::new().arg(words).get_packed_command()).await?;
+        Ok(self.receive().await?.value)
+    }
+
+    /// `None` for a key that does not exist.
+    pub(super) async fn probe(
+        &mut self,
+        link: u32,
+        database: u32,
+        keys: &[&[u8]],
+        dumps: bool,
+    ) -> io::Result<Vec<Option<Probed>>> {
+        let [count, link, database, dumps] =
+            [keys.len() as u32, link, database, dumps.into()].map(|number| number.to_string());
+        let head = [b"EVAL", PROBE.as_bytes(), count.as_bytes()];
+        let words =
+            [&head, keys, &[link.as_bytes(), database.as_bytes(), dumps.as_bytes()]].concat();
+        let states: Vec<(i64, bool, Vec<u8>, Vec<Vec<u8>>)> =
+            redis::from_redis_value(self.ask(&words).await?).unwrap_or_default();
+        let mut states = states.into_iter().map(|(expires, is_exact, dump, values)| {
+            (expires != -2).then_some(Probed {
+                expires_ms: (expires >= 0).then_some(expires),
+                is_exact,
+                dump,
+                values,
+            })
+        });
+        Ok(keys.iter().map(|_| states.next().flatten()).collect())
+    }
+
+    /// Runs a command in a database. The connection itself stays in the first.
+    pub(super) async fn ask_in(&mut self, database: u32, words: &[&[u8]]) -> io::Result<Value> {
+        self.ask(&[b"SELECT", database.to_string().as_bytes()]).await?;
+        let reply = self.ask(words).await;
+        self.ask(&[b"SELECT", b"0"]).await?;
+        reply
+    }
+
+    pub(super) async fn describe(&mut self, verb: &str) -> io::Result<Verb> {
+        let reply = self.ask(&[b"COMMAND", b"INFO", verb.as_bytes()]).await?;
+        let fields =
+            reply.as_sequence().and_then(|all| all.first()?.as_sequence()).unwrap_or_default();
+        let [_, _, flags, Value::Int(first), Value::Int(last), Value::Int(step), ..] = fields
+        else {
+            return Ok(Verb::default());
+        };
+        let flags: Vec<String> = redis::from_redis_value_ref(flags).unwrap_or_default();
+        let has = |flag: &str| flags.iter().any(|known| known == flag);
+        // Redis 6.2 has no flag for commands that block.
+        let blocks = has("blocking") || has("noscript") && verb.starts_with('B');
+        Ok(Verb {
+            first: if blocks || has("pubsub") { 0 } else { *first },
+            last: *last,
+            step: *step,
+            is_write: has("write"),
+        })
+    }
+}
+
+/// A key, as the server has it.
+#[derive(Clone, Debug)]
+pub(super) struct Probed {
+    pub(super) expires_ms: Option<i64>,
+    pub(super) is_exact: bool,
+    pub(super) dump: Vec<u8>,
+    /// That of a string, or the fields and values of a hash.
+    pub(super) values: Vec<Vec<u8>>,
+}
+
+impl Probed {
+    /// What may identify a holder. A field with a number counts the holds of its name.
+    pub(super) fn members(&self) -> impl Iterator<Item = &Vec<u8>> {
+        self.values.chunks(2).map(|pair| match pair {
+            [_, value] if upper(value).parse::<f64>().is_err() => value,
+            _ => &pair[0],
+        })
+    }
+}
+
+/// Where a command has its keys, as `COMMAND INFO` says. One that blocks counts as having none.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Verb {
+    first: i64,
+    last: i64,
+    step: i64,
+    pub(super) is_write: bool,
+}
+
+impl Verb {
+    pub(super) fn keys(self, words: &[Vec<u8>]) -> impl Iterator<Item = &Vec<u8>> {
+        let last = if self.last < 0 { words.len() as i64 + self.last } else { self.last };
+        let indices =
+            (self.first..=last).step_by(self.step.max(1) as usize).filter(move |_| self.first > 0);
+        indices.filter_map(|index| words.get(index as usize))
+    }
+}
+
+/// A server behind the proxy.
+#[derive(Debug)]
+pub(super) struct Node {
+    pub(super) server: Server,
+    /// Whoever holds it is the only one who changes locks, so a probe shows the effect of one request.
+    pub(super) admin: Mutex<Upstream>,
+    pub(super) outage: Cell<Option<Outage>>,
+}
+
+/// How a server fails from now on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Outage {
+    /// Requests on locks get no answer.
+    Silent,
+    /// They end their connection. Other requests pass, so that work stays visible.
+    Resets,
+    /// Every connection is ended.
+    Down,
+}
+
+/// The first word of a reply that is an error.
+pub(super) fn error_code(reply: &Message) -> Option<String> {
+    let text = reply.bytes.strip_prefix(b"-")?;
+    Some(upper(text.split(u8::is_ascii_whitespace).next()?))
+}

@@ -1,0 +1,211 @@
+//! The story of a finding: what happened to its key, briefly.
+
+use serde::Serialize;
+
+use crate::Role;
+use crate::judge::{Judgement, Sign};
+use crate::profile::Profile;
+use crate::trace::{Effect, Event, MS, Micros, Request, Trace};
+use crate::work::{Recogniser, template};
+
+/// Earlier moments are left out, apart from the first and the faults.
+const MOMENTS: usize = 14;
+const STEPS: usize = 200;
+
+/// What led to a finding. Times are microseconds since its first moment.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Timeline {
+    /// In the order of time. The last is the finding.
+    pub moments: Vec<Moment>,
+    /// When the program had a lease on the key.
+    pub leases: Vec<(Micros, Micros)>,
+    /// Since when a rival had the key.
+    pub rival: Option<Micros>,
+    /// The last steps of work, and whether a lease covered each.
+    pub steps: Vec<(Micros, bool)>,
+}
+
+/// One line of a timeline.
+#[derive(Clone, Debug, Serialize)]
+pub struct Moment {
+    /// When it first happened.
+    pub at: Micros,
+    /// Who acted.
+    pub kind: MomentKind,
+    /// What happened.
+    pub text: String,
+}
+
+/// Who acted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum MomentKind {
+    /// The program, or time.
+    Program,
+    /// The test, by a fault.
+    Fault,
+    /// The rival.
+    Rival,
+    /// What went wrong.
+    Finding,
+}
+
+/// Equal moments, at several servers or one after the other.
+struct Group {
+    moment: Moment,
+    nodes: Vec<usize>,
+}
+
+pub(crate) fn timeline(
+    profile: &Profile,
+    trace: &Trace,
+    judgement: &Judgement,
+    sign: &Sign,
+) -> Timeline {
+    let first_fault = trace.fired(0).map(|(at, _)| at).filter(|at| *at <= sign.at);
+    let key =
+        if sign.key.is_empty() { trace.fired(0).map_or("", |(_, key)| key) } else { &sign.key };
+    let leases =
+        judgement.ledger.leases.iter().filter(|lease| lease.key == key && lease.from <= sign.at);
+    let began = first_fault.unwrap_or(sign.at);
+    // Without a fault, the story begins with the lease that was lost, if one was.
+    let lost = leases
+        .clone()
+        .filter(|lease| first_fault.is_none() && lease.has_expired(sign.at + 1))
+        .last();
+    let own = lost.or_else(|| {
+        leases.clone().filter(|lease| lease.from <= began && lease.until >= began - MS).last()
+    });
+    let from = own.map_or(began, |lease| lease.from) - 5 * MS;
+    let leases = leases.filter(|lease| lease.until >= from);
+    let is_shown = |at: &Micros| (from..=sign.at).contains(at);
+
+    let recogniser = Recogniser::new(&profile.work);
+    let mut moments = Vec::new();
+    let mut add = |at, kind, text: String, node| moments.push((Moment { at, kind, text }, node));
+    for (at, event) in trace.events.iter().filter(|(at, _)| is_shown(at)) {
+        match event {
+            Event::Request(request) if request.key == key => {
+                add(*at, MomentKind::Program, describe(request), Some(request.node));
+            }
+            Event::Fault { fault, role, node, .. } => {
+                add(
+                    *at,
+                    MomentKind::Fault,
+                    format!("at its {}: {}", role.text(), fault.text()),
+                    *node,
+                );
+            }
+            Event::Rival { node, .. } => {
+                add(*at, MomentKind::Rival, "a rival has the lock".to_owned(), Some(*node))
+            }
+            Event::Line(line)
+                if recogniser.step(event).is_none()
+                    && !profile.usual_lines.contains(&template(line)) =>
+            {
+                let line: String = line.trim().chars().take(70).collect();
+                add(*at, MomentKind::Program, format!("it prints: {line}"), None);
+            }
+            Event::Request(_)
+            | Event::Line(_)
+            | Event::Write { .. }
+            | Event::GaveUp
+            | Event::WriteBlocked
+            | Event::Stalled(_)
+            | Event::Expects(_) => {}
+        }
+    }
+    for lease in leases.clone().filter(|lease| lease.has_expired(sign.at + 1)) {
+        add(lease.until, MomentKind::Program, "the lease ends".to_owned(), None);
+    }
+    let steps: Vec<_> = judgement.steps.iter().filter(|step| is_shown(&step.at)).collect();
+    for run in steps.chunk_by(|one, next| one.lease.is_some() == next.lease.is_some()) {
+        let text = if run[0].lease.is_some() { "it works" } else { "it works without a lease" };
+        add(run[0].at, MomentKind::Program, text.to_owned(), None);
+    }
+    moments.sort_by_key(|(moment, _)| moment.at);
+    let several_nodes = profile.locks.iter().any(|lock| lock.nodes.len() > 1);
+    let mut moments = shortened(grouped(moments), several_nodes);
+    moments.push(Moment { at: sign.at, kind: MomentKind::Finding, text: sign.text.clone() });
+
+    let zero = moments[0].at;
+    let rival = moments
+        .iter()
+        .find(|moment| moment.kind == MomentKind::Rival)
+        .map(|moment| moment.at - zero);
+    moments.iter_mut().for_each(|moment| moment.at -= zero);
+    let steps = &steps[steps.len().saturating_sub(STEPS)..];
+    Timeline {
+        moments,
+        leases: leases
+            .map(|lease| ((lease.from - zero).max(0), lease.until.min(sign.at) - zero))
+            .collect(),
+        rival,
+        steps: steps.iter().map(|step| (step.at - zero, step.lease.is_some())).collect(),
+    }
+}
+
+fn describe(request: &Request) -> String {
+    let role = request.role().unwrap_or(Role::Other);
+    let outcome = match (&request.error, request.effect()) {
+        (Some(error), _) => return format!("its {} gets the error {error}", role.text()),
+        (None, Effect::None) if role == Role::Acquire => "is denied",
+        (None, Effect::None) if request.before.is_none() => "finds no key",
+        (None, Effect::None) => "changes nothing",
+        (None, Effect::Added) => "stores the key",
+        (None, Effect::Removed) => "deletes the key",
+        (None, Effect::Replaced) => "replaces the token",
+        (None, Effect::Counted) => "changes the count of holds",
+        (None, Effect::Armed | Effect::Renewed) => "sets the TTL",
+    };
+    format!("its {} {outcome}", role.text())
+}
+
+/// Joins the moments of one round at several servers, and repetitions.
+fn grouped(moments: Vec<(Moment, Option<usize>)>) -> Vec<Group> {
+    let mut groups: Vec<Group> = Vec::new();
+    for (moment, node) in moments {
+        let last = groups.len().saturating_sub(1);
+        let same = groups.iter_mut().enumerate().rev().take(6).find(|(index, group)| {
+            let is_round = node.is_some_and(|node| !group.nodes.contains(&node))
+                && moment.at - group.moment.at < 50 * MS;
+            group.moment.text == moment.text && (*index == last || is_round)
+        });
+        match same {
+            Some((_, group)) => group.nodes.extend(node),
+            None => groups.push(Group { moment, nodes: node.into_iter().collect() }),
+        }
+    }
+    groups
+}
+
+fn shortened(groups: Vec<Group>, several_nodes: bool) -> Vec<Moment> {
+    let cut = groups.len().saturating_sub(MOMENTS);
+    let mut moments: Vec<Moment> = Vec::new();
+    for (index, Group { mut moment, mut nodes }) in groups.into_iter().enumerate() {
+        let is_news = moment.kind != MomentKind::Program
+            && moments.iter().all(|known| known.kind != moment.kind);
+        if index > 0 && index < cut && !is_news {
+            if moments.last().is_some_and(|last| last.text != "…") {
+                moments.push(Moment {
+                    at: moment.at,
+                    kind: MomentKind::Program,
+                    text: "…".to_owned(),
+                });
+            }
+            continue;
+        }
+        let count = nodes.len();
+        nodes.sort_unstable();
+        nodes.dedup();
+        if count > nodes.len() {
+            moment.text += &format!(", {} times", count.div_ceil(nodes.len()));
+        }
+        if several_nodes && !nodes.is_empty() {
+            let names: Vec<String> = nodes.iter().map(|node| format!("n{node}")).collect();
+            moment.text += &format!(" ({})", names.join(", "));
+        }
+        moments.push(moment);
+    }
+    moments
+}

@@ -1,0 +1,160 @@
+//! The results of a test.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+
+use crate::trace::{Deployment, End};
+use crate::{Hazard, Plan, Profile, Timeline};
+
+/// What a test says about a hazard. Of two verdicts for different locks, the earlier one stands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Verdict {
+    /// It was seen, and again with the same plan.
+    Found,
+    /// It was seen once, its fault never hit, or the machine was too busy.
+    Inconclusive,
+    /// It cannot be seen in this program as it is.
+    NotChecked,
+    /// Its fault hit, and it was not seen.
+    Clean,
+    /// The program has nothing that it could concern.
+    NotApplicable,
+}
+
+impl Verdict {
+    /// For people.
+    pub fn words(self) -> &'static str {
+        match self {
+            Verdict::Found => "found",
+            Verdict::Inconclusive => "inconclusive",
+            Verdict::NotChecked => "not checked",
+            Verdict::Clean => "clean",
+            Verdict::NotApplicable => "not applicable",
+        }
+    }
+}
+
+/// A run in which a hazard was seen.
+#[derive(Clone, Debug)]
+pub struct Finding {
+    /// The index of the disturbed lock in the profile.
+    pub lock: usize,
+    /// The faults of the run.
+    pub plan: Plan,
+    /// What was seen.
+    pub text: String,
+    /// What led to it.
+    pub timeline: Timeline,
+    /// What to change.
+    pub remedy: String,
+}
+
+/// A verdict with its grounds.
+#[derive(Clone, Debug)]
+pub struct Outcome {
+    /// The verdict.
+    pub verdict: Verdict,
+    /// Why. For a clean hazard, something that the user should know, or nothing.
+    pub reason: String,
+    /// What would let the hazard be checked.
+    pub hint: String,
+    /// If it was seen, also only once.
+    pub finding: Option<Finding>,
+}
+
+impl Outcome {
+    pub(crate) fn new(verdict: Verdict, reason: impl Into<String>, hint: &str) -> Outcome {
+        Outcome { verdict, reason: reason.into(), hint: hint.to_owned(), finding: None }
+    }
+
+    pub(crate) fn not_checked(reason: impl Into<String>, hint: &str) -> Outcome {
+        Outcome::new(Verdict::NotChecked, reason, hint)
+    }
+
+    pub(crate) fn not_applicable(reason: &str) -> Outcome {
+        Outcome::new(Verdict::NotApplicable, reason, "")
+    }
+
+    pub(crate) fn clean() -> Outcome {
+        Outcome::new(Verdict::Clean, "", "")
+    }
+
+    /// For a finding that was seen in `count` of `runs` runs with its plan.
+    pub(crate) fn seen(finding: Finding, count: usize, runs: usize) -> Outcome {
+        let outcome = if count > 1 {
+            Outcome::new(Verdict::Found, &finding.text, "")
+        } else {
+            let reason = format!("seen in 1 of {runs} runs: {}", finding.text);
+            Outcome::new(Verdict::Inconclusive, reason, "replay its plan a few times")
+        };
+        Outcome { finding: Some(finding), ..outcome }
+    }
+
+    /// Of two equal verdicts, that with the shorter plan or with a remark says more.
+    fn rank(&self) -> impl Ord + use<> {
+        let steps = self.finding.as_ref().map_or(usize::MAX, |finding| finding.plan.steps.len());
+        (self.verdict, steps, self.reason.is_empty())
+    }
+}
+
+/// Why no scenario was played.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Refusal {
+    /// The undisturbed run has ended like this, not with exit code 0.
+    Failed(End),
+    /// A client needs other servers.
+    Expects(Deployment),
+    /// No request on a key has reached a server.
+    NoRequest,
+    /// No key was used as a lock.
+    NoLock,
+    /// No lock matches the user's patterns.
+    NoChosenLock,
+}
+
+/// How far an exploration has come.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Explored {
+    /// The most faults in a plan.
+    pub depth: usize,
+    /// The plans that were played.
+    pub plans: usize,
+    /// Those of them in which the last fault never happened.
+    pub missed: usize,
+    /// Those in which the machine stalled, also when they were repeated.
+    pub stalled: usize,
+}
+
+/// All that a test has shown.
+#[derive(Clone, Debug, Default)]
+pub struct Results {
+    /// What was learned.
+    pub profile: Profile,
+    /// For each hazard that was asked for.
+    pub outcomes: BTreeMap<Hazard, Outcome>,
+    /// If there is one, why nothing was played.
+    pub refusal: Option<Refusal>,
+    /// The last lines of the undisturbed run, after a refusal.
+    pub output: Vec<String>,
+    /// Whether runs took turns, because two at a time disturbed each other.
+    pub runs_collide: bool,
+    /// With `--explore`.
+    pub explored: Option<Explored>,
+    /// How often the command has run.
+    pub runs: usize,
+    /// Whether the user has ended the test.
+    pub is_interrupted: bool,
+}
+
+impl Results {
+    /// Keeps the outcome that says most about a hazard.
+    pub(crate) fn add(&mut self, outcomes: impl IntoIterator<Item = (Hazard, Outcome)>) {
+        for (hazard, outcome) in outcomes {
+            if self.outcomes.get(&hazard).is_none_or(|known| outcome.rank() < known.rank()) {
+                self.outcomes.insert(hazard, outcome);
+            }
+        }
+    }
+}
