@@ -16,6 +16,8 @@ pub(crate) enum TestResult {
     Passed,
     /// It passed with a message that people should see.
     Warning,
+    /// It was not checked.
+    Skipped,
     Failed,
     /// It could not be decided.
     Error,
@@ -96,7 +98,7 @@ fn count(cases: &[TestCase], result: TestResult) -> usize {
 
 fn annotation(case: &TestCase) -> Option<String> {
     let level = match case.result {
-        TestResult::Passed => return None,
+        TestResult::Passed | TestResult::Skipped => return None,
         TestResult::Warning => "warning",
         TestResult::Failed | TestResult::Error => "error",
     };
@@ -165,6 +167,9 @@ fn test_case(writer: &mut Writer<Vec<u8>>, case: &TestCase) -> std::io::Result<(
     let content = |writer: &mut Writer<Vec<u8>>| {
         let element = match case.result {
             TestResult::Passed | TestResult::Warning => writer.create_element("system-out"),
+            TestResult::Skipped => {
+                writer.create_element("skipped").with_attribute(("message", &*message))
+            }
             TestResult::Failed => {
                 writer.create_element("failure").with_attribute(("message", &*message))
             }

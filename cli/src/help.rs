@@ -20,8 +20,9 @@ pub(crate) const VERSION: &str = concat!(
 );
 
 /// The commands by task, each task with an example.
-const TASKS: [(&str, &[&str], &str); 5] = [
-    ("Find out why a lock fails", &["diagnose", "fake", "proxy"], "leasehold diagnose --example"),
+const TASKS: [(&str, &[&str], &str); 6] = [
+    ("Test your program", &["test", "fake"], "leasehold test -- ./my-program"),
+    ("Find out why a lock fails", &["diagnose", "proxy"], "leasehold diagnose --example"),
     (
         "Check your lock",
         &["init", "check", "sim", "advise", "merge"],

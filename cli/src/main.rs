@@ -83,7 +83,7 @@ enum Command {
     #[cfg(servers)]
     #[command(flatten)]
     Servers(servers::Command),
-    /// The commands for servers: doctor, fake, proxy, run, soak and validate
+    /// The commands for servers: doctor, fake, proxy, run, soak, test and validate
     #[cfg(not(servers))]
     #[command(external_subcommand)]
     Servers(Vec<OsString>),
@@ -118,7 +118,7 @@ fn main() -> ExitCode {
         #[cfg(not(servers))]
         Command::Servers(arguments) => exit::code(Err(exit::Failure::Argument(format!(
             "there is no command {:?} in this build; if it is one for servers (doctor, fake, proxy, run, \
-             soak, status, validate), build on Unix and without --no-default-features",
+             soak, status, test, validate), build on Unix and without --no-default-features",
             arguments.first().cloned().unwrap_or_default()
         )))),
     }

@@ -21,7 +21,7 @@ const EXAMPLES: usize = 20;
 const OPEN_ROWS: usize = 10;
 
 /// Whether the file is empty or a page.
-pub(super) fn may_replace(path: &Path) -> bool {
+pub(crate) fn may_replace(path: &Path) -> bool {
     let mut start = Vec::new();
     let read = |file: File| file.take(DOCTYPE.len() as u64).read_to_end(&mut start);
     path.is_file()
@@ -40,6 +40,17 @@ pub(super) fn page(summary: &Summary<'_>) -> String {
     let logs = escaped(&summary.observation.names.join(", "));
     let tokens = if summary.args.show_tokens { "shown in full" } else { "hashed" };
     let version = env!("CARGO_PKG_VERSION");
+    let body = format!(
+        r#"<header class="{level}"><h1>{verdict}</h1>{coverage}</header>
+<main>{causes}{limits}{keys}{timelines}</main>
+<footer><p>Seen: the log proves it. Inferred: it is the most likely explanation.</p>
+<p>Written by leasehold {version} from {logs}. Tokens are {tokens}.</p></footer>"#
+    );
+    document(&format!("{verdict} · leasehold diagnose"), &body)
+}
+
+/// A page with this markup as its title and its body.
+pub(crate) fn document(title: &str, body: &str) -> String {
     format!(
         r#"{DOCTYPE}
 <html lang="en">
@@ -47,14 +58,11 @@ pub(super) fn page(summary: &Summary<'_>) -> String {
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'">
-<title>{verdict} · leasehold diagnose</title>
+<title>{title}</title>
 <style>{STYLE}</style>
 </head>
 <body>
-<header class="{level}"><h1>{verdict}</h1>{coverage}</header>
-<main>{causes}{limits}{keys}{timelines}</main>
-<footer><p>Seen: the log proves it. Inferred: it is the most likely explanation.</p>
-<p>Written by leasehold {version} from {logs}. Tokens are {tokens}.</p></footer>
+{body}
 </body>
 </html>
 "#

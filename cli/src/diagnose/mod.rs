@@ -11,7 +11,7 @@ mod live;
 mod read;
 mod summary;
 mod text;
-mod timelines;
+pub(crate) mod timelines;
 mod words;
 
 use std::path::{Path, PathBuf};

@@ -25,9 +25,9 @@ const LEGEND: &str = r#"<p class="legend"><span><i class="held"></i> held</span>
 <span><i class="note"></i> attempt without a majority</span></p>"#;
 
 #[derive(Clone, Copy)]
-struct Scale {
-    from: i64,
-    until: i64,
+pub(crate) struct Scale {
+    pub(crate) from: i64,
+    pub(crate) until: i64,
 }
 
 impl Scale {
@@ -39,7 +39,7 @@ impl Scale {
         ((at - self.from) as f64 / (self.until - self.from).max(1) as f64).clamp(0.0, 1.0) * 100.0
     }
 
-    fn bar(self, class: &str, from: i64, until: i64, title: &str) -> String {
+    pub(crate) fn bar(self, class: &str, from: i64, until: i64, title: &str) -> String {
         let left = self.percent(from);
         let width = (self.percent(until) - left).max(0.0);
         let title = escaped(title);
@@ -61,11 +61,11 @@ impl Scale {
     }
 }
 
-fn track(bars: &str) -> String {
+pub(crate) fn track(bars: &str) -> String {
     format!("<div class=\"track\">{bars}</div>")
 }
 
-fn row(label: &str, picture: &str) -> String {
+pub(crate) fn row(label: &str, picture: &str) -> String {
     format!("<div class=\"row\"><div>{label}</div>{picture}</div>\n")
 }
 

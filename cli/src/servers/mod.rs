@@ -1,6 +1,7 @@
 //! Commands for real Redis servers, behind the cargo feature `servers`: the other commands compile in
 //! half the time without them.
 
+mod command;
 pub(crate) mod connection;
 mod doctor;
 mod fake;
@@ -8,6 +9,7 @@ mod proxy;
 mod run;
 mod soak;
 mod status;
+mod test;
 mod validate;
 mod worker;
 
@@ -22,6 +24,8 @@ use crate::exit::{self, Failure};
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum Command {
+    /// Find the lock bugs of your own program, in any language, by playing faults against it
+    Test(Box<test::TestArgs>),
     /// Test the library against your Redis servers, or replay traces on servers started for that
     Validate(validate::ValidateArgs),
     /// Check whether Redis servers are suitable for locks
@@ -45,10 +49,15 @@ pub(crate) enum Command {
     /// Continue a suspended `run` before its lease ends
     #[command(hide = true)]
     RunWaker(run::WakerArgs),
+    /// Play one run of `test`
+    #[command(hide = true)]
+    TestRun(test::RunArgs),
 }
 
 pub(crate) fn run(command: Command) -> ExitCode {
     match command {
+        Command::Test(args) => exit::code(test::run(&args)),
+        Command::TestRun(args) => test::play_one_run(&args),
         Command::Validate(args) => exit::code(validate::run(&args)),
         Command::Doctor(args) => exit::code(doctor::run(&args)),
         Command::Fake(args) => exit::code(fake::run(&args)),

@@ -23,7 +23,7 @@ use leasehold::{
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
 
-pub(crate) use child::{ChildArgs, become_command};
+pub(crate) use child::{ChildArgs, become_command, this_program};
 pub(crate) use process::Job;
 pub(crate) use signals::Signals;
 pub(crate) use suspend::{WakerArgs, wake_parent};

@@ -1,7 +1,6 @@
 //! `leasehold fake -- COMMAND`: one run for each seed, and the verdict on all of them.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 
 use leasehold_rig::RigError;
 use leasehold_rig::proxy::{FaultCount, Rule};
@@ -15,8 +14,9 @@ use super::verdict::{self, Message, has_error};
 use super::{DEFAULT_NODES, DEFAULT_TIMEOUT, FakeArgs};
 use crate::ci::{TestCase, TestResult};
 use crate::exit::{ExitStatus, Failure};
-use crate::layout::{bar, shell_argument, shell_word};
+use crate::layout::{bar, shell_argument};
 use crate::report::{Level, Report};
+use crate::servers::command::for_shell;
 use crate::servers::run::Signals;
 
 /// So many failing seeds are listed.
@@ -189,8 +189,6 @@ fn repeat(args: &FakeArgs, seed: u64) -> Option<String> {
     }
     args.faults.iter().for_each(|fault| option("fault", fault));
     args.allow.iter().for_each(|cause| option("allow", cause.name()));
-    let (program, arguments) = args.command.split_first()?;
-    words.push(format!("-- {}", shell_word(Path::new(program))));
-    words.extend(arguments.iter().map(|word| shell_argument(&word.to_string_lossy())));
+    words.push(format!("-- {}", for_shell(&args.command)));
     Some(words.join(" "))
 }

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use leasehold_rig::RigError;
 use leasehold_rig::proxy::Rule;
-use rustix::process::Signal;
 use serde::Serialize;
 use tokio::io::AsyncReadExt;
 use tokio::net::unix::pipe;
@@ -18,11 +17,11 @@ use super::nodes::{DRAIN, Nodes, Observed};
 use super::verdict::{self, Message};
 use crate::exit::Failure;
 use crate::report::Level;
+use crate::servers::command;
 use crate::servers::run::{Job, Signals};
 
 /// The time between SIGTERM and SIGKILL.
 const GRACE: Duration = Duration::from_secs(2);
-const POLL: Duration = Duration::from_millis(10);
 /// How much of the end of the output is kept.
 const OUTPUT_BYTES: usize = 4_096;
 const OUTPUT_LINES: usize = 10;
@@ -64,7 +63,7 @@ pub(super) async fn run(
     let (writer, reader) = pipe::pipe().map_err(system)?;
     let output = tokio::spawn(last_lines(reader));
     let mut job = start(args, &nodes, seed, writer.into_blocking_fd().map_err(system)?)
-        .map_err(|error| cannot_execute(args, &error.to_string()))?;
+        .map_err(|error| command::cannot_execute(&args.command, &error.to_string()))?;
     let limit = args.timeout.unwrap_or(Duration::MAX);
     let mut end = tokio::select! {
         biased;
@@ -77,7 +76,7 @@ pub(super) async fn run(
         let text = "the command left processes running, which were told to end";
         messages.push(Message::new(Level::Warning, text, "let it wait for those that use locks"));
     }
-    if !stop(&mut job).await {
+    if !command::stop(&mut job, GRACE).await {
         let text = "processes of the command are still running after SIGKILL";
         messages.push(Message::new(Level::Error, text, "end them as the user that they run as"));
     }
@@ -97,10 +96,8 @@ pub(super) async fn run(
     let output = timeout(GRACE, output).await.ok().and_then(Result::ok).unwrap_or_default();
 
     let exit_code = if let End::Exited(status) = end { status.code() } else { None };
-    // These are the codes of a shell, and of the process that executes the command.
-    if let Some(code @ (126 | 127)) = exit_code.filter(|_| observed.locks.requests == 0) {
-        let reason = if code == 126 { "is not executable" } else { "was not found" };
-        return Err(cannot_execute(args, &format!("it or a program that it needs {reason}")));
+    if observed.locks.requests == 0 {
+        command::check_executed(&args.command, exit_code)?;
     }
     messages.extend(describe(end, limit));
     messages.extend(verdict::of_locks(&observed.locks, args));
@@ -122,16 +119,8 @@ pub(super) async fn run(
 }
 
 fn start(args: &FakeArgs, nodes: &Nodes, seed: u64, output: OwnedFd) -> io::Result<Job> {
-    let urls = nodes.urls();
-    let first = nodes.addresses()[0];
-    let mark = format!("REDIS_URLS={}", urls.join(","));
-    Job::start_with(&args.command, mark, |command: &mut Command| {
-        command
-            .env("REDIS_URLS", urls.join(","))
-            .env("REDIS_URL", &urls[0])
-            .env("REDIS_HOST", first.ip().to_string())
-            .env("REDIS_PORT", first.port().to_string())
-            .env("LEASEHOLD_SEED", seed.to_string());
+    command::start(&args.command, &nodes.addresses(), |command: &mut Command| {
+        command.env("LEASEHOLD_SEED", seed.to_string());
         if args.seeds.is_some() {
             // Every run must get the same input.
             command.stdin(Stdio::null());
@@ -145,11 +134,6 @@ fn start(args: &FakeArgs, nodes: &Nodes, seed: u64, output: OwnedFd) -> io::Resu
     })
 }
 
-fn cannot_execute(args: &FakeArgs, reason: &str) -> Failure {
-    let program = args.command[0].to_string_lossy();
-    Failure::Argument(format!("cannot run {program}: {reason}; check the command after --"))
-}
-
 fn describe(end: End, limit: Duration) -> Option<Message> {
     let (text, advice) = match end {
         End::Exited(status) if !status.success() => (format!("the command failed ({status})"), ""),
@@ -160,22 +144,6 @@ fn describe(end: End, limit: Duration) -> Option<Message> {
         End::Exited(_) | End::Interrupted => return None,
     };
     Some(Message::new(Level::Error, text, advice))
-}
-
-/// Ends the command and all that it has started. Returns whether they are gone.
-async fn stop(job: &mut Job) -> bool {
-    if job.is_running() {
-        job.send(Signal::TERM);
-    }
-    let mut waited = Duration::ZERO;
-    while job.is_running() && waited < 3 * GRACE {
-        if waited >= GRACE {
-            job.send(Signal::KILL);
-        }
-        sleep(POLL).await;
-        waited += POLL;
-    }
-    !job.is_running()
 }
 
 async fn last_lines(mut reader: pipe::Receiver) -> Vec<String> {

@@ -28,7 +28,7 @@ pub(crate) struct ChildArgs {
 }
 
 /// A command that starts this program again.
-pub(super) fn this_program() -> io::Result<Command> {
+pub(crate) fn this_program() -> io::Result<Command> {
     // Unlike its path, /proc/self/exe is this program even if the file has been replaced.
     let path =
         if cfg!(target_os = "linux") { "/proc/self/exe".into() } else { std::env::current_exe()? };

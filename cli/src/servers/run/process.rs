@@ -133,6 +133,16 @@ impl Job {
         })
     }
 
+    /// The CPU time of its processes so far, in ticks of the system's clock.
+    pub(crate) fn cpu_ticks(&self) -> u64 {
+        self.processes().iter().map(|process| process.cpu_ticks).sum()
+    }
+
+    /// From now on, every child of this process belongs to the job.
+    pub(crate) fn claim_all_children(&mut self) {
+        self.has_other_children = false;
+    }
+
     /// Sends a signal to every process of the job, once.
     pub(crate) fn send(&self, signal: Signal) {
         self.send_to(&self.processes(), signal);

@@ -13,6 +13,8 @@ use rustix::process::{Pid, getpid, test_kill_process};
 pub(super) struct Entry {
     pub(super) id: Pid,
     pub(super) group: Option<Pid>,
+    /// Its CPU time, and that of the children that it has waited for.
+    pub(super) cpu_ticks: u64,
     parent: Option<Pid>,
     name: String,
 }
@@ -24,7 +26,15 @@ impl Entry {
         // The name may contain spaces and parentheses.
         let (name, rest) = stat.split_once('(')?.1.rsplit_once(')')?;
         let mut fields = rest.split_whitespace().skip(1).map(parse_id);
-        Some(Entry { id, parent: fields.next()?, group: fields.next()?, name: name.to_owned() })
+        let times = rest.split_whitespace().skip(11).take(4);
+        let cpu_ticks = times.filter_map(|ticks| ticks.parse::<u64>().ok()).sum();
+        Some(Entry {
+            id,
+            parent: fields.next()?,
+            group: fields.next()?,
+            cpu_ticks,
+            name: name.to_owned(),
+        })
     }
 
     /// Whether the environment that the process started with contains `text`.

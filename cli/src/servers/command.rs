@@ -1,0 +1,77 @@
+//! Runs the user's command on servers that were started for it, for `fake` and `test`.
+
+use std::ffi::OsString;
+use std::io;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use rustix::process::Signal;
+use tokio::time::sleep;
+
+use crate::exit::Failure;
+use crate::layout::{shell_argument, shell_word};
+use crate::servers::run::Job;
+
+const POLL: Duration = Duration::from_millis(10);
+/// How long processes get to end after SIGKILL.
+const AFTER_KILL: Duration = Duration::from_secs(4);
+
+/// Starts the command with the addresses of the servers in its environment. `prepare` sets its streams.
+pub(super) fn start(
+    command: &[OsString],
+    servers: &[SocketAddr],
+    prepare: impl Fn(&mut Command) -> io::Result<()>,
+) -> io::Result<Job> {
+    let first = servers.first().ok_or(io::ErrorKind::InvalidInput)?;
+    let urls: Vec<String> = servers.iter().map(|address| format!("redis://{address}")).collect();
+    Job::start_with(command, format!("REDIS_URLS={}", urls.join(",")), |command| {
+        command
+            .env("REDIS_URLS", urls.join(","))
+            .env("REDIS_URL", &urls[0])
+            .env("REDIS_HOST", first.ip().to_string())
+            .env("REDIS_PORT", first.port().to_string());
+        prepare(command)
+    })
+}
+
+/// Ends the command and all that it has started: by SIGTERM, and after `grace` by SIGKILL. Returns
+/// whether they are gone.
+pub(super) async fn stop(job: &mut Job, grace: Duration) -> bool {
+    if job.is_running() {
+        job.send(Signal::TERM);
+    }
+    let mut waited = Duration::ZERO;
+    while job.is_running() && waited < grace + AFTER_KILL {
+        if waited >= grace {
+            job.send(Signal::KILL);
+        }
+        sleep(POLL).await;
+        waited += POLL;
+    }
+    !job.is_running()
+}
+
+/// For a command that has sent no request: fails if its exit code says that it never ran.
+pub(super) fn check_executed(command: &[OsString], exit_code: Option<i32>) -> Result<(), Failure> {
+    // These are the codes of a shell, and of the process that executes the command.
+    let reason = match exit_code {
+        Some(126) => "is not executable",
+        Some(127) => "was not found",
+        _ => return Ok(()),
+    };
+    Err(cannot_execute(command, &format!("it or a program that it needs {reason}")))
+}
+
+pub(super) fn cannot_execute(command: &[OsString], reason: &str) -> Failure {
+    let program = command[0].to_string_lossy();
+    Failure::Argument(format!("cannot run {program}: {reason}; check the command after --"))
+}
+
+/// The command as it can be copied into a shell.
+pub(super) fn for_shell(command: &[OsString]) -> String {
+    let program = command.iter().take(1).map(|program| shell_word(Path::new(program)));
+    let arguments = command.iter().skip(1).map(|word| shell_argument(&word.to_string_lossy()));
+    program.chain(arguments).collect::<Vec<_>>().join(" ")
+}

@@ -1,0 +1,133 @@
+//! The results as JSON.
+
+use leasehold_adversary::{Explored, Hazard, MomentKind, Verdict};
+use leasehold_history::Severity;
+use serde::Serialize;
+
+use super::summary::{Entry, Summary, rounded};
+use crate::exit::ExitStatus;
+
+#[derive(Serialize)]
+pub(super) struct Json<'a> {
+    version: u32,
+    passed: bool,
+    interrupted: bool,
+    /// The first line of the text.
+    summary: String,
+    /// If nothing was played: why, what to do, and the last lines of the command.
+    refusal: Option<Refusal<'a>>,
+    locks: Vec<Lock<'a>>,
+    work: Work<'a>,
+    hazards: Vec<HazardResult<'a>>,
+    notes: Vec<String>,
+    explored: Option<Explored>,
+    runs: usize,
+}
+
+#[derive(Serialize)]
+struct Refusal<'a> {
+    reason: String,
+    remedy: &'static str,
+    output: &'a [String],
+}
+
+#[derive(Serialize)]
+struct Lock<'a> {
+    pattern: &'a str,
+    nodes: usize,
+    leases: usize,
+    ttl_ms: Option<i64>,
+    renewal_interval_ms: Option<i64>,
+    has_work: bool,
+}
+
+#[derive(Serialize)]
+struct Work<'a> {
+    regex: Option<&'a str>,
+    lines: Vec<&'a str>,
+    writes: Vec<&'a str>,
+}
+
+#[derive(Serialize)]
+struct HazardResult<'a> {
+    name: Hazard,
+    severity: Severity,
+    verdict: Verdict,
+    allowed: bool,
+    description: &'static str,
+    reason: &'a str,
+    remedy: String,
+    /// What would let it be checked.
+    hint: &'a str,
+    plan: Option<Vec<String>>,
+    plan_file: Option<String>,
+    replay: Option<String>,
+    timeline: Vec<Moment<'a>>,
+}
+
+#[derive(Serialize)]
+struct Moment<'a> {
+    at_ms: i64,
+    kind: MomentKind,
+    text: &'a str,
+}
+
+pub(super) fn of<'a>(summary: &Summary<'a>) -> Json<'a> {
+    let results = summary.results;
+    let work = &results.profile.work;
+    let ms = |micros: i64| rounded(micros) / 1_000;
+    let locks = results.profile.locks.iter().filter(|lock| lock.is_chosen).map(|lock| Lock {
+        pattern: &lock.pattern,
+        nodes: lock.nodes.len(),
+        leases: lock.lease_count(),
+        ttl_ms: lock.ttl.map(ms),
+        renewal_interval_ms: lock.interval.map(ms),
+        has_work: lock.has_work(),
+    });
+    Json {
+        version: 1,
+        passed: summary.status() == ExitStatus::Success,
+        interrupted: results.is_interrupted,
+        summary: format!("{}: {}", summary.verdict().1, summary.counts()),
+        refusal: summary.refusal().map(|(reason, remedy)| Refusal {
+            reason,
+            remedy,
+            output: &results.output,
+        }),
+        locks: locks.collect(),
+        work: Work {
+            regex: work.regex.as_deref(),
+            lines: work.lines.iter().map(String::as_str).collect(),
+            writes: work.writes.iter().map(String::as_str).collect(),
+        },
+        hazards: summary.entries.iter().map(|entry| hazard(summary, entry)).collect(),
+        notes: summary.notes(),
+        explored: results.explored,
+        runs: results.runs,
+    }
+}
+
+fn hazard<'a>(summary: &Summary<'a>, entry: &Entry<'a>) -> HazardResult<'a> {
+    let outcome = entry.outcome;
+    let moments = outcome.finding.iter().flat_map(|finding| &finding.timeline.moments);
+    HazardResult {
+        name: entry.hazard,
+        severity: entry.hazard.severity(),
+        verdict: outcome.verdict,
+        allowed: entry.is_allowed,
+        description: entry.hazard.description(),
+        reason: &outcome.reason,
+        remedy: entry.remedy(),
+        hint: &outcome.hint,
+        plan: entry.plan(),
+        plan_file: entry.plan_file.map(|file| file.to_string_lossy().into_owned()),
+        replay: summary.replay(entry),
+        timeline: moments
+            .map(|moment| Moment {
+                at_ms: moment.at / 1_000,
+                kind: moment.kind,
+                text: &moment.text,
+            })
+            .collect(),
+    }
+}

@@ -1,0 +1,235 @@
+//! `leasehold test`: plays lock hazards against the user's program, on real servers.
+
+mod json;
+mod page;
+mod player;
+mod server;
+mod summary;
+mod terminal;
+mod text;
+mod worker;
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use leasehold_adversary::{
+    End, Hazard, MAX_NODES, Micros, Options, PlanFile, Refusal, Results, Servers, Task,
+    check_work_regex,
+};
+
+use crate::ci::publishing;
+use crate::diagnose::html::may_replace;
+use crate::duration::positive_duration;
+use crate::exit::{ExitStatus, Failure, check_writable, print_warning, write};
+use crate::input::read_text;
+use crate::servers::command;
+use player::Workers;
+use summary::Summary;
+pub(crate) use worker::{RunArgs, play_one_run};
+
+const DEFAULT_JOBS: u16 = 24;
+const DEFAULT_FOLDER: &str = "counterexamples";
+
+const HELP: &str = "\
+Examples:
+  leasehold test -- python3 job.py                     a program that takes a lock, works and ends
+  leasehold test --nodes 3 -- go test -count=1 -v      Redlock, on three servers
+  leasehold test --work '^charging' -- pytest -s       say which lines are steps of work
+  leasehold test --replay counterexamples/no_ttl.toml -- python3 job.py
+
+The command runs many times, also in parallel, and is paused and killed: let it touch nothing that
+matters. It finds all servers in REDIS_URLS, separated by commas, and the first in REDIS_URL, or
+REDIS_HOST and REDIS_PORT. It needs redis-server or valkey-server.
+
+Exit codes:
+  0  no error was found
+  1  an error was found, nothing was checked, or a required hazard was not
+  2  an argument or a plan is invalid, or the command cannot be run
+  3  a hazard is inconclusive, or the test was interrupted
+  4  there is no server, a port is in use, or a file cannot be written";
+
+/// Options of `leasehold test`.
+#[derive(clap::Args, Debug)]
+#[command(after_help = HELP)]
+pub(crate) struct TestArgs {
+    /// The number of servers: 3 or 5 for Redlock [default: 1]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=MAX_NODES as i64))]
+    nodes: Option<u16>,
+    /// Lines of output that are steps of work; a group may name the key [default: learned]
+    #[arg(long, value_name = "REGEX", value_parser = parse_work)]
+    work: Option<String>,
+    /// Disturb only these locks, such as 'orders:*'; repeat for each
+    #[arg(long = "key", value_name = "PATTERN", conflicts_with = "replay")]
+    keys: Vec<String>,
+    /// Accept a hazard, such as works_after_pause; repeat for each
+    #[arg(long, value_name = "HAZARD", value_delimiter = ',')]
+    allow: Vec<Hazard>,
+    /// Fail if this hazard was not checked, or any of them with `all`; repeat for each
+    #[arg(long, value_name = "HAZARD|all", value_parser = parse_required, value_delimiter = ',')]
+    #[arg(conflicts_with = "replay")]
+    require: Vec<Required>,
+    /// Also try every plan of up to so many faults; 2 takes some minutes
+    #[arg(long, value_name = "DEPTH", value_parser = clap::value_parser!(u8).range(1..=4))]
+    explore: Option<u8>,
+    /// Play only the plan that a finding has saved, and show its timeline
+    #[arg(long, value_name = "FILE", conflicts_with = "explore")]
+    replay: Option<PathBuf>,
+    /// The most runs at a time; 1 if they share files or other services
+    #[arg(long, value_name = "N", default_value_t = DEFAULT_JOBS, help_heading = "Runs")]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..=256))]
+    jobs: u16,
+    /// The port of the first server, for a program with a fixed address; runs then take turns
+    #[arg(long, value_parser = clap::value_parser!(u16).range(..=65_000), help_heading = "Runs")]
+    port: Option<u16>,
+    /// End a run after this time. No scenario waits for a TTL above a quarter of it
+    #[arg(long, value_name = "TIME", value_parser = positive_duration, default_value = "5m")]
+    #[arg(help_heading = "Runs")]
+    timeout: Duration,
+    /// The server program [default: redis-server or valkey-server from PATH]
+    #[arg(long, value_name = "PROGRAM", help_heading = "Runs")]
+    server: Option<PathBuf>,
+    /// Where to save the plan of each finding [default: counterexamples]
+    #[arg(long, value_name = "DIR", help_heading = "Output")]
+    save: Option<PathBuf>,
+    /// Write a page with a timeline for each finding
+    #[arg(long, value_name = "FILE", help_heading = "Output")]
+    html: Option<PathBuf>,
+    /// Write the results as JUnit XML, with a test for each hazard
+    #[arg(long, value_name = "FILE", help_heading = "Output")]
+    junit: Option<PathBuf>,
+    /// Print JSON
+    #[arg(long, help_heading = "Output")]
+    json: bool,
+    /// Show every hazard, and the timeline of each finding
+    #[arg(long, help_heading = "Output")]
+    verbose: bool,
+    /// Do not show progress
+    #[arg(long, help_heading = "Output")]
+    quiet: bool,
+    /// A program or test suite that takes a lock and then ends, and its arguments
+    #[arg(last = true, required = true, value_name = "COMMAND")]
+    command: Vec<OsString>,
+}
+
+/// A value of `--require`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Required {
+    All,
+    One(Hazard),
+}
+
+fn parse_required(text: &str) -> Result<Required, String> {
+    if text.eq_ignore_ascii_case("all") {
+        return Ok(Required::All);
+    }
+    match text.parse()? {
+        Hazard::Logged(_) => Err(format!("no scenario aims at {text}; name a hazard, or all")),
+        hazard => Ok(Required::One(hazard)),
+    }
+}
+
+fn parse_work(text: &str) -> Result<String, String> {
+    check_work_regex(text).map(|()| text.to_owned())
+}
+
+/// Runs the command.
+pub(crate) fn run(args: &TestArgs) -> Result<ExitStatus, Failure> {
+    publishing("test", args.junit.as_deref(), args.json, |cases| {
+        let replay = args.replay.as_deref().map(read_plan).transpose()?;
+        args.save.as_deref().map(check_writable).transpose()?;
+        args.html.as_deref().map(check_page).transpose()?;
+        let nodes = args.nodes.map(usize::from);
+        if let Some((nodes, file)) =
+            nodes.zip(replay.as_ref()).filter(|(nodes, file)| *nodes != file.nodes)
+        {
+            return Err(Failure::Argument(format!(
+                "--nodes {nodes} differs from the plan, which has {}; leave it out",
+                file.nodes
+            )));
+        }
+        let servers = Servers {
+            executable: server::find(args.server.as_deref())?,
+            count: nodes.or(replay.as_ref().map(|file| file.nodes)).unwrap_or(1),
+            port: args.port.unwrap_or(0),
+        };
+        let options = options(args, replay, &servers);
+        let workers = Workers::new(args, &servers, options.jobs);
+        let results = leasehold_adversary::test(&workers, &options);
+        drop(workers);
+        let results = results?;
+        if let (Some(Refusal::Failed(End::Exited(code))), []) =
+            (&results.refusal, &results.profile.locks[..])
+        {
+            command::check_executed(&args.command, *code)?;
+        }
+        let plans = save_plans(args, &options, servers.count, &results)?;
+        let summary = Summary::new(args, &results, &plans);
+        cases.extend(summary.test_cases());
+        text::report(&summary, json::of(&summary)).print(args.json)?;
+        if let Some(file) = &args.html {
+            write(file, &page::of(&summary))?;
+        }
+        Ok(summary.status())
+    })
+}
+
+fn check_page(path: &Path) -> Result<(), Failure> {
+    if path.symlink_metadata().is_ok() && !may_replace(path) {
+        return Err(Failure::Argument(format!(
+            "--html would replace {}, which is not a page; name a file such as report.html",
+            path.display()
+        )));
+    }
+    check_writable(path.parent().unwrap_or(Path::new(".")))
+}
+
+fn read_plan(path: &Path) -> Result<PlanFile, Failure> {
+    read_text(path)?.parse().map_err(|reason| Failure::Input { path: path.to_owned(), reason })
+}
+
+fn options(args: &TestArgs, replay: Option<PlanFile>, servers: &Servers) -> Options {
+    Options {
+        keys: replay.as_ref().map_or(args.keys.clone(), |file| vec![file.lock.clone()]),
+        work: args.work.clone().or(replay.as_ref().and_then(|file| file.work.clone())),
+        jobs: if servers.port == 0 { args.jobs.into() } else { 1 },
+        timeout: args.timeout.as_micros() as Micros,
+        task: match (replay, args.explore) {
+            (Some(file), _) => Task::Replay(file),
+            (None, Some(depth)) => Task::Explore(depth.into()),
+            (None, None) => Task::Scenarios,
+        },
+    }
+}
+
+/// Returns the file of each finding.
+fn save_plans(
+    args: &TestArgs,
+    options: &Options,
+    nodes: usize,
+    results: &Results,
+) -> Result<BTreeMap<Hazard, PathBuf>, Failure> {
+    let mut files = BTreeMap::new();
+    for (hazard, outcome) in &results.outcomes {
+        let Some(finding) = &outcome.finding else { continue };
+        if let Some(file) = &args.replay {
+            files.insert(*hazard, file.clone());
+            continue;
+        }
+        let lock = &results.profile.locks[finding.lock].pattern;
+        let plan = PlanFile::new(*hazard, nodes, lock, options.work.as_deref(), &finding.plan);
+        let folder = args.save.as_deref().unwrap_or(Path::new(DEFAULT_FOLDER));
+        let file = folder.join(format!("{hazard}.toml"));
+        match write(&file, &plan.to_string()) {
+            Ok(()) => drop(files.insert(*hazard, file)),
+            Err(failure) if args.save.is_some() => return Err(failure),
+            // The verdict matters more than files that nobody has asked for.
+            Err(failure) => {
+                print_warning(&format!("{failure}; --save DIR keeps the plans"));
+                break;
+            }
+        }
+    }
+    Ok(files)
+}

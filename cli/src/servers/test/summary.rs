@@ -1,0 +1,328 @@
+//! What the results mean, given the user's options. Text, JSON, JUnit and the page all show this.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use leasehold_adversary::{
+    Deployment, End, Hazard, Lock, MAX_EVENTS, Outcome, Refusal, Results, Verdict,
+};
+use leasehold_history::Severity;
+use leasehold_history::words::{duration, list};
+use leasehold_world::counted;
+
+use super::{Required, TestArgs};
+use crate::ci::{TestCase, TestResult};
+use crate::exit::ExitStatus;
+use crate::layout::{shell_argument, shell_word};
+use crate::report::Level;
+use crate::servers::command;
+
+/// What a verdict without findings rests on.
+pub(super) const ASSUMED: &str = "Clean means that the fault hit and the hazard did not show. Other \
+    orders of events, and code that the command does not run, were not tested.";
+
+pub(super) struct Summary<'a> {
+    pub(super) args: &'a TestArgs,
+    pub(super) results: &'a Results,
+    /// The worst first.
+    pub(super) entries: Vec<Entry<'a>>,
+}
+
+/// One hazard.
+pub(super) struct Entry<'a> {
+    pub(super) hazard: Hazard,
+    pub(super) outcome: &'a Outcome,
+    pub(super) is_allowed: bool,
+    pub(super) is_required: bool,
+    pub(super) plan_file: Option<&'a Path>,
+}
+
+impl Entry<'_> {
+    pub(super) fn level(&self) -> Level {
+        match (self.outcome.verdict, self.hazard.severity()) {
+            (Verdict::NotChecked, _) if self.is_required => Level::Error,
+            (Verdict::Clean, _) => Level::Ok,
+            _ if self.is_allowed => Level::Note,
+            (Verdict::Found, Severity::Error) => Level::Error,
+            (Verdict::Found | Verdict::Inconclusive, _) => Level::Warning,
+            (Verdict::NotChecked | Verdict::NotApplicable, _) => Level::Note,
+        }
+    }
+
+    /// The sentence of the hazard, with its name.
+    pub(super) fn title(&self) -> String {
+        let allowed = if self.is_allowed { ", allowed" } else { "" };
+        format!("{} [{}{allowed}]", self.hazard.description(), self.hazard)
+    }
+
+    pub(super) fn plan(&self) -> Option<Vec<String>> {
+        Some(self.outcome.finding.as_ref()?.plan.steps.iter().map(ToString::to_string).collect())
+    }
+
+    pub(super) fn remedy(&self) -> String {
+        self.outcome
+            .finding
+            .as_ref()
+            .map_or_else(|| self.hazard.remedy(), |found| found.remedy.clone())
+    }
+}
+
+impl<'a> Summary<'a> {
+    pub(super) fn new(
+        args: &'a TestArgs,
+        results: &'a Results,
+        plans: &'a BTreeMap<Hazard, PathBuf>,
+    ) -> Self {
+        let entries = results.outcomes.iter().map(|(hazard, outcome)| Entry {
+            hazard: *hazard,
+            outcome,
+            is_allowed: args.allow.contains(hazard),
+            is_required: args.require.contains(&Required::One(*hazard))
+                || args.require.contains(&Required::All) && !args.allow.contains(hazard),
+            plan_file: plans.get(hazard).map(PathBuf::as_path),
+        });
+        let mut entries: Vec<Entry<'_>> = entries.collect();
+        entries.sort_by_key(|entry| (entry.outcome.verdict, entry.level()));
+        Summary { args, results, entries }
+    }
+
+    pub(super) fn with(&self, verdict: Verdict) -> impl Iterator<Item = &Entry<'a>> + Clone {
+        self.entries.iter().filter(move |entry| entry.outcome.verdict == verdict)
+    }
+
+    fn has_checked_nothing(&self) -> bool {
+        self.results.refusal.is_some()
+            || self.entries.iter().all(|entry| {
+                entry.outcome.verdict > Verdict::Inconclusive
+                    && entry.outcome.verdict != Verdict::Clean
+            })
+    }
+
+    pub(super) fn status(&self) -> ExitStatus {
+        let has_error = self.entries.iter().any(|entry| entry.level() == Level::Error);
+        let is_open = self.results.is_interrupted
+            || self.with(Verdict::Inconclusive).any(|entry| !entry.is_allowed)
+            || self.results.explored.is_some_and(|explored| explored.stalled > 0);
+        ExitStatus::of(!has_error && !self.has_checked_nothing(), is_open)
+    }
+
+    /// The verdict in a word or two.
+    pub(super) fn verdict(&self) -> (Level, &'static str) {
+        match self.status() {
+            ExitStatus::Success => (Level::Ok, "Passed"),
+            ExitStatus::Truncated if self.results.is_interrupted => (Level::Warning, "Interrupted"),
+            ExitStatus::Truncated => (Level::Warning, "Inconclusive"),
+            _ if self.has_checked_nothing() && self.with(Verdict::Found).next().is_none() => {
+                (Level::Error, "Nothing checked")
+            }
+            ExitStatus::Failed | ExitStatus::Unsuitable => (Level::Error, "FAILED"),
+        }
+    }
+
+    /// The rest of the first line.
+    pub(super) fn counts(&self) -> String {
+        if let Some((reason, _)) = self.refusal() {
+            return reason;
+        }
+        let verdicts = [
+            Verdict::Found,
+            Verdict::Inconclusive,
+            Verdict::Clean,
+            Verdict::NotChecked,
+            Verdict::NotApplicable,
+        ];
+        let counts = verdicts.into_iter().filter_map(|verdict| match self.with(verdict).count() {
+            count if verdict == Verdict::Found => {
+                Some(format!("{} found", counted(count, "hazard")))
+            }
+            0 => None,
+            count => Some(format!("{count} {}", verdict.words())),
+        });
+        let counts = counts.collect::<Vec<_>>().join(", ");
+        let after_loss =
+            || self.entries.iter().filter(|entry| Hazard::WORK_AFTER_LOSS.contains(&entry.hazard));
+        let has =
+            |wanted: &[Verdict]| after_loss().any(|entry| wanted.contains(&entry.outcome.verdict));
+        if !has(&[Verdict::NotChecked]) || has(&[Verdict::Found]) {
+            return counts;
+        }
+        let extent = if has(&[Verdict::Clean]) { "fully " } else { "" };
+        format!("{counts}; work after a lost lock was not {extent}checked")
+    }
+
+    /// Why no scenario was played, and what to do.
+    pub(super) fn refusal(&self) -> Option<(String, &'static str)> {
+        let single = "let the test connect to $REDIS_URL as to a single server without TLS, or to each of $REDIS_URLS";
+        let (reason, advice) = match self.results.refusal.as_ref()? {
+            Refusal::Failed(End::Exited(code)) => {
+                let end = code.map_or("a signal".to_owned(), |code| format!("exit code {code}"));
+                let advice = "let it succeed on the empty servers in $REDIS_URL or $REDIS_URLS; --nodes sets \
+                              their number, and --port a fixed address";
+                return Some((format!("the undisturbed run ended with {end}"), advice));
+            }
+            Refusal::Failed(End::TooLong) => {
+                let reason =
+                    format!("the undisturbed run has more than {MAX_EVENTS} requests and lines");
+                return Some((reason, "run only the tests that take locks"));
+            }
+            Refusal::Failed(_) => {
+                let limit = humantime::format_duration(self.args.timeout);
+                let advice = "let it end by itself after a few jobs, or raise --timeout";
+                return Some((format!("the undisturbed run did not end within {limit}"), advice));
+            }
+            Refusal::Expects(Deployment::Cluster) => {
+                ("the client expects a cluster, which `test` cannot start", single)
+            }
+            Refusal::Expects(Deployment::Sentinel) => {
+                ("the client expects Sentinels, which `test` cannot start", single)
+            }
+            Refusal::Expects(Deployment::Tls) => {
+                ("the client expects TLS, which `test` does not offer", single)
+            }
+            Refusal::NoRequest => (
+                "no lock was seen, because no request on a key reached the servers",
+                "connect to $REDIS_URL or $REDIS_URLS, or name the program's port with --port; turn off test \
+                 caches (go test -count=1)",
+            ),
+            Refusal::NoLock => (
+                "no lock was seen",
+                "a lock is a string or a hash that NX or a script creates, and that is released or renewed; name \
+                 others with --key. Semaphores in lists and sets cannot be tested",
+            ),
+            Refusal::NoChosenLock => {
+                let locks = self.results.profile.locks.iter().map(|lock| lock.name().to_owned());
+                let advice = if self.args.replay.is_some() {
+                    "replay a plan with the command that it was saved for"
+                } else {
+                    "change --key"
+                };
+                return Some((
+                    format!("no lock matches the pattern; the program has {}", list(locks, 5)),
+                    advice,
+                ));
+            }
+        };
+        Some((reason.to_owned(), advice))
+    }
+
+    pub(super) fn locks(&self) -> impl Iterator<Item = &Lock> + Clone {
+        self.results.profile.locks.iter().filter(|lock| lock.is_chosen && lock.lease_count() > 0)
+    }
+
+    /// What was learned: up to `limit` locks, and the work.
+    pub(super) fn learned(&self, limit: usize) -> Vec<String> {
+        let mut lines: Vec<String> = self.locks().take(limit).map(describe).collect();
+        let more = self.locks().skip(limit).count();
+        lines.extend((more > 0).then(|| format!("and {}", counted(more, "more lock"))));
+        let work = &self.results.profile.work;
+        let regex = work.regex.iter().map(|regex| format!("lines that match {regex}"));
+        let printed = work.lines.iter().map(|line| format!("lines like \"{line:.60}\""));
+        let signs = list(regex.chain(printed).chain(work.writes.iter().cloned()), 3);
+        lines.extend((!signs.is_empty()).then(|| format!("work: {signs}")));
+        lines
+    }
+
+    /// What else the user should know.
+    pub(super) fn notes(&self) -> Vec<String> {
+        let remarks = self.with(Verdict::Clean).filter(|entry| !entry.outcome.reason.is_empty());
+        let mut notes: Vec<String> =
+            remarks.map(|entry| format!("{} [{}]", entry.outcome.reason, entry.hazard)).collect();
+        if self.args.keys.is_empty() && self.args.replay.is_none() {
+            notes.extend(self.locks().filter(|lock| !lock.is_confirmed).take(3).map(|lock| {
+                format!(
+                    "{} was taken for a lock, although a cache entry could look the same",
+                    lock.name()
+                )
+            }));
+        }
+        if self.results.runs_collide {
+            notes
+                .push("two runs at a time disturbed each other, so the runs took turns".to_owned());
+        }
+        if let Some(explored) = self.results.explored {
+            let mut note = format!(
+                "{} explored, to depth {}",
+                counted(explored.plans, "plan"),
+                explored.depth
+            );
+            for (count, what) in [
+                (explored.missed, "the last fault never happened"),
+                (explored.stalled, "the machine stalled"),
+            ] {
+                note.extend((count > 0).then(|| format!("; in {count}, {what}")));
+            }
+            notes.push(note);
+        }
+        notes
+    }
+
+    /// The command line that replays a finding.
+    pub(super) fn replay(&self, entry: &Entry<'_>) -> Option<String> {
+        let args = self.args;
+        let mut words = vec![format!("leasehold test --replay {}", shell_word(entry.plan_file?))];
+        words.extend(args.port.map(|port| format!("--port {port}")));
+        words.extend((args.jobs == 1).then(|| "--jobs 1".to_owned()));
+        words.extend(
+            args.server.as_deref().map(|server| format!("--server {}", shell_word(server))),
+        );
+        let timeout = humantime::format_duration(args.timeout).to_string();
+        words.extend((timeout != "5m").then(|| format!("--timeout {}", shell_argument(&timeout))));
+        Some(format!("{} -- {}", words.join(" "), command::for_shell(&args.command)))
+    }
+
+    pub(super) fn test_cases(&self) -> Vec<TestCase> {
+        let case = |name: &str, result, message, details| TestCase {
+            suite: "test".to_owned(),
+            line: None,
+            name: name.to_owned(),
+            result,
+            message,
+            details,
+        };
+        let refusal = self.refusal().map(|(reason, advice)| {
+            let details = [format!("→ {advice}")].into_iter().chain(self.results.output.clone());
+            case("undisturbed run", TestResult::Failed, reason, details.collect())
+        });
+        let hazards = self.entries.iter().map(|entry| {
+            let Outcome { verdict, reason, hint, finding } = entry.outcome;
+            let result = match (verdict, entry.level()) {
+                (_, Level::Error) => TestResult::Failed,
+                (Verdict::Inconclusive, Level::Warning) => TestResult::Error,
+                (Verdict::Found | Verdict::Inconclusive, _) => TestResult::Warning,
+                (Verdict::NotChecked | Verdict::NotApplicable, _) => TestResult::Skipped,
+                (Verdict::Clean, _) => TestResult::Passed,
+            };
+            let message = match verdict {
+                Verdict::Found => format!("{} {}", entry.hazard.description(), entry.remedy()),
+                Verdict::Clean => reason.clone(),
+                Verdict::Inconclusive | Verdict::NotChecked | Verdict::NotApplicable => {
+                    format!("{}: {reason}", verdict.words())
+                }
+            };
+            let mut details: Vec<String> =
+                finding.iter().flat_map(|found| super::text::timeline(&found.timeline)).collect();
+            details.extend((!hint.is_empty()).then(|| format!("→ {hint}")));
+            details.extend(self.replay(entry).map(|line| format!("replay: {line}")));
+            case(entry.hazard.name(), result, message, details)
+        });
+        refusal.into_iter().chain(hazards).collect()
+    }
+}
+
+fn describe(lock: &Lock) -> String {
+    let ttl = lock.ttl.map_or("no TTL".to_owned(), |ttl| format!("TTL {}", duration(rounded(ttl))));
+    let renewal = match lock.interval {
+        Some(interval) => format!("renewed every {}", duration(rounded(interval))),
+        None if lock.renews_after_stall => "renewed after a stall".to_owned(),
+        None => "no renewal seen".to_owned(),
+    };
+    let (leases, nodes) =
+        (counted(lock.lease_count(), "lease"), counted(lock.nodes.len(), "server"));
+    format!("lock {}: {leases} on {nodes}, {ttl}, {renewal}", lock.name())
+}
+
+/// To two digits, because a measured time has the latency of its request in it.
+pub(super) fn rounded(micros: i64) -> i64 {
+    let unit = 10_i64.pow(micros.max(10).ilog10() - 1);
+    (micros + unit / 2) / unit * unit
+}

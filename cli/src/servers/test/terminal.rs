@@ -1,0 +1,52 @@
+//! A pseudo-terminal for the output of the command. On a pipe, most runtimes would buffer it, and the
+//! time of each line would be lost.
+
+use std::fs::{File, OpenOptions};
+use std::io;
+use std::os::unix::fs::OpenOptionsExt;
+
+use rustix::fs::OFlags;
+use rustix::io::{FdFlags, fcntl_setfd, ioctl_fionbio};
+use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
+use rustix::termios::{Winsize, tcsetwinsize};
+use tokio::net::unix::pipe::Receiver;
+
+pub(super) struct Terminal {
+    ours: Receiver,
+    /// The end to which the command writes.
+    pub(super) theirs: File,
+}
+
+impl Terminal {
+    pub(super) fn open() -> io::Result<Terminal> {
+        let ours = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY)?;
+        fcntl_setfd(&ours, FdFlags::CLOEXEC)?;
+        grantpt(&ours)?;
+        unlockpt(&ours)?;
+        let path = ptsname(&ours, Vec::new())?.to_string_lossy().into_owned();
+        let flags = OFlags::NOCTTY.bits().cast_signed();
+        let theirs = OpenOptions::new().read(true).write(true).custom_flags(flags).open(path)?;
+        tcsetwinsize(&theirs, Winsize { ws_row: 50, ws_col: 100, ws_xpixel: 0, ws_ypixel: 0 })?;
+        ioctl_fionbio(&ours, true)?;
+        Ok(Terminal { ours: Receiver::from_owned_fd_unchecked(ours)?, theirs })
+    }
+
+    /// Waits for output. This is cancel safe.
+    pub(super) async fn read(&self) -> io::Result<Vec<u8>> {
+        loop {
+            self.ours.readable().await?;
+            match self.ours.try_io(|| self.read_now()) {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+                read => return read,
+            }
+        }
+    }
+
+    /// Fails if there is no output.
+    pub(super) fn read_now(&self) -> io::Result<Vec<u8>> {
+        let mut bytes = vec![0; 1 << 14];
+        let length = rustix::io::read(&self.ours, &mut bytes)?;
+        bytes.truncate(length);
+        Ok(bytes)
+    }
+}
