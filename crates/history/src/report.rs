@@ -307,6 +307,8 @@ pub struct NodeSummary {
     pub expires: Option<i64>,
     /// Successful renewals before the release.
     pub renewals: u64,
+    /// When the last of them arrived.
+    pub last_renewal: Option<i64>,
     /// All renewals.
     pub renewals_sent: u64,
     /// When the release arrived.
@@ -319,6 +321,8 @@ pub struct NodeSummary {
     pub is_stored_again: bool,
     /// Whether the acquisition stored the key after the release of the same token.
     pub is_acquired_late: bool,
+    /// Whether the release has counted down how often the holder had locked.
+    pub is_reentrant: bool,
 }
 
 /// Commands of one kind on the key of a lock, whose effect is not known.

@@ -8,7 +8,7 @@ use crate::cause::Cause;
 use crate::classify::roles::{PLAIN, Role, Roles};
 use crate::report::{Evidence, Incident, LeaseEnd, Mark, Meaning};
 use crate::shadow::node::Node;
-use crate::shadow::state::{Attempt, Key, Lease, Leases, NodeLease, Trust};
+use crate::shadow::state::{Attempt, Key, Lease, Leases, NodeLease, ROUND, Trust};
 
 /// A hold of this many TTLs is worth a note.
 const LONG_HOLD: i64 = 3;
@@ -141,7 +141,16 @@ impl<'a> Judge<'a> {
     pub(crate) fn late_renewal_at(&self, copy: &NodeLease) -> Option<(Attempt, Attempt)> {
         let (renewal, release) = (copy.mishaps().late_renewal?, copy.release?);
         let is_one = self.role(&renewal).0 == Role::Renew && self.role(&release).0 == Role::Release;
-        (is_one && self.lease.stored().count() > 0).then_some((release, renewal))
+        (is_one && self.lease.stored().count() > 0 && !self.is_of_earlier_try(&release))
+            .then_some((release, renewal))
+    }
+
+    /// Whether a release is the delayed end of an earlier try with this token: a majority is renewed
+    /// long after it.
+    fn is_of_earlier_try(&self, release: &Attempt) -> bool {
+        let renewals = self.lease.copies.iter().filter_map(|copy| copy.last_renewal);
+        self.lease.reuses_token
+            && renewals.filter(|at| *at > release.mark.at + ROUND).count() >= self.quorum
     }
 
     fn late_renewal(&self) -> Option<Incident> {

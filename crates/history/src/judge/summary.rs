@@ -8,6 +8,7 @@ use crate::cause::Cause;
 use crate::names::text;
 use crate::report::{Incident, LeaseEnd, LeaseSummary, NodeSummary};
 use crate::shadow::state::NodeLease;
+use crate::verb::Verb;
 
 impl Judge<'_> {
     /// The latest time that a majority reaches, or all nodes of an attempt without one.
@@ -84,12 +85,16 @@ impl Judge<'_> {
             stored_until: copy.gone_at.filter(|_| is_stored),
             expires: Some(copy.expires).filter(|&at| is_stored && at < NEVER),
             renewals: copy.renewals.count,
+            last_renewal: copy.last_renewal,
             renewals_sent: copy.renewals_sent.into(),
             released: self.released_at(copy),
             late_renewals: late.map_or(0, |_| copy.mishaps().late_renewals.into()),
             first_late_renewal: late,
             is_stored_again: late.is_some() && copy.mishaps().is_stored_again,
             is_acquired_late: copy.is_acquired_late,
+            is_reentrant: copy
+                .release
+                .is_some_and(|release| release.mark.verbs.contains(&Some(Verb::HIncrBy))),
         }
     }
 }

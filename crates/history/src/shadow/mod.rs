@@ -6,6 +6,7 @@ pub(crate) mod node;
 mod present;
 mod read;
 mod retire;
+mod retry;
 mod slot;
 pub(crate) mod state;
 
@@ -20,7 +21,7 @@ use crate::classify::access::{Access, accesses};
 use crate::classify::roles::{PLAIN, Roles};
 use crate::classify::script::Run;
 use crate::classify::{Form, Operation, Outcome, plain};
-use crate::names::{pattern, text};
+use crate::names::{pattern, says_lock, text};
 use crate::note::Note;
 use crate::report::Mark;
 use crate::request::{Command, Request, number};
@@ -112,6 +113,17 @@ impl History {
             assume_locks: options.assume_locks,
             tally: Tally::new(options.leases),
         }
+    }
+
+    /// Whether [`Options::keys`] names this key as a lock; `None` if there are no patterns.
+    pub fn is_chosen(&self, key: &[u8]) -> Option<bool> {
+        (!self.filter.is_empty())
+            .then(|| self.filter.iter().any(|pattern| pattern.matches(&text(key))))
+    }
+
+    /// Whether the name alone marks a key as a lock: by [`Options::keys`], or else by a word in it.
+    pub fn is_named_as_lock(&self, key: &[u8]) -> bool {
+        self.is_chosen(key).unwrap_or_else(|| says_lock(key))
     }
 
     /// The clock of this node is ahead of that of node 0. Call it before the first request.
@@ -304,7 +316,7 @@ impl History {
         source: Source<'_>,
         classify: impl FnOnce(&Option<Place<'_>>, &mut Roles) -> Option<Operation<'a>>,
     ) -> bool {
-        if !self.filter.is_empty() && !self.filter.iter().any(|it| it.matches(&text(name.1))) {
+        if self.is_chosen(name.1) == Some(false) {
             return false;
         }
         let is_named = !self.filter.is_empty();

@@ -15,6 +15,9 @@ const SURELY_EXPIRED: i64 = 50_000;
 
 impl Place<'_> {
     pub(super) fn renew(&mut self, claim: Claim<'_>, source: Source<'_>) -> LeaseId {
+        if claim.outcome != Outcome::Refused {
+            self.credit_retry(claim.token);
+        }
         let (id, attempt) = self.present(claim, Role::Renew, source);
         let has_gap = self.copy(id).release.is_some_and(|it| self.node.has_gap_after(it.mark));
         let copy = self.copy(id);
@@ -225,6 +228,7 @@ impl NodeLease {
     pub(super) fn note_renewal(&mut self, now: i64) {
         if self.was_stored && self.expires < NEVER && self.mishaps().gap.is_none() {
             self.renewals.add(now - self.last_write.at);
+            self.last_renewal = Some(now);
             let left = (self.expires - now).max(0);
             self.closest_to_expiry = Some(self.closest_to_expiry.map_or(left, |it| it.min(left)));
         }

@@ -178,6 +178,11 @@ impl Place<'_> {
     pub(super) fn doubt(&mut self, id: LeaseId) {
         self.remove(id, Trust::Guessed);
         self.copy(id).is_doubted = true;
+        self.retract_majority(id);
+    }
+
+    /// If too few nodes have stored the lease after all, the holder is the one before it.
+    pub(super) fn retract_majority(&mut self, id: LeaseId) {
         let lease = &self.leases.all[id];
         if self.key.holder == Some(id) && lease.stored().count() < self.quorum {
             self.key.holder = lease.predecessor;
@@ -239,7 +244,7 @@ impl Place<'_> {
         }
     }
 
-    fn check_majority(&mut self, id: LeaseId, mark: Mark) {
+    pub(super) fn check_majority(&mut self, id: LeaseId, mark: Mark) {
         let now = self.mark.at;
         let is_live = |copy: &&NodeLease| copy.is_stored() && now <= copy.expires;
         let lease = &mut self.leases.all[id];

@@ -19,6 +19,8 @@ new_key_type! {
 
 /// Servers count in whole milliseconds, and a line is stamped a little before or after its command.
 pub(crate) const TOLERANCE: i64 = 2_000;
+/// The commands of one round reach all nodes within this time.
+pub(crate) const ROUND: i64 = 20_000;
 
 /// How sure it is that a node stores a token, or that a key is free.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -139,7 +141,7 @@ impl Lease {
         let index = self.copies.iter().position(|copy| copy.first.node == mark.node);
         let index = index.unwrap_or_else(|| {
             self.copies.reserve_exact(1 + self.copies.len().min(1));
-            self.copies.push(NodeLease { first: mark, ..NodeLease::default() });
+            self.copies.push(NodeLease::new(mark));
             self.copies.len() - 1
         });
         &mut self.copies[index]
@@ -181,6 +183,8 @@ pub(crate) struct NodeLease {
     pub(crate) expires: i64,
     pub(crate) gone_at: Option<i64>,
     pub(crate) renewals: Spread,
+    /// The time of the last of `renewals`.
+    pub(crate) last_renewal: Option<i64>,
     pub(crate) renewals_sent: u32,
     pub(crate) unknown_outcomes: u32,
     pub(crate) closest_to_expiry: Option<i64>,
@@ -234,8 +238,6 @@ pub(crate) struct Failure {
 impl Failure {
     /// Whether the node lacked the token at this time.
     pub(crate) fn covers(&self, at: i64) -> bool {
-        /// The commands of one round reach all nodes within this time.
-        const ROUND: i64 = 20_000;
         let noticed = self.attempt.mark.at;
         let since = match &self.loss {
             Some(loss) => loss.mark.at,
@@ -258,6 +260,11 @@ static NO_MISHAPS: Mishaps = Mishaps {
 };
 
 impl NodeLease {
+    /// Before the node has stored anything.
+    pub(crate) fn new(first: Mark) -> NodeLease {
+        NodeLease { first, ..NodeLease::default() }
+    }
+
     pub(crate) fn mishaps(&self) -> &Mishaps {
         self.mishaps.as_deref().unwrap_or(&NO_MISHAPS)
     }

@@ -70,3 +70,52 @@ fn a_renewal_without_a_script_is_no_grant_at_a_node_that_was_taken() {
     let report = read(&logs, Options::default());
     assert_eq!((report.keys[0].holds.count, report.unclassified.len()), (3, 0));
 }
+
+/// The first try is given up, and the second, with the same token, gets the lock.
+#[test]
+fn a_renewal_belongs_to_the_try_that_succeeded() {
+    // What a node gets of the first try, and whether the key stays there.
+    let first_tries = [
+        ("100 a lock; 120 a unlock", false),
+        ("120 a unlock!", false),
+        ("120 a unlock!; 130 a lock", true),
+        ("100 a lock", true),
+        ("100 x PING", false),
+    ];
+    for number in 0..5_usize.pow(3) {
+        let tries = [number % 5, number / 5 % 5, number / 25].map(|index| first_tries[index]);
+        if tries.iter().filter(|(_, stays)| *stays).count() > 1 {
+            continue;
+        }
+        let logs = tries.map(|(first, _)| {
+            log(&format!("{HEALTHY}; {first}; 200 a lock; 400 a renew; 600 a renew; 700 a unlock"))
+        });
+        let report = read(&logs, Options { leases: 100, ..Options::default() });
+        assert_eq!((found(&report), report.unclassified.len()), (vec![], 0), "{tries:?}");
+        let mut nodes = report.leases.iter().flat_map(|lease| &lease.nodes);
+        assert!(nodes.all(|node| node.late_renewals == 0), "{tries:?}");
+        let last = report.leases.iter().rfind(|lease| lease.held_from.is_some()).unwrap();
+        assert_eq!(last.released, Some(1_700_000_000_700_000), "{tries:?}");
+    }
+}
+
+#[test]
+fn the_failures_of_a_second_try_are_found() {
+    for (end, cause) in [
+        ("500 a unlock; 501 a renew!", RenewalAfterOwnRelease),
+        ("500 x FLUSHALL; 600 a renew!", Flushed),
+    ] {
+        let steps = format!("{HEALTHY}; 120 a unlock!; 200 a lock; 400 a renew; {end}");
+        let logs = [&steps; 3].map(|steps| log(steps));
+        assert_eq!(found(&read(&logs, Options::default())), [(cause, 1, 1)]);
+    }
+}
+
+#[test]
+fn the_late_release_of_a_first_try_makes_no_renewal_late() {
+    let prompt = "100 a lock; 120 a unlock; 200 a lock; 400 a renew; 500 a unlock";
+    let late = "201 a lock; 210 a unlock; 400 a renew!; 500 a unlock!";
+    let logs = [prompt, prompt, late].map(|steps| log(&format!("{HEALTHY}; {steps}")));
+    let report = read(&logs, Options::default());
+    assert_eq!((found(&report), report.keys[0].late_renewals_at_minority), (vec![], 0));
+}

@@ -1,0 +1,62 @@
+//! Clients that try again with the same token.
+//!
+//! A client gives up a try by releasing its token at all nodes. If a node runs an attempt soon after
+//! that, its log cannot tell the delayed attempt of the old try from that of the next one. So the key
+//! is charged to the old try, until a renewal shows that the client holds the lock.
+
+use super::slot::Place;
+use super::state::NodeLease;
+
+impl NodeLease {
+    /// Whether it is stored by an attempt that came after the first release at any node.
+    fn is_stored_after(&self, released: i64) -> bool {
+        let is_unreleased_attempt = self.has_attempt && self.release.is_none();
+        self.is_stored()
+            && (self.is_acquired_late || is_unreleased_attempt && self.first.at > released)
+    }
+
+    /// Splits off all that has happened since the release.
+    fn take_after_release(&mut self) -> NodeLease {
+        let mut released = NodeLease::new(self.first);
+        released.release = self.release.take();
+        let mut stored = std::mem::replace(self, released);
+        stored.first = stored.last_write;
+        stored.is_acquired_late = false;
+        stored.renewals_sent = 0;
+        if let Some(mishaps) = stored.existing_mishaps() {
+            mishaps.late_renewal = None;
+            mishaps.late_renewals = 0;
+        }
+        stored
+    }
+}
+
+impl Place<'_> {
+    /// Before a renewal: moves the keys that were stored after a release of `token` to its next try.
+    pub(super) fn credit_retry(&mut self, token: &[u8]) {
+        let Some(given_up) = self.current(token) else { return };
+        let lease = &self.leases.all[given_up];
+        let releases = lease.copies.iter().filter_map(|copy| copy.release);
+        let Some(released) = releases.map(|release| release.mark.at).min() else { return };
+        if !lease.at(self.mark.node).is_some_and(|copy| copy.is_stored_after(released)) {
+            return;
+        }
+        let latest = self.leases.latest(self.id, token);
+        let retry = latest.filter(|latest| !self.leases.all[*latest].is_released());
+        let retry = retry.unwrap_or_else(|| self.new_lease(token));
+        let Some([old, new]) = self.leases.all.get_disjoint_mut([given_up, retry]) else { return };
+        new.acquired_by = new.acquired_by.or(old.acquired_by);
+        for late in old.copies.iter_mut().filter(|copy| copy.is_stored_after(released)) {
+            let stored = late.take_after_release();
+            let mark = stored.first;
+            *new.at_mut(mark) = stored;
+            for slot in self.key.slots.iter_mut().filter(|slot| slot.node == mark.node) {
+                let ids = slot.holders.iter_mut().chain(&mut slot.last);
+                ids.filter(|id| **id == given_up).for_each(|id| *id = retry);
+            }
+        }
+        let last_grant = new.stored().map(|copy| copy.first).max_by_key(|mark| mark.at);
+        self.retract_majority(given_up);
+        self.check_majority(retry, last_grant.unwrap_or(self.mark));
+    }
+}
