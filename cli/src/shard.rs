@@ -124,6 +124,12 @@ impl Stamp {
         self.shard.is_none() && !self.truncated
     }
 
+    /// Whether the runs were first stored in format 1. `format` cannot tell, because a merge writes
+    /// the present one; but it keeps the build, which format 1 lacks.
+    pub(crate) fn comes_from_format_1(&self) -> bool {
+        self.build.is_none()
+    }
+
     /// Says that the results are only a part, if they are.
     pub(crate) fn add_to<T: Serialize>(&self, report: &mut Report<T>) {
         for text in &self.missing {

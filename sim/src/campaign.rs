@@ -30,6 +30,12 @@ pub trait Statistics: Default + Send {
 
     /// The faults and situations that a thousand seeds or more should have covered, but did not.
     fn not_covered(&self, options: &Self::Options) -> Vec<&'static str>;
+
+    /// Whether results of format 1 could count the fault or situation that
+    /// [`not_covered`](Self::not_covered) calls `name`.
+    fn is_in_format_1(_name: &str) -> bool {
+        true
+    }
 }
 
 /// The results of a range of seeds. They can be written as JSON and [merged](Results::merge) later.

@@ -35,9 +35,16 @@ impl<S: Statistics> Stamped<S> {
         Stamped { stamp, digest_hex: format!("{:016x}", results.digest), results }
     }
 
-    /// A part of a campaign need not cover everything.
+    /// A part of a campaign need not cover everything, and no campaign what was added after it ran.
     fn not_covered(&self) -> Vec<&'static str> {
-        if self.stamp.is_whole() { self.results.not_covered() } else { Vec::new() }
+        if !self.stamp.is_whole() {
+            return Vec::new();
+        }
+        let mut names = self.results.not_covered();
+        if self.stamp.comes_from_format_1() {
+            names.retain(|name| S::is_in_format_1(name));
+        }
+        names
     }
 
     pub(super) fn status(&self) -> ExitStatus {

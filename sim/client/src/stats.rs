@@ -81,4 +81,12 @@ impl Statistics for Stats {
         let situations = Situation::ALL.into_iter().filter(|&it| self.situations.of(it) == 0);
         faults.chain(situations.map(Situation::name)).collect()
     }
+
+    fn is_in_format_1(name: &str) -> bool {
+        // Both tables grow only at their ends.
+        let faults = &FaultKind::ALL[..=FaultKind::Jump as usize];
+        let situations = &Situation::ALL[..=Situation::Checked as usize];
+        faults.iter().any(|fault| fault.name() == name)
+            || situations.iter().any(|situation| situation.name() == name)
+    }
 }
