@@ -8,6 +8,8 @@ use leasehold_tests::command::{Ended, command};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+mod b36f5d9;
+
 /// Searches the case in `expected.json`.
 pub(crate) const CHECK_EXPECTED: &str = "check --scope hazards --lifecycle detached --extend touch \
     --transport fifo --expected expected.json";
@@ -17,10 +19,23 @@ pub(crate) struct Files(TempDir);
 
 impl Files {
     pub(crate) fn new() -> Files {
+        Files::copy_of(&["files"])
+    }
+
+    /// Also has the files of later releases.
+    pub(crate) fn of_all_releases() -> Files {
+        Files::copy_of(&["files", "b36f5d9"])
+    }
+
+    fn copy_of(sources: &[&str]) -> Files {
         let folder = tempfile::tempdir().unwrap();
-        let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/files");
-        for entry in fs::read_dir(stored).unwrap().map(Result::unwrap) {
-            fs::copy(entry.path(), folder.path().join(entry.file_name())).unwrap();
+        let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
+        for source in sources {
+            for entry in fs::read_dir(released.join(source)).unwrap().map(Result::unwrap) {
+                let copy = folder.path().join(entry.file_name());
+                assert!(!copy.exists(), "two releases have {}", copy.display());
+                fs::copy(entry.path(), copy).unwrap();
+            }
         }
         Files(folder)
     }
@@ -70,6 +85,18 @@ fn assert_read(stored: &Value, read: &Value) {
     }
 }
 
+/// Asserts that a trace replays to its end, with its own settings. Returns the output.
+fn assert_replayed(files: &Files, name: &str, expected_code: i32) -> Value {
+    let text = files.read(name);
+    let header = |key| text.lines().find_map(|line| line.strip_prefix(key)).unwrap();
+    let (code, replayed) = files.json(&format!("replay {name}"));
+    assert_eq!(code, expected_code, "{name}: {replayed}");
+    assert_eq!(replayed["unit"], header("unit "));
+    assert_eq!(replayed["steps"].as_array().unwrap().len().to_string(), header("end "));
+    assert_read(&header("scope ").parse().unwrap(), &replayed["scope"]);
+    replayed
+}
+
 #[test]
 fn traces_with_every_kind_of_step_are_replayed() {
     let files = Files::new();
@@ -79,13 +106,7 @@ fn traces_with_every_kind_of_step_are_replayed() {
         ("faults.trace", None),
         ("tasks.trace", None),
     ] {
-        let text = files.read(name);
-        let header = |key| text.lines().find_map(|line| line.strip_prefix(key)).unwrap();
-        let (code, replayed) = files.json(&format!("replay {name}"));
-        assert_eq!(code, i32::from(violation.is_some()), "{name}: {replayed}");
-        assert_eq!(replayed["unit"], header("unit "));
-        assert_eq!(replayed["steps"].as_array().unwrap().len().to_string(), header("end "));
-        assert_read(&header("scope ").parse().unwrap(), &replayed["scope"]);
+        let replayed = assert_replayed(&files, name, i32::from(violation.is_some()));
         let broken = replayed["broken"].as_array().unwrap();
         let stray = broken.iter().find(|it| it["property"] == "no stray message");
         assert_eq!(stray.and_then(|it| it["step"].as_u64()), violation, "{name}");
@@ -154,4 +175,52 @@ fn results_of_the_complete_client_are_read() {
     let files = Files::new();
     let (_, merged) = files.json("merge client-results.json");
     assert_read(&files.read("client-results.json").parse().unwrap(), &merged);
+}
+
+/// The stored results, as if they had `seeds` seeds and all that their release could count.
+#[cfg(feature = "servers")]
+fn complete_client_results(files: &Files, seeds: std::ops::Range<u64>) -> Value {
+    let mut results: Value = files.read("client-results.json").parse().unwrap();
+    results["seeds"] = json!(seeds);
+    for (counter, absent) in [
+        ("faults", "request_loss late_execution amnesia restricted busy"),
+        (
+            "situations",
+            "denied occupied closed extend_failed lost unsettled stopped unreachable shutdown",
+        ),
+    ] {
+        for name in absent.split(' ') {
+            results["stats"][counter][name] = json!({ "times": 1, "first_seed": seeds.start });
+        }
+    }
+    results
+}
+
+#[cfg(feature = "servers")]
+#[test]
+fn results_of_the_complete_client_need_only_cover_what_their_release_simulated() {
+    let files = Files::new();
+    files.write("a.json", complete_client_results(&files, 0..1_000).to_string());
+    files.write("b.json", complete_client_results(&files, 1_000..2_000).to_string());
+    let merged = files.run("merge a.json b.json");
+    assert_eq!(merged.code, 0, "{merged:?}");
+    assert!(merged.stdout.contains("no violation was found"), "{merged:?}");
+
+    // The sum has today's format, but still no build.
+    files.write("sum.json", files.json("merge a.json b.json").1.to_string());
+    assert_eq!(files.run("merge sum.json").code, 0);
+}
+
+#[cfg(feature = "servers")]
+#[test]
+fn results_of_the_complete_client_must_cover_what_their_release_simulated() {
+    let files = Files::new();
+    let mut results = complete_client_results(&files, 0..1_000);
+    results["stats"]["faults"].as_object_mut().unwrap().remove("busy");
+    results["stats"]["situations"].as_object_mut().unwrap().remove("checked");
+    files.write("a.json", results.to_string());
+    let merged = files.run("merge a.json");
+    let gaps = merged.stdout.lines().filter_map(|line| line.split_once("NOT COVERED: "));
+    let gaps: Vec<&str> = gaps.map(|(_, what)| what).collect();
+    assert_eq!((merged.code, gaps), (1, vec!["busy", "client checked after the faults"]));
 }
