@@ -1,4 +1,4 @@
-//! Every command, flag and named value of release 0.1.0 must still be accepted.
+//! Every command, flag and named value of the releases 0.1.0 and b36f5d9 must still be accepted.
 
 use clap::Parser;
 use clap::error::ErrorKind;
@@ -8,6 +8,18 @@ use crate::Cli;
 /// The options of `sim`, `replay` and `shrink` that belong to a seed.
 const SEED_OPTIONS: &str = "--profile calm --lifecycle sleep --extend touch --transport fifo \
     --nodes 9 --clients 64 --mutant no-drift";
+
+/// The options of the commands that connect to the user's servers.
+#[cfg(servers)]
+const CONNECTION_OPTIONS: &str = "--node-timeout 1s --connect-timeout 3s --map-address a:1=b:2 \
+    --map-address c=d --tls-ca ca.pem --tls-cert cert.pem --tls-key key.pem";
+
+const LIBRARIES: &str = "leasehold go-redsync node-redlock rslock redis-py bsm-redislock";
+
+const CAUSES: &str = "taken_after_expiry deleted_by_anothers_release deleted_by_third_party \
+    overwritten flushed restarted_empty evicted clock_jumped gone_early server_stalled \
+    expired_nobody_holds renewal_after_own_release write_refused acquired_after_own_release \
+    never_released long_hold";
 
 fn parse(line: &str) -> Result<Cli, clap::Error> {
     Cli::try_parse_from(["leasehold"].into_iter().chain(line.split_whitespace()))
@@ -80,17 +92,90 @@ fn the_commands_for_servers_are_accepted() {
 }
 
 #[test]
+fn the_commands_for_logs_and_descriptions_are_accepted() {
+    accepts_each("diagnose", "- --example");
+    accepts(
+        "diagnose a.log b.log --key a* --key b? --allow evicted --allow flushed --html a.html \
+         --description a.toml --library rslock --show-tokens --json",
+    );
+    accepts("init --library rslock a.toml --json");
+    accepts("init --library rslock -");
+    for verbose in ["-v", "--verbose"] {
+        accepts(&format!("diagnose a.log {verbose}"));
+        accepts(&format!("check {verbose} --save d --junit a.xml"));
+        accepts(&format!(
+            "check a.toml b.toml {verbose} --save d --junit a.xml --timeout 1m --memory 1 --json"
+        ));
+        accepts(&format!(
+            "sim a.toml {verbose} --seeds 0..9 --for 30s --threads 2 --save d --junit a.xml --json"
+        ));
+    }
+    accepts("check --libraries --write d --json");
+    accepts("advise a.toml");
+    accepts("advise a.toml --latency 1ms --pause 1s --pauses-per-hour 1 --max-hours 1 --json");
+    accepts("replay a.trace --html a.html");
+}
+
+#[test]
+fn the_commands_for_campaigns_and_shells_are_accepted() {
+    accepts("check --scope ci --shard 1/4 --timeout 1m --json");
+    accepts("sim --seeds 0..9 --shard 4/4 --junit a.xml --json");
+    accepts("sim a.toml --seeds 0..9 --shard 4/4 --json");
+    for merge in ["merge", "sim merge"] {
+        accepts(&format!("{merge} a.json b.json --seeds 0..9 --save d --junit a.xml --json"));
+        accepts_each(&format!("{merge} a.json --write"), "d --json");
+    }
+    accepts_each("completions", "bash elvish fish powershell zsh");
+    accepts("man d");
+}
+
+#[cfg(servers)]
+#[test]
+fn the_options_of_b36f5d9_for_servers_are_accepted() {
+    accepts("sim --client --seeds 0..9 --shard 1/2 --junit a.xml --json");
+    accepts(&format!(
+        "diagnose --node redis://a redis://b --node redis://c --for 1m --save d --save-values \
+         --risk-eviction {CONNECTION_OPTIONS}"
+    ));
+    accepts(&format!(
+        "doctor --node redis://a --prefix p --internal-prefix i: {CONNECTION_OPTIONS}"
+    ));
+    accepts(&format!(
+        "run --node redis://a --key k --fenced --ordered-commands --internal-prefix i: \
+         --min-hold 1s --max-hold 1m --stop-leftovers {CONNECTION_OPTIONS} -- true"
+    ));
+    accepts(&format!(
+        "status --node redis://a --node redis://b --key k --max-ttl 30s --restart-guard \
+         --fresh-servers --json {CONNECTION_OPTIONS}"
+    ));
+    accepts(&format!(
+        "validate a.trace --node redis://a --node redis://b --prefix p --timeout 5s --json \
+         {CONNECTION_OPTIONS}"
+    ));
+    for seeds in ["--seed 7", "--seeds 0..9"] {
+        accepts(&format!(
+            "fake {seeds} --nodes 1 --port 0 --fault reset --timeout 1m --allow evicted \
+             --allow flushed --svg a.svg --junit a.xml --quiet --show-tokens --json -- ls -l"
+        ));
+    }
+    CAUSES.split_whitespace().for_each(|cause| accepts(&format!("fake --allow {cause} -- true")));
+}
+
+#[test]
 fn the_named_values_are_accepted() {
     accepts_each(
         "check --scope",
         "quick ci nightly hazards exclusion faults slips restart reset pause pooled repair library \
-         renewal pairs sizes",
+         renewal pairs sizes failover fencing handover combined",
     );
+    accepts_each("init --library", LIBRARIES);
+    accepts_each("diagnose a.log --description a.toml --library", LIBRARIES);
+    accepts_each("diagnose a.log --allow", CAUSES);
     accepts_each("check --sweep", "drift restart timeout topologies");
     accepts_each(
         "sim --profile",
         "calm swarm hostile drift restart repair contention delay loss partition reset crash \
-         amnesia freeze pause suspend stall jump resend scripts cancel overlap refusal",
+         amnesia freeze pause suspend stall jump resend scripts cancel overlap refusal handover",
     );
     for command in ["check", "explore", "sim", "replay 7", "shrink 7"] {
         accepts_each(&format!("{command} --lifecycle"), "detached sleep double_check joined");
@@ -104,7 +189,9 @@ fn the_named_values_are_accepted() {
              release-before-drain release-any-value extend-any-value extend-recreates \
              guard-own-ttl deny-without-release stop-without-release release-only-once \
              released-too-early unsettled-is-empty acquired-too-late no-retry-after-failure \
-             refused-kill-is-done renews-twice extend-adds-ttl release-without-limit",
+             refused-kill-is-done renews-twice extend-adds-ttl release-without-limit \
+             hand-over-undrained believes-after-hand-over release-after-hand-over adopt-on-trust \
+             adopt-any-value adopt-recreates",
         );
     }
 }
@@ -115,7 +202,8 @@ fn the_names_of_properties_are_accepted() {
         order at the node, nothing reported after, no orphan, no zombie, no leftover, residue, \
         own keys only, true cause, no stray message, loss is told in time, bounded release, \
         bounded acquire, owed releases are sent, failed renewals are retried, reports are true, \
-        room for messages";
+        room for messages, stop ends, bounded stop, no revival, contract, validity is claimed, \
+        closed nodes stay empty, quiet hand-over, adopted once, succession";
     for name in names.split(", ") {
         Cli::try_parse_from(["leasehold", "replay", "7", "--property", name]).unwrap();
     }

@@ -1,6 +1,7 @@
-//! The `--json` outputs keep the fields of release 0.1.0 and their types, which
-//! `released/json-fields.txt` lists. New fields may be added.
+//! The `--json` outputs keep the fields of all releases and their types. `released/json-fields.txt`
+//! lists those of 0.1.0, and `released/b36f5d9` has the later ones. New fields may be added.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::{BufRead, BufReader};
 
@@ -10,11 +11,15 @@ use serde_json::{Value, json};
 
 use crate::released_files::Files;
 
-const FIELDS: &str = include_str!("../released/json-fields.txt");
+const FIELDS: [&str; 2] = [
+    include_str!("../released/json-fields.txt"),
+    include_str!("../released/b36f5d9/json-fields.txt"),
+];
 
-/// Each command line with its fields.
+/// Each command line with its fields. A line is repeated if a later release added fields.
 fn sections() -> impl Iterator<Item = (&'static str, &'static str)> {
-    FIELDS.split("\n$ ").skip(1).map(|section| section.split_once('\n').unwrap())
+    let sections = FIELDS.into_iter().flat_map(|list| list.split("\n$ ").skip(1));
+    sections.map(|section| section.split_once('\n').unwrap())
 }
 
 fn type_of(value: &Value) -> &'static str {
@@ -57,8 +62,10 @@ fn changes(fields: &str, output: &Value) -> Vec<String> {
 
 /// Asserts that `output` has the fields that are listed for the command `line`.
 pub(crate) fn assert_released_fields(line: &str, output: &Value) {
-    let (_, fields) = sections().find(|(listed, _)| *listed == line).unwrap();
-    assert_eq!(changes(fields, output), Vec::<String>::new(), "{line}");
+    let listed = sections().filter(|(listed, _)| *listed == line);
+    let fields: Vec<&str> = listed.map(|(_, fields)| fields).collect();
+    assert!(!fields.is_empty(), "no fields are listed for {line}");
+    assert_eq!(changes(&fields.join("\n"), output), Vec::<String>::new(), "{line}");
 }
 
 #[test]
@@ -72,15 +79,20 @@ fn only_removed_fields_and_other_types_are_changes() {
 
 #[test]
 fn commands_keep_their_fields() {
-    let files = Files::new();
+    let files = Files::of_all_releases();
     let servers = servers(1);
+    let url = &urls(&servers)[0];
+    // For `status`.
+    let mut connection = redis::Client::open(url.as_str()).unwrap().get_connection().unwrap();
+    redis::cmd("SET").arg(&["taken", "a", "PX", "3600000"]).exec(&mut connection).unwrap();
     for folder in ["r/counterexamples", "r/mutants", "r/seeds", "tests/scenarios"] {
         fs::create_dir_all(files.path().join(folder)).unwrap();
         files.write(&format!("{folder}/a.trace"), files.read("ticks.trace"));
     }
-    // `fake` needs a client. `soak` is slow, so its own test checks its fields.
-    for (line, _) in sections().filter(|(line, _)| !["fake", "soak"].contains(line)) {
-        let (_, output) = files.json(&line.replace("URL", &urls(&servers)[0]));
+    // A bare `fake` needs a client. `soak` is slow, so its own test checks its fields.
+    let lines: BTreeSet<&str> = sections().map(|(line, _)| line).collect();
+    for line in lines.into_iter().filter(|line| !["fake", "soak"].contains(line)) {
+        let (_, output) = files.json(&line.replace("URL", url));
         assert_released_fields(line, &output);
     }
 }
