@@ -1,5 +1,6 @@
-//! Uses the whole public API of release 0.1.0, with all features. The test is that this compiles:
-//! a change that needs an edit here breaks the programs of users.
+//! Uses the whole public API of release 0.1.0, with all features; `b36f5d9` has what that release
+//! added. The test is that this compiles: a change that needs an edit here breaks the programs of
+//! users.
 #![allow(dead_code, reason = "the functions are only compiled")]
 #![allow(clippy::wildcard_enum_match_arm, reason = "it knows only the released variants")]
 
@@ -38,6 +39,10 @@ macro_rules! implements {
         check::<$type>();
     }};
 }
+
+// After the macro, which they use.
+mod b36f5d9;
+mod protocol;
 
 fn connecting(tls: rustls::ClientConfig) {
     let builder = Client::builder()
