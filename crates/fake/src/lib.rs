@@ -8,13 +8,14 @@ mod commands;
 mod delays;
 mod lua;
 mod observer;
+mod refusals;
 mod report;
 mod servers;
 mod summary;
 
 pub use lua::LuaScripts;
 pub use report::{
-    Finding, KeyLeft, LateRenewal, LeaseEnd, LeaseReport, LockReport, NodeLease, Overlap, Step,
-    Unclassified,
+    Finding, KeyLeft, LateRenewal, LeaseEnd, LeaseReport, LockReport, NodeLease, Overlap, Refused,
+    Step, Unclassified,
 };
 pub use servers::{Servers, StartError};

@@ -11,6 +11,8 @@ use mlua::{
     Variadic, VmState,
 };
 
+use crate::refusals::Refusals;
+
 /// The name of a script on the stack and, without the `@`, in error messages.
 const SCRIPT: &str = "@user_script";
 
@@ -41,6 +43,7 @@ pub struct LuaScripts {
     describe_error: Function,
     /// How often the running script has executed [`COUNTED_INSTRUCTIONS`].
     executed: Arc<AtomicU32>,
+    refusals: Refusals,
 }
 
 impl LuaScripts {
@@ -49,6 +52,10 @@ impl LuaScripts {
     /// # Errors
     /// If there is not enough memory.
     pub fn new() -> Result<LuaScripts> {
+        LuaScripts::reporting_to(Refusals::default())
+    }
+
+    pub(crate) fn reporting_to(refusals: Refusals) -> Result<LuaScripts> {
         // By default, mlua would replace `pcall` and `xpcall`.
         let options = LuaOptions::new().catch_rust_panics(false);
         let lua = Lua::new_with(StdLib::TABLE | StdLib::STRING | StdLib::MATH, options)?;
@@ -71,7 +78,7 @@ impl LuaScripts {
             let is_endless = count >= MAX_INSTRUCTIONS / COUNTED_INSTRUCTIONS;
             if is_endless { Err(Error::runtime(ENDLESS)) } else { Ok(VmState::Continue) }
         })?;
-        Ok(LuaScripts { lua, globals, redis, xpcall, format, describe_error, executed })
+        Ok(LuaScripts { lua, globals, redis, xpcall, format, describe_error, executed, refusals })
     }
 
     fn load(&self, text: &[u8]) -> Result<Function> {
@@ -99,10 +106,13 @@ impl LuaScripts {
             let words: Vec<Vec<u8>> = words;
             let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
             if words.is_empty() {
-                Reply::Error(NO_COMMAND)
-            } else {
-                context.borrow_mut().call(&words)
+                return Reply::Error(NO_COMMAND);
             }
+            let reply = context.borrow_mut().call(&words);
+            if let Reply::Error(error) = &reply {
+                self.refusals.note_call(keys, &words, error);
+            }
+            reply
         };
         self.lua.scope(|scope| {
             let call = |lua: &Lua, words: Variadic<Value>| {
@@ -163,6 +173,7 @@ impl ScriptEngine for LuaScripts {
                 return to_reply(&value);
             }
             let text = error_text(&value).unwrap_or_default();
+            self.refusals.note_script_error(keys, &text);
             let line = value.as_table().and_then(|error| error.raw_get("line").ok());
             Ok(redis.uncaught(&text, script, line.unwrap_or(1)))
         });

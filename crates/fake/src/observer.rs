@@ -1,11 +1,13 @@
 //! Tells a [`History`] what the servers do.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use leasehold::testing::server::{Change, Server};
 use leasehold_history::{Event, History, Note, Options, Request};
 
 use crate::LockReport;
+use crate::refusals::Refusals;
 use crate::summary::Summary;
 
 /// Its times are real ones, as the clients have them: `FAKE JUMP` does not move them.
@@ -17,17 +19,23 @@ pub(crate) struct Observer {
     /// Orders what happens in the same microsecond.
     line: u64,
     faults: Vec<(i64, String)>,
+    pub(crate) refusals: Refusals,
 }
 
 impl Observer {
-    pub(crate) fn new(nodes: usize, started_us: i64) -> Observer {
-        let options = Options { assume_locks: true, leases: usize::MAX, ..Options::default() };
+    pub(crate) fn new(nodes: usize, started_us: i64, keys: Vec<String>) -> Observer {
+        let options = Options { keys, assume_locks: true, leases: usize::MAX };
         let mut history = History::new(nodes, options);
         for node in 0..nodes {
             // These servers never stall, so a silence is that of the clients.
             history.request(node, &Note::Watching.request(started_us));
         }
-        Observer { history, started_us, line: 0, faults: Vec::new() }
+        Observer { history, started_us, line: 0, faults: Vec::new(), refusals: Refusals::default() }
+    }
+
+    /// Whether the user has named other keys as the only locks.
+    pub(crate) fn ignores(&self, key: &[u8]) -> bool {
+        self.history.is_chosen(key) == Some(false)
     }
 
     fn at(&self, now: Duration) -> i64 {
@@ -91,6 +99,11 @@ impl Observer {
         let now_us = self.at(now);
         let mut history = self.history.clone();
         history.advance(now_us);
-        Summary { started_us: self.started_us, now_us, faults: &self.faults }.of(&history.finish())
+        let report = history.finish();
+        let locks: BTreeSet<&str> = report.leases.iter().map(|lease| lease.key.as_str()).collect();
+        let refused = self.refusals.report(|key| {
+            self.history.is_named_as_lock(key) || locks.contains(&*String::from_utf8_lossy(key))
+        });
+        Summary { started_us: self.started_us, now_us, faults: &self.faults }.of(&report, refused)
     }
 }

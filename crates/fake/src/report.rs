@@ -22,6 +22,8 @@ pub struct LockReport {
     pub findings: Vec<Finding>,
     /// Commands on locks whose effect is not known.
     pub unclassified: Vec<Unclassified>,
+    /// What clients have asked for, and the servers lack.
+    pub refused: Vec<Refused>,
     /// Locks that were used on only one of several servers, which then decides alone.
     pub locks_on_one_node: Vec<String>,
     /// Leases that were not followed to their end, because too many were held at once.
@@ -63,6 +65,12 @@ pub struct LeaseReport {
     pub end: LeaseEnd,
     /// How often it was renewed.
     pub renewals: u32,
+    /// How many renewals were sent, including those that failed.
+    pub renewals_sent: u64,
+    /// The time from its last renewal to its release; negative if a renewal came after that.
+    pub renewal_to_release_ms: Option<f64>,
+    /// What went wrong with it.
+    pub causes: Vec<Cause>,
     /// When the servers stored the token.
     pub stored: Vec<NodeLease>,
 }
@@ -127,6 +135,8 @@ pub struct LateRenewal {
     pub nodes: Vec<usize>,
     /// Whether the renewal has stored the key again, so that nobody gets the lock until it expires.
     pub stores_key: bool,
+    /// Whether the lock counts how often its holder has taken it.
+    pub is_reentrant: bool,
 }
 
 /// The key of a lock that is still stored.
@@ -161,6 +171,8 @@ pub struct Finding {
     pub inferred: u64,
     /// After an expiry: the longest time for which a holder sent nothing.
     pub longest_silence_ms: Option<f64>,
+    /// What to change. It is the same for all keys with this cause.
+    pub advice: String,
     /// What happened to one of the leases.
     pub example: Vec<Step>,
 }
@@ -176,6 +188,19 @@ pub struct Step {
     pub command: String,
     /// What it shows.
     pub meaning: Meaning,
+}
+
+/// A command, or a part of Lua, that the servers lack.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Refused {
+    /// Its name.
+    pub command: String,
+    /// How often it was refused.
+    pub count: u64,
+    /// Whether a script has used it.
+    pub in_script: bool,
+    /// A lock among its keys, or among those of its script.
+    pub lock: Option<String>,
 }
 
 /// Commands of one kind on the key of a lock, whose effect is not known.

@@ -55,13 +55,26 @@ impl Servers {
     /// # Errors
     /// If an address is in use.
     pub async fn start(addresses: &[SocketAddr], seed: u64) -> Result<Servers, StartError> {
+        Servers::start_with_keys(addresses, seed, &[]).await
+    }
+
+    /// Like [`start`](Self::start). If there are `patterns`, the keys that match one are locks, and no
+    /// others. `*` stands for any text, and `?` for one character.
+    ///
+    /// # Errors
+    /// If an address is in use.
+    pub async fn start_with_keys(
+        addresses: &[SocketAddr],
+        seed: u64,
+        patterns: &[String],
+    ) -> Result<Servers, StartError> {
         let mut listeners = Vec::new();
         for &address in addresses {
             let refused = |error| StartError::Listen { address, error };
             let listener = TcpListener::bind(address).await.map_err(refused)?;
             listeners.push((listener.local_addr().map_err(refused)?, listener));
         }
-        let nodes = Arc::new(Mutex::new(Nodes::new(addresses.len(), seed)?));
+        let nodes = Arc::new(Mutex::new(Nodes::new(addresses.len(), seed, patterns)?));
         let mut bound = Vec::new();
         let mut tasks = vec![tokio::spawn(expire(Arc::clone(&nodes)))];
         for (node, (address, listener)) in listeners.into_iter().enumerate() {
@@ -197,7 +210,7 @@ fn now() -> (Instant, i64) {
 }
 
 impl Nodes {
-    fn new(count: usize, seed: u64) -> Result<Nodes, mlua::Error> {
+    fn new(count: usize, seed: u64, patterns: &[String]) -> Result<Nodes, mlua::Error> {
         let (started, started_us) = now();
         let mut nodes = Nodes {
             started,
@@ -205,7 +218,7 @@ impl Nodes {
             seed,
             nodes: Vec::new(),
             clients: BTreeMap::new(),
-            observer: Observer::new(count, started_us),
+            observer: Observer::new(count, started_us, patterns.to_vec()),
             delays: None,
         };
         for _ in 0..count {
@@ -221,7 +234,7 @@ impl Nodes {
             version: Options::default().version.with_conditional_commands(),
             clock: ServerClock::new(self.started_us),
             seed: self.seed,
-            scripts: Box::new(LuaScripts::new()?),
+            scripts: Box::new(LuaScripts::reporting_to(self.observer.refusals.clone())?),
             ..Options::default()
         });
         // Both are recorded from the first call on.
@@ -305,24 +318,34 @@ impl Nodes {
         let server = &mut self.nodes[node].servers[index];
         server.receive(now, connection, request);
         if is_primary {
-            let changes = server.take_changes();
+            let mut changes = server.take_changes();
             self.observer.ran(node, now, &format!("{index}/{connection:?}"), server, &changes);
             if let Some(delays) = &mut self.delays {
+                changes.retain(|change| !self.observer.ignores(&change.key));
                 delays.learn(words, &changes);
             }
         } else {
             server.take_commands();
         }
-        self.send_replies(node, index);
+        self.send_replies(node, index, Some((connection, words)));
     }
 
-    /// Sends what a server has written, and closes the connections that it has closed.
-    fn send_replies(&mut self, node: usize, index: usize) {
+    /// Sends what a server has written, and closes the connections that it has closed. `request` is
+    /// the one that it has just run.
+    fn send_replies(
+        &mut self,
+        node: usize,
+        index: usize,
+        request: Option<(ConnectionId, &[&[u8]])>,
+    ) {
         let server = &mut self.nodes[node].servers[index];
         while let Some(connection) = server.next_ready() {
             let is_open = server.is_open(connection);
             let mut bytes = Vec::new();
             server.take_output(connection, &mut bytes);
+            if let Some((_, words)) = request.filter(|(sender, _)| *sender == connection) {
+                self.observer.refusals.note_reply(words, &bytes);
+            }
             let client = (node, index, connection);
             if let Some(replies) = self.clients.get(&client) {
                 // This fails only if the client is gone.
@@ -352,7 +375,7 @@ impl Nodes {
         if is_primary {
             self.observer.expired(node, now, &server.take_changes());
         }
-        self.send_replies(node, index);
+        self.send_replies(node, index, None);
     }
 
     // ---- faults ------------------------------------------------------------------------------

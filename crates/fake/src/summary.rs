@@ -7,8 +7,8 @@ use leasehold_history::{
 };
 
 use crate::report::{
-    Finding, KeyLeft, LateRenewal, LeaseEnd, LeaseReport, LockReport, NodeLease, Overlap, Step,
-    Unclassified,
+    Finding, KeyLeft, LateRenewal, LeaseEnd, LeaseReport, LockReport, NodeLease, Overlap, Refused,
+    Step, Unclassified,
 };
 
 /// Times are in microseconds since 1970.
@@ -36,8 +36,15 @@ fn believed_until(lease: &LeaseSummary) -> Option<i64> {
     lease.released.into_iter().chain(lease.promised_until).min()
 }
 
+/// From the last renewal at any node to the first release.
+fn renewal_to_release(lease: &LeaseSummary) -> Option<i64> {
+    let renewals =
+        lease.nodes.iter().filter_map(|node| node.first_late_renewal.or(node.last_renewal));
+    Some(lease.released? - renewals.max()?)
+}
+
 impl Summary<'_> {
-    pub(crate) fn of(&self, report: &Report) -> LockReport {
+    pub(crate) fn of(&self, report: &Report, refused: Vec<Refused>) -> LockReport {
         let leases = || report.leases.iter();
         let mut by_key: BTreeMap<_, Vec<&LeaseSummary>> = BTreeMap::new();
         for lease in leases() {
@@ -62,8 +69,9 @@ impl Summary<'_> {
             overlaps,
             late_renewals,
             keys_left: by_key.values().flatten().filter_map(|it| self.key_left(it)).collect(),
-            findings: report.findings.iter().map(|finding| self.finding(finding)).collect(),
+            findings: self.findings(&report.findings),
             unclassified: unclassified.collect(),
+            refused,
             locks_on_one_node: on_one_node.map(|it| lock(&it.key, it.database)).collect(),
             has_confirmed_lock: report.keys.iter().any(|key| key.is_confirmed),
             forgotten: report.forgotten,
@@ -97,6 +105,9 @@ impl Summary<'_> {
             removed_ms: (lease.end == history::LeaseEnd::Removed).then(|| self.time(lease.until)),
             end,
             renewals: u32::try_from(renewals).unwrap_or(u32::MAX),
+            renewals_sent: lease.nodes.iter().map(|node| node.renewals_sent).max().unwrap_or(0),
+            renewal_to_release_ms: renewal_to_release(lease).map(ms),
+            causes: lease.incidents.iter().map(|incident| incident.cause).collect(),
             stored: stored.collect(),
         }
     }
@@ -147,6 +158,7 @@ impl Summary<'_> {
             renewed_ms: self.time(renewed),
             nodes: late.into_keys().collect(),
             stores_key,
+            is_reentrant: lease.nodes.iter().any(|node| node.is_reentrant),
         })
     }
 
@@ -165,7 +177,16 @@ impl Summary<'_> {
         })
     }
 
-    fn finding(&self, finding: &history::Finding) -> Finding {
+    fn findings(&self, findings: &[history::Finding]) -> Vec<Finding> {
+        let mut all = Vec::new();
+        for alike in findings.chunk_by(|a, b| a.cause == b.cause) {
+            let advice = history::advice(alike[0].cause, &Vec::from_iter(alike));
+            all.extend(alike.iter().map(|finding| self.finding(finding, &advice)));
+        }
+        all
+    }
+
+    fn finding(&self, finding: &history::Finding, advice: &str) -> Finding {
         let evidence = finding.examples.iter().take(1).flat_map(|incident| &incident.evidence);
         let steps = evidence.map(|it| Step {
             at_ms: self.time(it.mark.at),
@@ -181,6 +202,7 @@ impl Summary<'_> {
             seen: finding.seen,
             inferred: finding.count - finding.seen,
             longest_silence_ms: finding.longest_silence.map(ms),
+            advice: advice.to_owned(),
             example: steps.collect(),
         }
     }
