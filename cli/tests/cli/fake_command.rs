@@ -76,6 +76,110 @@ fn the_exit_code_is_the_verdict() {
     }
 }
 
+/// Checks the exit code, and that the report has each text wherever its lines are wrapped.
+#[track_caller]
+fn assert_report(options: &[&str], script: &str, code: i32, texts: &[&str]) -> String {
+    let ended = fake(options, script);
+    let report = ended.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(ended.code == code && texts.iter().all(|text| report.contains(text)), "{ended:?}");
+    report
+}
+
+#[test]
+fn a_pass_says_whether_a_renewal_and_a_release_have_raced() {
+    let none = "No race between a renewal and a release was exercised";
+    // A transaction, so that no pause of the client comes between the two.
+    let together = "acquire; ask MULTI; renew; release; ask EXEC; sleep 0.1";
+    for (script, says) in [
+        ("acquire; release", &[none, "no lease was renewed"][..]),
+        ("acquire; renew; read -r <&3; sleep 0.1; release", &[none, "in 1 renewed lease,"]),
+        (together, &["close enough to race in 1 of 1 renewed lease"]),
+    ] {
+        assert_report(&["--seeds=0..1"], script, 0, &[says, &["`leasehold test"]].concat());
+    }
+}
+
+#[test]
+fn an_attempt_whose_reply_is_lost_is_no_lost_lease() {
+    let options = ["--seeds=0..1", "--fault=reply_loss SET #1"];
+    let gives_up = "send SET k a NX PX 20; sleep 0.2; exec 3<>/dev/tcp/$REDIS_HOST/$REDIS_PORT; \
+        release; acquire; release";
+    assert_report(&options, gives_up, 0, &["warning: seed 0: 1 lease", "`leasehold test"]);
+    let overruns = "acquire 20; sleep 0.2; release";
+    assert_report(&options, &format!("{gives_up}; {overruns}"), 1, &["error: seed 0: 2 leases"]);
+    assert_report(&["--seeds=0..1", "--fault=delay 1ms"], overruns, 1, &["would have sufficed"]);
+}
+
+#[test]
+fn the_late_watchdog_of_a_reentrant_lock_is_a_note() {
+    let script = r#"on_hash() { ask EVAL "local function r(c, ...) return redis.call(c, KEYS[1], ...) end $1" 1 k owner-1234; }
+        on_hash "if r('exists') == 0 then r('hincrby', ARGV[1], 1) r('pexpire', 60000) end return 0"
+        extend() { on_hash "if r('hexists', ARGV[1]) == 1 then r('pexpire', 60000) end return 0"; }
+        extend
+        on_hash "if r('hexists', ARGV[1]) == 1 and r('hincrby', ARGV[1], -1) == 0 then r('del') end return 0"
+        extend"#;
+    let says = "note: seed 0: 1 lease renewed after the release";
+    let report = assert_report(&["--seeds=0..1"], script, 0, &[says]);
+    assert!(!report.contains('→'), "{report}");
+}
+
+#[test]
+fn an_endless_hold_is_a_warning_if_other_leases_are_released() {
+    // The last TTL is the one that counts, and must outlast the run.
+    let endless = r#"acquire; for _ in {1..8}; do sleep 0.4; ask EVAL "$RENEW" 1 k a 1000; done"#;
+    assert_report(&[], endless, 0, &["note: 1 lease of k [long_hold"]);
+    let says = ["warning: 1 lease of k [long_hold", "released its other leases"];
+    assert_report(&[], &format!("acquire; release; {endless}"), 0, &says);
+}
+
+#[test]
+fn refused_commands_are_named_and_fail_if_they_concern_a_lock() {
+    for (script, code, says) in [
+        ("acquire; ask HKEYS k; release", 1, "lack HKEYS, needed by the lock k"),
+        ("acquire; ask RENAME other k; release", 1, "lack RENAME, needed by the lock k"),
+        ("acquire; release; ask FCALL take 1 my:lock", 1, "lack FCALL, needed by the lock my:lock"),
+        (r#"acquire; ask EVAL "redis.pcall('getex', 'x')" 1 k; release"#, 1, "lack GETEX, needed"),
+        ("acquire; ask EVAL 'return cjson.encode(1)' 1 k; release", 1, "lack cjson, needed"),
+        ("acquire; ask EVAL 'redis.setresp(3)' 1 k; release", 1, "lack redis.setresp, needed"),
+        (r#"ask EVAL "redis.call('zcard', KEYS[1])" 1 k"#, 1, "lack ZCARD, needed by a script"),
+        ("ask LINDEX k 0", 0, "warning: the simulated servers lack LINDEX"),
+        ("acquire; ask SADD tags lock; release", 0, "warning: the simulated servers lack SADD"),
+        ("ask CLIENT TRACKING ON; ask CLIENT PAUSE 1", 0, "CLIENT PAUSE, CLIENT TRACKING without"),
+    ] {
+        let report = assert_report(&[], script, code, &[says, "Use real servers: `leasehold test"]);
+        assert!(!report.contains("run code that takes a lock"), "{report}");
+    }
+    let report = assert_report(&[], "ask CLIENT SETINFO LIB-NAME x; acquire; release", 0, &[]);
+    assert!(!report.contains("warning"), "{report}");
+}
+
+#[test]
+fn the_manual_lists_exactly_the_commands_that_exist() {
+    let page = include_str!("../../../docs/fake.md");
+    let section = page.split("\n## Commands of Redis\n").nth(1).unwrap();
+    let rows = section.lines().filter(|line| line.starts_with('|'));
+    let names: Vec<&str> = rows.flat_map(|row| row.split('`').skip(1).step_by(2)).collect();
+    let send = |name| format!("(exec 3<>/dev/tcp/$REDIS_HOST/$REDIS_PORT; ask {name}); ");
+    let script = names.iter().map(send).collect::<String>() + "ask COMMAND COUNT; echo $reply";
+    let ended = fake(&["--json"], &script);
+    assert_eq!(json(&ended)["runs"][0]["refused"], json!([]));
+    // The server also counts the commands that have subcommands.
+    let parents = names.iter().filter_map(|name| name.split(' ').next());
+    let all: std::collections::BTreeSet<&str> = parents.chain(names.iter().copied()).collect();
+    assert_eq!(ended.stderr.trim(), format!(":{}", all.len()));
+}
+
+#[test]
+fn key_patterns_say_what_is_a_lock() {
+    let plain = "ask SET job:1 v NX PX 60000; ask DEL job:1";
+    let seeds = "--seeds=0..1";
+    assert_report(&[seeds], plain, 1, &["name them with --key"]);
+    assert_report(&[seeds, "--key=job:*"], plain, 0, &["1 lease, 1 injected fault"]);
+    let others = format!("{plain}; acquire; release; renew; ask HKEYS my:lock");
+    assert_report(&[seeds, "--key=job:?"], &others, 0, &["1 lease, 1 injected fault"]);
+    assert_report(&[seeds, "--key=job"], plain, 1, &["matches --key", "--key job --"]);
+}
+
 #[test]
 fn a_run_without_locks_does_not_say_that_it_passed() {
     for script in ["true", "ask SET cache v NX; ask DEL cache"] {

@@ -71,6 +71,16 @@ fn a_late_renewal_at_one_of_three_nodes_is_an_error() {
     assert_says(&[], steps, 1, "renewed after the release");
 }
 
+/// What go-redsync sends when its first try times out.
+#[test]
+fn a_retry_with_the_same_token_may_renew() {
+    let steps = "a2 acquire a; a2 release a; a0 release a; a1 release a; b1 acquire a; \
+        a0 acquire a; a1 acquire a; a2 acquire a; a0 renew a; a1 renew a; a2 renew a; \
+        a0 release a; a1 release a; a2 release a";
+    assert_says(&["--json"], steps, 0, "\"findings\": []");
+    assert_says(&[], &format!("{steps}; a1 renew a"), 1, "renewed after the release");
+}
+
 #[test]
 fn clean_ups_counters_and_caches_are_no_second_holders() {
     for steps in [
@@ -90,7 +100,10 @@ fn a_destroyed_lease_is_only_an_error_with_a_second_holder() {
         assert_says(&["--nodes=1"], &steps, 0, "warning: 1 lease of k [");
     }
     let steps = "a0 acquire a; b0 FLUSHDB; b0 acquire b; a0 renew a";
-    assert_says(&["--nodes=1"], steps, 1, "error: b got k at");
+    for says in ["error: b got k at", "[flushed]", "→ Keep locks on a server that nobody flushes"]
+    {
+        assert_says(&["--nodes=1"], steps, 1, says);
+    }
     assert_says(&["--nodes=1", "--allow=flushed"], steps, 0, "note: b got k at");
 }
 

@@ -21,6 +21,8 @@ use crate::servers::run::Signals;
 
 /// So many failing seeds are listed.
 const LISTED: usize = 20;
+/// A release that has waited for a renewal follows it within this time.
+const RACE_MS: f64 = 3.0;
 
 /// What is printed as JSON.
 #[derive(Default, Serialize)]
@@ -30,6 +32,10 @@ struct Campaign {
     truncated: bool,
     /// How many leases were held in all runs.
     leases: usize,
+    /// How many of them were renewed.
+    renewed_leases: usize,
+    /// In how many of those the release came before a renewal, or at most [`RACE_MS`] after it.
+    close_releases: usize,
     faults: Vec<FaultCount>,
     /// Those that concern no single run.
     messages: Vec<Message>,
@@ -80,7 +86,12 @@ pub(super) async fn run(
 
 impl Campaign {
     fn add(&mut self, mut run: Run, args: &FakeArgs) {
-        self.leases += report::held(&run.observed.locks).len();
+        for lease in report::held(&run.observed.locks) {
+            let gap_ms = lease.renewal_to_release_ms;
+            self.leases += 1;
+            self.renewed_leases += usize::from(lease.renewals > 0 || gap_ms.is_some());
+            self.close_releases += usize::from(gap_ms.is_some_and(|gap_ms| gap_ms <= RACE_MS));
+        }
         add_counts(&mut self.faults, &run.observed.faults);
         let has_failed = has_error(&run.messages);
         let may_be_example = self.runs.is_empty() || has_failed && self.failed_seeds.is_empty();
@@ -102,6 +113,9 @@ impl Campaign {
     fn report(&self, args: &FakeArgs, status: ExitStatus) -> Report<&Campaign> {
         let mut report = Report::new(self);
         report.text(self.headline(args, status));
+        if status == ExitStatus::Success && !self.has_no_lock() {
+            report.text(self.races());
+        }
         if self.truncated {
             let complete = self.runs.len() - 1;
             report.text(format!("TRUNCATED: {complete} of {} ended", counted(args.runs(), "run")));
@@ -133,8 +147,30 @@ impl Campaign {
         report
     }
 
+    fn has_no_lock(&self) -> bool {
+        self.runs.iter().all(|run| run.has_no_lock)
+    }
+
+    /// What a pass says about the race between a renewal and a release.
+    fn races(&self) -> String {
+        let none = "No race between a renewal and a release was exercised";
+        let renewed = counted(self.renewed_leases, "renewed lease");
+        let result = match (self.renewed_leases, self.close_releases) {
+            (0, _) => format!("{none}: no lease was renewed."),
+            (_, 0) => {
+                format!("{none}: in {renewed}, no release came within {RACE_MS} ms of a renewal.")
+            }
+            (_, close) => format!(
+                "A renewal and a release came close enough to race in {close} of {renewed}."
+            ),
+        };
+        format!(
+            "{result}\n`leasehold test -- COMMAND` forces that race, and other hazards, on real servers."
+        )
+    }
+
     fn headline(&self, args: &FakeArgs, status: ExitStatus) -> String {
-        if status == ExitStatus::Success && self.runs.iter().all(|run| run.has_no_lock) {
+        if status == ExitStatus::Success && self.has_no_lock() {
             return "Nothing checked: the command ran, but no lock was seen".to_owned();
         }
         let mut verdict = match status {
@@ -188,6 +224,7 @@ fn repeat(args: &FakeArgs, seed: u64) -> Option<String> {
         option("timeout", &timeout);
     }
     args.faults.iter().for_each(|fault| option("fault", fault));
+    args.keys.iter().for_each(|pattern| option("key", pattern));
     args.allow.iter().for_each(|cause| option("allow", cause.name()));
     words.push(format!("-- {}", for_shell(&args.command)));
     Some(words.join(" "))

@@ -100,7 +100,7 @@ pub(super) async fn run(
         command::check_executed(&args.command, exit_code)?;
     }
     messages.extend(describe(end, limit));
-    messages.extend(verdict::of_locks(&observed.locks, args));
+    messages.extend(verdict::of_locks(&observed, args));
     let no_lock = verdict::no_lock(&observed.locks, args).filter(|_| end != End::Interrupted);
     let has_no_lock = no_lock.is_some();
     messages.extend(no_lock);

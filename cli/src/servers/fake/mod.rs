@@ -27,6 +27,9 @@ const DEFAULT_NODES: u16 = 3;
 const DEFAULT_TIMEOUT: &str = "5m";
 
 const HELP: &str = "\
+These servers need no Redis, but have only some of its commands, and races happen by chance.
+`leasehold test -- COMMAND` runs a program on real servers, and forces each hazard.
+
 Examples:
   leasehold fake --seeds 0..20 -- ./my-tests     20 runs with delays that provoke lock races
   leasehold fake --nodes 1 -- pytest             one run that is only observed
@@ -49,7 +52,8 @@ SIGTERM or --for, and then print who has held which lock.
 Exit codes:
   0  no error
   1  two holders without a FAKE command, a renewal after the release, a release of another's lock,
-     or the command failed or timed out; with --seeds also a lost lease, no lock or no fault
+     a command on a lock that these servers lack, or the command failed or timed out; with --seeds
+     also a lost lease, no lock or no fault
   2  an argument is invalid, or the command cannot be run
   3  the command was interrupted before any error
   4  a port is in use, or a file cannot be written";
@@ -79,6 +83,9 @@ pub(crate) struct FakeArgs {
     #[arg(long, value_name = "TIME", value_parser = positive_duration, requires = "command")]
     #[arg(default_value_if("seeds", IsPresent, DEFAULT_TIMEOUT), conflicts_with = "duration")]
     timeout: Option<Duration>,
+    /// Treat these keys as locks, and no others; * is any text, ? one character; repeatable
+    #[arg(long = "key", value_name = "PATTERN")]
+    keys: Vec<String>,
     /// Accept a cause, such as expired_nobody_holds; repeat for each
     #[arg(long, value_name = "CAUSE", value_parser = parse_cause, value_delimiter = ',')]
     allow: Vec<Cause>,
@@ -149,7 +156,7 @@ async fn serve(
     anstream::eprintln!("leasehold fake: {}", nodes.urls().join(" "));
     wait(signals, args.duration.unwrap_or(Duration::MAX)).await;
     let observed = nodes.stop().await;
-    let mut messages = verdict::of_locks(&observed.locks, args);
+    let mut messages = verdict::of_locks(&observed, args);
     messages.extend(verdict::no_lock(&observed.locks, args));
     messages.extend(verdict::of_faults(&observed.faults, args));
     messages.sort_by_key(|message| message.level);

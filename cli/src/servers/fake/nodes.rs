@@ -40,13 +40,14 @@ impl Nodes {
         let addresses: Vec<SocketAddr> =
             (0..args.nodes).map(|node| address(args.port + offset(node))).collect();
         if rules.is_empty() {
-            let servers = Servers::start(&addresses, seed).await?;
+            let servers = Servers::start_with_keys(&addresses, seed, &args.keys).await?;
             if args.seeds.is_some() {
                 servers.delay_lock_commands(seed);
             }
             return Ok(Nodes { servers, proxies: Vec::new() });
         }
-        let servers = Servers::start(&vec![address(0); addresses.len()], seed).await?;
+        let hidden = vec![address(0); addresses.len()];
+        let servers = Servers::start_with_keys(&hidden, seed, &args.keys).await?;
         // In a campaign, a node must not repeat the faults that its neighbour had in the run before.
         let seed = if args.seeds.is_some() { seed.wrapping_mul(args.nodes.into()) } else { seed };
         let mut proxies = Vec::new();

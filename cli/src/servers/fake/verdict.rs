@@ -1,16 +1,27 @@
 //! Which observations are errors, and how they are worded. The exit code follows from these messages.
 
-use leasehold_fake::{Finding, KeyLeft, LateRenewal, LeaseEnd, LockReport, Overlap};
+use leasehold_fake::{
+    Finding, KeyLeft, LateRenewal, LeaseEnd, LeaseReport, LockReport, Overlap, Refused,
+};
+use leasehold_history::words::list;
 use leasehold_history::{Cause, Severity};
 use leasehold_rig::proxy::FaultCount;
 use leasehold_world::counted;
 use serde::Serialize;
 
 use super::FakeArgs;
+use super::nodes::Observed;
 use super::report::{held, short};
 use crate::ci::{TestCase, TestResult};
 use crate::layout::printable;
 use crate::report::{Level, Report};
+
+/// Clients offer these when they connect, and expect that Redis 7.0 refuses them too.
+const OPTIONAL_COMMANDS: [&str; 4] =
+    ["CLIENT CAPA", "CLIENT MAINT_NOTIFICATIONS", "CLIENT NO-TOUCH", "CLIENT SETINFO"];
+/// So many refused commands are named.
+const LISTED: usize = 8;
+const USE_REAL_SERVERS: &str = "Use real servers: `leasehold test -- COMMAND`.";
 
 /// One error, warning or note.
 #[derive(Debug, Serialize)]
@@ -79,12 +90,14 @@ fn level(cause: Cause, args: &FakeArgs) -> Level {
 }
 
 /// What went wrong with locks, with at most one message of each kind and level.
-pub(super) fn of_locks(locks: &LockReport, args: &FakeArgs) -> Vec<Message> {
-    let mut messages = first_of("overlap", locks.overlaps.iter().map(|it| overlap(it, args)));
-    messages.extend(late_renewals(&locks.late_renewals, args));
+pub(super) fn of_locks(observed: &Observed, args: &FakeArgs) -> Vec<Message> {
+    let locks = &observed.locks;
+    let mut messages = refusals(locks, args);
+    messages.extend(overlaps(locks, args));
+    messages.extend(late_renewals(locks, args));
     for findings in locks.findings.chunk_by(|a, b| a.cause == b.cause) {
         if findings[0].cause != Cause::RenewalAfterOwnRelease || locks.late_renewals.is_empty() {
-            messages.push(cause(findings, args));
+            messages.push(cause(findings, observed, args));
         }
     }
     let unclassified = locks.unclassified.iter().map(|it| {
@@ -129,15 +142,22 @@ pub(super) fn no_lock(locks: &LockReport, args: &FakeArgs) -> Option<Message> {
     let has_failure = locks.findings.iter().any(|it| it.cause.severity() == Severity::Error);
     let (reason, advice) = match (locks.requests, held.len()) {
         _ if has_failure || is_used && locks.has_confirmed_lock => return None,
+        _ if missing_commands(locks).next().is_some() => {
+            ("the program may need the commands that were refused", "")
+        }
         _ if is_used => (
             "keys were created and deleted without a token, as in a cache",
-            "if they are locks, release them with their token, or put \"lock\" into their names",
+            "if they are locks, name them with --key",
         ),
         (0, _) if args.command.is_empty() => ("no command reached the servers", ""),
         (0, _) => (
             "no command reached the servers",
             "connect to $REDIS_URL or $REDIS_URLS, or name the program's port with --port; turn off \
              test caches (go test -count=1)",
+        ),
+        (_, 0) if !args.keys.is_empty() => (
+            "no client acquired a key that matches --key",
+            "check the pattern against the whole key",
         ),
         (_, 0) => ("no client acquired one", "run code that takes a lock"),
         _ => ("keys were created, but none was renewed or released", ""),
@@ -153,7 +173,7 @@ pub(super) fn of_faults(faults: &[FaultCount], args: &FakeArgs) -> Vec<Message> 
         messages.push(Message::new(
             Level::Error,
             "no fault was injected, so no race was tested",
-            "",
+            "`leasehold test -- COMMAND` aims its faults at the commands of the lock.",
         ));
     }
     for count in faults.iter().filter(|it| it.injected == 0 && args.faults.contains(&it.fault)) {
@@ -170,47 +190,118 @@ pub(super) fn of_faults(faults: &[FaultCount], args: &FakeArgs) -> Vec<Message> 
     messages
 }
 
-fn overlap(overlap: &Overlap, args: &FakeArgs) -> Message {
+fn missing_commands(locks: &LockReport) -> impl Iterator<Item = &Refused> {
+    locks.refused.iter().filter(|refused| !OPTIONAL_COMMANDS.contains(&refused.command.as_str()))
+}
+
+/// Names the commands that the servers lack. Without one of them, a lock does not work as on Redis.
+fn refusals(locks: &LockReport, args: &FakeArgs) -> Vec<Message> {
+    // A script that cannot run never shows that its key is a lock.
+    let suspects_scripts = args.keys.is_empty() && !locks.has_confirmed_lock;
+    let (on_locks, others): (Vec<&Refused>, Vec<&Refused>) = missing_commands(locks)
+        .partition(|refused| refused.lock.is_some() || refused.in_script && suspects_scripts);
+    let lack = |refused: &[&Refused]| {
+        let names = list(refused.iter().map(|refused| refused.command.clone()), LISTED);
+        format!("the simulated servers lack {names}")
+    };
+    let mut messages = Vec::new();
+    if !on_locks.is_empty() {
+        let user = match on_locks.iter().find_map(|refused| refused.lock.as_ref()) {
+            Some(lock) => format!("the lock {lock}"),
+            None => "a script that may be a lock's".to_owned(),
+        };
+        let text = format!("{}, needed by {user}", lack(&on_locks));
+        let advice = format!("{USE_REAL_SERVERS} If that is no lock, name your locks with --key.");
+        messages.push(Message::new(Level::Error, text, &advice).of_kind(&lack(&on_locks)));
+    }
+    if !others.is_empty() {
+        let text = format!("{}, which the program has sent", lack(&others));
+        messages.push(Message::new(Level::Warning, text, USE_REAL_SERVERS));
+    }
+    messages
+}
+
+/// The history's remedy, unless the user has accepted the cause.
+fn advice(cause: Cause, locks: &LockReport, args: &FakeArgs) -> String {
+    match locks.findings.iter().find(|finding| finding.cause == cause) {
+        _ if args.allow.contains(&cause) => String::new(),
+        Some(finding) => finding.advice.clone(),
+        None => leasehold_history::advice(cause, &[]),
+    }
+}
+
+fn overlaps(locks: &LockReport, args: &FakeArgs) -> Vec<Message> {
+    let mut overlaps: Vec<&Overlap> = locks.overlaps.iter().collect();
+    overlaps.sort_by_key(|overlap| overlap.cause);
+    let of_cause = |alike: &[&Overlap]| {
+        let kind = format!("overlap {}", alike[0].cause.map_or("", Cause::name));
+        first_of(&kind, alike.iter().map(|each| overlap(each, locks, args)))
+    };
+    overlaps.chunk_by(|a, b| a.cause == b.cause).flat_map(of_cause).collect()
+}
+
+fn overlap(overlap: &Overlap, locks: &LockReport, args: &FakeArgs) -> Message {
     let Overlap { lock, from_ms, .. } = overlap;
     let (holder, other) = (short(&overlap.holder), short(&overlap.other));
     let both = match overlap.until_ms {
         Some(until_ms) => format!("both have it for {:.1} ms", until_ms - from_ms),
         None => "neither has a TTL".to_owned(),
     };
-    let text = format!("{other} got {lock} at {from_ms:.1} ms, while {holder} held it; {both}");
+    let mut text = format!("{other} got {lock} at {from_ms:.1} ms, while {holder} held it; {both}");
+    if let Some(cause) = overlap.cause {
+        text += &format!(" [{}]. {}", cause.name(), cause.description());
+    }
+    let advice = overlap.cause.map(|cause| advice(cause, locks, args)).unwrap_or_default();
     let is_allowed = overlap.cause.is_some_and(|cause| args.allow.contains(&cause));
     match &overlap.fault {
         _ if is_allowed => Message::new(Level::Note, text, ""),
         Some(fault) => {
             let level = if args.seeds.is_some() { Level::Error } else { Level::Warning };
-            Message::new(level, format!("after {fault}, {text}"), "")
+            Message::new(level, format!("after {fault}, {text}"), &advice)
         }
-        None => Message::new(Level::Error, text, ""),
+        None => Message::new(Level::Error, text, &advice),
     }
 }
 
-fn late_renewals(late: &[LateRenewal], args: &FakeArgs) -> Option<Message> {
+fn late_renewals(locks: &LockReport, args: &FakeArgs) -> Vec<Message> {
     let cause = Cause::RenewalAfterOwnRelease;
-    let first = late.first()?;
-    let mut text = format!(
-        "{} renewed after the release [{}]; first {} at {:.1} ms, {:.1} ms too late",
-        counted(late.len(), "lease"),
-        cause.name(),
-        first.lock,
-        first.renewed_ms,
-        first.renewed_ms - first.released_ms,
-    );
-    let stored = late.iter().filter(|renewal| renewal.stores_key).count();
-    if stored > 0 {
-        text += &format!("; {stored} stored the key again, which blocks the lock until it expires");
+    // Only a reentrant lock itself knows which release is the last. So its renewer is its own, and
+    // callers cannot wait for that.
+    let (harmless, harmful): (Vec<&LateRenewal>, Vec<&LateRenewal>) =
+        locks.late_renewals.iter().partition(|late| late.is_reentrant && !late.stores_key);
+    let describe = |late: &[&LateRenewal]| {
+        let first = late.first()?;
+        Some(format!(
+            "{} renewed after the release [{}]; first {} at {:.1} ms, {:.1} ms too late",
+            counted(late.len(), "lease"),
+            cause.name(),
+            first.lock,
+            first.renewed_ms,
+            first.renewed_ms - first.released_ms,
+        ))
+    };
+    let mut messages = Vec::new();
+    if let Some(mut text) = describe(&harmful) {
+        let stored = harmful.iter().filter(|renewal| renewal.stores_key).count();
+        if stored > 0 {
+            text +=
+                &format!("; {stored} stored the key again, which blocks the lock until it expires");
+        }
+        let message = Message::new(level(cause, args), text, &advice(cause, locks, args));
+        messages.push(message.of_kind(cause.name()));
     }
-    let advice =
-        "wait for the renewer to end before you release, or it may report that the lock is taken";
-    Some(Message::new(level(cause, args), text, advice).of_kind(cause.name()))
+    if let Some(text) = describe(&harmless) {
+        let text = format!(
+            "{text}. That changed nothing, and is usual for the watchdog of a reentrant lock."
+        );
+        messages.push(Message::new(Level::Note, text, "").of_kind("late watchdog"));
+    }
+    messages
 }
 
 /// One message for the findings with the same cause.
-fn cause(findings: &[Finding], args: &FakeArgs) -> Message {
+fn cause(findings: &[Finding], observed: &Observed, args: &FakeArgs) -> Message {
+    let locks = &observed.locks;
     let Finding { cause, key, .. } = &findings[0];
     let seen: u64 = findings.iter().map(|finding| finding.seen).sum();
     let inferred: u64 = findings.iter().map(|finding| finding.inferred).sum();
@@ -218,24 +309,68 @@ fn cause(findings: &[Finding], args: &FakeArgs) -> Message {
         0 => key.clone(),
         others => format!("{key} and {}", counted(others, "other key")),
     };
-    let text = format!(
+    let mut text = format!(
         "{} of {keys} [{}; {seen} seen, {inferred} inferred]. {}",
         counted(seen + inferred, "lease"),
         cause.name(),
         cause.description(),
     );
-    let level = level(*cause, args);
-    let silence = findings.iter().filter_map(|it| it.longest_silence_ms).reduce(f64::max);
-    let advice = if let Some(ms) = silence {
-        format!("renew more often, or use a TTL above {} ms", ms.ceil())
-    } else if *cause == Cause::DeletedByAnothersRelease {
-        "release with a script that compares the token before it deletes the key".to_owned()
+    let mut level = level(*cause, args);
+    let has_overlap = locks.overlaps.iter().any(|overlap| overlap.cause == Some(*cause));
+    // The message about two holders has the remedy already.
+    let mut advice = if has_overlap { String::new() } else { advice(*cause, locks, args) };
+    if args.allow.contains(cause) {
+        // The user needs no explanation.
+    } else if is_expiry(*cause) && may_all_be_abandoned_attempts(observed, args) {
+        level = Level::Warning;
+        text += " No renewal was sent, and a fault has lost a message: the client may have given up \
+                 its attempt without ever holding the lock.";
+        advice = "`leasehold test -- COMMAND` shows whether the program works without its lock."
+            .to_owned();
+    } else if *cause == Cause::LongHold
+        && !args.command.is_empty()
+        && let Some(lease) = leaked(locks)
+    {
+        level = Level::Warning;
+        text += &format!(
+            " {} was renewed until the command ended, although the program released its other leases.",
+            lease.lock
+        );
     } else if level == Level::Error {
-        format!("if a test does this on purpose, add --allow {}", cause.name())
-    } else {
-        String::new()
+        advice += &format!(" If a test does this on purpose: `--allow {}`.", cause.name());
+    }
+    Message::new(level, text, advice.trim_start()).of_kind(cause.name())
+}
+
+fn is_expiry(cause: Cause) -> bool {
+    matches!(cause, Cause::TakenAfterExpiry | Cause::ExpiredNobodyHolds)
+}
+
+/// A client that misses a reply to its attempt waits for its timeout, and then releases. To the
+/// servers, that looks like work that outlasts the TTL. Each lost message explains one such lease.
+fn may_all_be_abandoned_attempts(observed: &Observed, args: &FakeArgs) -> bool {
+    let loses_messages = |count: &&FaultCount| {
+        let kind = count.fault.split_whitespace().next().unwrap_or_default();
+        args.faults.contains(&count.fault) && !kind.contains("delay")
     };
-    Message::new(level, text, &advice).of_kind(cause.name())
+    let lost: u64 = observed.faults.iter().filter(loses_messages).map(|count| count.injected).sum();
+    let findings = observed.locks.findings.iter().filter(|finding| is_expiry(finding.cause));
+    let expired: u64 = findings.map(|finding| finding.count).sum();
+    let is_unused = |lease: &&LeaseReport| {
+        lease.renewals_sent == 0 && lease.causes.iter().copied().any(is_expiry)
+    };
+    expired <= lost && observed.locks.leases.iter().filter(is_unused).count() as u64 >= expired
+}
+
+/// A long hold that never ended, in a program that releases its other leases. One that releases none
+/// may be a leader, which holds its lock for life.
+fn leaked(locks: &LockReport) -> Option<&LeaseReport> {
+    let (endless, others): (Vec<&LeaseReport>, Vec<&LeaseReport>) = held(locks)
+        .into_iter()
+        .partition(|lease| lease.end == LeaseEnd::Held && lease.causes.contains(&Cause::LongHold));
+    let releases_others =
+        !others.is_empty() && others.iter().all(|lease| lease.end == LeaseEnd::Released);
+    endless.first().copied().filter(|_| releases_others)
 }
 
 fn key_left(key: &KeyLeft) -> Message {
