@@ -51,6 +51,10 @@ mod shrink;
 mod simulator_within_model;
 mod soak;
 mod status;
+#[cfg(all(feature = "servers", target_os = "linux"))]
+mod test_command;
+#[cfg(all(feature = "servers", target_os = "linux"))]
+mod test_hazards;
 mod validate;
 #[cfg(feature = "servers")]
 mod validate_nodes;

@@ -13,6 +13,8 @@ use crate::{Fault, Hazard, Plan, PlanFile, Profile, Role, Step};
 
 /// How often a scenario is played until it hits, and how often a finding gets to recur.
 const ROUNDS: usize = 4;
+/// With random work, a defect may show only in some undisturbed runs.
+const MORE_UNDISTURBED: usize = 4;
 const OUTPUT_LINES: usize = 10;
 
 /// What to test, and how.
@@ -84,6 +86,8 @@ impl Tally {
         self.hits.push(evidence.hit);
         self.has_harmless_stray |= evidence.has_harmless_stray;
         for (hazard, finding) in evidence.findings {
+            let hazard =
+                self.seen.keys().copied().find(|known| known.is_like(hazard)).unwrap_or(hazard);
             let (first, count) = self.seen.entry(hazard).or_insert((finding, 0));
             *count += usize::from(first.plan == *plan);
         }
@@ -126,12 +130,7 @@ impl<P: Player> Campaign<'_, P> {
         let profile = results.profile.clone();
         let mut tally = Tally::default();
         if !profile.locks.is_empty() {
-            let play = Play {
-                profile: profile.clone(),
-                lock: 0,
-                plan: Plan::default(),
-                wanted: Vec::new(),
-            };
+            let play = Play::undisturbed(&profile);
             for trace in &traces {
                 tally.add(&play.plan, evidence(&play, &with_roles(&profile, trace)));
             }
@@ -254,7 +253,12 @@ impl<P: Player> Campaign<'_, P> {
         scenarios.sort_by_key(|scenario| !scenario.is_slow);
         self.runner.player.show(Progress::Phase("scenarios", scenarios.len()));
         let outcomes = std::thread::scope(|scope| {
-            scope.spawn(|| self.confirm(profile, &mut undisturbed));
+            scope.spawn(|| {
+                if chosen.iter().any(|lock| !profile.locks[*lock].is_steady()) {
+                    self.repeat(&Play::undisturbed(profile), MORE_UNDISTURBED, &mut undisturbed);
+                }
+                self.confirm(profile, &mut undisturbed);
+            });
             in_parallel(&scenarios, self.options.jobs, |scenario| {
                 let outcomes = self.scenario(profile, scenario);
                 self.runner.player.show(Progress::Done);

@@ -67,6 +67,8 @@ fn hazard(symptom: Symptom, plan: &Plan) -> Option<Hazard> {
             Hazard::BlockedByOwnKey
         }
         (Symptom::Spins, _) => Hazard::RetriesWithoutPause,
+        (Symptom::Lost { is_taken: true }, None) => Hazard::Logged(Cause::TakenAfterExpiry),
+        (Symptom::Lost { is_taken: false }, None) => Hazard::Logged(Cause::ExpiredNobodyHolds),
         (Symptom::FutileRenewals, _) => Hazard::ExpiresDespiteRenewals,
         (Symptom::EndlessRenewer, _) => Hazard::RenewerNeverStops,
         (
@@ -74,6 +76,7 @@ fn hazard(symptom: Symptom, plan: &Plan) -> Option<Hazard> {
             | Symptom::ScriptNotResent
             | Symptom::StartsWithout
             | Symptom::IdleKey
+            | Symptom::Lost { .. }
             | Symptom::HarmlessStray,
             _,
         ) => return None,
@@ -124,7 +127,7 @@ pub(crate) fn evidence(play: &Play, trace: &Trace) -> Evidence {
             || has_begun
                 && !has_stalled(lock, sign.at)
                 && (wanted.is_empty() || wanted.contains(&hazard));
-        if is_sure && lock.is_chosen && findings.iter().all(|(known, _)| *known != hazard) {
+        if is_sure && lock.is_chosen && findings.iter().all(|(known, _)| !known.is_like(hazard)) {
             let timeline = timeline(profile, trace, &judgement, sign);
             let text = sign.text.clone();
             findings.push((
@@ -134,7 +137,10 @@ pub(crate) fn evidence(play: &Play, trace: &Trace) -> Evidence {
         }
     };
     for sign in &judgement.signs {
-        if let Some(hazard) = hazard(sign.symptom, plan) {
+        let hazard = hazard(sign.symptom, plan).filter(|hazard| {
+            !matches!(hazard, Hazard::Logged(_)) || !is_explained(*hazard, &sign.key, &judgement)
+        });
+        if let Some(hazard) = hazard {
             add(hazard, sign, hazard.remedy());
         }
     }

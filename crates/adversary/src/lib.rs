@@ -18,6 +18,8 @@
 //! | hit | a run in which the faults have created the situation that they aim at |
 
 mod campaign;
+#[cfg(test)]
+mod campaign_tests;
 mod evidence;
 mod explore;
 mod hazard;

@@ -29,6 +29,12 @@ pub struct Play {
     pub(crate) wanted: Vec<Hazard>,
 }
 
+impl Play {
+    pub(crate) fn undisturbed(profile: &Profile) -> Play {
+        Play { profile: profile.clone(), lock: 0, plan: Plan::default(), wanted: Vec::new() }
+    }
+}
+
 /// How far a test has come.
 #[derive(Clone, Copy, Debug)]
 pub enum Progress<'a> {

@@ -31,9 +31,9 @@ pub(crate) fn learn(traces: &[Trace], hints: Hints<'_>, background: &BTreeSet<St
     };
     for trace in traces {
         let keys = lock_keys(&profile, trace);
-        let data = by_request(trace)
-            .filter(|parts| parts.iter().all(|part| !keys.contains_key(&*part.key)));
-        profile.data_nodes.extend(data.map(|parts| parts[0].node));
+        let of_locks = keys_of_locks(trace, &keys);
+        let data = trace.requests().filter(|(_, request)| !of_locks.contains(&*request.key));
+        profile.data_nodes.extend(data.map(|(_, request)| request.node));
     }
     let traces: Vec<Trace> = traces.iter().map(|trace| with_roles(&profile, trace)).collect();
     let judged =
@@ -75,10 +75,16 @@ fn lock_keys<'a>(profile: &Profile, trace: &'a Trace) -> BTreeMap<&'a str, usize
     keys
 }
 
+/// The locks, and the keys that a request names together with one, such as queues and signals.
+fn keys_of_locks<'a>(trace: &'a Trace, locks: &BTreeMap<&str, usize>) -> BTreeSet<&'a str> {
+    let has_lock = |parts: &Vec<&Request>| parts.iter().any(|part| locks.contains_key(&*part.key));
+    by_request(trace).filter(has_lock).flatten().map(|part| part.key.as_str()).collect()
+}
+
 /// An undisturbed run as it would have been recorded with the profile.
 pub(crate) fn with_roles(profile: &Profile, trace: &Trace) -> Trace {
     let keys = lock_keys(profile, trace);
-    let mut requests = by_request(trace);
+    let of_locks = keys_of_locks(trace, &keys);
     let mut ledger = Ledger::default();
     let mut events = Vec::new();
     for (at, event) in &trace.events {
@@ -86,15 +92,13 @@ pub(crate) fn with_roles(profile: &Profile, trace: &Trace) -> Trace {
             events.push((*at, event.clone()));
             continue;
         };
-        let parts = if request.position == 0 { requests.next() } else { None };
+
         if let Some(&lock) = keys.get(request.key.as_str()) {
             let mut request = request.clone();
             request.part = Some((lock, ledger.role(&profile.locks[lock], &request)));
             ledger.apply(&profile.locks, *at, &request);
             events.push((*at, Event::Request(request)));
-        } else if request.is_write
-            && parts.is_some_and(|parts| parts.iter().all(|part| !keys.contains_key(&*part.key)))
-        {
+        } else if request.is_write && request.position == 0 && !of_locks.contains(&*request.key) {
             let (signature, key) = (request.signature.clone(), request.key.clone());
             events.push((*at, Event::Write { signature, key }));
         }

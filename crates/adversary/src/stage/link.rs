@@ -249,7 +249,7 @@ impl Link {
                 stored.expires = before.expires;
             }
             // The key may have expired between the probes.
-            let has_expired = |before: &Stored| before.expires <= now + MS;
+            let has_expired = |before: &Stored| before.expires <= now;
             if matches!(request.effect(), Effect::Removed | Effect::Replaced)
                 && request.before.as_ref().is_some_and(has_expired)
             {

@@ -110,9 +110,10 @@ impl Run {
         Stored {
             tokens: probed.members().map(|member| tokens.note(key, member)).collect(),
             content: content.finish(),
-            expires: probed
-                .expires_ms
-                .map_or(NEVER, |ms| ms.saturating_mul(MS).saturating_sub(self.epoch).min(NEVER)),
+            // A key still exists in the last millisecond of its TTL.
+            expires: probed.expires_ms.map_or(NEVER, |ms| {
+                ms.saturating_add(1).saturating_mul(MS).saturating_sub(self.epoch).min(NEVER)
+            }),
         }
     }
 

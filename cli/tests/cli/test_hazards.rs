@@ -1,0 +1,189 @@
+//! `leasehold test` on a home-made lock: each mistake is found, and nothing else.
+
+use std::collections::BTreeSet;
+
+use leasehold_tests::binary;
+use leasehold_tests::command::{Ended, leasehold};
+use serde_json::Value;
+use tempfile::TempDir;
+
+/// The path of `tests/src/bin/homemade_lock.rs`, built.
+pub(crate) fn homemade() -> String {
+    binary().with_file_name("homemade_lock").to_str().unwrap().to_owned()
+}
+
+/// Runs `test OPTIONS -- homemade_lock ARGUMENTS` in a folder.
+pub(crate) fn test_in(folder: &TempDir, options: &[&str], arguments: &str) -> Ended {
+    let program = homemade();
+    let command: Vec<&str> =
+        ["--", &program].into_iter().chain(arguments.split_whitespace()).collect();
+    leasehold(folder.path(), &[&["test", "--quiet"], options, &command].concat())
+}
+
+pub(crate) struct Tested {
+    pub(crate) code: i32,
+    pub(crate) json: Value,
+    pub(crate) folder: TempDir,
+}
+
+impl Tested {
+    pub(crate) fn new(options: &[&str], arguments: &str) -> Tested {
+        let folder = tempfile::tempdir().unwrap();
+        let (code, json) = test_in(&folder, &[&["--json"], options].concat(), arguments).quiet();
+        Tested { code, json: serde_json::from_str(&json).unwrap(), folder }
+    }
+
+    pub(crate) fn hazard(&self, name: &str) -> &Value {
+        self.json["hazards"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .find(|hazard| hazard["name"] == name)
+            .unwrap()
+    }
+
+    #[track_caller]
+    fn assert(&self, verdict: &str, names: &str) {
+        let hazards = self.json["hazards"].as_array().unwrap().iter();
+        let with_verdict = hazards.filter(|hazard| hazard["verdict"] == verdict);
+        let got: BTreeSet<&str> =
+            with_verdict.map(|hazard| hazard["name"].as_str().unwrap()).collect();
+        assert_eq!(got, names.split_whitespace().collect(), "{verdict}: {:#}", self.json);
+    }
+}
+
+const DEAF: &str = "works_after_refused_renewal works_after_expiry works_after_pause";
+
+#[test]
+fn a_correct_lock_is_clean_although_another_thread_prints_all_the_time() {
+    let tested = Tested::new(&["--nodes", "3", "--require", "all"], "heartbeat ttl=3000 steps=42");
+    tested.assert("found", "");
+    tested.assert("not_applicable", "needs_script_cache");
+    assert_eq!(tested.json["summary"], "Passed: 0 hazards found, 19 clean, 1 not applicable");
+    assert_eq!(tested.json["work"]["lines"], serde_json::json!(["charging order #"]));
+    assert_eq!((tested.code, tested.folder.path().read_dir().unwrap().count()), (0, 0));
+}
+
+#[test]
+fn mistakes_of_the_renewer_are_found() {
+    let tested = Tested::new(&[], "unjoined deaf renewer_quits only_evalsha");
+    tested.assert(
+        "found",
+        &format!("{DEAF} renewal_after_own_release renewer_dies needs_script_cache"),
+    );
+    let reason = tested.hazard("renewal_after_own_release")["reason"].as_str().unwrap();
+    assert!(reason.ends_with("it printed: the lock is already taken"), "{reason}");
+    assert_eq!(tested.code, 1);
+}
+
+#[test]
+fn mistakes_of_the_acquisition_are_found() {
+    let tested = Tested::new(&[], "setnx spins works_anyway no_cleanup");
+    let found = "no_ttl retries_without_pause works_after_denial fails_open";
+    for name in found.split(' ') {
+        assert_eq!(tested.hazard(name)["verdict"], "found", "{name}: {:#}", tested.json);
+    }
+    assert_eq!(tested.hazard("no_ttl")["plan"], serde_json::json!(["kill acquire#1"]));
+}
+
+#[test]
+fn commands_without_the_token_are_found() {
+    let tested = Tested::new(&[], "plain_del blind_expire silent");
+    tested.assert(
+        "found",
+        "deleted_by_anothers_release renews_anothers_lock deleted_by_late_cleanup",
+    );
+    let summary = tested.json["summary"].as_str().unwrap();
+    assert!(summary.ends_with("; work after a lost lock was not checked"), "{summary}");
+    assert!(tested.hazard("works_after_expiry")["hint"].as_str().unwrap().contains("--work"));
+}
+
+#[test]
+fn warnings_do_not_fail_the_test() {
+    let tested =
+        Tested::new(&["--nodes", "3"], "recreates no_timeout counts_from_reply no_cleanup");
+    tested.assert(
+        "found",
+        "renewal_recreates_key waits_for_all_nodes starts_after_expiry blocked_by_own_key",
+    );
+    assert_eq!(tested.code, 0);
+}
+
+#[test]
+fn a_reused_token_and_a_unanimous_vote_are_found_and_can_be_allowed() {
+    let options = ["--nodes", "3", "--allow", "deleted_by_late_cleanup,needs_all_nodes"];
+    let tested = Tested::new(&options, "reuses_token needs_all");
+    tested.assert("found", "deleted_by_late_cleanup needs_all_nodes waits_for_all_nodes");
+    assert_eq!(
+        (tested.code, &tested.hazard("needs_all_nodes")["allowed"]),
+        (0, &Value::Bool(true))
+    );
+}
+
+#[test]
+fn work_in_redis_stays_visible_in_a_partition() {
+    let tested = Tested::new(&[], "ledger deaf workers=2");
+    tested.assert("found", DEAF);
+    assert_eq!(tested.json["work"]["writes"], serde_json::json!(["INCR charged"]));
+}
+
+#[test]
+fn work_on_several_keys_is_not_checked_until_it_names_its_key() {
+    let anonymous =
+        Tested::new(&["--require", "works_after_refused_renewal"], "workers=2 own_keys");
+    anonymous.assert("found", "");
+    assert_eq!(anonymous.hazard("works_after_refused_renewal")["verdict"], "not_checked");
+    // A partition takes all keys, so no step needs a name.
+    assert_eq!(anonymous.hazard("works_after_expiry")["verdict"], "clean");
+    assert_eq!(anonymous.code, 1);
+
+    let named = Tested::new(
+        &["--work", r"of job (\d+)", "--key", "orders:1"],
+        "workers=2 own_keys names_key deaf",
+    );
+    named.assert("found", DEAF);
+    named.assert("not_checked", "");
+    assert_eq!(named.json["locks"][0]["pattern"], "orders:1");
+}
+
+#[test]
+fn a_race_is_found_in_jobs_of_random_length_but_a_harmless_one_is_no_error() {
+    let jobs = "unjoined silent random workers=3 own_keys jobs=3 steps=15";
+    Tested::new(&[], jobs).assert("found", "renewal_after_own_release");
+    let harmless = Tested::new(&[], "unjoined quiet_renewer");
+    harmless.assert("found", "");
+    assert!(
+        harmless.json["notes"][0]
+            .as_str()
+            .unwrap()
+            .starts_with("a renewal can run after the release")
+    );
+}
+
+#[test]
+fn a_stall_makes_a_renewal_due_in_work_that_is_much_shorter_than_the_ttl() {
+    let tested = Tested::new(&[], "ttl=8000 steps=18 deaf");
+    tested.assert("found", DEAF);
+    tested.assert("not_checked", "renewer_dies expires_despite_renewals");
+    assert_eq!(
+        tested.hazard("works_after_expiry")["plan"],
+        serde_json::json!(["stall work#1", "partition renew#1"])
+    );
+    assert_eq!(tested.json["locks"][0]["ttl_ms"], 8_000);
+}
+
+#[test]
+fn the_undisturbed_run_is_judged_too() {
+    let futile = Tested::new(&[], "empty_token deaf silent");
+    assert_eq!(futile.hazard("expires_despite_renewals")["plan"], serde_json::json!([]));
+    futile.assert("found", "expires_despite_renewals");
+    Tested::new(&[], "leaks jobs=2 steps=8").assert("found", "renewer_never_stops");
+}
+
+#[test]
+fn exploring_finds_a_hazard_that_no_scenario_aims_at() {
+    let tested = Tested::new(&["--explore", "1"], "trusts_errors steps=12");
+    assert_eq!(tested.hazard("fails_open")["plan"], serde_json::json!(["refusal acquire#1"]));
+    assert_eq!(tested.hazard("fails_open")["verdict"], "found");
+    assert!(tested.json["explored"]["plans"].as_u64().unwrap() >= 25);
+}

@@ -1,0 +1,223 @@
+//! A home-made lock, for the tests of `leasehold test`. It is correct, apart from the mistakes that its
+//! arguments name. Others change its jobs: `ttl=MS`, `steps=N`, `workers=N`, `jobs=N`, `own_keys`,
+//! `random`, `silent`, `ledger`, `names_key` and `heartbeat`.
+#![allow(clippy::print_stdout, clippy::disallowed_methods, reason = "it is a user's program")]
+
+use std::hash::{BuildHasher, RandomState};
+use std::io::{self, BufRead, BufReader, Write};
+use std::net::TcpStream;
+use std::sync::{Arc, Mutex, mpsc};
+use std::thread::{self, sleep};
+use std::time::{Duration, Instant};
+
+const STEP: Duration = Duration::from_millis(100);
+const RELEASE: &str =
+    "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) end return 0";
+const RENEW: &str = "if redis.call('get', KEYS[1]) == ARGV[1] then \
+    return redis.call('pexpire', KEYS[1], ARGV[2]) end return 0";
+const RENEW_OR_CREATE: &str = "if (redis.call('get', KEYS[1]) or ARGV[1]) == ARGV[1] then \
+    redis.call('set', KEYS[1], ARGV[1], 'px', ARGV[2]) return 1 end return 0";
+
+fn has(word: &str) -> bool {
+    std::env::args().any(|argument| argument == word)
+}
+
+fn number(name: &str, default: u64) -> u64 {
+    let value = |argument: String| argument.strip_prefix(name)?.strip_prefix('=')?.parse().ok();
+    std::env::args().find_map(value).unwrap_or(default)
+}
+
+fn random() -> u64 {
+    RandomState::new().hash_one(())
+}
+
+/// The first line of the reply to one request, on a connection of its own.
+fn ask(node: &str, words: &[&str]) -> io::Result<String> {
+    let mut stream = TcpStream::connect(node.trim_start_matches("redis://"))?;
+    stream.set_read_timeout((!has("no_timeout")).then_some(Duration::from_millis(600)))?;
+    let bulks: String = words.iter().map(|word| format!("${}\r\n{word}\r\n", word.len())).collect();
+    stream.write_all(format!("*{}\r\n{bulks}", words.len()).as_bytes())?;
+    let mut reader = BufReader::new(stream);
+    let mut line = String::new();
+    reader.read_line(&mut line)?;
+    if line.starts_with("$40") {
+        line.clear();
+        reader.read_line(&mut line)?;
+    }
+    if line.is_empty() || line.starts_with('-') && !has("trusts_errors") {
+        return Err(io::Error::other(line));
+    }
+    Ok(line.trim().to_owned())
+}
+
+fn nodes() -> Vec<String> {
+    std::env::var("REDIS_URLS").unwrap_or_default().split(',').map(str::to_owned).collect()
+}
+
+/// Whether a majority agrees; `None` if errors leave that open.
+fn vote(request: impl Fn(&str) -> io::Result<String> + Sync) -> Option<bool> {
+    let nodes = nodes();
+    let replies: Vec<io::Result<String>> = thread::scope(|scope| {
+        let asking: Vec<_> = nodes.iter().map(|node| scope.spawn(|| request(node))).collect();
+        asking.into_iter().filter_map(|thread| thread.join().ok()).collect()
+    });
+    let refusals = replies.iter().flatten().filter(|reply| [":0", "$-1"].contains(&reply.as_str()));
+    let refusals = refusals.count();
+    let needed = if has("needs_all") { nodes.len() } else { nodes.len() / 2 + 1 };
+    let is_granted = replies.iter().flatten().count() - refusals >= needed;
+    (is_granted || refusals > nodes.len() - needed).then_some(is_granted)
+}
+
+#[derive(Clone)]
+struct Lease {
+    key: String,
+    token: String,
+    ttl: Duration,
+    valid_until: Arc<Mutex<Instant>>,
+}
+
+impl Lease {
+    fn acquire(key: &str) -> Option<Lease> {
+        let ttl = Duration::from_millis(number("ttl", 2_000));
+        let ms = ttl.as_millis().to_string();
+        let first = Instant::now();
+        let first_token = format!("{:016x}", random());
+        loop {
+            let began = Instant::now();
+            let token = if has("reuses_token") {
+                first_token.clone()
+            } else {
+                format!("{:016x}", random())
+            };
+            let granted = vote(|node| {
+                if !has("setnx") {
+                    return ask(node, &["SET", key, &token, "NX", "PX", &ms]);
+                }
+                let reply = ask(node, &["SETNX", key, &token])?;
+                if reply == ":1" { ask(node, &["PEXPIRE", key, &ms]) } else { Ok(reply) }
+            });
+            let gives_up = has("works_anyway") && first.elapsed() > 5 * STEP;
+            let start = if has("counts_from_reply") || gives_up { Instant::now() } else { began };
+            let valid_until = Arc::new(Mutex::new(start + ttl));
+            let lease = Lease { key: key.to_owned(), token, ttl, valid_until };
+            if granted == Some(true) && lease.is_valid() || gives_up {
+                return Some(lease);
+            }
+            if !has("no_cleanup") {
+                lease.release();
+            }
+            if first.elapsed() > Duration::from_secs(20) {
+                return None;
+            }
+            sleep(if has("spins") { Duration::ZERO } else { STEP });
+        }
+    }
+
+    fn script(&self, text: &str, token: &str, digests: &[String]) -> Option<bool> {
+        let ms = self.ttl.as_millis().to_string();
+        let (verb, name) = digests.first().map_or(("EVAL", text), |digest| ("EVALSHA", digest));
+        vote(|node| ask(node, &[verb, name, "1", &self.key, token, &ms]))
+    }
+
+    fn renew(&self, digests: &[String]) -> Option<bool> {
+        if has("blind_expire") {
+            return vote(|node| {
+                ask(node, &["PEXPIRE", &self.key, &self.ttl.as_millis().to_string()])
+            });
+        }
+        let token = if has("empty_token") { "" } else { &self.token };
+        self.script(if has("recreates") { RENEW_OR_CREATE } else { RENEW }, token, digests)
+    }
+
+    fn release(&self) {
+        if has("plain_del") {
+            vote(|node| ask(node, &["DEL", &self.key]));
+        } else {
+            self.script(RELEASE, &self.token, &[]);
+        }
+    }
+
+    fn is_valid(&self) -> bool {
+        self.valid_until.lock().is_ok_and(|until| Instant::now() < *until)
+    }
+
+    fn set_valid_until(&self, time: Instant) {
+        if let Ok(mut until) = self.valid_until.lock() {
+            *until = time;
+        }
+    }
+
+    /// Renews until the sender of `stop` is dropped.
+    fn keep(&self, stop: &mpsc::Receiver<()>) {
+        let loaded = nodes().into_iter().filter(|_| has("only_evalsha"));
+        let digests: Vec<String> =
+            loaded.flat_map(|node| ask(&node, &["SCRIPT", "LOAD", RENEW])).collect();
+        let mut began = Instant::now();
+        while stop.recv_timeout((self.ttl / 4).saturating_sub(began.elapsed()))
+            == Err(mpsc::RecvTimeoutError::Timeout)
+        {
+            began = Instant::now();
+            match self.renew(&digests) {
+                Some(true) => self.set_valid_until(began + self.ttl),
+                Some(false) => {
+                    if !has("quiet_renewer") {
+                        println!("the lock is already taken");
+                    }
+                    self.set_valid_until(began);
+                }
+                None if has("renewer_quits") => return,
+                None => {}
+            }
+        }
+    }
+}
+
+fn job(key: &str, is_leaked: bool) -> bool {
+    let Some(lease) = Lease::acquire(key) else { return false };
+    let (stop, stopped) = mpsc::channel();
+    let renewing = lease.clone();
+    let renewer = thread::spawn(move || renewing.keep(&stopped));
+    if is_leaked {
+        sleep(2 * lease.ttl);
+        std::process::exit(0);
+    }
+    let steps = number("steps", 32);
+    let steps = if has("random") { 1 + random() % steps } else { steps };
+    for step in (0..steps).take_while(|_| has("deaf") || lease.is_valid()) {
+        if has("ledger") {
+            let _ = ask(&nodes()[0], &["INCR", "charged"]);
+        } else if has("names_key") {
+            println!("step {step} of job {}", key.trim_start_matches("orders:"));
+        } else if !has("silent") {
+            println!("charging order {step}");
+        }
+        sleep(STEP);
+    }
+    drop(stop);
+    if !has("unjoined") {
+        let _ = renewer.join();
+    }
+    lease.release();
+    true
+}
+
+fn main() {
+    if has("heartbeat") {
+        thread::spawn(|| {
+            for beat in 1.. {
+                sleep(STEP);
+                println!("still here after {beat} beats");
+            }
+        });
+    }
+    let worker = |worker: u64| {
+        let key = format!("orders:{}", if has("own_keys") { worker } else { 42 });
+        (0..number("jobs", 1)).all(|index| job(&key, has("leaks") && index > 0))
+    };
+    let is_done = thread::scope(|scope| {
+        let workers: Vec<_> =
+            (0..number("workers", 1)).map(|index| scope.spawn(move || worker(index))).collect();
+        workers.into_iter().all(|worker| worker.join().unwrap_or(false))
+    });
+    std::process::exit(i32::from(!is_done));
+}
