@@ -257,6 +257,9 @@ impl<P: Player> Campaign<'_, P> {
                 if chosen.iter().any(|lock| !profile.locks[*lock].is_steady()) {
                     self.repeat(&Play::undisturbed(profile), MORE_UNDISTURBED, &mut undisturbed);
                 }
+                while undisturbed.count(Hit::Yes) < 2 && undisturbed.hits.len() < 2 + ROUNDS {
+                    self.repeat(&Play::undisturbed(profile), 1, &mut undisturbed);
+                }
                 self.confirm(profile, &mut undisturbed);
             });
             in_parallel(&scenarios, self.options.jobs, |scenario| {
@@ -274,6 +277,14 @@ impl<P: Player> Campaign<'_, P> {
             }
         }
         results.add(undisturbed.findings());
+        if undisturbed.count(Hit::Yes) == 0 {
+            let hazards = [Hazard::ExpiresDespiteRenewals, Hazard::RenewerNeverStops];
+            results.add(
+                hazards.map(|hazard| {
+                    (hazard, self.unseen(hazard, &Outcome::clean(), &undisturbed, 1))
+                }),
+            );
+        }
     }
 
     fn scenario(&self, profile: &Profile, scenario: &Scenario) -> Vec<(Hazard, Outcome)> {
@@ -314,7 +325,7 @@ impl<P: Player> Campaign<'_, P> {
             let is_remarkable =
                 hazard == Hazard::RenewalAfterOwnRelease && tally.has_harmless_stray;
             let remark =
-                "a renewal can run after the release; it stored nothing, and nothing was printed";
+                "a renewal can run after the release; it stored nothing, and no complaint was seen";
             if is_remarkable { Outcome::new(Verdict::Clean, remark, "") } else { usual.clone() }
         } else if self.runner.is_stopped() {
             interrupted()

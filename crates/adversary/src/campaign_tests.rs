@@ -25,7 +25,12 @@ fn request(
     before: Option<u32>,
     after: Option<u32>,
 ) -> (Micros, Request) {
-    let stored = |token| Stored { tokens: vec![token], content: token.into(), expires: 2 * SECOND };
+    let stored = |token| Stored {
+        tokens: vec![token],
+        content: token.into(),
+        expires: 2 * SECOND,
+        is_deadline: false,
+    };
     let request = Request {
         key: "job".to_owned(),
         signature: signature.to_owned(),

@@ -38,7 +38,7 @@ fn hazard(symptom: Symptom, plan: &Plan) -> Option<Hazard> {
     let last = plan.steps.last();
     let is_at_one_node = last.is_some_and(|step| step.node.is_some());
     let fault = last.map(|step| step.fault);
-    let has = |fault: Fault| plan.steps.iter().any(|step| step.fault == fault);
+
     Some(match (symptom, fault) {
         (Symptom::NotServed | Symptom::WorksOn, Some(Fault::Down)) if is_at_one_node => {
             Hazard::NeedsAllNodes
@@ -63,9 +63,7 @@ fn hazard(symptom: Symptom, plan: &Plan) -> Option<Hazard> {
         (Symptom::Stray, _) => Hazard::RenewalAfterOwnRelease,
         (Symptom::RecreatedKey, _) => Hazard::RenewalRecreatesKey,
         (Symptom::NoTtl, _) => Hazard::NoTtl,
-        (Symptom::IdleKey, _) if has(Fault::ReplyLoss) && plan.steps.len() == 1 => {
-            Hazard::BlockedByOwnKey
-        }
+        (Symptom::IdleKey, Some(Fault::ReplyLoss)) => Hazard::BlockedByOwnKey,
         (Symptom::Spins, _) => Hazard::RetriesWithoutPause,
         (Symptom::Lost { is_taken: true }, None) => Hazard::Logged(Cause::TakenAfterExpiry),
         (Symptom::Lost { is_taken: false }, None) => Hazard::Logged(Cause::ExpiredNobodyHolds),
@@ -127,6 +125,9 @@ pub(crate) fn evidence(play: &Play, trace: &Trace) -> Evidence {
             || has_begun
                 && !has_stalled(lock, sign.at)
                 && (wanted.is_empty() || wanted.contains(&hazard));
+        if plan.steps.is_empty() && !is_sure && has_stalled(lock, sign.at) {
+            hit = Hit::Stalled;
+        }
         if is_sure && lock.is_chosen && findings.iter().all(|(known, _)| !known.is_like(hazard)) {
             let timeline = timeline(profile, trace, &judgement, sign);
             let text = sign.text.clone();

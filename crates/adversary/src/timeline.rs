@@ -82,6 +82,7 @@ pub(crate) fn timeline(
 
     let recogniser = Recogniser::new(&profile.work);
     let mut moments = Vec::new();
+    let mut last_line = None;
     let mut add = |at, kind, text: String, node| moments.push((Moment { at, kind, text }, node));
     for (at, event) in trace.events.iter().filter(|(at, _)| is_shown(at)) {
         match event {
@@ -103,8 +104,10 @@ pub(crate) fn timeline(
                 if recogniser.step(event).is_none()
                     && !profile.usual_lines.contains(&template(line)) =>
             {
-                let line: String = line.trim().chars().take(70).collect();
-                add(*at, MomentKind::Program, format!("it prints: {line}"), None);
+                // A stack trace is one piece of news.
+                if last_line.replace(*at).is_none_or(|last| at - last > 100 * MS) {
+                    add(*at, MomentKind::Program, format!("it prints: {:.70}", line.trim()), None);
+                }
             }
             Event::Request(_)
             | Event::Line(_)

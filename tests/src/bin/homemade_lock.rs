@@ -103,7 +103,9 @@ impl Lease {
             if granted == Some(true) && lease.is_valid() || gives_up {
                 return Some(lease);
             }
-            if !has("no_cleanup") {
+            if has("cleanup_del") && granted.is_none() {
+                vote(|node| ask(node, &["DEL", key]));
+            } else if !has("no_cleanup") {
                 lease.release();
             }
             if first.elapsed() > Duration::from_secs(20) {

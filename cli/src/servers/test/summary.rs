@@ -187,7 +187,7 @@ impl<'a> Summary<'a> {
             Refusal::NoLock => (
                 "no lock was seen",
                 "a lock is a string or a hash that NX or a script creates, and that is released or renewed; name \
-                 others with --key. Semaphores in lists and sets cannot be tested",
+                 others with --key. Semaphores, and locks with a deadline in place of a TTL, cannot be tested",
             ),
             Refusal::NoChosenLock => {
                 let locks = self.results.profile.locks.iter().map(|lock| lock.name().to_owned());

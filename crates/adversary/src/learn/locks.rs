@@ -116,6 +116,11 @@ fn lock(pattern: &str, group: &Group<'_>) -> Option<Lock> {
     if !(is_released || is_renewed && shows_token || is_named || group.is_chosen) {
         return None;
     }
+    // Clients take such a key over once its deadline has passed, as it would have in a rival.
+    let mut stored = requests().filter_map(|request| request.after.as_ref());
+    if stored.any(|stored| stored.is_deadline && stored.expires == NEVER) {
+        return None;
+    }
     // The holder of a shared lock would not keep the program out.
     let joins = |request: &&Request| request.before.is_some() && request.effect() == Effect::Added;
     let shared: BTreeSet<&str> =

@@ -19,6 +19,8 @@ pub(super) struct Director {
     /// With leases to skip, the keys that are acquired after them.
     eligible: BTreeSet<Key>,
     nodes: [Progress; MAX_NODES],
+    /// Whether a release has overtaken a held renewal. The program may complain only at its end.
+    pub(super) has_raced: bool,
     /// The steps of work since the last fault.
     work: BTreeMap<Key, u32>,
     /// The index of the latest step that has happened, and when it first did.
@@ -130,6 +132,7 @@ impl Director {
         let effect = match (step.fault, step.role) {
             (Fault::Delay, _) => delay(play),
             (Fault::Stall | Fault::ShortStall, _) => ttl + 200 * MS,
+            (Fault::Hold, _) if self.has_raced => 2 * play.profile.duration + ttl + 2 * SECOND,
             (Fault::Hold, _) if step.number.is_none() => 2 * job + 2 * SECOND,
             (Fault::Hold, _) => job + ttl + 2 * SECOND,
             (Fault::Late, _) => longest_lateness(play) + SECOND,

@@ -245,6 +245,7 @@ impl Link {
         if overtaken.is_empty() {
             return;
         }
+        run.state.borrow_mut().director.has_raced = true;
         run.wait(|state, _| overtaken.iter().all(|link| !state.held.contains_key(link))).await;
         let until = run.now() + LISTEN;
         run.wait(|_, now| now >= until || self.inbox.is_closed.get()).await;

@@ -107,7 +107,12 @@ impl Run {
         let tokens = &mut self.state.borrow_mut().tokens;
         let mut content = DefaultHasher::new();
         probed.values.hash(&mut content);
+        let now = (self.epoch + self.now()) as f64 / 1e6;
+        let number =
+            probed.values.first().and_then(|value| str::from_utf8(value).ok()?.parse::<f64>().ok());
+        let is_soon = |seconds: f64| (0.1..86_400.0).contains(&(seconds - now));
         Stored {
+            is_deadline: number.is_some_and(|time| is_soon(time) || is_soon(time / 1e3)),
             tokens: probed.members().map(|member| tokens.note(key, member)).collect(),
             content: content.finish(),
             // A key still exists in the last millisecond of its TTL.
