@@ -4,6 +4,7 @@ use std::fs;
 use std::net::TcpListener;
 use std::path::Path;
 
+use leasehold_adversary::{Fault, Hazard, PlanFile, Role};
 use leasehold_tests::command::{Ended, command, leasehold};
 use leasehold_tests::{eventually, program_path, programs, signal};
 use quick_xml::escape::escape;
@@ -57,6 +58,36 @@ fn a_plan_shows_its_timeline_on_every_server_until_the_mistake_is_fixed() {
             "{server:?}: {text}"
         );
     }
+}
+
+#[test]
+fn the_manual_lists_every_hazard_point_and_fault() {
+    let page = include_str!("../../../docs/hazards.md");
+    let severity = |hazard: &Hazard| format!("{:?}", hazard.severity()).to_lowercase();
+    let hazards = Hazard::ALL.iter().map(|hazard| format!("| `{hazard}` | {} |", severity(hazard)));
+    let words =
+        Role::ALL.iter().map(|role| role.word()).chain(Fault::ALL.iter().map(|fault| fault.word()));
+    for row in hazards.chain(words.map(|word| format!("| `{word}` |"))) {
+        assert!(page.lines().any(|line| line.starts_with(&row)), "{row}");
+    }
+    let example = page.split("```").nth(1).unwrap().trim_start_matches("toml");
+    assert_eq!(example.parse::<PlanFile>().unwrap().plan().skip, 2);
+}
+
+#[test]
+fn a_complaint_counts_even_if_a_test_runner_prints_it_at_its_end() {
+    let race = "\"short_stall work#9\", \"hold renew#1\"";
+    let plan = PLAN.replace("deleted_by_anothers_release", "renewal_after_own_release");
+    let folder = with_plan(&plan.replace("\"steal release#1\"", race));
+    let script = format!(
+        "{} unjoined steps=10 | tee $TMPDIR/log | grep --line-buffered -v taken; grep taken $TMPDIR/log; true",
+        homemade()
+    );
+    let (code, text) = shell(&folder, &["--replay", "plan.toml"], &script).quiet();
+    assert!(
+        code == 1 && text.contains("and later it printed: the lock is already taken"),
+        "{text}"
+    );
 }
 
 #[test]
@@ -123,6 +154,10 @@ fn a_command_that_cannot_be_tested_never_passes() {
         ("true".to_owned(), "no lock was seen, because no request"),
         (format!("{}; {}", ask("set cache 1"), ask("del cache")), "no lock was seen\n"),
         ("printf 'oh \\033[1mno\\007\\n::error::x'; exit 7".to_owned(), "ended with exit code 7"),
+        (
+            format!("{}; {}", ask("setnx lock $(($(date +%s) + 9))"), ask("del lock")),
+            "no lock was seen\n",
+        ),
         ("sleep 60".to_owned(), "did not end within 3s"),
         (ask("cluster slots; exit 1"), "expects a cluster"),
         (ask("sentinel get-master-addr-by-name main; exit 1"), "expects Sentinels"),
