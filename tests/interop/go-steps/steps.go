@@ -45,7 +45,14 @@ func Run(lock Lock) {
 		case "acquire":
 			err = lock.Acquire()
 		case "renew":
-			go func() { renewed <- lock.Renew() }()
+			go func() {
+				err := lock.Renew()
+				if err != nil {
+					// At once, as a renewer would: `join` may have to wait for a release.
+					fmt.Fprintln(os.Stderr, "renewal:", oneLine(err))
+				}
+				renewed <- err
+			}()
 		case "join":
 			err = <-renewed
 		case "release":
@@ -56,8 +63,12 @@ func Run(lock Lock) {
 		if err == nil {
 			fmt.Println("ok")
 		} else {
-			// Some errors have several lines.
-			fmt.Println("error", strings.Join(strings.Fields(err.Error()), " "))
+			fmt.Println("error", oneLine(err))
 		}
 	}
+}
+
+// Some errors have several lines.
+func oneLine(err error) string {
+	return strings.Join(strings.Fields(err.Error()), " ")
 }

@@ -16,6 +16,15 @@ def connect(url: str) -> Redis:
     return Redis(host=address.hostname, port=address.port)
 
 
+def renew(lock: Lock) -> None:
+    try:
+        lock.reacquire()
+    except RedisError as error:
+        # At once, as a renewer would: `join` may have to wait for a release.
+        sys.stderr.write(f"renewal: {error}\n")
+        raise
+
+
 def main() -> None:
     if len(sys.argv) != 5:
         sys.exit("arguments: KEY TTL_MS OPTION URL")
@@ -23,14 +32,14 @@ def main() -> None:
     # By default, only the thread that has acquired a lock can renew it.
     lock = Lock(connect(url), key, timeout=int(ttl_ms) / 1000, thread_local=False)
     renewer = ThreadPoolExecutor()
-    renewals: list[Future[bool]] = []
+    renewals: list[Future[None]] = []
     for line in sys.stdin:
         try:
             match line.strip():
                 case "acquire":
                     lock.acquire()
                 case "renew":
-                    renewals.append(renewer.submit(lock.reacquire))
+                    renewals.append(renewer.submit(renew, lock))
                 case "join":
                     renewals.pop().result()
                 case "release":
