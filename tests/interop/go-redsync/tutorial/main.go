@@ -1,13 +1,14 @@
 // Runs bug.go or fix.go many times, and prints their log and a summary in JSON:
 //
-//	tutorial bug|fix LEASES [URL...]
+//	tutorial [-renew-every TIME] [-work TIME] bug|fix LEASES [URL...]
 //
-// Without URLs, it uses those in REDIS_URLS, which `leasehold fake` sets.
+// Without URLs, it uses those in REDIS_URLS, which `leasehold fake` and `leasehold test` set.
 // Every lease has its own key and a long TTL, so no lock is ever taken by another or expires.
 package main
 
 import (
 	"crypto/rand"
+	"flag"
 	"fmt"
 	"log"
 	"os"
@@ -24,28 +25,32 @@ import (
 )
 
 const (
-	usage      = "usage: tutorial bug|fix LEASES [URL...]"
-	ttl        = 10 * time.Minute
-	renewEvery = 10 * time.Millisecond
-	// The work ends just when a renewal is due.
-	workFor = 2 * renewEvery
+	usage   = "usage: tutorial [-renew-every TIME] [-work TIME] bug|fix LEASES [URL...]"
+	ttl     = 10 * time.Minute
 	workers = 8
+)
+
+// By default, the work ends just when a renewal is due.
+var (
+	renewEvery = flag.Duration("renew-every", 10*time.Millisecond, "the time between renewals")
+	workFor    = flag.Duration("work", 20*time.Millisecond, "how long the work of a lease takes")
 )
 
 type lifecycle func(*redsync.Mutex, time.Duration, func()) error
 
 func main() {
 	log.SetFlags(0)
-	if len(os.Args) < 3 {
+	flag.Parse()
+	if flag.NArg() < 2 {
 		log.Fatal(usage)
 	}
-	withLock := map[string]lifecycle{"bug": withLockBug, "fix": withLockFix}[os.Args[1]]
-	leases, err := strconv.Atoi(os.Args[2])
-	urls := os.Args[3:]
+	withLock := map[string]lifecycle{"bug": withLockBug, "fix": withLockFix}[flag.Arg(0)]
+	leases, err := strconv.Atoi(flag.Arg(1))
+	urls := flag.Args()[2:]
 	if len(urls) == 0 {
 		urls = strings.Split(os.Getenv("REDIS_URLS"), ",")
 	}
-	if withLock == nil || err != nil || leases < 1 || urls[0] == "" {
+	if withLock == nil || err != nil || leases < 1 || *renewEvery <= 0 || urls[0] == "" {
 		log.Fatal(usage)
 	}
 	var pools []rsredis.Pool
@@ -71,9 +76,9 @@ func run(withLock lifecycle, leases int, pools []rsredis.Pool) {
 				detector := raceDetector{onRace: sync.OnceFunc(func() { raced.Add(1) })}
 				locks := redsync.New(detector.watch(pools)...)
 				mutex := locks.NewMutex("tutorial:"+rand.Text(), redsync.WithExpiry(ttl))
-				err := withLock(mutex, renewEvery, func() {
+				err := withLock(mutex, *renewEvery, func() {
 					acquired.Add(1)
-					time.Sleep(workFor)
+					time.Sleep(*workFor)
 					detector.stopped.Store(true)
 				})
 				if err != nil {
