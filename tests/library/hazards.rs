@@ -1,16 +1,20 @@
 //! Hazards of other lock libraries, reproduced with the real libraries on real servers.
 //!
-//! A test tells a program in `tests/interop` which call to make next, and proxies decide when its
-//! requests arrive. The modules also contain controls: similar runs in which nothing goes wrong.
+//! Where it can, a test plays a plan of `leasehold test` against a job (`replay`). The others stage
+//! their hazard by hand, and their modules say why no plan shows it: they tell a program in
+//! `tests/interop` which call to make next (`client`), and proxies decide when its requests arrive
+//! (`nodes`). The modules also contain controls: similar runs in which nothing goes wrong.
 //! If a program cannot be built, its tests are skipped, or fail with `REQUIRE_ALL=1`.
 
 mod client;
 mod endless_stop;
-mod expiry;
 mod failed_renewal;
 mod late_commands;
+mod late_renewal;
+mod lost_key;
 mod nodes;
 mod programs;
+mod replay;
 mod stray_message;
 mod tutorial;
 
@@ -37,14 +41,14 @@ macro_rules! reproduced {
 
 reproduced! {
     "no stray message" {
-        stray_message_of_go_redsync: "go-redsync", stray_message::on_another_connection;
-        stray_message_of_bsm_redislock: "bsm-redislock", stray_message::on_another_connection;
-        stray_message_of_redis_py: "redis-py", stray_message::on_another_connection;
+        stray_message_of_go_redsync: "go-redsync", late_renewal::stray_message;
+        stray_message_of_bsm_redislock: "bsm-redislock", late_renewal::stray_message;
+        stray_message_of_redis_py: "redis-py", late_renewal::stray_message;
         stray_message_of_node_redlock: "node-redlock", stray_message::while_the_script_is_loaded;
         stray_message_of_rslock: "rslock", stray_message::before_the_renewal_is_sent;
     }
     "true cause" {
-        false_cause_of_go_redsync: "go-redsync", expiry::is_reported_as_taken;
+        false_cause_of_go_redsync: "go-redsync", lost_key::is_reported_as_taken;
     }
     "no orphan" {
         orphan_of_go_redsync: "go-redsync", late_commands::orphan_after_timeout;
@@ -54,10 +58,10 @@ reproduced! {
         orphan_of_rslock: "rslock", late_commands::orphan_after_reconnect;
     }
     "no zombie" {
-        zombie_of_go_redsync: "go-redsync", late_commands::zombie;
+        zombie_of_go_redsync: "go-redsync", late_renewal::zombie;
     }
     "no revival" {
-        revival_of_go_redsync: "go-redsync", late_commands::revival;
+        revival_of_go_redsync: "go-redsync", late_renewal::revival;
     }
     "no leftover" {
         leftover_of_bsm_redislock: "bsm-redislock", late_commands::leftover;
@@ -69,7 +73,7 @@ reproduced! {
         unbacked_validity_of_rslock: "rslock", failed_renewal::deletes_a_valid_lock;
     }
     "continuity" {
-        holder_in_between_of_go_redsync: "go-redsync", expiry::hides_another_holder;
+        holder_in_between_of_go_redsync: "go-redsync", lost_key::hides_another_holder;
     }
     "bounded stop" {
         endless_stop_of_node_redlock: "node-redlock", endless_stop::in_using;

@@ -2,6 +2,8 @@
 //!
 //! A test cannot wait for ever. These show that the stop outlasts the lease by far, that the client
 //! sends nothing meanwhile, and that the stop ends once the connections are reset.
+//!
+//! They are staged by hand, because `leasehold test` has no hazard for a program that hangs.
 
 use std::time::Duration;
 

@@ -1,5 +1,8 @@
 //! An `extend` of rslock that misses its quorum unlocks all nodes, and then tries again. Until it
 //! returns, the application only knows the validity of its lock, which has not run out.
+//!
+//! The two holders and their controls are staged by hand. The rival of a plan is only a key, so it
+//! cannot show that the library gives a second client a valid lock.
 
 use std::time::Duration;
 
@@ -8,15 +11,28 @@ use leasehold_tests::{LONG_TTL, ms};
 use super::client::Client;
 use super::nodes::Nodes;
 use super::programs::Library;
+use super::replay::Plan;
 
-/// No node stores the value of a valid lock.
+/// No node stores the value of a valid lock. The control pauses its work during the renewal, as
+/// `using` does.
 pub(super) fn deletes_a_valid_lock(library: Library) {
-    let nodes = Nodes::start(library.nodes);
-    let mut holder = Client::warmed_up(&library, &nodes, LONG_TTL);
-    holder.acquire(&nodes);
-    renew_with_late_replies(&mut holder, &nodes);
-    nodes.wait_until_all(Option::is_none);
-    assert_was_unaware(&mut holder, &library);
+    // The first try fails at once, and the others wait for their timeouts.
+    let plan =
+        Plan { hazard: "works_after_expiry", faults: &["refusal renew#1", "partition renew#1"] };
+    // A job with less than 1.5 s of work is too short for the verdict `clean`.
+    let work = "work ".repeat(18);
+    let steps = |join| format!("acquire {work} renew {join} valid release");
+    let working = plan.play(&library, &steps("work-until-joined"));
+    let control = plan.play(&library, &steps("join"));
+
+    // The job has not asked for this release, and has seen no error.
+    let finding = working.found();
+    finding.assert_timeline(&["its release deletes the key", "it works without a lease"]);
+    finding.assert_succeeded_until("renew");
+
+    let control = control.clean();
+    control.assert_failed("join", library.renewal_error);
+    assert_eq!(control.last_answer("valid"), "ok");
 }
 
 /// Two clients have a valid lock.

@@ -1,4 +1,8 @@
-//! A late request or reply leaves a key that no client will release.
+//! A late request or reply of an acquisition leaves a key that no client will release.
+//!
+//! These are staged by hand. `leasehold test` has no hazard for an acquisition that runs after the
+//! release. Its `blocked_by_own_key` misses the leftover, because each retry of bsm/redislock
+//! stores the key anew, which counts as a use of it.
 
 use leasehold_tests::LONG_TTL;
 
@@ -12,7 +16,7 @@ pub(super) fn orphan_after_timeout(library: Library) {
     let mut client = Client::warmed_up(&library, &nodes, LONG_TTL);
     nodes.hold();
     client.acquire(&nodes);
-    assert!(returns_after_release(&mut client, &nodes));
+    assert_returns_after_release(&mut client, &nodes);
 }
 
 /// The connection breaks with the acquisition in transit, and the library repeats it on a new one.
@@ -22,37 +26,7 @@ pub(super) fn orphan_after_reconnect(library: Library) {
     nodes.hold();
     nodes.add_fault("half-open 1ms SET,EVALSHA #1");
     client.acquire(&nodes);
-    assert!(returns_after_release(&mut client, &nodes));
-}
-
-/// `WithSetNXOnExtend` creates the key again, although the release has waited for the renewer.
-/// The control is the same run without that option.
-pub(super) fn zombie(library: Library) {
-    for (library, is_expected) in [(library.with_set_nx_on_extend(), true), (library, false)] {
-        let nodes = Nodes::start(library.nodes);
-        let mut client = Client::warmed_up(&library, &nodes, LONG_TTL);
-        client.acquire_and_delay_a_renewal(&nodes);
-        // The request times out, and go-redis repeats it on another connection.
-        client.run("join");
-        assert_eq!(returns_after_release(&mut client, &nodes), is_expected, "{}", library.option);
-    }
-}
-
-/// The release does not wait for a running renewal. With `WithSetNXOnExtend`, that renewal creates
-/// the key again and reports success.
-pub(super) fn revival(library: Library) {
-    let nodes = Nodes::start(library.nodes);
-
-    // Control: without the option, the renewal fails.
-    let mut client = Client::warmed_up(&library, &nodes, LONG_TTL);
-    client.acquire_and_delay_a_renewal(&nodes);
-    assert!(!returns_after_release(&mut client, &nodes));
-    client.assert_fails("join", library.renewal_error);
-
-    let mut client = Client::warmed_up(&library.with_set_nx_on_extend(), &nodes, LONG_TTL);
-    client.acquire_and_delay_a_renewal(&nodes);
-    assert!(returns_after_release(&mut client, &nodes));
-    client.run("join");
+    assert_returns_after_release(&mut client, &nodes);
 }
 
 /// The acquisition sets the key, but times out. The library does not clean up, and returns no lock
@@ -71,18 +45,14 @@ pub(super) fn leftover(library: Library) {
     assert_eq!(nodes.values(), left);
 }
 
-/// Releases the lock, and then delivers the one request that is held back for each node. Returns
-/// whether that has stored the released value again. All nodes must agree.
-fn returns_after_release(client: &mut Client, nodes: &Nodes) -> bool {
+/// Releases the lock, and then delivers the one request that is held back for each node. Asserts
+/// that every node stores the released value again.
+fn assert_returns_after_release(client: &mut Client, nodes: &Nodes) {
     let released = nodes.values();
     client.release(nodes);
     nodes.wait_for_unanswered(1);
     nodes.deliver();
-    if nodes.are_empty() {
-        return false;
-    }
     assert_eq!(nodes.values(), released);
-    true
 }
 
 /// Control: rslock keeps its connection after a timeout, so the clean-up runs after the `SET`.

@@ -31,6 +31,10 @@ impl Program {
         command.args(&self.0[1..]);
         command
     }
+
+    pub(super) fn with_arguments(&self, arguments: &[&str]) -> Vec<OsString> {
+        self.0.iter().cloned().chain(arguments.iter().map(OsString::from)).collect()
+    }
 }
 
 /// A lock library whose step program is built.

@@ -1,5 +1,8 @@
 //! A renewal reports an error only because the client's own release ran first. The scenarios
-//! differ in how the release gets ahead.
+//! differ in how the release gets ahead, although the library has one connection to each node.
+//!
+//! These are staged by hand. `leasehold test` counts a complaint only while the release is
+//! unanswered, and here the renewal runs after that answer.
 
 use leasehold_tests::LONG_TTL;
 
@@ -7,24 +10,7 @@ use super::client::Client;
 use super::nodes::Nodes;
 use super::programs::Library;
 
-/// The renewal occupies one connection of a pool, and the release uses another.
-pub(super) fn on_another_connection(library: Library) {
-    let nodes = Nodes::start(library.nodes);
-    let mut client = Client::warmed_up(&library, &nodes, LONG_TTL);
-
-    // Control: the same delay is harmless if the release waits.
-    client.acquire_and_delay_a_renewal(&nodes);
-    nodes.deliver();
-    client.run("join");
-    client.release(&nodes);
-
-    client.acquire_and_delay_a_renewal(&nodes);
-    client.release(&nodes);
-    nodes.deliver();
-    client.assert_fails("join", library.renewal_error);
-}
-
-/// Both use one connection, but the renewal gets NOSCRIPT and is sent again after the release.
+/// The renewal gets NOSCRIPT and is sent again after the release.
 pub(super) fn while_the_script_is_loaded(library: Library) {
     let nodes = Nodes::start(library.nodes);
     let mut client = Client::start(&library, &nodes, LONG_TTL);

@@ -1,44 +1,29 @@
 //! The Go code of the tutorial, `tests/interop/go-redsync/tutorial`, on three servers.
-#![allow(clippy::print_stderr, reason = "shows the counts with --nocapture")]
 
-use super::nodes::Nodes;
+use std::ffi::OsString;
+
+use super::late_renewal::LATE_RENEWAL;
 use super::programs::Program;
+use super::replay::Replay;
 
-const LEASES: u64 = 1_000;
-
-/// Runs `bug` or `fix`, and returns the lines that it has logged.
-fn log_of(lifecycle: &str) -> Option<Vec<String>> {
+/// Starts to play against one lease of `bug` or `fix`.
+fn play(lifecycle: &str) -> Option<Replay> {
     let program = Program::build("tutorial", |paths| paths.go_program("go-redsync/tutorial"))?;
-    let nodes = Nodes::start(3);
-    nodes.add_fault("delay 1ms..5ms");
-    let mut command = program.command();
-    command.args([lifecycle, &LEASES.to_string()]).args(nodes.urls());
-    let output = command.output().unwrap();
-    assert!(output.status.success(), "{output:?}");
-
-    // A renewer of `bug` can still log after the summary.
-    let printed = String::from_utf8(output.stdout).unwrap();
-    let (summary, log): (Vec<_>, Vec<_>) =
-        printed.lines().map(str::to_owned).partition(|line| line.starts_with('{'));
-    let summary: serde_json::Value = serde_json::from_str(&summary.concat()).unwrap();
-    eprintln!("{lifecycle}: {summary}, {} lines in the log, first: {:?}", log.len(), log.first());
-    assert_eq!(summary["acquired"], LEASES);
-    let raced = summary["raced"].as_u64().unwrap();
-    assert!(raced >= LEASES / 10, "only {raced} stops raced with a renewal");
-    Some(log)
+    let shell = ["bash", "-o", "pipefail", "-c", r#""$@" | tee log"#, "tutorial"];
+    let mut command = Vec::from(shell.map(OsString::from));
+    // One renewal, which is well clear of the release unless the plan holds it.
+    command.extend(program.with_arguments(&["-renew-every=400ms", "-work=700ms", lifecycle, "1"]));
+    Some(LATE_RENEWAL.play_command(3, "tutorial:*", &command))
 }
 
 #[test]
 fn the_bug_logs_lock_already_taken() {
-    let Some(log) = log_of("bug") else { return };
-    assert!(!log.is_empty());
-    for line in log {
-        assert!(line.starts_with("extend: lock already taken, locked nodes: ["), "{line}");
-    }
+    let Some(replay) = play("bug") else { return };
+    replay.found().assert_reason("it printed: extend: lock already taken, locked nodes: [");
 }
 
 #[test]
 fn the_fix_logs_nothing() {
-    let Some(log) = log_of("fix") else { return };
-    assert!(log.is_empty(), "{log:?}");
+    let Some(replay) = play("fix") else { return };
+    assert_eq!(replay.clean().log, [r#"{"acquired": 1, "raced": 1}"#]);
 }
