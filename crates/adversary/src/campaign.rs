@@ -1,18 +1,18 @@
-//! A whole test: learns the program, plays its scenarios, and repeats runs until they can be trusted.
+//! A whole test: learns the program, and then plays its scenarios or one plan.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use crate::evidence::{Evidence, Hit, evidence};
+use crate::evidence::{Hit, evidence};
 use crate::explore::explore;
-use crate::learn::{Hints, add_renewals, background, learn, with_roles};
+use crate::learn::{Hints, learn, with_roles};
 use crate::runner::{Play, Player, Progress, Runner, in_parallel};
-use crate::scenarios::{Scenario, agenda, provocation};
-use crate::trace::{End, Micros, Trace};
-use crate::verdict::{Finding, Outcome, Refusal, Results, Verdict};
-use crate::{Fault, Hazard, Plan, PlanFile, Profile, Role, Step};
+use crate::scenarios::{Scenario, agenda};
+use crate::tally::{ROUNDS, Tally, interrupted};
+use crate::trace::Micros;
+use crate::undisturbed::{has_succeeded, refusal};
+use crate::verdict::{Outcome, Results, Verdict};
+use crate::{Hazard, PlanFile, Profile};
 
-/// How often a scenario is played until it hits, and how often a finding gets to recur.
-const ROUNDS: usize = 4;
 /// With random work, a defect may show only in some undisturbed runs.
 const MORE_UNDISTURBED: usize = 4;
 const OUTPUT_LINES: usize = 10;
@@ -70,45 +70,6 @@ pub(crate) struct Campaign<'a, P: Player> {
     pub(crate) options: &'a Options,
 }
 
-/// What the runs of one scenario have shown.
-#[derive(Default)]
-pub(crate) struct Tally {
-    /// The first finding of each hazard, and in how many runs with its plan it was seen.
-    seen: BTreeMap<Hazard, (Finding, usize)>,
-    plans: Vec<Plan>,
-    hits: Vec<Hit>,
-    has_harmless_stray: bool,
-}
-
-impl Tally {
-    pub(crate) fn add(&mut self, plan: &Plan, evidence: Evidence) {
-        self.plans.push(plan.clone());
-        self.hits.push(evidence.hit);
-        self.has_harmless_stray |= evidence.has_harmless_stray;
-        for (hazard, finding) in evidence.findings {
-            let hazard =
-                self.seen.keys().copied().find(|known| known.is_like(hazard)).unwrap_or(hazard);
-            let (first, count) = self.seen.entry(hazard).or_insert((finding, 0));
-            *count += usize::from(first.plan == *plan);
-        }
-    }
-
-    fn count(&self, hit: Hit) -> usize {
-        self.hits.iter().filter(|other| **other == hit).count()
-    }
-
-    pub(crate) fn findings(&self) -> impl Iterator<Item = (Hazard, Outcome)> {
-        self.seen.iter().map(|(hazard, (finding, count))| {
-            let runs = self.plans.iter().filter(|plan| **plan == finding.plan).count();
-            (*hazard, Outcome::seen(finding.clone(), *count, runs))
-        })
-    }
-}
-
-fn interrupted() -> Outcome {
-    Outcome::new(Verdict::Inconclusive, "the test was interrupted", "")
-}
-
 impl<P: Player> Campaign<'_, P> {
     fn run(&self) -> Results {
         let mut results = Results::default();
@@ -148,88 +109,12 @@ impl<P: Player> Campaign<'_, P> {
         results
     }
 
-    fn hints(&self) -> Hints<'_> {
+    pub(crate) fn hints(&self) -> Hints<'_> {
         Hints { keys: &self.options.keys, work: self.options.work.as_deref() }
     }
 
-    fn longest_ttl(&self) -> Micros {
+    pub(crate) fn longest_ttl(&self) -> Micros {
         self.options.timeout / 4
-    }
-
-    /// Two runs, at the same time if they can be.
-    fn undisturbed(&self, results: &mut Results) -> Vec<Trace> {
-        let run = || {
-            let trace = self.runner.run(None);
-            self.runner.player.show(Progress::Done);
-            trace
-        };
-        let has_lock = |trace: &Trace| {
-            !learn(std::slice::from_ref(trace), self.hints(), &BTreeSet::new()).locks.is_empty()
-        };
-        let mut traces = Vec::new();
-        if !self.runner.is_serial() {
-            traces = in_parallel(&[(); 2], 2, |()| run());
-            let is_hopeless =
-                |trace: &Trace| trace.end == End::TimedOut || trace.expects().is_some();
-            let are_alike =
-                traces.iter().all(has_succeeded) && has_lock(&traces[0]) == has_lock(&traces[1]);
-            if are_alike || traces.iter().all(|trace| !has_succeeded(trace) && is_hopeless(trace)) {
-                return traces;
-            }
-            traces.retain(|trace| has_succeeded(trace) && has_lock(trace));
-            self.runner.take_turns();
-            results.runs_collide = true;
-        }
-        while traces.len() < 2 && traces.iter().all(has_succeeded) {
-            traces.push(run());
-        }
-        results.runs_collide &= traces.iter().all(has_succeeded);
-        traces
-    }
-
-    /// Short runs that tell background activity from work, and find renewals that short work hides.
-    fn refine(&self, mut profile: Profile, traces: &[Trace]) -> Profile {
-        let play = |profile: &Profile, lock, plan| Play {
-            profile: profile.clone(),
-            lock,
-            plan,
-            wanted: Vec::new(),
-        };
-        let with_work = profile.locks.iter().position(|lock| lock.has_work());
-        if let Some(lock) = with_work.filter(|_| profile.work.regex.is_none()) {
-            let plan = Plan { skip: 0, steps: vec![Step::first(Fault::Delay, Role::Acquire)] };
-            let background = background(&self.runner.run(Some(&play(&profile, lock, plan))));
-            if !background.is_empty() {
-                profile = learn(traces, self.hints(), &background);
-            }
-        }
-        let chosen = profile.locks.iter().enumerate().filter(|(_, lock)| lock.is_chosen);
-        let plans = chosen
-            .filter_map(|(index, lock)| Some((index, provocation(lock, self.longest_ttl())?)));
-        let plays: Vec<Play> = plans.map(|(lock, plan)| play(&profile, lock, plan)).collect();
-        if !plays.is_empty() {
-            self.runner
-                .player
-                .show(Progress::Phase("stalls, to see whether the lock is renewed", plays.len()));
-        }
-        let stalled = in_parallel(&plays, self.options.jobs, |play| {
-            let mut runs = (0..ROUNDS).map(|_| self.runner.run(Some(play)));
-            let tolerated = play.profile.locks[play.lock].tolerated_stall();
-            let trace = runs.find(|run| {
-                run.fired(0).is_some_and(|(at, _)| !run.has_stalled(tolerated, at, run.until))
-            });
-            self.runner.player.show(Progress::Done);
-            trace
-        });
-        for (play, trace) in plays.iter().zip(stalled) {
-            let lock = &mut profile.locks[play.lock];
-            lock.was_stalled = trace.is_some();
-            if let Some(trace) = trace {
-                add_renewals(lock, play.lock, &trace);
-                profile.scripts.extend(trace.scripts);
-            }
-        }
-        profile
     }
 
     fn scenarios(&self, profile: &Profile, mut undisturbed: Tally, results: &mut Results) {
@@ -250,7 +135,7 @@ impl<P: Player> Campaign<'_, P> {
             results.add(agenda.outcomes.into_iter().map(|outcome| named(lock, outcome)));
             scenarios.extend(agenda.scenarios);
         }
-        scenarios.sort_by_key(|scenario| !scenario.is_slow);
+        scenarios.sort_by_key(Scenario::turn);
         self.runner.player.show(Progress::Phase("scenarios", scenarios.len()));
         let outcomes = std::thread::scope(|scope| {
             scope.spawn(|| {
@@ -284,103 +169,6 @@ impl<P: Player> Campaign<'_, P> {
                     (hazard, self.unseen(hazard, &Outcome::clean(), &undisturbed, 1))
                 }),
             );
-        }
-    }
-
-    fn scenario(&self, profile: &Profile, scenario: &Scenario) -> Vec<(Hazard, Outcome)> {
-        let wanted: Vec<Hazard> = scenario.aims.iter().map(|(hazard, _)| *hazard).collect();
-        let mut tally = Tally::default();
-        let mut plans = scenario.plans.iter().cycle().peekable();
-        let enough =
-            |tally: &Tally| tally.count(Hit::Yes) + tally.count(Hit::BlockedWork) >= scenario.hits;
-        for round in 0..ROUNDS {
-            let is_shown = wanted.iter().all(|hazard| tally.seen.contains_key(hazard));
-            let Some(plan) = plans.peek().filter(|_| !is_shown && !enough(&tally)) else { break };
-            let play = Play {
-                profile: profile.clone(),
-                lock: scenario.lock,
-                plan: (*plan).clone(),
-                wanted: wanted.clone(),
-            };
-            let is_eager = (scenario.is_slow || round > 1) && !self.runner.is_serial();
-            let copies =
-                scenario.hits.saturating_sub(tally.count(Hit::Yes)).max(1 + usize::from(is_eager));
-            let misses = tally.count(Hit::No);
-            self.repeat(&play, copies, &mut tally);
-            if tally.count(Hit::No) - misses == copies {
-                plans.next();
-            }
-        }
-        self.confirm(profile, &mut tally);
-        let unseen = scenario.aims.iter().map(|(hazard, outcome)| {
-            (*hazard, self.unseen(*hazard, outcome, &tally, scenario.hits))
-        });
-        tally.findings().chain(unseen).collect()
-    }
-
-    /// The outcome of a hazard that was not seen. `usual` is that after enough hits.
-    fn unseen(&self, hazard: Hazard, usual: &Outcome, tally: &Tally, needed: usize) -> Outcome {
-        let runs = tally.hits.len();
-        if tally.count(Hit::Yes) >= needed {
-            let is_remarkable =
-                hazard == Hazard::RenewalAfterOwnRelease && tally.has_harmless_stray;
-            let remark =
-                "a renewal can run after the release; it stored nothing, and no complaint was seen";
-            if is_remarkable { Outcome::new(Verdict::Clean, remark, "") } else { usual.clone() }
-        } else if self.runner.is_stopped() {
-            interrupted()
-        } else if tally.count(Hit::BlockedWork) > 0 {
-            let reason = "the work shares the lock's connection, so it stops with it";
-            Outcome::not_checked(reason, "give the lock a connection of its own")
-        } else if tally.count(Hit::Stalled) > 0 {
-            let reason =
-                format!("the machine stalled in {} of {runs} runs", tally.count(Hit::Stalled));
-            Outcome::new(
-                Verdict::Inconclusive,
-                reason,
-                "lower --jobs, or use a longer TTL in the test",
-            )
-        } else {
-            let reason = format!("the fault hit in {} of {runs} runs", tally.count(Hit::Yes));
-            Outcome::new(
-                Verdict::Inconclusive,
-                reason,
-                "let the jobs take the same time in each run",
-            )
-        }
-    }
-
-    fn repeat(&self, play: &Play, copies: usize, tally: &mut Tally) {
-        let run = |(): &()| {
-            if play.plan.steps.is_empty() {
-                return evidence(play, &with_roles(&play.profile, &self.runner.run(None)));
-            }
-            evidence(play, &self.runner.run(Some(play)))
-        };
-        for evidence in in_parallel(&vec![(); copies], copies, run) {
-            tally.add(&play.plan, evidence);
-        }
-    }
-
-    /// Repeats the plans of the findings that were seen once.
-    pub(crate) fn confirm(&self, profile: &Profile, tally: &mut Tally) {
-        for round in 1..ROUNDS {
-            let mut plays: Vec<Play> = Vec::new();
-            for (hazard, (finding, _)) in tally.seen.iter().filter(|(_, (_, count))| *count == 1) {
-                match plays.iter_mut().find(|play| play.plan == finding.plan) {
-                    Some(play) => play.wanted.push(*hazard),
-                    None => plays.push(Play {
-                        profile: profile.clone(),
-                        lock: finding.lock,
-                        plan: finding.plan.clone(),
-                        wanted: vec![*hazard],
-                    }),
-                }
-            }
-            for play in plays {
-                let is_sure = round == 1 && profile.locks[play.lock].is_steady();
-                self.repeat(&play, if is_sure || self.runner.is_serial() { 1 } else { 2 }, tally);
-            }
         }
     }
 
@@ -421,26 +209,4 @@ impl<P: Player> Campaign<'_, P> {
             .find(|(aim, outcome)| *aim == hazard && outcome.verdict == Verdict::NotChecked);
         hidden.map_or_else(Outcome::clean, |(_, outcome)| outcome)
     }
-}
-
-fn has_succeeded(trace: &Trace) -> bool {
-    trace.end == End::Exited(Some(0))
-}
-
-fn refusal(traces: &[Trace], profile: &Profile) -> Option<Refusal> {
-    let failed = traces.iter().find(|trace| !has_succeeded(trace));
-    let has_leases = profile.locks.iter().any(|lock| lock.is_chosen && lock.lease_count() > 0);
-    if failed.is_none() && has_leases {
-        return None;
-    }
-    // Some clients only ask whether the server is a cluster, and then use it as it is.
-    let has_requests = traces.iter().any(|trace| trace.requests().next().is_some());
-    let expected = traces.iter().find_map(Trace::expects).filter(|_| !has_requests);
-    Some(match (expected, failed) {
-        (Some(deployment), _) => Refusal::Expects(deployment),
-        (None, Some(failed)) => Refusal::Failed(failed.end),
-        (None, None) if !has_requests => Refusal::NoRequest,
-        (None, None) if profile.locks.iter().all(|lock| lock.lease_count() == 0) => Refusal::NoLock,
-        (None, None) => Refusal::NoChosenLock,
-    })
 }

@@ -3,10 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use crate::campaign::{Campaign, Tally};
+use crate::campaign::Campaign;
 use crate::evidence::{Evidence, Hit, evidence};
 use crate::runner::{Play, Player, Progress, in_parallel};
 use crate::scenarios::provocation;
+use crate::tally::Tally;
 use crate::trace::Trace;
 use crate::verdict::{Explored, Results, Verdict};
 use crate::{Fault, Hazard, Lock, Plan, Profile, Role, Step};

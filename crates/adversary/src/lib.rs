@@ -32,8 +32,10 @@ mod runner;
 mod scenarios;
 mod stage;
 mod symptoms;
+mod tally;
 mod timeline;
 mod trace;
+mod undisturbed;
 mod verdict;
 mod work;
 

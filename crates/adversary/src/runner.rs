@@ -88,12 +88,14 @@ impl<'a, P: Player> Runner<'a, P> {
 
     /// Call these two only while nothing runs.
     pub(crate) fn take_turns(&self) {
-        *locked(&self.running.free) = 1;
+        locked(&self.running.queue).permits = 1;
         self.is_serial.store(true, Ordering::Relaxed);
     }
 
     pub(crate) fn use_all_cores(&self) {
-        *locked(&self.starting.free) = thread::available_parallelism().map_or(1, usize::from);
+        // A start-up also waits, for its servers and for the disk.
+        locked(&self.starting.queue).permits =
+            thread::available_parallelism().map_or(1, usize::from) + 1;
     }
 
     pub(crate) fn is_serial(&self) -> bool {
@@ -158,28 +160,40 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+/// Serves those who wait in their order, so that the longest runs can begin first.
 struct Semaphore {
-    free: Mutex<usize>,
+    queue: Mutex<Queue>,
     freed: Condvar,
+}
+
+struct Queue {
+    permits: usize,
+    asked: usize,
+    returned: usize,
 }
 
 struct Permit<'a>(&'a Semaphore);
 
 impl Semaphore {
     fn new(permits: usize) -> Semaphore {
-        Semaphore { free: Mutex::new(permits), freed: Condvar::new() }
+        Semaphore {
+            queue: Mutex::new(Queue { permits, asked: 0, returned: 0 }),
+            freed: Condvar::new(),
+        }
     }
 
     fn acquire(&self) -> Permit<'_> {
-        let free = self.freed.wait_while(locked(&self.free), |free| *free == 0);
-        *free.unwrap_or_else(PoisonError::into_inner) -= 1;
+        let mut queue = locked(&self.queue);
+        let number = queue.asked;
+        queue.asked += 1;
+        drop(self.freed.wait_while(queue, |queue| number >= queue.returned + queue.permits));
         Permit(self)
     }
 }
 
 impl Drop for Permit<'_> {
     fn drop(&mut self) {
-        *locked(&self.0.free) += 1;
-        self.0.freed.notify_one();
+        locked(&self.0.queue).returned += 1;
+        self.0.freed.notify_all();
     }
 }

@@ -30,6 +30,18 @@ pub(crate) struct Scenario {
     pub(crate) is_slow: bool,
 }
 
+impl Scenario {
+    /// Those that tend to take longest, with the run that confirms a finding, have the first turn.
+    pub(crate) fn turn(&self) -> u8 {
+        match self.plans[0].steps.last().map(|step| (step.fault, step.role, step.node)) {
+            Some((_, Role::Release, _) | (Fault::Down | Fault::Steal, Role::Acquire, None)) => 0,
+            _ if self.is_slow => 1,
+            Some((Fault::Kill | Fault::Amnesia, ..)) => 3,
+            _ => 2,
+        }
+    }
+}
+
 /// The scenarios of a lock, and the outcomes that need none.
 #[derive(Debug, Default)]
 pub(crate) struct Agenda {
@@ -111,7 +123,8 @@ impl Planner<'_> {
             }
         }
         let is_slow = plans.iter().take(1).copied().flatten().any(|step| {
-            let waits = step.fault.pauses() || step.fault == Fault::ReplyDelay;
+            let waits =
+                step.fault.pauses() || matches!(step.fault, Fault::ReplyDelay | Fault::ReplyLoss);
             step.fault == Fault::Hold
                 || step.fault == Fault::Partition && step.node.is_some()
                 || waits && self.lock.ttl > Some(5 * SECOND)

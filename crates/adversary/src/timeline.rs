@@ -69,13 +69,10 @@ pub(crate) fn timeline(
         judgement.ledger.leases.iter().filter(|lease| lease.key == key && lease.from <= sign.at);
     let began = first_fault.unwrap_or(sign.at);
     // Without a fault, the story begins with the lease that was lost, if one was.
-    let lost = leases
-        .clone()
-        .filter(|lease| first_fault.is_none() && lease.has_expired(sign.at + 1))
-        .last();
-    let own = lost.or_else(|| {
-        leases.clone().filter(|lease| lease.from <= began && lease.until >= began - MS).last()
-    });
+    let lost =
+        leases.clone().rfind(|lease| first_fault.is_none() && lease.has_expired(sign.at + 1));
+    let own = lost
+        .or_else(|| leases.clone().rfind(|lease| lease.from <= began && lease.until >= began - MS));
     let from = own.map_or(began, |lease| lease.from) - 5 * MS;
     let leases = leases.filter(|lease| lease.until >= from);
     let is_shown = |at: &Micros| (from..=sign.at).contains(at);

@@ -61,7 +61,7 @@ pub struct Outcome {
     /// What would let the hazard be checked.
     pub hint: String,
     /// If it was seen, also only once.
-    pub finding: Option<Finding>,
+    pub finding: Option<Box<Finding>>,
 }
 
 impl Outcome {
@@ -89,7 +89,7 @@ impl Outcome {
             let reason = format!("seen in 1 of {runs} runs: {}", finding.text);
             Outcome::new(Verdict::Inconclusive, reason, "replay its plan a few times")
         };
-        Outcome { finding: Some(finding), ..outcome }
+        Outcome { finding: Some(Box::new(finding)), ..outcome }
     }
 
     /// Of two equal verdicts, that with the shorter plan or with a remark says more.

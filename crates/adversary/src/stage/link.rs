@@ -157,7 +157,7 @@ impl Link {
     }
 
     /// Whether a request writes, and its keys.
-    pub(super) async fn keys(&self, received: &[Vec<Vec<u8>>]) -> io::Result<(bool, Vec<Vec<u8>>)> {
+    async fn keys(&self, received: &[Vec<Vec<u8>>]) -> io::Result<(bool, Vec<Vec<u8>>)> {
         let mut keys: Vec<Vec<u8>> = Vec::new();
         let mut is_write = false;
         for words in received {
@@ -179,11 +179,21 @@ impl Link {
     }
 
     async fn subjects(&self, received: &Received) -> io::Result<Vec<Subject>> {
-        let (is_write, keys) = self.keys(&received.commands).await?;
+        let (is_write, mut keys) = self.keys(&received.commands).await?;
         let state = &mut *self.run.state.borrow_mut();
+        let key_of = |name: &[u8]| key_name(&String::from_utf8_lossy(name), received.database);
+        if is_write && keys.is_empty() {
+            // Some scripts get their key as an ordinary argument.
+            keys.extend(
+                received
+                    .arguments()
+                    .find(|word| state.tokens.has_key(&key_of(word)))
+                    .map(<[u8]>::to_vec),
+            );
+        }
         let mut subjects = Vec::new();
         for (position, name) in keys.into_iter().enumerate() {
-            let key = key_name(&String::from_utf8_lossy(&name), received.database);
+            let key = key_of(&name);
             let mut request = Request {
                 node: self.node,
                 position,

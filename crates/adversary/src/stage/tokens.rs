@@ -28,6 +28,11 @@ impl Tokens {
         token
     }
 
+    /// Whether a value of this key was seen.
+    pub(super) fn has_key(&self, key: &str) -> bool {
+        self.recent.contains_key(key)
+    }
+
     /// The value of a key that is among the arguments. Those in `changed` are preferred, then equal
     /// ones, then long ones.
     pub(super) fn presented<'a>(

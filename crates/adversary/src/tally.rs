@@ -1,0 +1,162 @@
+//! Repeats runs until they can be trusted: a fault must hit, and a finding must recur.
+
+use std::collections::BTreeMap;
+
+use crate::campaign::Campaign;
+use crate::evidence::{Evidence, Hit, evidence};
+use crate::learn::with_roles;
+use crate::runner::{Play, Player, in_parallel};
+use crate::scenarios::Scenario;
+use crate::verdict::{Finding, Outcome, Verdict};
+use crate::{Hazard, Plan, Profile};
+
+/// How often a scenario is played until it hits, and how often a finding gets to recur.
+pub(crate) const ROUNDS: usize = 4;
+
+/// What the runs of one scenario have shown.
+#[derive(Default)]
+pub(crate) struct Tally {
+    /// The first finding of each hazard, and in how many runs with its plan it was seen.
+    pub(crate) seen: BTreeMap<Hazard, (Finding, usize)>,
+    plans: Vec<Plan>,
+    pub(crate) hits: Vec<Hit>,
+    has_harmless_stray: bool,
+}
+
+impl Tally {
+    pub(crate) fn add(&mut self, plan: &Plan, evidence: Evidence) {
+        self.plans.push(plan.clone());
+        self.hits.push(evidence.hit);
+        self.has_harmless_stray |= evidence.has_harmless_stray;
+        for (hazard, finding) in evidence.findings {
+            let hazard =
+                self.seen.keys().copied().find(|known| known.is_like(hazard)).unwrap_or(hazard);
+            let (first, count) = self.seen.entry(hazard).or_insert((finding, 0));
+            *count += usize::from(first.plan == *plan);
+        }
+    }
+
+    pub(crate) fn count(&self, hit: Hit) -> usize {
+        self.hits.iter().filter(|other| **other == hit).count()
+    }
+
+    pub(crate) fn findings(&self) -> impl Iterator<Item = (Hazard, Outcome)> {
+        self.seen.iter().map(|(hazard, (finding, count))| {
+            let runs = self.plans.iter().filter(|plan| **plan == finding.plan).count();
+            (*hazard, Outcome::seen(finding.clone(), *count, runs))
+        })
+    }
+}
+
+pub(crate) fn interrupted() -> Outcome {
+    Outcome::new(Verdict::Inconclusive, "the test was interrupted", "")
+}
+
+impl<P: Player> Campaign<'_, P> {
+    pub(crate) fn scenario(
+        &self,
+        profile: &Profile,
+        scenario: &Scenario,
+    ) -> Vec<(Hazard, Outcome)> {
+        let wanted: Vec<Hazard> = scenario.aims.iter().map(|(hazard, _)| *hazard).collect();
+        let mut tally = Tally::default();
+        let mut plans = scenario.plans.iter().cycle().peekable();
+        let enough =
+            |tally: &Tally| tally.count(Hit::Yes) + tally.count(Hit::BlockedWork) >= scenario.hits;
+        for round in 0..ROUNDS {
+            let is_shown = wanted.iter().all(|hazard| tally.seen.contains_key(hazard));
+            let Some(plan) = plans.peek().filter(|_| !is_shown && !enough(&tally)) else { break };
+            let play = Play {
+                profile: profile.clone(),
+                lock: scenario.lock,
+                plan: (*plan).clone(),
+                wanted: wanted.clone(),
+            };
+            let is_eager = (scenario.is_slow || round > 1) && !self.runner.is_serial();
+            let copies =
+                scenario.hits.saturating_sub(tally.count(Hit::Yes)).max(1 + usize::from(is_eager));
+            let misses = tally.count(Hit::No);
+            self.repeat(&play, copies, &mut tally);
+            if tally.count(Hit::No) - misses == copies {
+                plans.next();
+            }
+        }
+        self.confirm(profile, &mut tally);
+        let unseen = scenario.aims.iter().map(|(hazard, outcome)| {
+            (*hazard, self.unseen(*hazard, outcome, &tally, scenario.hits))
+        });
+        tally.findings().chain(unseen).collect()
+    }
+
+    /// The outcome of a hazard that was not seen. `usual` is that after enough hits.
+    pub(crate) fn unseen(
+        &self,
+        hazard: Hazard,
+        usual: &Outcome,
+        tally: &Tally,
+        needed: usize,
+    ) -> Outcome {
+        let runs = tally.hits.len();
+        if tally.count(Hit::Yes) >= needed {
+            let is_remarkable =
+                hazard == Hazard::RenewalAfterOwnRelease && tally.has_harmless_stray;
+            let remark =
+                "a renewal can run after the release; it stored nothing, and no complaint was seen";
+            if is_remarkable { Outcome::new(Verdict::Clean, remark, "") } else { usual.clone() }
+        } else if self.runner.is_stopped() {
+            interrupted()
+        } else if tally.count(Hit::BlockedWork) > 0 {
+            let reason = "the work shares the lock's connection, so it stops with it";
+            Outcome::not_checked(reason, "give the lock a connection of its own")
+        } else if tally.count(Hit::Stalled) > 0 {
+            let reason =
+                format!("the machine stalled in {} of {runs} runs", tally.count(Hit::Stalled));
+            Outcome::new(
+                Verdict::Inconclusive,
+                reason,
+                "lower --jobs, or use a longer TTL in the test",
+            )
+        } else {
+            let reason = format!("the fault hit in {} of {runs} runs", tally.count(Hit::Yes));
+            Outcome::new(
+                Verdict::Inconclusive,
+                reason,
+                "let the jobs take the same time in each run",
+            )
+        }
+    }
+
+    pub(crate) fn repeat(&self, play: &Play, copies: usize, tally: &mut Tally) {
+        let run = |(): &()| {
+            if play.plan.steps.is_empty() {
+                return evidence(play, &with_roles(&play.profile, &self.runner.run(None)));
+            }
+            evidence(play, &self.runner.run(Some(play)))
+        };
+        for evidence in in_parallel(&vec![(); copies], copies, run) {
+            tally.add(&play.plan, evidence);
+        }
+    }
+
+    /// Repeats the plans of the findings that were seen once.
+    pub(crate) fn confirm(&self, profile: &Profile, tally: &mut Tally) {
+        for round in 1..ROUNDS {
+            let mut plays: Vec<Play> = Vec::new();
+            for (hazard, (finding, _)) in tally.seen.iter().filter(|(_, (_, count))| *count == 1) {
+                match plays.iter_mut().find(|play| play.plan == finding.plan) {
+                    Some(play) => play.wanted.push(*hazard),
+                    None => plays.push(Play {
+                        profile: profile.clone(),
+                        lock: finding.lock,
+                        plan: finding.plan.clone(),
+                        wanted: vec![*hazard],
+                    }),
+                }
+            }
+            for play in plays {
+                let is_sure = round == 1 && profile.locks[play.lock].is_steady();
+                self.repeat(&play, if is_sure || self.runner.is_serial() { 1 } else { 2 }, tally);
+            }
+        }
+    }
+}

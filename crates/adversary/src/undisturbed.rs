@@ -1,0 +1,112 @@
+//! The runs from which a program is learned, and why they may not suffice.
+
+use std::collections::BTreeSet;
+
+use crate::campaign::Campaign;
+use crate::learn::{add_renewals, background, learn};
+use crate::runner::{Play, Player, Progress, in_parallel};
+use crate::scenarios::provocation;
+use crate::tally::ROUNDS;
+use crate::trace::{End, Trace};
+use crate::verdict::{Refusal, Results};
+use crate::{Fault, Plan, Profile, Role, Step};
+
+impl<P: Player> Campaign<'_, P> {
+    /// Two runs, at the same time if they can be.
+    pub(crate) fn undisturbed(&self, results: &mut Results) -> Vec<Trace> {
+        let run = || {
+            let trace = self.runner.run(None);
+            self.runner.player.show(Progress::Done);
+            trace
+        };
+        let has_lock = |trace: &Trace| {
+            !learn(std::slice::from_ref(trace), self.hints(), &BTreeSet::new()).locks.is_empty()
+        };
+        let mut traces = Vec::new();
+        if !self.runner.is_serial() {
+            traces = in_parallel(&[(); 2], 2, |()| run());
+            let is_hopeless =
+                |trace: &Trace| trace.end == End::TimedOut || trace.expects().is_some();
+            let are_alike =
+                traces.iter().all(has_succeeded) && has_lock(&traces[0]) == has_lock(&traces[1]);
+            if are_alike || traces.iter().all(|trace| !has_succeeded(trace) && is_hopeless(trace)) {
+                return traces;
+            }
+            traces.retain(|trace| has_succeeded(trace) && has_lock(trace));
+            self.runner.take_turns();
+            results.runs_collide = true;
+        }
+        while traces.len() < 2 && traces.iter().all(has_succeeded) {
+            traces.push(run());
+        }
+        results.runs_collide &= traces.iter().all(has_succeeded);
+        traces
+    }
+
+    /// Short runs that tell background activity from work, and find renewals that short work hides.
+    pub(crate) fn refine(&self, mut profile: Profile, traces: &[Trace]) -> Profile {
+        let play = |profile: &Profile, lock, plan| Play {
+            profile: profile.clone(),
+            lock,
+            plan,
+            wanted: Vec::new(),
+        };
+        let with_work = profile.locks.iter().position(|lock| lock.has_work());
+        if let Some(lock) = with_work.filter(|_| profile.work.regex.is_none()) {
+            let plan = Plan { skip: 0, steps: vec![Step::first(Fault::Delay, Role::Acquire)] };
+            let background = background(&self.runner.run(Some(&play(&profile, lock, plan))));
+            if !background.is_empty() {
+                profile = learn(traces, self.hints(), &background);
+            }
+        }
+        let chosen = profile.locks.iter().enumerate().filter(|(_, lock)| lock.is_chosen);
+        let plans = chosen
+            .filter_map(|(index, lock)| Some((index, provocation(lock, self.longest_ttl())?)));
+        let plays: Vec<Play> = plans.map(|(lock, plan)| play(&profile, lock, plan)).collect();
+        if !plays.is_empty() {
+            self.runner
+                .player
+                .show(Progress::Phase("stalls, to see whether the lock is renewed", plays.len()));
+        }
+        let stalled = in_parallel(&plays, self.options.jobs, |play| {
+            let mut runs = (0..ROUNDS).map(|_| self.runner.run(Some(play)));
+            let tolerated = play.profile.locks[play.lock].tolerated_stall();
+            let trace = runs.find(|run| {
+                run.fired(0).is_some_and(|(at, _)| !run.has_stalled(tolerated, at, run.until))
+            });
+            self.runner.player.show(Progress::Done);
+            trace
+        });
+        for (play, trace) in plays.iter().zip(stalled) {
+            let lock = &mut profile.locks[play.lock];
+            lock.was_stalled = trace.is_some();
+            if let Some(trace) = trace {
+                add_renewals(lock, play.lock, &trace);
+                profile.scripts.extend(trace.scripts);
+            }
+        }
+        profile
+    }
+}
+
+pub(crate) fn has_succeeded(trace: &Trace) -> bool {
+    trace.end == End::Exited(Some(0))
+}
+
+pub(crate) fn refusal(traces: &[Trace], profile: &Profile) -> Option<Refusal> {
+    let failed = traces.iter().find(|trace| !has_succeeded(trace));
+    let has_leases = profile.locks.iter().any(|lock| lock.is_chosen && lock.lease_count() > 0);
+    if failed.is_none() && has_leases {
+        return None;
+    }
+    // Some clients only ask whether the server is a cluster, and then use it as it is.
+    let has_requests = traces.iter().any(|trace| trace.requests().next().is_some());
+    let expected = traces.iter().find_map(Trace::expects).filter(|_| !has_requests);
+    Some(match (expected, failed) {
+        (Some(deployment), _) => Refusal::Expects(deployment),
+        (None, Some(failed)) => Refusal::Failed(failed.end),
+        (None, None) if !has_requests => Refusal::NoRequest,
+        (None, None) if profile.locks.iter().all(|lock| lock.lease_count() == 0) => Refusal::NoLock,
+        (None, None) => Refusal::NoChosenLock,
+    })
+}
