@@ -104,7 +104,7 @@ def installed(library: Library) -> Path:
         case "Node":
             directory = BUILD / "node/node_modules" / package
             manifest = json.loads((directory / "package.json").read_text())
-            found = [directory] if manifest["version"] == version else []
+            found = [directory] if manifest["version"].lstrip("v") == version else []
         case "Java":
             found = list(BUILD.glob(f"java/lib/{package.split(':')[1]}-{version}.jar"))
         case "Rust":
@@ -227,6 +227,9 @@ def store(results: Results, library: Library, runs: dict[str, list[dict[str, Any
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(text)
     results["libraries"][library.name] = new
+    tested = results["libraries"].values()
+    used = {name for t in tested for verdicts in t["verdicts"].values() for name in verdicts}
+    results["hazards"] = {name: results["hazards"][name] for name in used}
 
 
 def judge(program: str, library: Library, results: Results, write: bool) -> list[str]:
@@ -383,9 +386,11 @@ def main() -> int:
             f"{library.name}: {'FAILED' if problems else 'ok'}", *problems, sep="\n  ", flush=True
         )
         if arguments.write and not problems:
-            results["libraries"] = dict(sorted(results["libraries"].items()))
+            # Sorted keys make the report independent of the order of the runs.
+            text = json.dumps(results, indent=1, sort_keys=True) + "\n"
+            results = json.loads(text)
             PLANS.mkdir(exist_ok=True)
-            RESULTS.write_text(json.dumps(results, indent=1) + "\n")
+            RESULTS.write_text(text)
             REPORT.write_text(render(results, libraries))
 
     if failed:

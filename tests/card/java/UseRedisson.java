@@ -29,8 +29,9 @@ final class UseRedisson {
     }
 
     private static void careful() throws InterruptedException {
-        // The timeout stays long: it also applies while the JVM starts. The caller's clock covers it.
-        RLock lock = Redisson.create(config()).getLock(Work.KEY);
+        Config config = config();
+        config.useSingleServer().setTimeout(Work.TIMEOUT_MS);
+        RLock lock = Redisson.create(config).getLock(Work.KEY);
         Work.workCarefully(() -> new Work.Lease() {
             // The thread's id is part of the token, and any number may stand for it.
             private final long owner = ThreadLocalRandom.current().nextLong(1, Long.MAX_VALUE);

@@ -36,7 +36,8 @@ def careful() -> None:
         lock = Lock(manager, work.KEY, uuid.uuid4().hex, work.TTL, valid=True)
         return work.Lease(
             acquire=lambda: call(manager.lock(work.KEY, work.TTL, lock.id)),
-            renew=lambda: call(lock.extend()),
+            # No timeout: a renewal that was given up could set the key again after the release.
+            renew=lambda: runner.run(lock.extend()),
             release=lambda: call(lock.release()),
         )
 
