@@ -173,6 +173,14 @@ fn a_stall_makes_a_renewal_due_in_work_that_is_much_shorter_than_the_ttl() {
 }
 
 #[test]
+fn what_fixtures_plant_delete_and_flush_is_no_lease_and_no_mistake() {
+    let tested = Tested::new(&[], "fixtures deaf");
+    tested.assert("found", DEAF);
+    tested.assert("not_checked", "");
+    assert_eq!(tested.json["locks"][0]["ttl_ms"], 2_000);
+}
+
+#[test]
 fn the_undisturbed_run_is_judged_too() {
     let futile = Tested::new(&[], "empty_token deaf silent");
     assert_eq!(futile.hazard("expires_despite_renewals")["plan"], serde_json::json!([]));

@@ -9,6 +9,7 @@ use crate::runner::Play;
 use crate::timeline::timeline;
 use crate::trace::{Effect, End, Event, MS, Micros, Request, SECOND, Trace};
 use crate::verdict::Finding;
+use crate::work::{OUTPUT_LAG, Work};
 use crate::{Fault, Hazard, Plan, Role, Step};
 
 /// A release within this time after a renewal's reply has waited for it.
@@ -111,7 +112,7 @@ pub(crate) fn evidence(play: &Play, trace: &Trace) -> Evidence {
         let from = since.unwrap_or(until - lock.ttl.unwrap_or(0)) - lock.ttl.unwrap_or(0);
         trace.has_stalled(lock.tolerated_stall(), from, until)
     };
-    let mut hit = hit(lock, plan, trace, &judgement);
+    let mut hit = hit(play, trace, &judgement);
     if hit == Hit::Yes && !plan.steps.is_empty() && has_stalled(lock, trace.until) {
         hit = Hit::Stalled;
     }
@@ -182,7 +183,8 @@ fn is_explained(logged: Hazard, key: &str, judgement: &Judgement) -> bool {
     ) || is_expiry && is_futile
 }
 
-fn hit(lock: &Lock, plan: &Plan, trace: &Trace, judgement: &Judgement) -> Hit {
+fn hit(play: &Play, trace: &Trace, judgement: &Judgement) -> Hit {
+    let (lock, plan) = (&play.profile.locks[play.lock], &play.plan);
     if !matches!(trace.end, End::Exited(_) | End::CutOff | End::Decided) {
         return Hit::No;
     }
@@ -190,7 +192,10 @@ fn hit(lock: &Lock, plan: &Plan, trace: &Trace, judgement: &Judgement) -> Hit {
         let has_fired = trace.fired(index).is_some();
         let mut met = trace.requests().filter(|(_, request)| request.fault == Some(step.fault));
         match (step.fault, step.role) {
-            (Fault::Hold, _) => met.any(|(at, held)| has_raced(lock, trace, at, held)),
+            (Fault::Hold, _) => met.any(|(at, held)| {
+                has_raced(lock, trace, at, held)
+                    || has_held_work(&play.profile.work, judgement, at, held)
+            }),
             // A program that sends no clean-up has none that could be late.
             (Fault::Late, Role::Cleanup) if index > 0 => true,
             (Fault::Steal, Role::Acquire) => judgement.has_met_rival,
@@ -207,6 +212,18 @@ fn hit(lock: &Lock, plan: &Plan, trace: &Trace, judgement: &Judgement) -> Hit {
     } else {
         Hit::Yes
     }
+}
+
+/// Whether the work stood still while a renewal was held, and went on when that ran `at` this time. Then the
+/// work itself renews, so its release cannot overtake a renewal.
+fn has_held_work(work: &Work, judgement: &Judgement, at: Micros, held: &Request) -> bool {
+    let next = judgement.steps.iter().find(|step| step.at > held.arrived + OUTPUT_LAG);
+    !held.is_abandoned
+        && work.gap > 0
+        && at - held.arrived > work.time_to_notice()
+        && next.is_some_and(|step| {
+            (at..at + work.gap + OUTPUT_LAG).contains(&step.at) && step.lease.is_some()
+        })
 }
 
 /// Whether the program wanted to release while a renewal was held, which ran `at` this time.

@@ -20,6 +20,7 @@
 mod campaign;
 #[cfg(test)]
 mod campaign_tests;
+mod choice;
 mod evidence;
 mod explore;
 mod hazard;

@@ -2,16 +2,12 @@
 
 use leasehold_history::words::duration;
 
+use crate::choice::{Choice, at_renewal, at_work, choose, first};
 use crate::profile::{Lock, Profile, Sample};
 use crate::symptoms::SHORTEST_SILENT_LEASE;
 use crate::trace::{Micros, SECOND};
 use crate::verdict::Outcome;
 use crate::{Fault, Hazard, Plan, Role, Step};
-
-/// With random work, so many runs at most make it likely that one disturbs a long job.
-const MOST_HITS: usize = 8;
-/// The chance that none of them does.
-const ACCEPTED_MISS: f64 = 0.02;
 
 const SHOW_WORK: &str = "print a line such as \"work orders:42\" for each step, unbuffered and only \
                          under the lock, and add --work '^work (\\S+)'";
@@ -49,15 +45,6 @@ pub(crate) struct Agenda {
     pub(crate) outcomes: Vec<(Hazard, Outcome)>,
 }
 
-/// Which lease to disturb, and in how many runs.
-#[derive(Clone, Copy)]
-struct Choice {
-    skip: usize,
-    hits: usize,
-}
-
-const FIRST: Choice = Choice { skip: 0, hits: 1 };
-
 /// A hazard that can be looked for, with its outcome if it is not seen; or else its outcome.
 type Aim = Result<Outcome, Outcome>;
 
@@ -90,27 +77,6 @@ pub(crate) fn provocation(lock: &Lock, longest_ttl: Micros) -> Option<Plan> {
 
 fn outlasts_renewal(lock: &Lock) -> bool {
     lock.ttl.is_some_and(|ttl| lock.longest(|lease| lease.length) > ttl * 9 / 10)
-}
-
-/// A fault hits the first `eligible` lease after those that are skipped. It must be one that `suits`.
-fn choose(
-    lock: &Lock,
-    eligible: impl Fn(&Sample) -> bool,
-    suits: impl Fn(&Sample) -> bool,
-) -> Option<Choice> {
-    let suits = |lease: &Sample| eligible(lease) && suits(lease);
-    if lock.is_steady() {
-        let is_always = |index: &usize| lock.samples.iter().all(|run| suits(&run[*index]));
-        if let Some(skip) = (0..lock.lease_count()).find(is_always) {
-            return Some(Choice { skip, hits: 1 });
-        }
-    }
-    let skip = lock.samples.iter().filter_map(|run| run.iter().position(suits)).min()?;
-    let pool =
-        lock.samples.iter().flat_map(|run| run.iter().skip(skip)).filter(|lease| eligible(lease));
-    let miss = pool.clone().filter(|lease| !suits(lease)).count() as f64 / pool.count() as f64;
-    let hits = (1..=MOST_HITS).find(|hits| miss.powi(*hits as i32) <= ACCEPTED_MISS)?;
-    Some(Choice { skip, hits })
 }
 
 impl Planner<'_> {
@@ -152,7 +118,11 @@ impl Planner<'_> {
             }
         };
         let steal = Step::first(Fault::Steal, Role::Release);
-        self.add(vec![(Hazard::DeletedByAnothersRelease, released(open()))], FIRST, &[&[steal]]);
+        self.add(
+            vec![(Hazard::DeletedByAnothersRelease, released(open()))],
+            first(self.lock),
+            &[&[steal]],
+        );
 
         let aim = vec![(Hazard::RenewalAfterOwnRelease, self.renewed().and(released(open())))];
         let (choice, plans) = self.races();
@@ -171,7 +141,16 @@ impl Planner<'_> {
         let is_renewed =
             |lease: &Sample| lease.is_released && (lease.renewals > 0 || lock.renews_after_stall);
         let skip = choose(lock, is_renewed, |_| true).map_or(0, |choice| choice.skip);
-        let chosen = || lock.samples.iter().filter_map(|run| run.get(skip));
+        let chosen = || {
+            lock.samples.iter().filter_map(|run| {
+                // Only the longest job reaches its last step and its last renewal.
+                if lock.is_concurrent {
+                    run.iter().max_by_key(|lease| lease.length)
+                } else {
+                    run.get(skip)
+                }
+            })
+        };
         let is_alone = self.profile.can_attribute(lock);
         let late_step = chosen().map(|lease| lease.late_step).min().flatten().filter(|_| is_alone);
         let stall =
@@ -185,51 +164,56 @@ impl Planner<'_> {
             plans.extend([vec![hold(Some(last))], vec![hold(None)]]);
         } else {
             let plans = vec![vec![hold(None)], vec![hold(Some(last))], vec![hold(None)]];
-            return (Choice { skip, hits: 2 }, plans);
+            return (Choice { skip, number: 1, hits: 2 }, plans);
         }
-        (Choice { skip, hits: 1 }, plans)
+        (Choice { skip, number: 1, hits: 1 }, plans)
     }
 
     fn at_renewal(&mut self) {
         let lock = self.lock;
-        let stall = Step::first(Fault::Stall, Role::Work);
-        let at_renewal = |fault, stalls: bool| {
-            let stall = stalls.then_some(stall);
-            stall.into_iter().chain([Step::first(fault, Role::Renew)]).collect::<Vec<_>>()
-        };
-        let has_work = |lease: &Sample| lease.steps > 0;
-        let usual = if lock.renews_after_stall { choose(lock, has_work, |_| true) } else { None };
-        let usual = usual.unwrap_or(FIRST);
         let notice = self.profile.work.time_to_notice();
         let needed = lock.ttl.unwrap_or(0) + notice;
-        let long = choose(lock, |lease| lease.renewals > 0, |lease| lease.last_step >= needed);
-        let after_stall = lock.stall_margin() + notice;
-        let stalled =
-            choose(lock, has_work, |lease| lease.last_step - lease.first_step >= after_stall);
+        let long = at_renewal(lock, needed);
+        let stalled = at_work(lock, lock.stall_margin() + notice);
         let stalled = stalled.filter(|_| long.is_none() && self.waits().is_ok());
+        let any_work =
+            choose(lock, |lease| lease.steps > 0, |_| true).filter(|_| lock.renews_after_stall);
+        let any_renewal = choose(lock, |lease| lease.renewals > 0, |_| true);
+        // Where the fault happens, and whether a stall comes first.
+        let usual =
+            any_work.map_or((any_renewal.unwrap_or(first(lock)), false), |choice| (choice, true));
+        let lasting = long.map(|choice| (choice, false)).or(stalled.map(|choice| (choice, true)));
         let outlasts = |is_long: bool| {
             let enough = if is_long { open() } else { Err(too_short(needed)) };
             self.renewed().and(self.sees_work()).and(enough)
         };
-        let choice = long.or(stalled);
-        let stalls = stalled.is_some() || lock.renews_after_stall;
-        let damage = (Hazard::RenewsAnothersLock, self.renewed());
-        let refused = outlasts(choice.is_some()).and(self.attributes());
-        let expiry = outlasts(choice.is_some());
+        let refused = outlasts(lasting.is_some()).and(self.attributes());
         // After a stall, a renewer has no time for a second try.
         let dies = outlasts(long.is_some()).and(self.attributes());
-
-        let aims = vec![damage, (Hazard::WorksAfterRefusedRenewal, refused)];
-        self.add(aims, choice.unwrap_or(usual), &[&at_renewal(Fault::Steal, stalls)]);
-        let aims = vec![(Hazard::WorksAfterExpiry, expiry)];
-        self.add(aims, choice.unwrap_or(usual), &[&at_renewal(Fault::Partition, stalls)]);
-        self.add(
-            vec![(Hazard::RenewerDies, dies)],
-            long.unwrap_or(usual),
-            &[&at_renewal(Fault::Refusal, false)],
-        );
-        let aims = vec![(Hazard::RenewalRecreatesKey, self.renewed())];
-        self.add(aims, usual, &[&at_renewal(Fault::Amnesia, lock.renews_after_stall)]);
+        let scenarios = [
+            (
+                Fault::Steal,
+                lasting,
+                vec![
+                    (Hazard::RenewsAnothersLock, self.renewed()),
+                    (Hazard::WorksAfterRefusedRenewal, refused),
+                ],
+            ),
+            (
+                Fault::Partition,
+                lasting,
+                vec![(Hazard::WorksAfterExpiry, outlasts(lasting.is_some()))],
+            ),
+            (Fault::Refusal, lasting, vec![(Hazard::RenewerDies, dies)]),
+            (Fault::Amnesia, None, vec![(Hazard::RenewalRecreatesKey, self.renewed())]),
+        ];
+        for (fault, place, aims) in scenarios {
+            let (choice, stalls) = place.unwrap_or(usual);
+            let after_stall =
+                [choice.step(Fault::Stall, Role::Work), Step::first(fault, Role::Renew)];
+            let at_once = [choice.step(fault, Role::Renew)];
+            self.add(aims, choice, &[if stalls { &after_stall } else { &at_once }]);
+        }
 
         let futile = self.renewed().and_then(|clean| {
             let ttl = lock.ttl.unwrap_or(0);
@@ -244,22 +228,29 @@ impl Planner<'_> {
 
     fn at_work(&mut self) {
         let notice = self.profile.work.time_to_notice();
-        let lasts = |lease: &Sample| lease.last_step - lease.first_step >= notice;
-        let choice = choose(self.lock, |lease| lease.steps > 0, lasts);
+        let choice = at_work(self.lock, notice);
         let enough = choice.map_or(Err(too_short(notice)), |_| open());
         let aim = self.waits().and(self.sees_work()).and(enough).and(self.attributes());
-        let pause = Step::first(Fault::Pause, Role::Work);
-        self.add(vec![(Hazard::WorksAfterPause, aim)], choice.unwrap_or(FIRST), &[&[pause]]);
+        let choice = choice.unwrap_or(first(self.lock));
+        self.add(
+            vec![(Hazard::WorksAfterPause, aim)],
+            choice,
+            &[&[choice.step(Fault::Pause, Role::Work)]],
+        );
     }
 
     fn at_acquisition(&mut self) {
         let at = |fault| Step::first(fault, Role::Acquire);
         let working = choose(self.lock, |_| true, |lease| lease.steps > 0);
         let starts = self.sees_work().and(working.map_or(Err(no_work(self.profile)), |_| open()));
-        let working = working.unwrap_or(FIRST);
+        let working = working.unwrap_or(first(self.lock));
         let alone = starts.clone().and(self.attributes());
-        self.add(vec![(Hazard::NoTtl, open())], FIRST, &[&[at(Fault::Kill)]]);
-        self.add(vec![(Hazard::BlockedByOwnKey, self.waits())], FIRST, &[&[at(Fault::ReplyLoss)]]);
+        self.add(vec![(Hazard::NoTtl, open())], first(self.lock), &[&[at(Fault::Kill)]]);
+        self.add(
+            vec![(Hazard::BlockedByOwnKey, self.waits())],
+            first(self.lock),
+            &[&[at(Fault::ReplyLoss)]],
+        );
         let aims = vec![(Hazard::StartsAfterExpiry, self.waits().and(alone.clone()))];
         self.add(aims, working, &[&[at(Fault::ReplyDelay)]]);
         let aims = vec![(Hazard::WorksAfterDenial, alone), (Hazard::RetriesWithoutPause, open())];
@@ -267,7 +258,7 @@ impl Planner<'_> {
         self.add(vec![(Hazard::FailsOpen, starts)], working, &[&[at(Fault::Down)]]);
         for failure in [Fault::Busy, Fault::Reset] {
             let plan = [at(failure), Step::first(Fault::Late, Role::Cleanup)];
-            self.add(vec![(Hazard::DeletedByLateCleanup, open())], FIRST, &[&plan]);
+            self.add(vec![(Hazard::DeletedByLateCleanup, open())], first(self.lock), &[&plan]);
         }
 
         // Some libraries load their scripts with each acquisition.
@@ -281,7 +272,7 @@ impl Planner<'_> {
         let aim = role
             .map_or(Err(Outcome::not_applicable("no script is called by its digest")), |_| open());
         let flush = Step::first(Fault::Scripts, role.unwrap_or(Role::Acquire));
-        self.add(vec![(Hazard::NeedsScriptCache, aim)], FIRST, &[&[flush]]);
+        self.add(vec![(Hazard::NeedsScriptCache, aim)], first(self.lock), &[&[flush]]);
     }
 
     fn at_one_node(&mut self) {
@@ -300,7 +291,7 @@ impl Planner<'_> {
             [(Hazard::NeedsAllNodes, Fault::Down), (Hazard::WaitsForAllNodes, Fault::Partition)]
         {
             let step = Step { node, ..Step::first(fault, Role::Acquire) };
-            self.add(vec![(hazard, aim.clone())], FIRST, &[&[step]]);
+            self.add(vec![(hazard, aim.clone())], first(self.lock), &[&[step]]);
         }
     }
 

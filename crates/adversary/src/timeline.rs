@@ -109,6 +109,7 @@ pub(crate) fn timeline(
             Event::Request(_)
             | Event::Line(_)
             | Event::Write { .. }
+            | Event::Flushed { .. }
             | Event::GaveUp
             | Event::WriteBlocked
             | Event::Stalled(_)

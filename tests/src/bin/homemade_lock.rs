@@ -1,6 +1,6 @@
 //! A home-made lock, for the tests of `leasehold test`. It is correct, apart from the mistakes that its
 //! arguments name. Others change its jobs: `ttl=MS`, `steps=N`, `workers=N`, `jobs=N`, `own_keys`,
-//! `random`, `silent`, `ledger`, `names_key` and `heartbeat`.
+//! `random`, `silent`, `ledger`, `names_key`, `heartbeat` and `fixtures`.
 #![allow(clippy::print_stdout, clippy::disallowed_methods, reason = "it is a user's program")]
 
 use std::hash::{BuildHasher, RandomState};
@@ -203,7 +203,19 @@ fn job(key: &str, is_leaked: bool) -> bool {
     true
 }
 
+/// What tests do before their cases: one leaves a long lease, and one plants another holder.
+fn fixtures() {
+    let node = &nodes()[0];
+    let _ = ask(node, &["SET", "orders:1", "left over", "NX", "PX", "60000"]);
+    let _ = ask(node, &["FLUSHDB"]);
+    let _ = ask(node, &["SET", "orders:42", "another holder", "PX", "60000"]);
+    let _ = ask(node, &["DEL", "orders:42"]);
+}
+
 fn main() {
+    if has("fixtures") {
+        fixtures();
+    }
     if has("heartbeat") {
         thread::spawn(|| {
             for beat in 1.. {
@@ -221,5 +233,8 @@ fn main() {
             (0..number("workers", 1)).map(|index| scope.spawn(move || worker(index))).collect();
         workers.into_iter().all(|worker| worker.join().unwrap_or(false))
     });
+    if has("fixtures") {
+        let _ = ask(&nodes()[0], &["DEL", "orders:42"]);
+    }
     std::process::exit(i32::from(!is_done));
 }

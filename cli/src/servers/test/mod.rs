@@ -73,7 +73,7 @@ pub(crate) struct TestArgs {
     /// Also try every plan of up to so many faults; 2 takes some minutes
     #[arg(long, value_name = "DEPTH", value_parser = clap::value_parser!(u8).range(1..=4))]
     explore: Option<u8>,
-    /// Play only the plan that a finding has saved, and show its timeline
+    /// Play only the plan that a finding has saved, and show the timeline if it recurs
     #[arg(long, value_name = "FILE", conflicts_with = "explore")]
     replay: Option<PathBuf>,
     /// The most runs at a time; 1 if they share files or other services
@@ -124,9 +124,11 @@ fn parse_required(text: &str) -> Result<Required, String> {
     if text.eq_ignore_ascii_case("all") {
         return Ok(Required::All);
     }
-    match text.parse()? {
-        Hazard::Logged(_) => Err(format!("no scenario aims at {text}; name a hazard, or all")),
-        hazard => Ok(Required::One(hazard)),
+    let hazard = text.parse()?;
+    if Hazard::ALL.contains(&hazard) {
+        Ok(Required::One(hazard))
+    } else {
+        Err(format!("no scenario aims at {text}; name a hazard, or all"))
     }
 }
 

@@ -43,6 +43,9 @@ pub(super) fn report<T: Serialize>(summary: &Summary<'_>, data: T) -> Report<T> 
         }
         summary.notes().iter().for_each(|note| report.finding(Level::Note, shown(note), ""));
     }
+    for entry in summary.with(Verdict::Clean).filter(|_| summary.args.replay.is_some()) {
+        report.finding(Level::Ok, format!("the plan no longer shows {}", entry.hazard), "");
+    }
     if summary.args.verbose && summary.refusal().is_none() {
         let others = summary.with(Verdict::Clean).chain(summary.with(Verdict::NotApplicable));
         let row = |entry: &Entry<'_>| {

@@ -6,7 +6,7 @@ use wildmatch::WildMatch;
 
 use super::by_request;
 use crate::profile::{Lock, Usage, mask};
-use crate::trace::{Effect, Hint, NEVER, Request, Trace, tokens};
+use crate::trace::{Effect, Hint, NEVER, Request, Token, Trace, tokens};
 
 /// The requests on one key in one run, from the one that created it on a condition.
 type Uses<'a> = Vec<&'a Request>;
@@ -80,6 +80,25 @@ fn join_random_names(groups: &mut BTreeMap<String, Group<'_>>) {
             lonely.entry(uses[0].signature.clone()).or_default().push((pattern.clone(), *run));
         }
     }
+    for (signature, patterns) in &mut lonely {
+        // By chance, a random name may have no digit where the others have one.
+        patterns.retain(|(pattern, _)| {
+            let covers = |(other, group): &(&String, &Group<'_>)| {
+                *other != pattern
+                    && group.keys[0].1[0].signature == *signature
+                    && WildMatch::new(other).matches(pattern)
+            };
+            let wider = groups.iter().find(covers).map(|(other, _)| other.clone());
+            let Some(wider) =
+                wider.filter(|wider| groups[wider].is_chosen == groups[pattern].is_chosen)
+            else {
+                return true;
+            };
+            let keys = groups.remove(pattern).map(|group| group.keys).unwrap_or_default();
+            groups.entry(wider).or_default().keys.extend(keys);
+            false
+        });
+    }
     for patterns in lonely.values().filter(|all| all.iter().any(|(_, run)| *run != all[0].1)) {
         let mut joined = Group::default();
         for group in patterns.iter().filter_map(|(pattern, _)| groups.remove(pattern)) {
@@ -145,6 +164,9 @@ fn lock(pattern: &str, group: &Group<'_>) -> Option<Lock> {
 
 fn usages<'a>(requests: impl Iterator<Item = &'a Request>) -> BTreeMap<String, Usage> {
     let mut seen: BTreeMap<&str, (Usage, Hint, bool)> = BTreeMap::new();
+    // The signatures of deletions that once found no key, or one that a test had planted.
+    let mut idle: BTreeSet<&str> = BTreeSet::new();
+    let mut planted: Vec<Token> = Vec::new();
     for request in requests {
         let (usage, hint, has_effect) = seen.entry(&request.signature).or_default();
         usage.has_token |= request.token.is_some();
@@ -153,7 +175,19 @@ fn usages<'a>(requests: impl Iterator<Item = &'a Request>) -> BTreeMap<String, U
             *hint = request.hint;
         }
         *has_effect |= request.effect() != Effect::None;
+        if !request.is_conditional {
+            planted.extend(request.added());
+        }
+        if request.before.is_none() || request.removed().any(|token| planted.contains(&token)) {
+            idle.insert(&request.signature);
+        }
         match request.effect() {
+            Effect::Added | Effect::Replaced
+                if !request.is_conditional
+                    && request.removed().all(|old| request.token != Some(old)) =>
+            {
+                usage.is_fixture = true
+            }
             Effect::Added if request.before.is_none() || request.token.is_some() => {
                 usage.acquires = true
             }
@@ -165,13 +199,16 @@ fn usages<'a>(requests: impl Iterator<Item = &'a Request>) -> BTreeMap<String, U
             Effect::None | Effect::Counted | Effect::Added | Effect::Removed => {}
         }
     }
-    let has_release = seen.values().any(|(usage, ..)| usage.releases);
+    let has_release = seen.values().any(|(usage, ..)| usage.releases && usage.has_token);
     let completed = seen.into_iter().map(|(signature, (mut usage, hint, has_effect))| {
         if !has_effect {
             // A renewal or a release may have failed every time.
             usage.renews = hint == Hint::Expires;
-            usage.is_fixture = hint == Hint::Deletes && has_release && !usage.has_token;
-            usage.releases = hint == Hint::Deletes && !usage.is_fixture;
+            usage.releases = hint == Hint::Deletes;
+        }
+        if usage.releases && has_release && !usage.has_token && idle.contains(signature) {
+            usage.releases = false;
+            usage.is_fixture = true;
         }
         (signature.to_owned(), usage)
     });

@@ -89,6 +89,9 @@ pub(crate) fn with_roles(profile: &Profile, trace: &Trace) -> Trace {
     let mut events = Vec::new();
     for (at, event) in &trace.events {
         let Event::Request(request) = event else {
+            if let Event::Flushed { node, database } = event {
+                ledger.flush(&profile.locks, *at, *node, *database);
+            }
             events.push((*at, event.clone()));
             continue;
         };
@@ -161,7 +164,7 @@ fn measure(index: usize, lock: &mut Lock, traces: &[Trace], runs: &[Judgement], 
                 run.steps_of(number).collect()
             };
             samples.push(sample(lease, &steps, trace.until));
-            lock.ttl = lock.ttl.max(lease.ttl);
+
             let grants = std::iter::once(&lease.from).chain(&lease.renewals);
             intervals.extend(grants.zip(&lease.renewals).map(|(before, at)| at - before));
             *per_key.entry(&lease.key).or_default() += 1;
@@ -172,6 +175,10 @@ fn measure(index: usize, lock: &mut Lock, traces: &[Trace], runs: &[Judgement], 
         lock.contenders = contended.fold(lock.contenders, |most, leases| most.max(*leases).max(2));
     }
     lock.interval = median(intervals);
+    lock.ttl = lock
+        .leases()
+        .max_by_key(|lease| (lease.ttl.is_some(), lease.is_released, lease.length))
+        .and_then(|lease| lease.ttl);
 }
 
 fn sample(lease: &Lease, steps: &[Micros], end: Micros) -> Sample {
@@ -182,6 +189,7 @@ fn sample(lease: &Lease, steps: &[Micros], end: Micros) -> Sample {
     let late_step = last_wait.and_then(|last| waits_after(last, steps[last]));
     Sample {
         length: until - lease.from,
+        ttl: lease.ttl,
         renewals: lease.renewals.len() as u32,
         quiet: until - lease.last_grant(),
         is_released: lease.let_go.is_some(),

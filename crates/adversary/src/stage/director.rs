@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::ledger::Ledger;
+use crate::ledger::{Lease, Ledger};
 use crate::runner::Play;
 use crate::trace::{Key, MS, Micros, Request, SECOND};
 use crate::{Fault, MAX_NODES, Role, Step};
@@ -21,8 +21,8 @@ pub(super) struct Director {
     nodes: [Progress; MAX_NODES],
     /// Whether a release has overtaken a held renewal. The program may complain only at its end.
     pub(super) has_raced: bool,
-    /// The steps of work since the last fault.
-    work: BTreeMap<Key, u32>,
+    /// The steps of work since the last fault, by the key and the start of their lease.
+    work: BTreeMap<(Key, Micros), u32>,
     /// The index of the latest step that has happened, and when it first did.
     latest: Option<(usize, Micros)>,
 }
@@ -31,7 +31,8 @@ pub(super) struct Director {
 #[derive(Debug, Default)]
 struct Progress {
     next: usize,
-    counts: BTreeMap<(Key, Role), u32>,
+    /// Renewals are counted for each lease, which its start stands for.
+    counts: BTreeMap<(Key, Role, Option<Micros>), u32>,
 }
 
 impl Director {
@@ -56,7 +57,8 @@ impl Director {
         let progress = &mut self.nodes[request.node];
         let index = progress.next;
         let step = *play.plan.steps.get(index)?;
-        let count = progress.counts.entry((key.clone(), role)).or_default();
+        let lease = ledger.latest(key).filter(|_| role == Role::Renew).map(|lease| lease.from);
+        let count = progress.counts.entry((key.clone(), role, lease)).or_default();
         *count += 1;
         if step.role != role
             || step.number.is_some_and(|number| number != *count)
@@ -72,17 +74,18 @@ impl Director {
         Some((index, step))
     }
 
-    /// The step that is due at a step of work under one of these keys, with its index and the key.
-    pub(super) fn at_work(
+    /// The step that is due at a step of work under one of these leases, with its index and the key.
+    pub(super) fn at_work<'a>(
         &mut self,
         play: &Play,
-        keys: Vec<Key>,
+        mut leases: impl Iterator<Item = &'a Lease>,
         now: Micros,
     ) -> Option<(usize, Step, Key)> {
         let index = self.latest.map_or(0, |(index, _)| index + 1);
         let step = *play.plan.steps.get(index).filter(|step| step.role == Role::Work)?;
-        let key = keys.into_iter().find(|key| self.may_disturb(play, key))?;
-        let count = self.work.entry(key.clone()).or_default();
+        let lease = leases.find(|lease| self.may_disturb(play, &lease.key))?;
+        let key = lease.key.clone();
+        let count = self.work.entry((key.clone(), lease.from)).or_default();
         *count += 1;
         if step.number.is_some_and(|number| number != *count) {
             return None;

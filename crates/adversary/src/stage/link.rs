@@ -145,7 +145,11 @@ impl Link {
             }
         }
         if subjects.is_empty() {
-            self.execute(&received).await?;
+            let is_done = error_code(&self.execute(&received).await?).is_none();
+            if is_done && received.verb.starts_with("FLUSH") {
+                let database = (received.verb == "FLUSHDB").then_some(received.database);
+                self.run.record(Event::Flushed { node: self.node, database });
+            }
             self.flush().await;
         } else {
             self.run.note_start();

@@ -102,7 +102,8 @@ impl Reader {
                 received.commands = vec![words];
             }
         }
-        let is_condition = |word: &str| word.ends_with("NX") || word == "script";
+        let is_condition =
+            |word: &str| word.ends_with("NX") || ["XX", "IFEQ", "script"].contains(&word);
         received.is_conditional |= received.signature.split([' ', ',']).any(is_condition);
         Received { verb, ..received }
     }

@@ -83,6 +83,9 @@ impl Run {
             state.ledger.apply(&play.profile.locks, now, request);
             state.denials += usize::from(request.is_denied());
         }
+        if let (Event::Flushed { node, database }, Some(play)) = (&event, &self.play) {
+            state.ledger.flush(&play.profile.locks, now, *node, *database);
+        }
         state.trace.events.push((now, event));
         state.trace.events.len() - 1
     }
@@ -166,6 +169,6 @@ impl Run {
                 && lease.covers(now)
                 && (!play.profile.work.names_keys || step.names(&lease.key))
         });
-        state.director.at_work(play, held.map(|lease| lease.key.clone()).collect(), now)
+        state.director.at_work(play, held, now)
     }
 }
