@@ -29,7 +29,10 @@ pub(crate) struct Tested {
 impl Tested {
     pub(crate) fn new(options: &[&str], arguments: &str) -> Tested {
         let folder = tempfile::tempdir().unwrap();
-        let (code, json) = test_in(&folder, &[&["--json"], options].concat(), arguments).quiet();
+        // The program gives up at once or not in time, so a longer wait would show nothing.
+        let (code, json) =
+            test_in(&folder, &[&["--json", "--patience", "3s"], options].concat(), arguments)
+                .quiet();
         Tested { code, json: serde_json::from_str(&json).unwrap(), folder }
     }
 
@@ -121,6 +124,13 @@ fn a_reused_token_and_a_unanimous_vote_are_found_and_can_be_allowed() {
 }
 
 #[test]
+fn a_client_that_is_content_with_a_minority_is_found() {
+    let tested = Tested::new(&["--nodes", "3"], "one_suffices");
+    tested.assert("found", "works_after_denial fails_open works_after_refused_renewal");
+    assert_eq!(tested.hazard("fails_open")["plan"], serde_json::json!(["down acquire#1 n0 n1"]));
+}
+
+#[test]
 fn work_in_redis_stays_visible_in_a_partition() {
     let tested = Tested::new(&[], "ledger deaf workers=2");
     tested.assert("found", DEAF);
@@ -152,12 +162,8 @@ fn a_race_is_found_in_jobs_of_random_length_but_a_harmless_one_is_no_error() {
     Tested::new(&[], jobs).assert("found", "renewal_after_own_release");
     let harmless = Tested::new(&[], "unjoined quiet_renewer");
     harmless.assert("found", "");
-    assert!(
-        harmless.json["notes"][0]
-            .as_str()
-            .unwrap()
-            .starts_with("a renewal can run after the release")
-    );
+    let remark = harmless.hazard("renewal_after_own_release")["reason"].as_str().unwrap();
+    assert!(remark.starts_with("a renewal can run after the release"), "{remark}");
 }
 
 #[test]
@@ -178,6 +184,22 @@ fn what_fixtures_plant_delete_and_flush_is_no_lease_and_no_mistake() {
     tested.assert("found", DEAF);
     tested.assert("not_checked", "");
     assert_eq!(tested.json["locks"][0]["ttl_ms"], 2_000);
+}
+
+#[test]
+fn work_that_is_careless_only_in_its_second_phase_or_changes_its_words_is_not_clean() {
+    Tested::new(&[], "deaf_upload steps=60").assert("found", DEAF);
+    let degraded = Tested::new(&[], "degrades");
+    let reason = degraded.hazard("works_after_expiry")["reason"].as_str().unwrap();
+    assert!(reason.starts_with("lines like \"degraded charging order #\" go on"), "{reason}");
+    degraded.assert("not_checked", DEAF);
+}
+
+#[test]
+fn an_expression_that_matches_no_work_fails_the_test() {
+    let tested = Tested::new(&["--work", "^chagring"], "steps=8");
+    assert_eq!(tested.hazard("fails_open")["reason"], "--work matches no line of the output");
+    assert_eq!(tested.code, 1);
 }
 
 #[test]

@@ -26,6 +26,8 @@ pub struct Options {
     pub keys: Vec<String>,
     /// An expression for lines of work. Without it, work is learned.
     pub work: Option<String>,
+    /// How long the program gets to give up on a lock that it cannot have, and to work without it.
+    pub patience: Micros,
     /// The most runs at a time.
     pub jobs: usize,
     /// For each run. Scenarios wait for TTLs of up to a quarter of it.
@@ -110,7 +112,11 @@ impl<P: Player> Campaign<'_, P> {
     }
 
     pub(crate) fn hints(&self) -> Hints<'_> {
-        Hints { keys: &self.options.keys, work: self.options.work.as_deref() }
+        Hints {
+            keys: &self.options.keys,
+            work: self.options.work.as_deref(),
+            patience: self.options.patience,
+        }
     }
 
     pub(crate) fn longest_ttl(&self) -> Micros {

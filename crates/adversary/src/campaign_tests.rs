@@ -94,6 +94,7 @@ fn assert_verdict(courses: &'static [Course], verdict: Verdict, reason: &str) {
         task: Task::Scenarios,
         keys: Vec::new(),
         work: None,
+        patience: SECOND,
         jobs: 1,
         timeout: 60 * SECOND,
     };

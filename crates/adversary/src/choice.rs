@@ -1,5 +1,7 @@
 //! Which lease a scenario disturbs. It must be one whose work lasts long enough to show the hazard.
 
+use std::collections::BTreeSet;
+
 use crate::profile::{Lock, Sample};
 use crate::trace::Micros;
 use crate::{Fault, Role, Step};
@@ -57,30 +59,52 @@ pub(crate) fn choose(
     Some(Choice { skip, number: 1, hits })
 }
 
-/// A step of work after which the work lasts for `rest`.
-pub(crate) fn at_work(lock: &Lock, rest: Micros) -> Option<Choice> {
-    best(|number| {
+/// Steps after which the work lasts for `rest`: one in each of its phases.
+pub(crate) fn at_work(lock: &Lock, rest: Micros) -> Vec<Choice> {
+    per_phase(lock, |number, phase| {
         let lasts = |lease: &Sample| {
-            let gaps = lease.steps as Micros - 1;
-            (lease.last_step - lease.first_step) * (gaps + 1 - Micros::from(number))
-                >= rest * gaps.max(1)
+            let gap = (lease.last_step - lease.first_step) / (lease.steps as Micros - 1).max(1);
+            let at = lease.first_step + gap * Micros::from(number - 1);
+            phase(lease).is_some_and(|(first, last)| first <= at + gap / 2 && last >= at + rest)
         };
         choose(lock, |lease| lease.steps >= number as usize, lasts)
     })
 }
 
-/// A renewal for which the work lasts for `rest` after the grant before it.
-pub(crate) fn at_renewal(lock: &Lock, rest: Micros) -> Option<Choice> {
-    best(|number| {
-        let granted = lock.interval.unwrap_or(0) * Micros::from(number - 1);
-        choose(lock, |lease| lease.renewals >= number, |lease| lease.last_step >= granted + rest)
+/// Renewals without which the lease would end `rest` before the work: one for each of its phases.
+pub(crate) fn at_renewal(lock: &Lock, rest: Micros) -> Vec<Choice> {
+    per_phase(lock, |number, phase| {
+        let end = lock.interval.unwrap_or(0) * Micros::from(number - 1) + lock.ttl.unwrap_or(0);
+        // A phase that is under way when the renewal fails may stop the job before the next begins.
+        let renewal = lock.interval.unwrap_or(0) * Micros::from(number);
+        let lasts = |lease: &Sample| {
+            phase(lease).is_some_and(|(first, last)| first <= renewal && last >= end + rest)
+        };
+        choose(lock, |lease| lease.renewals >= number, lasts)
     })
 }
 
-/// The earliest number that needs the fewest runs.
-fn best(choice: impl Fn(u32) -> Option<Choice>) -> Option<Choice> {
-    let choices = (1..=LATEST).filter_map(|number| Some(Choice { number, ..choice(number)? }));
-    choices.min_by_key(|choice| choice.hits)
+/// When a lease's work, or one kind of its steps, begins and ends.
+type Phase<'a> = &'a dyn Fn(&Sample) -> Option<(Micros, Micros)>;
+
+/// Each kind of step may come from other code, which may treat the lock differently. For the whole work and for
+/// each kind: the earliest number that needs the fewest runs.
+fn per_phase(lock: &Lock, choice: impl Fn(u32, Phase<'_>) -> Option<Choice>) -> Vec<Choice> {
+    let best = |phase: Phase<'_>| {
+        let choices =
+            (1..=LATEST).filter_map(|number| Some(Choice { number, ..choice(number, phase)? }));
+        choices.min_by_key(|choice| choice.hits)
+    };
+    let mut choices = Vec::from_iter(best(&|lease| Some((lease.first_step, lease.last_step))));
+    let kinds: BTreeSet<&String> = lock.leases().flat_map(|lease| lease.phases.keys()).collect();
+    for kind in kinds.iter().filter(|_| kinds.len() > 1) {
+        let choice = best(&|lease| lease.phases.get(*kind).copied());
+        let is_new = |new: &Choice| {
+            choices.iter().all(|known| (known.skip, known.number) != (new.skip, new.number))
+        };
+        choices.extend(choice.filter(is_new));
+    }
+    choices
 }
 
 #[cfg(test)]
@@ -99,8 +123,20 @@ mod tests {
     }
 
     #[test]
+    fn each_phase_of_a_job_gets_a_fault() {
+        let mut lock = lock([&[20], &[20]], false);
+        for lease in lock.samples.iter_mut().flatten() {
+            lease.phases.insert("download #".to_owned(), (0, 9 * SECOND));
+            lease.phases.insert("upload #".to_owned(), (10 * SECOND, 19 * SECOND));
+        }
+        let numbers: Vec<u32> =
+            at_work(&lock, 4 * SECOND).iter().map(|choice| choice.number).collect();
+        assert_eq!(numbers, [1, 11]);
+    }
+
+    #[test]
     fn a_long_job_is_chosen_by_its_place_or_else_by_a_step_that_short_ones_do_not_reach() {
-        let choice = |runs, is_concurrent| at_work(&lock(runs, is_concurrent), 4 * SECOND);
+        let choice = |runs, is_concurrent| at_work(&lock(runs, is_concurrent), 4 * SECOND).pop();
         assert_eq!(
             choice([&[2, 2, 9], &[2, 2, 9]], false),
             Some(Choice { skip: 2, number: 1, hits: 1 })

@@ -1,6 +1,7 @@
 //! What a judged run proves, given its plan: which hazards it shows, and whether its faults hit.
 
 use leasehold_history::Cause;
+use leasehold_history::words::duration;
 use leasehold_world::counted;
 
 use crate::judge::{Judgement, Sign, Symptom, judge};
@@ -8,7 +9,7 @@ use crate::profile::Lock;
 use crate::runner::Play;
 use crate::timeline::timeline;
 use crate::trace::{Effect, End, Event, MS, Micros, Request, SECOND, Trace};
-use crate::verdict::Finding;
+use crate::verdict::{Finding, Outcome, Verdict};
 use crate::work::{OUTPUT_LAG, Work};
 use crate::{Fault, Hazard, Plan, Role, Step};
 
@@ -31,13 +32,16 @@ pub(crate) enum Hit {
 pub(crate) struct Evidence {
     pub(crate) hit: Hit,
     pub(crate) findings: Vec<(Hazard, Finding)>,
-    pub(crate) has_harmless_stray: bool,
+    /// What is to be said of hazards that it does not show, in place of a plain "clean".
+    pub(crate) reservations: Vec<(Hazard, Outcome)>,
 }
 
 /// The hazard that a symptom proves after these faults.
 fn hazard(symptom: Symptom, plan: &Plan) -> Option<Hazard> {
     let last = plan.steps.last();
-    let is_at_one_node = last.is_some_and(|step| step.node.is_some());
+    let is_at_one_node = last.is_some_and(|step| {
+        step.is_at_one_node() && matches!(step.fault, Fault::Down | Fault::Partition)
+    });
     let fault = last.map(|step| step.fault);
 
     Some(match (symptom, fault) {
@@ -76,6 +80,7 @@ fn hazard(symptom: Symptom, plan: &Plan) -> Option<Hazard> {
             | Symptom::StartsWithout
             | Symptom::IdleKey
             | Symptom::Lost { .. }
+            | Symptom::UnclearWork
             | Symptom::HarmlessStray,
             _,
         ) => return None,
@@ -160,7 +165,36 @@ pub(crate) fn evidence(play: &Play, trace: &Trace) -> Evidence {
             add(logged.hazard, &sign, logged.remedy.clone());
         }
     }
-    Evidence { hit, findings, has_harmless_stray: judgement.sign(Symptom::HarmlessStray).is_some() }
+    Evidence { hit, findings, reservations: reservations(play, trace, &judgement) }
+}
+
+fn reservations(play: &Play, trace: &Trace, judgement: &Judgement) -> Vec<(Hazard, Outcome)> {
+    let reservation = |hazard: Hazard| {
+        let waits = matches!(hazard, Hazard::WorksAfterDenial | Hazard::FailsOpen);
+        let is_about_work = waits
+            || hazard == Hazard::StartsAfterExpiry
+            || Hazard::WORK_AFTER_LOSS.contains(&hazard);
+        if let Some(sign) = judgement.sign(Symptom::UnclearWork).filter(|_| is_about_work) {
+            return Some(Outcome::not_checked(
+                &sign.text,
+                "say which lines are work with --work REGEX",
+            ));
+        }
+        let remark = if waits && trace.end == End::CutOff {
+            let patience = duration(play.profile.patience);
+            format!(
+                "it had not given up on the lock after {patience}; if it does later, raise --patience"
+            )
+        } else if hazard == Hazard::RenewalAfterOwnRelease {
+            judgement.sign(Symptom::HarmlessStray)?;
+            "a renewal can run after the release; it stored nothing, and no complaint was seen"
+                .to_owned()
+        } else {
+            return None;
+        };
+        Some(Outcome::new(Verdict::Clean, remark, ""))
+    };
+    play.wanted.iter().filter_map(|hazard| Some((*hazard, reservation(*hazard)?))).collect()
 }
 
 /// Whether the proxy, which also sees replies and output, knows better than the history.

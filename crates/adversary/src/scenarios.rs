@@ -29,8 +29,9 @@ pub(crate) struct Scenario {
 impl Scenario {
     /// Those that tend to take longest, with the run that confirms a finding, have the first turn.
     pub(crate) fn turn(&self) -> u8 {
-        match self.plans[0].steps.last().map(|step| (step.fault, step.role, step.node)) {
-            Some((_, Role::Release, _) | (Fault::Down | Fault::Steal, Role::Acquire, None)) => 0,
+        match self.plans[0].steps.last().map(|step| (step.fault, step.role, step.is_at_one_node()))
+        {
+            Some((_, Role::Release, _) | (Fault::Down | Fault::Steal, Role::Acquire, false)) => 0,
             _ if self.is_slow => 1,
             Some((Fault::Kill | Fault::Amnesia, ..)) => 3,
             _ => 2,
@@ -92,7 +93,7 @@ impl Planner<'_> {
             let waits =
                 step.fault.pauses() || matches!(step.fault, Fault::ReplyDelay | Fault::ReplyLoss);
             step.fault == Fault::Hold
-                || step.fault == Fault::Partition && step.node.is_some()
+                || step.fault == Fault::Partition && step.is_at_one_node()
                 || waits && self.lock.ttl > Some(5 * SECOND)
         });
         let plans = plans.iter().map(|steps| Plan { skip: choice.skip, steps: steps.to_vec() });
@@ -173,27 +174,28 @@ impl Planner<'_> {
         let lock = self.lock;
         let notice = self.profile.work.time_to_notice();
         let needed = lock.ttl.unwrap_or(0) + notice;
-        let long = at_renewal(lock, needed);
-        let stalled = at_work(lock, lock.stall_margin() + notice);
-        let stalled = stalled.filter(|_| long.is_none() && self.waits().is_ok());
+        let long = at_renewal(lock, notice);
+        let mut stalled = at_work(lock, lock.stall_margin() + notice);
+        stalled.retain(|_| long.is_empty() && self.waits().is_ok());
         let any_work =
             choose(lock, |lease| lease.steps > 0, |_| true).filter(|_| lock.renews_after_stall);
         let any_renewal = choose(lock, |lease| lease.renewals > 0, |_| true);
         // Where the fault happens, and whether a stall comes first.
         let usual =
             any_work.map_or((any_renewal.unwrap_or(first(lock)), false), |choice| (choice, true));
-        let lasting = long.map(|choice| (choice, false)).or(stalled.map(|choice| (choice, true)));
+        let lasting = long.iter().map(|choice| (*choice, false));
+        let lasting: Vec<_> = lasting.chain(stalled.iter().map(|choice| (*choice, true))).collect();
         let outlasts = |is_long: bool| {
             let enough = if is_long { open() } else { Err(too_short(needed)) };
             self.renewed().and(self.sees_work()).and(enough)
         };
-        let refused = outlasts(lasting.is_some()).and(self.attributes());
+        let refused = outlasts(!lasting.is_empty()).and(self.attributes());
         // After a stall, a renewer has no time for a second try.
-        let dies = outlasts(long.is_some()).and(self.attributes());
+        let dies = outlasts(!long.is_empty()).and(self.attributes());
         let scenarios = [
             (
                 Fault::Steal,
-                lasting,
+                &lasting[..],
                 vec![
                     (Hazard::RenewsAnothersLock, self.renewed()),
                     (Hazard::WorksAfterRefusedRenewal, refused),
@@ -201,18 +203,23 @@ impl Planner<'_> {
             ),
             (
                 Fault::Partition,
-                lasting,
-                vec![(Hazard::WorksAfterExpiry, outlasts(lasting.is_some()))],
+                &lasting,
+                vec![(Hazard::WorksAfterExpiry, outlasts(!lasting.is_empty()))],
             ),
-            (Fault::Refusal, lasting, vec![(Hazard::RenewerDies, dies)]),
-            (Fault::Amnesia, None, vec![(Hazard::RenewalRecreatesKey, self.renewed())]),
+            (Fault::Refusal, &lasting, vec![(Hazard::RenewerDies, dies)]),
+            (Fault::Amnesia, &[], vec![(Hazard::RenewalRecreatesKey, self.renewed())]),
         ];
-        for (fault, place, aims) in scenarios {
-            let (choice, stalls) = place.unwrap_or(usual);
-            let after_stall =
-                [choice.step(Fault::Stall, Role::Work), Step::first(fault, Role::Renew)];
-            let at_once = [choice.step(fault, Role::Renew)];
-            self.add(aims, choice, &[if stalls { &after_stall } else { &at_once }]);
+        for (fault, places, aims) in scenarios {
+            for (choice, stalls) in places.iter().copied().chain(places.is_empty().then_some(usual))
+            {
+                let after_stall =
+                    [choice.step(Fault::Stall, Role::Work), Step::first(fault, Role::Renew)];
+                let at_once = [choice.step(fault, Role::Renew)];
+                self.add(aims.clone(), choice, &[if stalls { &after_stall } else { &at_once }]);
+            }
+            if fault == Fault::Steal && self.renewed().is_ok() {
+                self.also_at_majority(fault);
+            }
         }
 
         let futile = self.renewed().and_then(|clean| {
@@ -228,15 +235,17 @@ impl Planner<'_> {
 
     fn at_work(&mut self) {
         let notice = self.profile.work.time_to_notice();
-        let choice = at_work(self.lock, notice);
-        let enough = choice.map_or(Err(too_short(notice)), |_| open());
+        let mut choices = at_work(self.lock, notice);
+        let enough = if choices.is_empty() { Err(too_short(notice)) } else { open() };
         let aim = self.waits().and(self.sees_work()).and(enough).and(self.attributes());
-        let choice = choice.unwrap_or(first(self.lock));
-        self.add(
-            vec![(Hazard::WorksAfterPause, aim)],
-            choice,
-            &[&[choice.step(Fault::Pause, Role::Work)]],
-        );
+        choices.extend(choices.is_empty().then(|| first(self.lock)));
+        for choice in choices {
+            self.add(
+                vec![(Hazard::WorksAfterPause, aim.clone())],
+                choice,
+                &[&[choice.step(Fault::Pause, Role::Work)]],
+            );
+        }
     }
 
     fn at_acquisition(&mut self) {
@@ -255,7 +264,9 @@ impl Planner<'_> {
         self.add(aims, working, &[&[at(Fault::ReplyDelay)]]);
         let aims = vec![(Hazard::WorksAfterDenial, alone), (Hazard::RetriesWithoutPause, open())];
         self.add(aims, working, &[&[at(Fault::Steal)]]);
+        self.also_at_majority(Fault::Steal);
         self.add(vec![(Hazard::FailsOpen, starts)], working, &[&[at(Fault::Down)]]);
+        self.also_at_majority(Fault::Down);
         for failure in [Fault::Busy, Fault::Reset] {
             let plan = [at(failure), Step::first(Fault::Late, Role::Cleanup)];
             self.add(vec![(Hazard::DeletedByLateCleanup, open())], first(self.lock), &[&plan]);
@@ -285,14 +296,35 @@ impl Planner<'_> {
             _ if !is_visible => Err(no_work(self.profile)),
             _ => open(),
         };
-        let nodes = lock.nodes.iter().copied();
-        let node = nodes.min_by_key(|node| self.profile.data_nodes.contains(node));
+
         for (hazard, fault) in
             [(Hazard::NeedsAllNodes, Fault::Down), (Hazard::WaitsForAllNodes, Fault::Partition)]
         {
-            let step = Step { node, ..Step::first(fault, Role::Acquire) };
+            let step = Step::first(fault, Role::Acquire).at(self.nodes(1));
             self.add(vec![(hazard, aim.clone())], first(self.lock), &[&[step]]);
         }
+    }
+
+    /// So many of the lock's servers. Those without other keys come first.
+    fn nodes(&self, count: usize) -> Vec<usize> {
+        let mut nodes = Vec::from_iter(self.lock.nodes.iter().copied());
+        nodes.sort_by_key(|node| self.profile.data_nodes.contains(node));
+        nodes.truncate(count);
+        nodes
+    }
+
+    /// Repeats the last scenario with its last fault at a bare majority. That shows a client that counts wrong.
+    fn also_at_majority(&mut self, fault: Fault) {
+        let is_meant = |scenario: &&Scenario| {
+            scenario.plans[0].steps.last().is_some_and(|step| step.fault == fault)
+        };
+        let last =
+            self.agenda.scenarios.last().filter(is_meant).filter(|_| self.lock.nodes.len() >= 3);
+        let Some(mut scenario) = last.cloned() else { return };
+        for step in scenario.plans.iter_mut().filter_map(|plan| plan.steps.last_mut()) {
+            *step = step.at(self.nodes(self.lock.quorum()));
+        }
+        self.agenda.scenarios.push(scenario);
     }
 
     fn renewed(&self) -> Aim {

@@ -20,14 +20,14 @@ pub(crate) struct Tally {
     pub(crate) seen: BTreeMap<Hazard, (Finding, usize)>,
     plans: Vec<Plan>,
     pub(crate) hits: Vec<Hit>,
-    has_harmless_stray: bool,
+    reservations: BTreeMap<Hazard, Outcome>,
 }
 
 impl Tally {
     pub(crate) fn add(&mut self, plan: &Plan, evidence: Evidence) {
         self.plans.push(plan.clone());
         self.hits.push(evidence.hit);
-        self.has_harmless_stray |= evidence.has_harmless_stray;
+        self.reservations.extend(evidence.reservations);
         for (hazard, finding) in evidence.findings {
             let hazard =
                 self.seen.keys().copied().find(|known| known.is_like(hazard)).unwrap_or(hazard);
@@ -98,11 +98,9 @@ impl<P: Player> Campaign<'_, P> {
     ) -> Outcome {
         let runs = tally.hits.len();
         if tally.count(Hit::Yes) >= needed {
-            let is_remarkable =
-                hazard == Hazard::RenewalAfterOwnRelease && tally.has_harmless_stray;
-            let remark =
-                "a renewal can run after the release; it stored nothing, and no complaint was seen";
-            if is_remarkable { Outcome::new(Verdict::Clean, remark, "") } else { usual.clone() }
+            let reservation =
+                tally.reservations.get(&hazard).filter(|_| usual.verdict == Verdict::Clean);
+            reservation.unwrap_or(usual).clone()
         } else if self.runner.is_stopped() {
             interrupted()
         } else if tally.count(Hit::BlockedWork) > 0 {
@@ -121,7 +119,7 @@ impl<P: Player> Campaign<'_, P> {
             Outcome::new(
                 Verdict::Inconclusive,
                 reason,
-                "let the jobs take the same time in each run",
+                "if the jobs vary, let them take the same time in each run; --allow accepts a hazard",
             )
         }
     }

@@ -63,7 +63,8 @@ fn vote(request: impl Fn(&str) -> io::Result<String> + Sync) -> Option<bool> {
     });
     let refusals = replies.iter().flatten().filter(|reply| [":0", "$-1"].contains(&reply.as_str()));
     let refusals = refusals.count();
-    let needed = if has("needs_all") { nodes.len() } else { nodes.len() / 2 + 1 };
+    let majority = if has("one_suffices") { 1 } else { nodes.len() / 2 + 1 };
+    let needed = if has("needs_all") { nodes.len() } else { majority };
     let is_granted = replies.iter().flatten().count() - refusals >= needed;
     (is_granted || refusals > nodes.len() - needed).then_some(is_granted)
 }
@@ -185,9 +186,18 @@ fn job(key: &str, is_leaked: bool) -> bool {
     }
     let steps = number("steps", 32);
     let steps = if has("random") { 1 + random() % steps } else { steps };
-    for step in (0..steps).take_while(|_| has("deaf") || lease.is_valid()) {
+    let is_late = |step: u64| has("deaf_upload") && step >= steps / 3;
+    let goes_on = |step: &u64| has("deaf") || has("degrades") || is_late(*step) || lease.is_valid();
+    for step in (0..steps).take_while(goes_on) {
         if has("ledger") {
             let _ = ask(&nodes()[0], &["INCR", "charged"]);
+        } else if is_late(step) {
+            println!("upload {step}");
+        } else if has("degrades") {
+            println!(
+                "{} charging order {step}",
+                if lease.is_valid() { "leader" } else { "degraded" }
+            );
         } else if has("names_key") {
             println!("step {step} of job {}", key.trim_start_matches("orders:"));
         } else if !has("silent") {

@@ -30,6 +30,8 @@ use summary::Summary;
 pub(crate) use worker::{RunArgs, play_one_run};
 
 const DEFAULT_JOBS: u16 = 24;
+const DEFAULT_PATIENCE: &str = "10s";
+const DEFAULT_TIMEOUT: &str = "5m";
 const DEFAULT_FOLDER: &str = "counterexamples";
 
 const HELP: &str = "\
@@ -83,8 +85,12 @@ pub(crate) struct TestArgs {
     /// The port of the first server, for a program with a fixed address; runs then take turns
     #[arg(long, value_parser = clap::value_parser!(u16).range(..=65_000), help_heading = "Runs")]
     port: Option<u16>,
+    /// How long the program gets to give up on a lock that is taken or unreachable
+    #[arg(long, value_name = "TIME", value_parser = positive_duration, default_value = DEFAULT_PATIENCE)]
+    #[arg(help_heading = "Runs")]
+    patience: Duration,
     /// End a run after this time. No scenario waits for a TTL above a quarter of it
-    #[arg(long, value_name = "TIME", value_parser = positive_duration, default_value = "5m")]
+    #[arg(long, value_name = "TIME", value_parser = positive_duration, default_value = DEFAULT_TIMEOUT)]
     #[arg(help_heading = "Runs")]
     timeout: Duration,
     /// The server program [default: redis-server or valkey-server from PATH]
@@ -196,6 +202,7 @@ fn options(args: &TestArgs, replay: Option<PlanFile>, servers: &Servers) -> Opti
         keys: replay.as_ref().map_or(args.keys.clone(), |file| vec![file.lock.clone()]),
         work: args.work.clone().or(replay.as_ref().and_then(|file| file.work.clone())),
         jobs: if servers.port == 0 { args.jobs.into() } else { 1 },
+        patience: args.patience.as_micros() as Micros,
         timeout: args.timeout.as_micros() as Micros,
         task: match (replay, args.explore) {
             (Some(file), _) => Task::Replay(file),

@@ -10,7 +10,7 @@ use leasehold_history::Severity;
 use leasehold_history::words::{duration, list};
 use leasehold_world::counted;
 
-use super::{Required, TestArgs};
+use super::{DEFAULT_PATIENCE, DEFAULT_TIMEOUT, Required, TestArgs};
 use crate::ci::{TestCase, TestResult};
 use crate::exit::ExitStatus;
 use crate::layout::{shell_argument, shell_word};
@@ -18,8 +18,8 @@ use crate::report::Level;
 use crate::servers::command;
 
 /// What a verdict without findings rests on.
-pub(super) const ASSUMED: &str = "Clean means that the fault hit and the hazard did not show. Other \
-    orders of events, and code that the command does not run, were not tested.";
+pub(super) const ASSUMED: &str = "Clean means that the fault hit a lease and the hazard did not show. \
+    Other leases, other orders of events, and code that the command does not run were not tested.";
 
 pub(super) struct Summary<'a> {
     pub(super) args: &'a TestArgs,
@@ -73,12 +73,17 @@ impl<'a> Summary<'a> {
         results: &'a Results,
         plans: &'a BTreeMap<Hazard, PathBuf>,
     ) -> Self {
+        // Whoever gives --work expects the work to be checked.
+        let problem = results.profile.work.problem.as_deref();
+        let is_due_to_bad_work =
+            |outcome: &Outcome| problem.is_some_and(|text| outcome.reason.ends_with(text));
         let entries = results.outcomes.iter().map(|(hazard, outcome)| Entry {
             hazard: *hazard,
             outcome,
             is_allowed: args.allow.contains(hazard),
             is_required: args.require.contains(&Required::One(*hazard))
-                || args.require.contains(&Required::All) && !args.allow.contains(hazard),
+                || (args.require.contains(&Required::All) || is_due_to_bad_work(outcome))
+                    && !args.allow.contains(hazard),
             plan_file: plans.get(hazard).map(PathBuf::as_path),
         });
         let mut entries: Vec<Entry<'_>> = entries.collect();
@@ -224,9 +229,13 @@ impl<'a> Summary<'a> {
 
     /// What else the user should know.
     pub(super) fn notes(&self) -> Vec<String> {
-        let remarks = self.with(Verdict::Clean).filter(|entry| !entry.outcome.reason.is_empty());
-        let mut notes: Vec<String> =
-            remarks.map(|entry| format!("{} [{}]", entry.outcome.reason, entry.hazard)).collect();
+        let mut remarks: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        for entry in self.with(Verdict::Clean).filter(|entry| !entry.outcome.reason.is_empty()) {
+            remarks.entry(&entry.outcome.reason).or_default().push(entry.hazard.name());
+        }
+        let remarks =
+            remarks.iter().map(|(remark, names)| format!("{remark} [{}]", names.join(", ")));
+        let mut notes: Vec<String> = remarks.collect();
         if self.args.keys.is_empty() && self.args.replay.is_none() {
             notes.extend(self.locks().filter(|lock| !lock.is_confirmed).take(3).map(|lock| {
                 format!(
@@ -265,8 +274,15 @@ impl<'a> Summary<'a> {
         words.extend(
             args.server.as_deref().map(|server| format!("--server {}", shell_word(server))),
         );
-        let timeout = humantime::format_duration(args.timeout).to_string();
-        words.extend((timeout != "5m").then(|| format!("--timeout {}", shell_argument(&timeout))));
+        let times = [
+            ("patience", args.patience, DEFAULT_PATIENCE),
+            ("timeout", args.timeout, DEFAULT_TIMEOUT),
+        ];
+        for (option, time, default) in times {
+            let time = humantime::format_duration(time).to_string();
+            words
+                .extend((time != default).then(|| format!("--{option} {}", shell_argument(&time))));
+        }
         Some(format!("{} -- {}", words.join(" "), command::for_shell(&args.command)))
     }
 

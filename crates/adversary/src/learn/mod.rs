@@ -9,7 +9,7 @@ use crate::judge::{Judgement, judge};
 use crate::ledger::{Lease, Ledger};
 use crate::profile::{Lock, Profile, Sample};
 use crate::trace::{Effect, Event, MS, Micros, Request, Trace};
-use crate::work::{candidate, template};
+use crate::work::{GRACE, candidate, template};
 use crate::{Fault, Role};
 
 /// What the user has said about the program.
@@ -19,6 +19,7 @@ pub(crate) struct Hints<'a> {
     pub(crate) keys: &'a [String],
     /// The expression for lines of work.
     pub(crate) work: Option<&'a str>,
+    pub(crate) patience: Micros,
 }
 
 /// `background` has the kinds of lines and writes that are known not to be work.
@@ -27,6 +28,7 @@ pub(crate) fn learn(traces: &[Trace], hints: Hints<'_>, background: &BTreeSet<St
         locks: locks::find(traces, hints.keys),
         scripts: traces.iter().flat_map(|trace| trace.scripts.iter().cloned()).collect(),
         duration: traces.iter().map(|trace| trace.until).max().unwrap_or(0),
+        patience: hints.patience,
         ..Profile::default()
     };
     for trace in traces {
@@ -153,18 +155,19 @@ fn measure(index: usize, lock: &mut Lock, traces: &[Trace], runs: &[Judgement], 
         let mut samples = Vec::new();
         let mut per_key: BTreeMap<&str, usize> = BTreeMap::new();
         for (number, lease) in own {
-            let steps: Vec<Micros> = if lock.is_concurrent && !names_keys {
-                let first = run.steps.partition_point(|step| step.at < lease.from);
-                run.steps[first..]
-                    .iter()
-                    .map(|step| step.at)
-                    .take_while(|at| lease.covers(*at))
-                    .collect()
-            } else {
-                run.steps_of(number).collect()
-            };
-            samples.push(sample(lease, &steps, trace.until));
-
+            let is_shared = lock.is_concurrent && !names_keys;
+            let steps =
+                run.steps_during(number).filter(|step| is_shared || step.lease == Some(number));
+            let times: Vec<Micros> = steps.clone().map(|step| step.at).collect();
+            let mut sample = sample(lease, &times, trace.until);
+            for step in steps {
+                let kind = candidate(&trace.events[step.event].1).map(|found| found.kind);
+                let at = step.at - lease.from;
+                sample.phases.entry(kind.unwrap_or_default()).or_insert((at, at)).1 = at;
+            }
+            // Lines with random words are each a kind of their own.
+            sample.phases.retain(|_, (first, last)| *last - *first > GRACE);
+            samples.push(sample);
             let grants = std::iter::once(&lease.from).chain(&lease.renewals);
             intervals.extend(grants.zip(&lease.renewals).map(|(before, at)| at - before));
             *per_key.entry(&lease.key).or_default() += 1;
@@ -197,6 +200,7 @@ fn sample(lease: &Lease, steps: &[Micros], end: Micros) -> Sample {
         steps: steps.len(),
         first_step: steps.first().map_or(0, |at| at - lease.from),
         last_step: steps.last().map_or(0, |at| at - lease.from),
+        phases: BTreeMap::new(),
         late_step: late_step.map(|index| index as u32 + 1),
     }
 }

@@ -9,8 +9,8 @@ use crate::{Fault, MAX_NODES, Role, Step};
 
 /// How long a late request waits for the next try. Clients time out after up to five seconds.
 pub(super) const LATE: Micros = 7 * SECOND;
-/// How long a program gets to give up on a lock, and to work without it.
-const PATIENCE: Micros = 8 * SECOND;
+/// How long a program gets to recover from a failed try.
+const RECOVERY: Micros = 8 * SECOND;
 
 #[derive(Debug, Default)]
 pub(super) struct Director {
@@ -62,13 +62,13 @@ impl Director {
         *count += 1;
         if step.role != role
             || step.number.is_some_and(|number| number != *count)
-            || step.node.is_some_and(|node| node != request.node)
+            || !step.is_at(request.node)
         {
             return None;
         }
         if step.number.is_some() {
             self.target = Some(key.clone());
-            self.advance(index, step.node.is_none().then_some(request.node));
+            self.advance(index, |node| node == request.node || !step.is_at(node));
         }
         self.note(index, now);
         Some((index, step))
@@ -91,7 +91,7 @@ impl Director {
             return None;
         }
         self.target = Some(key.clone());
-        self.advance(index, None);
+        self.advance(index, |_| true);
         self.note(index, now);
         Some((index, step, key))
     }
@@ -101,10 +101,10 @@ impl Director {
             && (play.plan.skip == 0 || self.eligible.contains(key))
     }
 
-    /// Goes past a step at one server, or at all.
-    fn advance(&mut self, index: usize, only: Option<usize>) {
+    /// Goes past a step at the servers that are done with it.
+    fn advance(&mut self, index: usize, is_done: impl Fn(usize) -> bool) {
         for (node, progress) in self.nodes.iter_mut().enumerate() {
-            if only.is_none_or(|only| only == node) {
+            if is_done(node) && progress.next <= index {
                 *progress = Progress { next: index + 1, counts: BTreeMap::new() };
             }
         }
@@ -139,12 +139,14 @@ impl Director {
             (Fault::Hold, _) if step.number.is_none() => 2 * job + 2 * SECOND,
             (Fault::Hold, _) => job + ttl + 2 * SECOND,
             (Fault::Late, _) => longest_lateness(play) + SECOND,
-            (Fault::Down | Fault::Partition, _) if step.node.is_some() => {
-                (3 * ttl + SECOND).clamp(PATIENCE, 60 * SECOND)
+            (Fault::Down | Fault::Partition, _) if step.is_at_one_node() => {
+                (3 * ttl + SECOND).clamp(RECOVERY, 60 * SECOND)
             }
-            (Fault::Down | Fault::Steal, Role::Acquire) => PATIENCE + notice,
+            (Fault::Down | Fault::Steal, Role::Acquire) => {
+                play.profile.patience + lock.longest(|lease| lease.first_step) + 400 * MS
+            }
             (Fault::Steal, Role::Release | Role::Cleanup) => 2 * SECOND,
-            (Fault::Busy | Fault::Reset, Role::Acquire) if ttl > PATIENCE => PATIENCE,
+            (Fault::Busy | Fault::Reset, Role::Acquire) if ttl > RECOVERY => RECOVERY,
             _ => after_expiry,
         };
         let next = play.plan.steps.get(index + 1).filter(|next| next.role != Role::Cleanup);

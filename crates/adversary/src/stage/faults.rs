@@ -202,6 +202,8 @@ impl Link {
             .longest(|lease| if sees_work { lease.length - lease.last_step } else { lease.quiet });
         // If each renewal is held, the lease must survive that.
         let spare = (lock.ttl.unwrap_or(0) - interval) * 45 / 100;
+        let lease = run.state.borrow().ledger.latest(&request.key).map(|lease| lease.until);
+        let end = lease.unwrap_or(0) - lock.stall_margin();
         let is_release = |received: &Received| {
             lock.usages.get(&received.signature).is_some_and(|usage| usage.releases)
         };
@@ -211,7 +213,8 @@ impl Link {
             let until = if step.number.is_none() {
                 began + interval.min(spare)
             } else {
-                since + rest + SECOND
+                // A hold that outlasts the lease causes errors of its own.
+                end.clamp(since + rest + 250 * MS, since + rest + SECOND)
             };
             now >= until
                 || state.held.get(&self.id).is_some_and(|(.., is_overtaken)| *is_overtaken)
