@@ -76,9 +76,9 @@ pub(crate) fn at_renewal(lock: &Lock, rest: Micros) -> Vec<Choice> {
     per_phase(lock, |number, phase| {
         let end = lock.interval.unwrap_or(0) * Micros::from(number - 1) + lock.ttl.unwrap_or(0);
         // A phase that is under way when the renewal fails may stop the job before the next begins.
-        let renewal = lock.interval.unwrap_or(0) * Micros::from(number);
+        let latest_start = lock.interval.unwrap_or(0) * (4 * Micros::from(number) - 1) / 4;
         let lasts = |lease: &Sample| {
-            phase(lease).is_some_and(|(first, last)| first <= renewal && last >= end + rest)
+            phase(lease).is_some_and(|(first, last)| first <= latest_start && last >= end + rest)
         };
         choose(lock, |lease| lease.renewals >= number, lasts)
     })

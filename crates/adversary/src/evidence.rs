@@ -180,6 +180,10 @@ fn reservations(play: &Play, trace: &Trace, judgement: &Judgement) -> Vec<(Hazar
                 "say which lines are work with --work REGEX",
             ));
         }
+        if hazard == Hazard::RenewalAfterOwnRelease && has_left_without_release(trace) {
+            let reason = "the program ends without a release when a renewal is delayed";
+            return Some(Outcome::not_checked(reason, "release the lock on that path too"));
+        }
         let remark = if waits && trace.end == End::CutOff {
             let patience = duration(play.profile.patience);
             format!(
@@ -195,6 +199,14 @@ fn reservations(play: &Play, trace: &Trace, judgement: &Judgement) -> Vec<(Hazar
         Some(Outcome::new(Verdict::Clean, remark, ""))
     };
     play.wanted.iter().filter_map(|hazard| Some((*hazard, reservation(*hazard)?))).collect()
+}
+
+fn has_left_without_release(trace: &Trace) -> bool {
+    let Some((since, key)) = trace.fired(0) else { return false };
+    let mut later = trace.requests().filter(|(at, request)| *at >= since && request.key == *key);
+    matches!(trace.end, End::Exited(_))
+        && later.clone().any(|(_, request)| request.fault == Some(Fault::Hold))
+        && later.all(|(_, request)| request.role() != Some(Role::Release))
 }
 
 /// Whether the proxy, which also sees replies and output, knows better than the history.

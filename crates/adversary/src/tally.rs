@@ -20,14 +20,19 @@ pub(crate) struct Tally {
     pub(crate) seen: BTreeMap<Hazard, (Finding, usize)>,
     plans: Vec<Plan>,
     pub(crate) hits: Vec<Hit>,
+    /// Of the runs that have hit.
     reservations: BTreeMap<Hazard, Outcome>,
+    /// The reservations of the other runs.
+    obstacles: BTreeMap<Hazard, Outcome>,
 }
 
 impl Tally {
     pub(crate) fn add(&mut self, plan: &Plan, evidence: Evidence) {
         self.plans.push(plan.clone());
         self.hits.push(evidence.hit);
-        self.reservations.extend(evidence.reservations);
+        let reservations =
+            if evidence.hit == Hit::Yes { &mut self.reservations } else { &mut self.obstacles };
+        reservations.extend(evidence.reservations);
         for (hazard, finding) in evidence.findings {
             let hazard =
                 self.seen.keys().copied().find(|known| known.is_like(hazard)).unwrap_or(hazard);
@@ -106,6 +111,10 @@ impl<P: Player> Campaign<'_, P> {
         } else if tally.count(Hit::BlockedWork) > 0 {
             let reason = "the work shares the lock's connection, so it stops with it";
             Outcome::not_checked(reason, "give the lock a connection of its own")
+        } else if let Some(obstacle) =
+            tally.obstacles.get(&hazard).filter(|obstacle| obstacle.verdict == Verdict::NotChecked)
+        {
+            obstacle.clone()
         } else if tally.count(Hit::Stalled) > 0 {
             let reason =
                 format!("the machine stalled in {} of {runs} runs", tally.count(Hit::Stalled));
