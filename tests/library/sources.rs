@@ -107,7 +107,7 @@ fn every_file_is_declared_as_a_module() {
 
 /// Whether each file in `folder` is a program of its own.
 fn is_target_folder(folder: &Path) -> bool {
-    ["tests", "benches", "examples"].iter().any(|name| folder.ends_with(name))
+    ["tests", "benches", "examples", "src/bin"].iter().any(|name| folder.ends_with(name))
 }
 
 /// The table of metrics in `docs/observability.md` must be the same as in the source, and complete.
