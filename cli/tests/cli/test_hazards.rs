@@ -222,6 +222,8 @@ fn exploring_finds_a_hazard_that_no_scenario_aims_at() {
 #[ignore = "hundreds of runs; .ci/nightly has it"]
 fn exploring_two_faults_finds_a_mistake_in_an_error_path_and_none_in_a_correct_lock() {
     let tested = Tested::new(&["--explore", "2"], "cleanup_del");
-    assert_eq!(tested.hazard("deleted_by_anothers_release")["plan"][1], "steal cleanup#1");
+    let found = tested.hazard("deleted_by_anothers_release");
+    assert_eq!(found["verdict"], "found");
+    assert_eq!(found["plan"], serde_json::json!(["steal acquire#1", "refusal acquire#1"]));
     Tested::new(&["--explore", "2"], "").assert("found", "");
 }
