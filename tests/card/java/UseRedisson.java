@@ -1,3 +1,5 @@
+import java.time.Duration;
+import java.util.Map;
 import java.util.concurrent.ThreadLocalRandom;
 import org.redisson.Redisson;
 import org.redisson.api.RLock;
@@ -8,7 +10,8 @@ final class UseRedisson {
     private UseRedisson() {}
 
     public static void main(String[] arguments) {
-        Work.run(arguments[0], UseRedisson::readme, UseRedisson::careful);
+        Work.run(arguments[0], Map.of(
+                "readme", UseRedisson::readme, "careful", UseRedisson::careful, "recipe", UseRedisson::recipe));
     }
 
     private static Config config() {
@@ -26,6 +29,10 @@ final class UseRedisson {
         } finally {
             lock.unlock();
         }
+    }
+
+    private static void recipe() throws Exception {
+        Recipe.withLock(Redisson.create(config()), Work.KEY, Duration.ofSeconds(10), Work::checkedWork);
     }
 
     private static void careful() throws InterruptedException {

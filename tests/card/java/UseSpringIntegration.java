@@ -1,4 +1,5 @@
 import java.time.Duration;
+import java.util.Map;
 import java.util.concurrent.locks.Lock;
 import org.springframework.data.redis.connection.RedisStandaloneConfiguration;
 import org.springframework.data.redis.connection.lettuce.LettuceClientConfiguration;
@@ -11,7 +12,8 @@ final class UseSpringIntegration {
     private UseSpringIntegration() {}
 
     public static void main(String[] arguments) {
-        Work.run(arguments[0], UseSpringIntegration::readme, UseSpringIntegration::careful);
+        Work.run(arguments[0], Map.of(
+                "readme", UseSpringIntegration::readme, "careful", UseSpringIntegration::careful));
     }
 
     private static RedisLockRegistry registry(LettuceClientConfiguration client) {

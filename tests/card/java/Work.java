@@ -1,4 +1,6 @@
 import java.net.URI;
+import java.util.Map;
+import java.util.Objects;
 import java.util.function.Supplier;
 
 /** The work and the careful caller that the Java programs share; see ../README.md. */
@@ -13,7 +15,7 @@ final class Work {
     private static final long BACKOFF_MS = 100;
 
     interface Mode {
-        void run() throws InterruptedException;
+        void run() throws Exception;
     }
 
     /** One try to hold the lock. A call that fails throws. */
@@ -29,10 +31,10 @@ final class Work {
     private Work() {}
 
     /** Runs the named mode, and ends the process with the libraries' threads. */
-    static void run(String mode, Mode readme, Mode careful) {
+    static void run(String mode, Map<String, Mode> modes) {
         try {
-            (mode.equals("careful") ? careful : readme).run();
-        } catch (RuntimeException | InterruptedException error) {
+            Objects.requireNonNull(modes.get(mode), "unknown mode").run();
+        } catch (Exception error) {
             System.err.println(error);
             System.exit(1);
         }
@@ -44,7 +46,12 @@ final class Work {
     }
 
     static void work() throws InterruptedException {
+        checkedWork(() -> {});
+    }
+
+    static void checkedWork(Runnable check) throws InterruptedException {
         for (int order = 1; order <= STEPS; order++) {
+            check.run();
             step(order);
         }
     }

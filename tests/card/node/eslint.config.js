@@ -1,3 +1,5 @@
 import js from "@eslint/js";
 
-export default [js.configs.recommended];
+const globals = { AbortController: false, clearTimeout: false, performance: false, setTimeout: false };
+
+export default [js.configs.recommended, { files: ["recipe.js", "use-*.js"], languageOptions: { globals } }];

@@ -1,6 +1,32 @@
 // The report card's program for redlock.
+import console from "node:console";
+import { setTimeout as sleep } from "node:timers/promises";
 import Redlock from "redlock";
+import { withLock } from "./recipe.js";
 import { KEY, TTL, main, work, workCarefully } from "./work.js";
+
+/**
+ * @param {import("ioredis").Redis[]} clients
+ * @param {{joins: boolean}} lifecycle
+ */
+async function renewed(clients, { joins }) {
+  let lock = await new Redlock(clients).acquire([KEY], TTL);
+  const stop = new AbortController();
+  const renewer = (async () => {
+    while (await sleep(TTL / 4, true, { signal: stop.signal }).catch(() => false)) {
+      try {
+        lock = await lock.extend(TTL);
+      } catch (error) {
+        console.error(`renewal: ${error}`);
+      }
+    }
+  })();
+  await work(() => true);
+  stop.abort();
+  if (joins) await renewer;
+  // A service would live on, and so hear of a late renewal.
+  await lock.release().finally(() => renewer);
+}
 
 await main(
   (clients) => new Redlock(clients).using([KEY], TTL, (signal) => work(() => !signal.aborted)),
@@ -16,5 +42,10 @@ await main(
         release: async () => lock?.release(),
       };
     });
+  },
+  {
+    unjoined: (clients) => renewed(clients, { joins: false }),
+    joined: (clients) => renewed(clients, { joins: true }),
+    recipe: (clients) => withLock(new Redlock(clients), KEY, TTL, (signal) => work(() => !signal.aborted)),
   },
 );

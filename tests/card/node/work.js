@@ -19,15 +19,19 @@ const BACKOFF = 100;
  * @param {(clients: Redis[]) => Promise<unknown>} readme gets clients with default settings
  * @param {(clients: Redis[]) => Promise<unknown>} careful gets clients with a short timeout that
  *   send nothing twice
+ * @param {Record<string, (clients: Redis[]) => Promise<unknown>>} more further modes, which get
+ *   clients with default settings
  */
-export async function main(readme, careful) {
+export async function main(readme, careful, more = {}) {
+  const mode = { readme, careful, ...more }[process.argv[2]];
+  if (!mode) throw new Error(`unknown mode ${process.argv[2]}`);
   const urls = (process.env.REDIS_URLS ?? process.env.REDIS_URL ?? "").split(",");
   const options = { commandTimeout: TIMEOUT, autoResendUnfulfilledCommands: false };
   const isCareful = process.argv[2] === "careful";
   const clients = urls.map((url) => new Redis(url, isCareful ? options : {}));
   for (const client of clients) client.on("error", () => {});
   try {
-    await (isCareful ? careful : readme)(clients);
+    await mode(clients);
   } catch (error) {
     console.error(String(error));
     process.exitCode = 1;

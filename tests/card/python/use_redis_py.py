@@ -1,7 +1,11 @@
 """The report card's program for the Lock of redis-py."""
 
+import threading
 import uuid
 
+from redis import RedisError
+
+import recipe
 import work
 
 
@@ -26,4 +30,35 @@ def careful() -> None:
     work.work_carefully(new_lease)
 
 
-work.main(readme, careful)
+def renewed(joins: bool) -> None:
+    lock = work.default_clients()[0].lock(work.KEY, timeout=work.TTL, thread_local=False)
+    stop = threading.Event()
+
+    def renew() -> None:
+        while not stop.wait(work.TTL / 4):
+            try:
+                lock.reacquire()
+            except RedisError as error:
+                print("renewal:", error, flush=True)
+
+    renewer = threading.Thread(target=renew)
+    with lock:
+        renewer.start()
+        work.work(work.STEPS)
+        stop.set()
+        if joins:
+            renewer.join()
+
+
+def use_recipe() -> None:
+    with recipe.locked(work.default_clients()[0], work.KEY, work.TTL) as check:
+        work.work(work.STEPS, check)
+
+
+work.main(
+    readme,
+    careful,
+    unjoined=lambda: renewed(joins=False),
+    joined=lambda: renewed(joins=True),
+    recipe=use_recipe,
+)

@@ -24,9 +24,11 @@ BACKOFF = 0.1
 LOST = "the lock is lost"
 
 
-def main(readme: Callable[[], None], careful: Callable[[], None]) -> None:
+def main(
+    readme: Callable[[], None], careful: Callable[[], None], **more: Callable[[], None]
+) -> None:
     """Runs the mode that the first argument names."""
-    {"readme": readme, "careful": careful}[sys.argv[1]]()
+    {"readme": readme, "careful": careful, **more}[sys.argv[1]]()
 
 
 def addresses() -> list[tuple[str, int]]:
@@ -56,8 +58,9 @@ def announce(order: int) -> None:
     print("charging order", order, flush=True)
 
 
-def work(steps: int) -> None:
+def work(steps: int, check: Callable[[], None] = lambda: None) -> None:
     for order in range(1, steps + 1):
+        check()
         announce(order)
         time.sleep(STEP_TIME)
 

@@ -1,6 +1,7 @@
 //! A home-made lock, for the tests of `leasehold test`. It is correct, apart from the mistakes that its
 //! arguments name. Others change its jobs: `ttl=MS`, `steps=N`, `workers=N`, `jobs=N`, `own_keys`,
-//! `random`, `silent`, `ledger`, `names_key`, `heartbeat` and `fixtures`.
+//! `random`, `silent`, `ledger`, `names_key`, `heartbeat` and `fixtures`. With `stops`, any failed renewal ends
+//! the work.
 #![allow(clippy::print_stdout, clippy::disallowed_methods, reason = "it is a user's program")]
 
 use std::hash::{BuildHasher, RandomState};
@@ -40,7 +41,7 @@ fn ask(node: &str, words: &[&str]) -> io::Result<String> {
     let mut reader = BufReader::new(stream);
     let mut line = String::new();
     reader.read_line(&mut line)?;
-    if line.starts_with("$40") {
+    if line.starts_with('$') && !line.starts_with("$-1") {
         line.clear();
         reader.read_line(&mut line)?;
     }
@@ -85,7 +86,9 @@ impl Lease {
         let first_token = format!("{:016x}", random());
         loop {
             let began = Instant::now();
-            let token = if has("reuses_token") {
+            let token = if has("constant_token") {
+                "locked".to_owned()
+            } else if has("reuses_token") {
                 first_token.clone()
             } else {
                 format!("{:016x}", random())
@@ -135,6 +138,11 @@ impl Lease {
     fn release(&self) {
         if has("plain_del") {
             vote(|node| ask(node, &["DEL", &self.key]));
+        } else if has("get_then_del") {
+            vote(|node| {
+                let is_own = ask(node, &["GET", &self.key])? == self.token;
+                if is_own { ask(node, &["DEL", &self.key]) } else { Ok(":0".to_owned()) }
+            });
         } else {
             self.script(RELEASE, &self.token, &[]);
         }
@@ -162,6 +170,10 @@ impl Lease {
             began = Instant::now();
             match self.renew(&digests) {
                 Some(true) => self.set_valid_until(began + self.ttl),
+                _ if has("stops") => {
+                    println!("the lock is lost");
+                    return self.set_valid_until(began);
+                }
                 Some(false) => {
                     if !has("quiet_renewer") {
                         println!("the lock is already taken");

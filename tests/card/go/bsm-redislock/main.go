@@ -13,7 +13,15 @@ import (
 	"leasehold/card/card"
 )
 
-func main() { card.Main(readme, careful) }
+func main() {
+	card.Main(card.Modes{
+		"readme":   readme,
+		"careful":  careful,
+		"unjoined": renewed(card.Unjoined),
+		"joined":   renewed(card.Joined),
+		"watchful": renewed(card.Watchful),
+	})
+}
 
 func readme() error {
 	locker := redislock.New(card.DefaultClient(card.Addresses()[0]))
@@ -59,4 +67,18 @@ func careful() error {
 			Release: func(ctx context.Context) error { return lock.Release(ctx) },
 		}
 	})
+}
+
+func renewed(lifecycle card.Lifecycle) func() error {
+	return func() error {
+		ctx := context.Background()
+		asked := time.Now()
+		lock, err := redislock.Obtain(ctx, card.DefaultClient(card.Addresses()[0]), card.Key, card.TTL, nil)
+		if err != nil {
+			return err
+		}
+		return lifecycle.Run(asked,
+			func() error { return lock.Refresh(ctx, card.TTL, nil) },
+			func() error { return lock.Release(ctx) })
+	}
 }

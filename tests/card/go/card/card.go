@@ -1,4 +1,4 @@
-// Package card has the work and the careful caller that the Go programs share.
+// Package card has the work and the callers that the Go programs share.
 package card
 
 import (
@@ -30,11 +30,14 @@ const (
 // ErrLost ends the work.
 var ErrLost = errors.New("the lock is lost")
 
+// Modes has the ways in which a program uses its library, by name.
+type Modes map[string]func() error
+
 // Main runs the mode that the first argument names.
-func Main(readme, careful func() error) {
-	run := readme
-	if os.Args[1] == "careful" {
-		run = careful
+func Main(modes Modes) {
+	run, ok := modes[os.Args[1]]
+	if !ok {
+		log.Fatal("unknown mode ", os.Args[1])
 	}
 	if err := run(); err != nil {
 		log.Fatal(err)

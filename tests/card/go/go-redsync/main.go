@@ -12,9 +12,21 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"leasehold/card/card"
+	"leasehold/card/recipe"
 )
 
-func main() { card.Main(readme, careful) }
+func main() {
+	card.Main(card.Modes{
+		"readme":         readme,
+		"careful":        careful,
+		"unjoined":       renewed(card.Unjoined),
+		"unjoined-setnx": renewed(card.Unjoined, redsync.WithSetNXOnExtend()),
+		"joined":         renewed(card.Joined),
+		"joined-setnx":   renewed(card.Joined, redsync.WithSetNXOnExtend()),
+		"watchful":       renewed(card.Watchful),
+		"recipe":         useRecipe,
+	})
+}
 
 func connect(newClient func(string) *redis.Client) *redsync.Redsync {
 	var nodes []pools.Pool
@@ -49,5 +61,26 @@ func careful() error {
 				return card.Check(mutex.UnlockContext(ctx))
 			},
 		}
+	})
+}
+
+func renewed(lifecycle card.Lifecycle, options ...redsync.Option) func() error {
+	return func() error {
+		mutex := connect(card.DefaultClient).NewMutex(card.Key, append(options, redsync.WithExpiry(card.TTL))...)
+		if err := mutex.Lock(); err != nil {
+			return err
+		}
+		// Only Until tells when the try that succeeded began.
+		return lifecycle.Run(mutex.Until().Add(-card.TTL),
+			func() error { return card.Check(mutex.Extend()) },
+			func() error { return card.Check(mutex.Unlock()) })
+	}
+}
+
+func useRecipe() error {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	return recipe.WithLock(ctx, connect(card.DefaultClient), card.Key, card.TTL, func(ctx context.Context) error {
+		return card.Work(ctx, card.Steps)
 	})
 }

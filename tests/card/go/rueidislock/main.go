@@ -11,7 +11,7 @@ import (
 	"leasehold/card/card"
 )
 
-func main() { card.Main(readme, careful) }
+func main() { card.Main(card.Modes{"readme": readme, "careful": careful}) }
 
 func options() rueidislock.LockerOption {
 	return rueidislock.LockerOption{

@@ -10,9 +10,9 @@ const STEP_TIME: Duration = Duration::from_millis(120);
 
 pub type Outcome = Result<(), Box<dyn std::error::Error>>;
 
-/// Whether the first argument names the careful mode.
-pub fn is_careful() -> bool {
-    std::env::args().nth(1).is_some_and(|mode| mode == "careful")
+/// The first argument.
+pub fn mode() -> String {
+    std::env::args().nth(1).unwrap_or_default()
 }
 
 pub fn urls() -> Result<Vec<String>, std::env::VarError> {

@@ -1,14 +1,20 @@
 //! The report card's program for Leasehold.
 
 use leasehold::{Client, Guard};
-use leasehold_card::{KEY, Outcome, STEPS, TTL, is_careful, step, urls, work};
+use leasehold_card::{KEY, Outcome, STEPS, TTL, mode, step, urls, work};
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Outcome {
     // Without `fresh_servers`, the first lock would wait for servers that have only just started.
-    let client = Client::builder().nodes(urls()?).ttl(TTL).fresh_servers(true).connect().await?;
+    let builder = Client::builder().nodes(urls()?).ttl(TTL).fresh_servers(true);
+    let builder = match mode().as_str() {
+        "readme" | "careful" => builder,
+        "watchful" => builder.renew_every(TTL / 4),
+        _ => return Err("unknown mode".into()),
+    };
+    let client = builder.connect().await?;
     let guard = client.acquire(KEY).await?;
-    let outcome = if is_careful() { careful(&guard).await } else { readme(&guard).await };
+    let outcome = if mode() == "careful" { careful(&guard).await } else { readme(&guard).await };
     guard.release().await?;
     client.shutdown().await?;
     outcome

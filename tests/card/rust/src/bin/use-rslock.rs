@@ -1,9 +1,11 @@
 //! The report card's program for rslock.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use leasehold_card::{KEY, Outcome, STEPS, TTL, is_careful, step, urls, work};
+use leasehold_card::{KEY, Outcome, STEPS, TTL, mode, step, urls, work};
 use rslock::{Lock, LockManager};
+use tokio::sync::oneshot;
 
 const MARGIN: Duration = Duration::from_millis(200);
 const TRIES: u32 = 30;
@@ -11,8 +13,47 @@ const BACKOFF: Duration = Duration::from_millis(100);
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Outcome {
-    let manager = LockManager::new(urls()?);
-    if is_careful() { careful(manager).await } else { readme(manager).await }
+    let mut manager = LockManager::new(urls()?);
+    match mode().as_str() {
+        "readme" => readme(manager).await,
+        "careful" => careful(manager).await,
+        "using" => using(manager).await,
+        "using-one-try" => {
+            manager.set_retry(1, BACKOFF);
+            using(manager).await
+        }
+        "unjoined" => renewed(manager, false).await,
+        "joined" => renewed(manager, true).await,
+        _ => Err("unknown mode".into()),
+    }
+}
+
+async fn using(manager: LockManager) -> Outcome {
+    Ok(manager.using(KEY.as_bytes(), TTL, async || work(STEPS).await).await?)
+}
+
+async fn renewed(manager: LockManager, joins: bool) -> Outcome {
+    let lock = Arc::new(manager.lock(KEY, TTL).await?);
+    let (stop, mut stopped) = oneshot::channel::<()>();
+    let renewing = Arc::clone(&lock);
+    let renewer = tokio::spawn(async move {
+        while tokio::time::timeout(TTL / 4, &mut stopped).await.is_err() {
+            if let Err(error) = renewing.lock_manager.extend(&renewing, TTL).await {
+                eprintln!("renewal: {error}");
+            }
+        }
+    });
+    work(STEPS).await;
+    drop(stop);
+    if joins {
+        renewer.await?;
+        manager.unlock(&lock).await;
+    } else {
+        manager.unlock(&lock).await;
+        // A service would live on, and so hear of a late renewal.
+        renewer.await?;
+    }
+    Ok(())
 }
 
 async fn readme(manager: LockManager) -> Outcome {
