@@ -8,6 +8,7 @@ import subprocess
 import sys
 import tomllib
 import zipfile
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, TypedDict
@@ -88,6 +89,12 @@ def output_of(*command: str | Path) -> str:
     return subprocess.run(command, cwd=ROOT, check=True, stdout=subprocess.PIPE, text=True).stdout
 
 
+def find_program(name: str) -> Path:
+    if (program := shutil.which(name)) is None:
+        raise argparse.ArgumentTypeError(f"{name} is not a program")
+    return Path(program).absolute()
+
+
 # The installed source
 
 
@@ -152,26 +159,43 @@ def misplaced_notes(library: Library) -> list[str]:
 # Testing
 
 
-def run_test(program: str, library: Library, mode: str) -> list[dict[str, Any]]:
-    """Returns the hazards of `leasehold test --json`, and keeps all its output in target/card."""
-    saved = BUILD / "runs" / library.name / mode
-    options = ["--json", "--nodes", str(library.nodes), "--save", str(saved)]
+def test_report(
+    program: Path,
+    saved: Path,
+    arguments: list[str],
+    environment: dict[str, str] | None = None,
+    varies: Callable[[str], bool] = lambda _: False,
+) -> dict[str, Any]:
+    """Returns the JSON of `leasehold test`, and keeps all its output in `saved`.
+
+    Tests again while a hazard is inconclusive, unless it `varies`.
+    """
+    command = [str(program), "test", "--json", "--save", str(saved), *arguments]
     for _ in range(TRIES):
         shutil.rmtree(saved, ignore_errors=True)
         saved.mkdir(parents=True)
-        command = [program, "test", *options, "--", RUN, library.name, mode]
-        run = subprocess.run(command, cwd=ROOT, check=False, capture_output=True, text=True)
+        run = subprocess.run(
+            command, cwd=ROOT, env=environment, check=False, capture_output=True, text=True
+        )
         (saved / "output.json").write_text(run.stdout)
         try:
-            hazards: list[dict[str, Any]] = json.loads(run.stdout)["hazards"]
-        except (ValueError, KeyError):
-            hazards = []
-        open_hazards = [h["name"] for h in hazards if h["verdict"] == "inconclusive"]
-        if hazards and all(library.varies(mode, name) for name in open_hazards):
+            report: dict[str, Any] = json.loads(run.stdout)
+        except ValueError:
+            report = {}
+        hazards = report.get("hazards", [])
+        if hazards and all(varies(h["name"]) for h in hazards if h["verdict"] == "inconclusive"):
             break
     if run.returncode not in (0, 1, 3) or not any(h["verdict"] == "clean" for h in hazards):
-        raise CardError(f"{mode}: the test failed with exit code {run.returncode}\n{run.stderr}")
-    return hazards
+        reason = report.get("refusal") or run.stderr
+        raise CardError(f"the test in {saved} failed with exit code {run.returncode}\n{reason}")
+    return report
+
+
+def run_test(program: Path, library: Library, mode: str) -> list[dict[str, Any]]:
+    saved = BUILD / "runs" / library.name / mode
+    arguments = ["--nodes", str(library.nodes), "--", RUN, library.name, mode]
+    report = test_report(program, saved, arguments, varies=lambda name: library.varies(mode, name))
+    return list(report["hazards"])
 
 
 def unexplained(library: Library, mode: str, verdicts: dict[str, str]) -> list[str]:
@@ -232,7 +256,7 @@ def store(results: Results, library: Library, runs: dict[str, list[dict[str, Any
     results["hazards"] = {name: results["hazards"][name] for name in used}
 
 
-def judge(program: str, library: Library, results: Results, write: bool) -> list[str]:
+def judge(program: Path, library: Library, results: Results, write: bool) -> list[str]:
     """Tests both modes, and returns the problems. With `write`, stores a result that has none."""
     output_of(RUN, library.name, "--build")
     if problems := misplaced_notes(library):
@@ -361,24 +385,23 @@ def main() -> int:
     libraries = load_libraries()
     names = [library.name for library in libraries]
     parser = argparse.ArgumentParser(prog=".ci/card", description=__doc__)
-    parser.add_argument("program", metavar="PROGRAM", help="the `leasehold` to test with")
+    parser.add_argument("program", metavar="PROGRAM", type=find_program, help="a `leasehold`")
     parser.add_argument("--write", action="store_true", help="store the results and the report")
+    parser.add_argument("--no-tests", action="store_true", help="only check the report's text")
     parser.add_argument("names", metavar="LIBRARY", nargs="*", help="default: all")
     arguments = parser.parse_intermixed_args()
     if unknown := [name for name in arguments.names if name not in names]:
         parser.error(f"unknown library {unknown[0]}; choose from {', '.join(names)}")
-    if (program := shutil.which(arguments.program)) is None:
-        parser.error(f"{arguments.program} is not a program")
 
     results = Results(hazards={}, libraries={})
     if RESULTS.exists():
         results = json.loads(RESULTS.read_text())
     failed = False
     for library in libraries:
-        if arguments.names and library.name not in arguments.names:
+        if arguments.no_tests or arguments.names and library.name not in arguments.names:
             continue
         try:
-            problems = judge(str(Path(program).absolute()), library, results, arguments.write)
+            problems = judge(arguments.program, library, results, arguments.write)
         except (CardError, subprocess.CalledProcessError) as error:
             problems = [str(error)]
         failed |= bool(problems)

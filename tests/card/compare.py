@@ -1,0 +1,227 @@
+"""Holds the model against real programs: fails if `test` finds a hazard that `check` denies."""
+
+import argparse
+import json
+import os
+import re
+import shutil
+import subprocess
+import sys
+import threading
+import tomllib
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from card import BUILD, CARD, ROOT, RUN, CardError, find_program, load_libraries, test_report
+
+USAGES = ROOT / "model/lifecycles/usages.toml"
+RUNS = BUILD / "compare"
+RECIPE = "the recipe"
+RECIPES_PAGE = ROOT / "docs/recipes.md"
+RECIPE_FILES = {
+    "go-redsync": "go/recipe/recipe.go",
+    "redis-py": "python/recipe.py",
+    "node-redlock": "node/recipe.js",
+    "redisson": "java/Recipe.java",
+}
+# What makes homemade_lock the lock that `library = "custom"` describes.
+HOMEMADE = ["stops", "no_cleanup", "no_timeout"]
+
+# Tests mostly wait, but are inconclusive if they get no core in time. So builds and checks give way.
+NICE = ["nice", "-n", "19"]
+TESTS = threading.Semaphore(3)
+CHECKS = threading.Semaphore(1)
+
+
+@dataclass
+class Rule:
+    """A [[hazard]] of compare.toml, which describes the fields."""
+
+    names: list[str]
+    confirms: list[str] = field(default_factory=list)
+    explains: list[str] = field(default_factory=list)
+    outside: str = ""
+    seen: str = ""
+
+
+@dataclass
+class Row:
+    """A [[usage]] of usages.toml, and its program in compare.toml."""
+
+    library: str
+    name: str
+    fields: str = ""
+    confirmed: list[str] = field(default_factory=list)
+    mode: str | None = None
+    quick: bool = False
+    race: bool = False
+
+    def __str__(self) -> str:
+        return f"{self.library}, {self.name}"
+
+    def description(self, ttl: str) -> dict[str, Any]:
+        return {"library": self.library, "ttl": ttl, **tomllib.loads(self.fields)}
+
+
+def load() -> tuple[list[Row], list[Rule]]:
+    table = tomllib.loads((CARD / "compare.toml").read_text())
+    programs = table["programs"]
+    rows = [
+        Row(**usage, **programs.get(usage["library"], {}).pop(usage["name"], {}))
+        for usage in tomllib.loads(USAGES.read_text())["usage"]
+    ]
+    problems = [f"{row} has no program" for row in rows if row.mode is None]
+    for library, left in programs.items():
+        problems += [f"{library}, {name} is not a row of usages.toml" for name in left]
+        if sum(row.quick for row in rows if row.library == library) != 1:
+            problems.append(f"{library} needs exactly one quick row")
+    if problems:
+        raise CardError("\n".join(f"compare.toml: {problem}" for problem in problems))
+    return rows, [Rule(**rule) for rule in table["hazard"]]
+
+
+def outdated_recipes(rows: list[Row]) -> Iterator[str]:
+    """The page must show the code that is tested, and the description that is checked."""
+    blocks = re.findall(
+        r"^```(\w*)\n(.*?)^```$", RECIPES_PAGE.read_text(), re.DOTALL | re.MULTILINE
+    )
+    descriptions = [tomllib.loads(text) for language, text in blocks if language == "toml"]
+    for row in rows:
+        if row.name != RECIPE:
+            continue
+        file = CARD / RECIPE_FILES[row.library]
+        if file.read_text() not in (text for _, text in blocks):
+            yield f"docs/recipes.md does not show {file.relative_to(ROOT)} as it is"
+        if row.description("8s") not in descriptions:
+            yield f"docs/recipes.md does not show the description of {row}"
+
+
+def toml_lines(table: dict[str, Any], prefix: str = "") -> Iterator[str]:
+    for key, value in table.items():
+        if isinstance(value, dict):
+            yield from toml_lines(value, f"{prefix}{key}.")
+        else:
+            yield f"{prefix}{key} = {json.dumps(value)}\n"
+
+
+def check(program: Path, row: Row, saved: Path) -> dict[str, Any]:
+    """Returns what `leasehold check` says about the row, with the durations of its program."""
+    description = row.description("2s")
+    if "renew_every" in description:
+        description["renew_every"] = "500ms"
+    file = saved / "lock.toml"
+    file.write_text("".join(toml_lines(description)))
+    command = [*NICE, str(program), "check", str(file), "--json", "--save", str(saved / "check")]
+    with CHECKS:
+        run = subprocess.run(command, check=False, capture_output=True, text=True)
+    (saved / "check.json").write_text(run.stdout)
+    if run.returncode not in (0, 1, 3) or not run.stdout:
+        raise CardError(f"check failed with exit code {run.returncode}\n{run.stderr}")
+    result: dict[str, Any] = json.loads(run.stdout)["files"][0]
+    # After an error, check cuts its remaining searches short.
+    has_error = any(finding["severity"] == "error" for finding in result["findings"])
+    if (result["truncated"] or result["unchecked"]) and not has_error:
+        raise CardError(f"check is incomplete: {result['unchecked'] or 'truncated'}")
+    return result
+
+
+def test(program: Path, row: Row, saved: Path) -> dict[str, Any]:
+    """Returns what `leasehold test` says about the row's program."""
+    environment = dict(os.environ)
+    if row.race:
+        # Under faults, the program's exit code is ignored, so a race has to leave a file.
+        environment |= {"CARD_RACE": "1", "GORACE": f"log_path='{saved}/race'"}
+    if row.library == "custom":
+        homemade = program.with_name("homemade_lock")
+        if not homemade.exists():
+            raise CardError(f"{homemade} is missing; it is a program of leasehold-tests")
+        command, nodes = [str(homemade), *HOMEMADE, *str(row.mode).split()], 1
+    else:
+        subprocess.run([*NICE, RUN, row.library, "--build"], cwd=ROOT, env=environment, check=True)
+        command = [RUN, row.library, str(row.mode)]
+        nodes = next(library.nodes for library in load_libraries() if library.name == row.library)
+    arguments = ["--nodes", str(nodes), "--work", "^charging order", "--require", "all"]
+    with TESTS:
+        report = test_report(program, saved / "test", [*arguments, "--", *command], environment)
+    if races := sorted(saved.glob("race.*")):
+        raise CardError(f"the program has a data race\n{races[0].read_text()}")
+    return report
+
+
+def disagreements(
+    row: Row, rules: list[Rule], checked: dict[str, Any], tested: dict[str, Any]
+) -> Iterator[str]:
+    violated = {finding["property"] for finding in checked["findings"]}
+    confirmed: set[str] = set()
+    for hazard in tested["hazards"]:
+        name, verdict, reason = hazard["name"], hazard["verdict"], hazard["reason"] or ""
+        fitting = [r for r in rules if name in r.names and (verdict != "found" or r.seen in reason)]
+        if not fitting:
+            yield f"compare.toml has no entry for {name}: {reason or verdict}"
+        elif verdict == "found":
+            rule = fitting[0]
+            confirmed |= violated.intersection(rule.confirms)
+            properties = rule.confirms + rule.explains
+            if not rule.outside and violated.isdisjoint(properties):
+                denied = ", ".join(properties)
+                yield f"test finds {name} ({reason}), but the model violates none of: {denied}"
+        elif verdict not in ("clean", "not_applicable"):
+            yield f"{name} is {verdict.replace('_', ' ')}: {reason}"
+    if sorted(row.confirmed) != sorted(confirmed):
+        yield f"usages.toml should have: confirmed = {json.dumps(sorted(confirmed))}"
+    if row.name == RECIPE:
+        for command, result in (("check", checked), ("test --require all", tested)):
+            if not result["passed"]:
+                yield f"the recipe does not pass `{command}`"
+
+
+def compare(program: Path, row: Row, rules: list[Rule]) -> list[str]:
+    saved = RUNS / row.library / re.sub(r"\W+", "-", row.name)
+    shutil.rmtree(saved, ignore_errors=True)
+    saved.mkdir(parents=True)
+    try:
+        with ThreadPoolExecutor() as beside:
+            checked = beside.submit(check, program, row, saved)
+            tested = test(program, row, saved)
+        return list(disagreements(row, rules, checked.result(), tested))
+    except (CardError, subprocess.CalledProcessError) as error:
+        return [str(error)]
+
+
+def main() -> int:
+    try:
+        rows, rules = load()
+    except CardError as error:
+        sys.exit(str(error))
+    names = list(dict.fromkeys(row.library for row in rows))
+    parser = argparse.ArgumentParser(prog=".ci/compare", description=__doc__)
+    parser.add_argument("program", metavar="PROGRAM", type=find_program, help="a `leasehold`")
+    parser.add_argument("--all", action="store_true", help="all rows, not one for each library")
+    parser.add_argument("names", metavar="LIBRARY", nargs="*", help="all rows of these")
+    arguments = parser.parse_intermixed_args()
+    if unknown := [name for name in arguments.names if name not in names]:
+        parser.error(f"unknown library {unknown[0]}; choose from {', '.join(names)}")
+    if outdated := list(outdated_recipes(rows)):
+        sys.exit("\n".join(outdated))
+
+    if arguments.names:
+        rows = [row for row in rows if row.library in arguments.names]
+    elif not arguments.all:
+        rows = [row for row in rows if row.quick]
+    failed = False
+    # One thread for each library, so that no test waits for the build of another language.
+    with ThreadPoolExecutor(len(names)) as pool:
+        results = pool.map(lambda row: compare(arguments.program, row, rules), rows)
+        for row, problems in zip(rows, results, strict=True):
+            failed |= bool(problems)
+            print(f"{row}: {'FAILED' if problems else 'ok'}", *problems, sep="\n  ", flush=True)
+    if failed:
+        print(f"The output of each check and test is in {RUNS.relative_to(ROOT)}.")
+    return int(failed)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
