@@ -144,11 +144,13 @@ def test(program: Path, row: Row, saved: Path) -> dict[str, Any]:
         command = [RUN, row.library, str(row.mode)]
         nodes = next(library.nodes for library in load_libraries() if library.name == row.library)
     arguments = ["--nodes", str(nodes), "--work", "^charging order", "--require", "all"]
-    with TESTS:
-        report = test_report(program, saved / "test", [*arguments, "--", *command], environment)
-    if races := sorted(saved.glob("race.*")):
-        raise CardError(f"the program has a data race\n{races[0].read_text()}")
-    return report
+    try:
+        with TESTS:
+            return test_report(program, saved / "test", [*arguments, "--", *command], environment)
+    finally:
+        # A race also explains an undisturbed run that failed.
+        if races := sorted(saved.glob("race.*")):
+            raise CardError(f"the program has a data race\n{races[0].read_text()}")
 
 
 def disagreements(
