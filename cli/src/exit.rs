@@ -103,6 +103,13 @@ pub(crate) enum Failure {
 }
 
 impl Failure {
+    /// Not exit code 1, which says that the mutant was found.
+    pub(crate) fn unnoticed(mutant: &str, remedy: &str) -> Failure {
+        Failure::Argument(format!(
+            "--mutant {mutant}: nothing is violated, so these options may never reach it; try {remedy}"
+        ))
+    }
+
     fn code(&self) -> u8 {
         match self {
             Failure::Case { error: CaseError::Size { .. }, .. }

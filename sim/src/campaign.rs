@@ -17,8 +17,11 @@ use crate::stats::Stats;
 /// The number of seeds that a thread runs before it adds up its results.
 const CHUNK: u64 = 64;
 
-/// The number of seeds from which on every expected fault and situation must have occurred.
-const ENOUGH_SEEDS: u64 = 1_000;
+/// The number of seeds from which on the expected faults and situations must have occurred.
+pub const ENOUGH_SEEDS: u64 = 1_000;
+
+/// The same for those that a thousand seeds meet fewer than about twenty times, and may miss by chance.
+pub const ENOUGH_FOR_RARE: u64 = 20_000;
 
 /// What a simulator counts in its runs.
 pub trait Statistics: Default + Send {
@@ -28,8 +31,13 @@ pub trait Statistics: Default + Send {
     /// Adds the statistics of other runs.
     fn add(&mut self, other: &Self);
 
-    /// The faults and situations that a thousand seeds or more should have covered, but did not.
-    fn not_covered(&self, options: &Self::Options) -> Vec<&'static str>;
+    /// The faults and situations that so many `runs` should have covered, but did not.
+    fn not_covered(&self, options: &Self::Options, runs: u64) -> Vec<&'static str>;
+
+    /// The fault that the options ask for, if no run has had it. That counts however few the runs.
+    fn untried(&self, _options: &Self::Options) -> Option<&'static str> {
+        None
+    }
 
     /// Whether results of format 1 could count the fault or situation that
     /// [`not_covered`](Self::not_covered) calls `name`.
@@ -149,11 +157,13 @@ impl<S: Statistics> Results<S> {
     }
 
     /// Returns the faults, reports and dangerous situations that these seeds should have covered,
-    /// but did not. Returns nothing for fewer than a thousand seeds, or if a run failed, because
-    /// failing runs end early.
+    /// but did not. Returns nothing if a run failed, because failing runs end early.
     pub fn not_covered(&self) -> Vec<&'static str> {
-        let expects = self.runs() >= ENOUGH_SEEDS && self.failed == 0;
-        if expects { self.stats.not_covered(&self.options) } else { Vec::new() }
+        if self.failed == 0 {
+            self.stats.not_covered(&self.options, self.runs())
+        } else {
+            Vec::new()
+        }
     }
 
     /// Passes `seeds` to `run` in chunks of this size, on several threads. `run` [counts](Self::count)

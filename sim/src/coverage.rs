@@ -4,13 +4,17 @@
 use leasehold_protocol::Extend;
 use leasehold_world::{Lifecycle, Property};
 
+use crate::campaign::{ENOUGH_FOR_RARE, ENOUGH_SEEDS};
 use crate::fault::{Fault, Frequency, Profile};
 use crate::options::Options;
 use crate::stats::{ReportKind, Stats};
 
-/// Returns the faults, reports and dangerous situations that a thousand seeds or more should have
-/// covered, but did not.
-pub fn not_covered(stats: &Stats, options: &Options) -> Vec<&'static str> {
+/// Returns the faults, reports and dangerous situations that so many `runs` should have covered, but
+/// did not.
+pub fn not_covered(stats: &Stats, options: &Options, runs: u64) -> Vec<&'static str> {
+    if runs < ENOUGH_SEEDS {
+        return Vec::new();
+    }
     let faults = Fault::ALL.into_iter().filter(|&fault| {
         let used =
             fault.applies(options) && options.profile.frequency_of(fault) != Frequency::Never;
@@ -22,7 +26,9 @@ pub fn not_covered(stats: &Stats, options: &Options) -> Vec<&'static str> {
         let reports =
             reports.filter(|&it| expects_report(options, it) && stats.reports.of(it) == 0);
         missing.extend(reports.map(ReportKind::name));
-        let properties = Property::ALL.into_iter();
+        let is_rare = |property| property == Property::BoundedAcquire && options.clients == Some(1);
+        let properties =
+            Property::ALL.into_iter().filter(|&it| runs >= ENOUGH_FOR_RARE || !is_rare(it));
         let properties =
             properties.filter(|&it| expects_danger(options, it) && stats.coverage.of(it) == 0);
         missing.extend(properties.filter_map(Property::situation));

@@ -65,7 +65,7 @@ impl Fault {
     }
 
     /// Whether the fault can occur with this client and transport.
-    pub(crate) fn applies(self, options: &Options) -> bool {
+    pub fn applies(self, options: &Options) -> bool {
         let joined = options.lifecycle == Lifecycle::Joined;
         match self {
             // Go-redsync has no restart guard, so it only loses data if the profile asks for it.
@@ -271,6 +271,20 @@ impl Profile {
             | Profile::Repair
             | Profile::Contention
             | Profile::HandOver => true,
+        }
+    }
+
+    /// The fault without which the profile has no purpose, if there is one.
+    pub fn main_fault(self) -> Option<Fault> {
+        match self {
+            Profile::Only(fault) => Some(fault),
+            Profile::Restart | Profile::Repair => Some(Fault::Amnesia),
+            Profile::Calm
+            | Profile::Swarm
+            | Profile::Hostile
+            | Profile::Drift
+            | Profile::Contention
+            | Profile::HandOver => None,
         }
     }
 

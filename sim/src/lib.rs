@@ -34,7 +34,9 @@ mod stats;
 pub mod threshold;
 mod ticks;
 
-pub use campaign::{MergeError, Results, Statistics, campaign, for_each_chunk};
+pub use campaign::{
+    ENOUGH_FOR_RARE, ENOUGH_SEEDS, MergeError, Results, Statistics, campaign, for_each_chunk,
+};
 pub use cause::Cause;
 pub use coverage::not_covered;
 pub use described::DescribedLock;

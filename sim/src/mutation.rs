@@ -33,7 +33,7 @@ pub struct Kill {
 /// Returns one campaign per mutant, in the order of [`Mutant::all`]. The profile is `swarm`, unless
 /// the mutant only shows under another one.
 pub fn mutant_campaigns() -> Vec<MutantCampaign> {
-    Mutant::all().map(campaign).collect()
+    Mutant::all().map(MutantCampaign::of).collect()
 }
 
 fn campaign(mutant: Mutant) -> MutantCampaign {
@@ -80,6 +80,11 @@ fn campaign(mutant: Mutant) -> MutantCampaign {
 }
 
 impl MutantCampaign {
+    /// The campaign that finds `mutant`.
+    pub fn of(mutant: Mutant) -> MutantCampaign {
+        campaign(mutant)
+    }
+
     /// Returns the first of `seeds` that finds the mutant.
     pub fn find_kill(&self, mut seeds: Range<u64>) -> Option<Kill> {
         let mut queue = EventQueue::default();

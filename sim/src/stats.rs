@@ -136,8 +136,12 @@ pub struct Stats {
 impl Statistics for Stats {
     type Options = Options;
 
-    fn not_covered(&self, options: &Options) -> Vec<&'static str> {
-        not_covered(self, options)
+    fn not_covered(&self, options: &Options, runs: u64) -> Vec<&'static str> {
+        not_covered(self, options, runs)
+    }
+
+    fn untried(&self, options: &Options) -> Option<&'static str> {
+        options.profile.main_fault().filter(|fault| self.faults.of(*fault) == 0).map(Fault::name)
     }
 
     fn add(&mut self, other: &Stats) {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use leasehold_model::scopes::{Case, ScopeName};
+use leasehold_world::Lifecycle;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -30,6 +31,8 @@ pub(super) struct Results {
     pub(super) lifecycles: Value,
 }
 
+const MUTANT_REMEDY: &str = "`leasehold check --mutants`, which has a scope for each";
+
 /// What a merge reads of a shard.
 #[derive(Deserialize)]
 struct StoredShard {
@@ -45,6 +48,23 @@ struct StoredShard {
 impl Results {
     pub(super) fn status(&self) -> ExitStatus {
         ExitStatus::of(self.mismatches.is_empty(), self.stamp.truncated)
+    }
+
+    /// The same, but a mutant that no search has noticed is an error.
+    pub(super) fn exit_status(&self) -> Result<ExitStatus, Failure> {
+        match self.unnoticed_mutant() {
+            Some(mutant) => Err(Failure::unnoticed(mutant, MUTANT_REMEDY)),
+            None => Ok(self.status()),
+        }
+    }
+
+    fn unnoticed_mutant(&self) -> Option<&str> {
+        // Some built-in cases of the library have a mutant of their own, and are expected to fail.
+        let is_built_in =
+            |it: &&Verdict| !it.must_hold && it.settings.lifecycle == Lifecycle::Joined.name();
+        let mut asked = self.verdicts.iter().filter(|verdict| !is_built_in(verdict));
+        let mutant = asked.find_map(|verdict| verdict.settings.mutant.as_deref());
+        mutant.filter(|_| self.status() == ExitStatus::Success && self.stamp.is_whole())
     }
 
     /// Adds the mismatches that only all searches together can show.
@@ -81,7 +101,7 @@ impl Results {
     pub(super) fn conclude(&self, report: &mut Report<Value>, success: &str) {
         self.mismatches.iter().for_each(|mismatch| report.finding(Level::Error, mismatch, ""));
         self.stamp.add_to(report);
-        if self.status() == ExitStatus::Success {
+        if self.status() == ExitStatus::Success && self.unnoticed_mutant().is_none() {
             report.finding(Level::Ok, success, "");
         }
     }
@@ -193,5 +213,5 @@ pub(crate) fn merge(
         None => results.save(args.output.save.as_deref())?,
     };
     note.filter(|_| !args.output.json).into_iter().for_each(print_line);
-    Ok(results.status())
+    results.exit_status()
 }

@@ -99,7 +99,7 @@ pub(super) fn run(
     if is_bare && args.shard.is_none() {
         say(NEXT);
     }
-    Ok(results.status())
+    results.exit_status()
 }
 
 fn states(verdicts: &[Verdict]) -> String {

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::str::FromStr;
 
 use leasehold_protocol::{Extend, Mutant, Transport};
-use leasehold_sim::{Options, Profile, record, record_breaking};
+use leasehold_sim::{Fault, Options, Profile, record, record_breaking};
 use leasehold_world::{Lifecycle, Property, Trace};
 
 use crate::exit::Failure;
@@ -62,7 +62,21 @@ impl SeedOptions {
                     .to_owned(),
             ));
         }
-        Ok(Options { profile, lifecycle, extend, transport, mutant, nodes, clients })
+        let options = Options { profile, lifecycle, extend, transport, mutant, nodes, clients };
+        if let Some(fault) = profile.main_fault().filter(|fault| !fault.applies(&options)) {
+            let remedy = match (fault, lifecycle) {
+                (Fault::Reset, _) => "--transport fifo",
+                (_, Lifecycle::Joined) => {
+                    "a lifecycle with a renewer task, such as --lifecycle detached"
+                }
+                _ => "--lifecycle joined",
+            };
+            return Err(Failure::Argument(format!(
+                "--profile {profile}: the fault {:?} cannot happen to these clients; it needs {remedy}",
+                fault.name()
+            )));
+        }
+        Ok(options)
     }
 
     /// Simulates one seed and returns its trace, up to the step that violates `property`. Without

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use indicatif::HumanCount;
 use leasehold_sim::{
-    Options, Profile, Results, Statistics, Stats, campaign, record_breaking, shrink,
+    MutantCampaign, Options, Profile, Results, Statistics, Stats, campaign, record_breaking, shrink,
 };
 use leasehold_world::{Lifecycle, Property, counted};
 
@@ -48,7 +48,8 @@ pub(crate) struct SimArgs {
     /// The seeds to simulate, from A to B - 1 [default: 0..1000]
     #[arg(long, value_name = "A..B")]
     seeds: Option<Seeds>,
-    /// Stop after this time: 30s, 10m; without --seeds, simulate as many seeds as possible
+    /// Stop after this time: 30s, 10m; without --seeds, simulate as many seeds as possible, and otherwise
+    /// mark the result TRUNCATED
     #[arg(long = "for", value_name = "TIME", value_parser = positive_duration)]
     duration: Option<Duration>,
     /// Simulate only part I of N of the seeds, from 1/N to N/N; `leasehold merge` joins the outputs
@@ -192,8 +193,8 @@ fn simulate<S: Statistics>(
     });
     bar.finish_and_clear();
     results.elapsed_ms = u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX);
-    // Other campaigns may end with --for, but a shard and a user's lock need all their seeds.
-    let needs_all = args.shard.is_some() || !args.file.is_empty() && args.seeds.is_some();
+    // Without a last seed, --for is meant to end the campaign.
+    let needs_all = args.shard.is_some() || all.end < u64::MAX;
     let truncated = results.seeds != seeds && (needs_all || stop.load(Ordering::Relaxed));
     Ok(Stamped::new(Stamp::new(args.shard, format!("seeds {all:?}"), truncated), results))
 }
@@ -212,6 +213,17 @@ fn print_and_save(
         output.folder(&stamped.stamp, results.failed > 0 && must_hold(&results.options))
     {
         save(stamped, folder, output.json, stop)?;
+    }
+    if let Some(mutant) = results.options.mutant
+        && stamped.status() == ExitStatus::Success
+        && stamped.stamp.is_whole()
+        && !stamped.stamp.comes_from_format_1()
+    {
+        let options = args::command_line(&MutantCampaign::of(mutant).options);
+        return Err(Failure::unnoticed(
+            mutant.name(),
+            &format!("more seeds of `leasehold sim{options}`"),
+        ));
     }
     Ok(stamped.status())
 }

@@ -23,7 +23,9 @@ pub(super) fn report(stamped: &Stamped<Stats>) -> Report<&Stamped<Stats>> {
     report.text(speed(results));
     stamped.add_to(&mut report);
     if *failed == 0 {
-        report.finding(stamped.level_of_success(), "no property was violated", "");
+        let level =
+            if results.options.mutant.is_some() { Level::Note } else { stamped.level_of_success() };
+        report.finding(level, "no property was violated", "");
     } else {
         let text = format!("{failed} of {} violated a property", counted(results.runs(), "seed"));
         report.finding(Level::Error, text, "replay one of them:");

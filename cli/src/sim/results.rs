@@ -43,6 +43,8 @@ impl<S: Statistics> Stamped<S> {
         let mut names = self.results.not_covered();
         if self.stamp.comes_from_format_1() {
             names.retain(|name| S::is_in_format_1(name));
+        } else if names.is_empty() && self.results.failed == 0 {
+            names.extend(self.results.stats.untried(&self.results.options));
         }
         names
     }
@@ -72,10 +74,15 @@ impl<S: Statistics> Stamped<S> {
         if self.status() == ExitStatus::Success { Level::Ok } else { Level::Note }
     }
 
+    /// Whether this build has run the seeds, and not only merges them.
+    pub(super) fn is_of_this_build(&self) -> bool {
+        self.stamp.build.as_deref() == Some(BUILD)
+    }
+
     /// The error for a seed that fails no more when it is run again to be saved. If another build ran it
     /// first, that is only a warning.
     pub(super) fn not_reproduced(&self, path: std::path::PathBuf) -> Result<(), Failure> {
-        if self.stamp.build.as_deref() == Some(BUILD) {
+        if self.is_of_this_build() {
             return Err(Failure::NotReproduced { path });
         }
         crate::exit::print_warning(&format!(

@@ -158,7 +158,7 @@ fn merged_results_are_those_of_a_single_campaign() {
 #[test]
 fn a_campaign_ends_after_the_given_time() {
     let folder = tempfile::tempdir().unwrap();
-    let arguments = ["sim", "--for", "1200ms", "--seeds", "500..1000000000", "--json"];
+    let arguments = ["sim", "--for", "1200ms", "--seeds", "500..18446744073709551615", "--json"];
     let (code, timed) = run(folder.path(), &arguments);
     assert_eq!(code, 0, "{timed}");
     let results: Results = serde_json::from_str(&timed).unwrap();

@@ -1,6 +1,6 @@
 //! Counts what happened in one run or in many.
 
-use leasehold_sim::{Counter, Statistics};
+use leasehold_sim::{Counter, ENOUGH_FOR_RARE, ENOUGH_SEEDS, Statistics};
 use leasehold_world::enum_table;
 use serde::{Deserialize, Serialize};
 
@@ -43,6 +43,10 @@ enum_table! {
     NotAdopted "ticket not adopted";
 }
 
+/// What a thousand seeds may miss by chance.
+const RARE: [Situation; 4] =
+    [Situation::Unreachable, Situation::NotHandedOver, Situation::ExtendFailed, Situation::Stopped];
+
 /// The statistics of one run, or the sum over several runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -75,10 +79,14 @@ impl Statistics for Stats {
         self.predicted_tokens.add(&other.predicted_tokens);
     }
 
-    fn not_covered(&self, (): &()) -> Vec<&'static str> {
+    fn not_covered(&self, (): &(), runs: u64) -> Vec<&'static str> {
+        if runs < ENOUGH_SEEDS {
+            return Vec::new();
+        }
         let faults = FaultKind::ALL.into_iter().filter(|kind| kind.is_assumed());
         let faults = faults.filter(|&kind| self.faults.of(kind) == 0).map(FaultKind::name);
         let situations = Situation::ALL.into_iter().filter(|&it| self.situations.of(it) == 0);
+        let situations = situations.filter(|it| runs >= ENOUGH_FOR_RARE || !RARE.contains(it));
         faults.chain(situations.map(Situation::name)).collect()
     }
 

@@ -39,7 +39,7 @@ fn issue_158_is_found() {
     assert!(stats.reports.of(ReportKind::AlreadyTaken) > 0);
     assert!(stats.already_taken.of(Cause::StrayRenewalAfterRelease) > 0);
     assert!(stats.broken.of(Property::NoStrayMessage) > 0);
-    assert_eq!(not_covered(&stats, &options), Vec::<&str>::new());
+    assert_eq!(not_covered(&stats, &options, leasehold_sim::ENOUGH_SEEDS), Vec::<&str>::new());
 }
 
 #[test]
