@@ -26,6 +26,10 @@ pub(crate) struct Expectation {
     pub(crate) reason: String,
     /// The number of distinct states.
     pub(crate) states: usize,
+    /// The number in earlier releases, if a correction of the model has changed it. In a user's file, it
+    /// stands for today's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    released_states: Option<usize>,
     /// The violated properties, each with the number of steps in its shortest counterexample.
     pub(crate) breaks: BTreeMap<String, usize>,
     /// Whether the case is newer than some files of users. If one lacks it, the built-in expectation
@@ -42,6 +46,11 @@ pub(crate) fn read(path: Option<&Path>) -> Result<Vec<Expectation>, Failure> {
     })?;
     let Some(path) = path else { return Ok(built_in) };
     let mut own: Vec<Expectation> = read_json(path, "expected verdicts", remedy)?;
+    for wanted in &mut own {
+        let is_corrected =
+            |it: &&Expectation| it.case == wanted.case && it.released_states == Some(wanted.states);
+        wanted.states = built_in.iter().find(is_corrected).map_or(wanted.states, |it| it.states);
+    }
     for fallback in built_in.into_iter().filter(|it| it.optional) {
         if own.iter().all(|it| it.case != fallback.case) {
             own.push(fallback);

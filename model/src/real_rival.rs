@@ -20,8 +20,16 @@ const MAX_STATES: usize = 300_000;
 
 /// Looks for a run of two real clients that does the harm which `trace` shows to be possible.
 pub fn with_real_rival(trace: &Trace, control: &Control<'_>) -> Option<Trace> {
+    // A rival that has denied a try needs another lease to meet the next.
+    let starts = trace.scope.role(0).starts;
+    let retries = trace.scope.tasks().calls.retries_acquisition;
+    with_rival(trace, starts, control)
+        .or_else(|| retries.then(|| with_rival(trace, starts.saturating_add(1), control))?)
+}
+
+fn with_rival(trace: &Trace, starts: u8, control: &Control<'_>) -> Option<Trace> {
     let role = trace.scope.role(0);
-    let roles = vec![role, Role { renewals: 0, ..role }];
+    let roles = vec![role, Role { starts, renewals: 0, ..role }];
     let real =
         Scope::new(Settings { rivals: false, roles, ..trace.scope.settings().clone() }).ok()?;
     let property = trace.breaks?.for_real_clients();

@@ -44,7 +44,7 @@ pub struct Violation {
     /// What happens.
     pub sentence: String,
     /// What to change.
-    pub remedy: &'static str,
+    pub remedy: String,
     /// `None` if it is harmless, or if the search for the trace was stopped.
     pub trace: Option<Trace>,
 }
@@ -57,7 +57,7 @@ impl Violation {
             severity: policy.severity(property),
             possible_only: false,
             sentence: crate::description::sentence(property, scope),
-            remedy: crate::description::remedy(property, scope, trace.as_ref()),
+            remedy: crate::description::remedy(property, scope, trace.as_ref(), policy),
             trace,
         }
     }
@@ -254,9 +254,16 @@ pub fn check_settings<S: Searcher>(
     expects_renewal: bool,
     searcher: &S,
 ) -> Result<Verdict, S::Error> {
-    let search = Search { name: "the settings".to_owned(), settings: settings.clone() };
-    Checker { searcher, policy: &Policy::default(), expects_renewal, drops_idle_client: false }
-        .run(vec![search])
+    let search = Search::new("the settings".to_owned(), settings.clone());
+    let mut verdict =
+        Checker { searcher, policy: &Policy::default(), expects_renewal, drops_idle_client: false }
+            .run(vec![search])?;
+    if let Some(mutant) = settings.mutant.as_ref().filter(|_| verdict.status() == Status::Passes) {
+        verdict.unchecked.push(format!(
+            "nothing is violated, so the search may never reach the mutant {mutant}"
+        ));
+    }
+    Ok(verdict)
 }
 
 struct Checker<'a, S> {
@@ -271,11 +278,12 @@ impl<S: Searcher> Checker<'_, S> {
     fn run(&self, searches: Vec<Search>) -> Result<Verdict, S::Error> {
         let mut verdict = Verdict::default();
         for search in searches {
-            let (Search { name, settings }, max_states) = if verdict.status() == Status::Fails {
-                (search.without_rivals(), STATES_AFTER_FAILURE)
+            let (search, max_states) = if verdict.status() == Status::Fails {
+                (search.after_failure(), STATES_AFTER_FAILURE)
             } else {
-                (search, usize::MAX)
+                (Some(search), usize::MAX)
             };
+            let Some(Search { name, settings, .. }) = search else { continue };
             let scope = Scope::new(settings.clone())?;
             let Explored { states, truncated, mut broken, unseen } =
                 self.searcher.explore(&name, &scope, max_states)?;
@@ -347,7 +355,16 @@ impl<S: Searcher> Checker<'_, S> {
         let mut traces = self.searcher.shortest(name, &alone, &own)?;
         wanted.retain(|property| traces.iter().all(|trace| trace.breaks != Some(*property)));
         for possible in self.searcher.shortest(name, scope, &wanted)? {
-            traces.push(self.searcher.with_real_rival(name, &possible).unwrap_or(possible));
+            // A client that loses its keys by itself leads to the shortest story.
+            let unbacked =
+                traces.iter().find(|trace| trace.breaks == Some(Property::ValidityBacked));
+            let guide = unbacked.filter(|_| possible.breaks == Some(Property::Claimed));
+            let guide = guide.map(|trace| Trace { breaks: possible.breaks, ..trace.clone() });
+            let real = guide
+                .iter()
+                .chain([&possible])
+                .find_map(|guide| self.searcher.with_real_rival(name, guide));
+            traces.push(real.unwrap_or(possible));
         }
         Ok(traces)
     }
@@ -387,11 +404,7 @@ pub fn summary(description: &Description) -> String {
 /// What a verdict on this lock takes for granted.
 pub fn premises(description: &Description) -> String {
     let preset = description.library.preset();
-    format!(
-        "Model: {}; assumes that work ends when the lease expires. Left out: {}.",
-        preset.source,
-        preset.leaves_out.join("; ")
-    )
+    format!("Model: {}. Left out: {}.", preset.source, preset.leaves_out.join("; "))
 }
 
 /// The ticks of each duration, and what they cannot show.

@@ -277,6 +277,12 @@ fn with_lock(run: Settings, lock: &Settings) -> Settings {
         faults: run.faults,
         max_hold: None,
         max_ttl: None,
+        // Leases are counted, whatever the work does.
+        work_ends: None,
+        tasks: lock.tasks.clone().map(|mut tasks| {
+            tasks.calls.suspends_work = false;
+            tasks
+        }),
         ..lock.clone()
     }
 }

@@ -80,6 +80,9 @@ fn expects_danger(options: &Options, danger: Property) -> bool {
         | Property::NoRevival
         | Property::Claimed
         | Property::ClosedStaysEmpty
+        | Property::WorkExclusion
+        | Property::TimelyGrant
+        | Property::CallsEnd
         | Property::Contract => false,
         Property::ValidityBacked
         | Property::Continuity

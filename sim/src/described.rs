@@ -16,6 +16,10 @@ use crate::stats::{ReportKind, Stats};
 /// The faults that only make messages late or lost.
 const OF_MESSAGES: [Fault; 4] = [Fault::Delay, Fault::Loss, Fault::Partition, Fault::Freeze];
 
+/// The share of seeds in which clients of another library keep competing while many messages are late for
+/// longer than a lease. Their timeouts are so long that milder seeds seldom reach them.
+const ROUGH_PPM: u32 = 400_000;
+
 /// A lock with exact durations, in microseconds. All clients are like the first one of its scope, and
 /// every fault with a budget occurs in some seeds.
 #[derive(Clone, Debug)]
@@ -91,8 +95,14 @@ impl DescribedLock {
         let mut faults = FaultPlan::draw_with(frequency, ttl, rng);
         // No sleep is so long that a stall could not be longer.
         faults[Fault::Stall].max_duration += 2 * self.0.tasks().sleep.unwrap_or(given.renew_every);
-        let clients = rng.pick([1, 2, 2, 3]);
-        let role = |_| Role { starts: rng.between(1, 10) as u8, ..self.0.role(0) };
+        let is_rough = self.0.is_custom() && rng.chance(ROUGH_PPM);
+        if is_rough {
+            faults[Fault::Delay].ppm = rng.between(50_000, 400_000) as u32;
+            faults[Fault::Delay].max_duration = rng.between(ttl / 2, 3 * ttl);
+        }
+        let clients = rng.pick(if is_rough { [2, 2, 3, 3] } else { [1, 2, 2, 3] });
+        let (fewest, most) = if is_rough { (30, 60) } else { (1, 10) };
+        let role = |_| Role { starts: rng.between(fewest, most) as u8, ..self.0.role(0) };
         let settings = Settings {
             roles: (0..clients).map(role).collect(),
             faults: Faults { heals: 0, ..faults.budgets() },

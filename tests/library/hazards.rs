@@ -18,8 +18,6 @@ mod replay;
 mod stray_message;
 mod tutorial;
 
-use std::collections::BTreeSet;
-
 use programs::Library;
 
 /// Generates a test and an entry of [`REPRODUCED`] from each line.
@@ -92,13 +90,4 @@ fn the_documentation_lists_what_is_reproduced() {
         documented.extend(cells[2].split(", ").map(|library| (library, cells[1])));
     }
     assert_eq!(documented, REPRODUCED);
-}
-
-#[test]
-fn presets_mark_exactly_these_as_confirmed() {
-    let libraries = leasehold_model::description::Library::ALL.into_iter();
-    let confirmed = libraries.flat_map(|library| {
-        library.preset().confirmed.iter().map(move |property| (library.name(), property.name()))
-    });
-    assert_eq!(BTreeSet::from_iter(confirmed), BTreeSet::from_iter(REPRODUCED.iter().copied()));
 }

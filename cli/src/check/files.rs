@@ -89,9 +89,9 @@ pub(super) fn check(
     quiet: bool,
 ) -> Result<Checked, Failure> {
     let found = verdict::check(description, &LimitedSearcher::new(limits, quiet))?;
-    let mut outcome = Outcome::new(&found, &description.policy, Some(&description.lines));
+    let mut outcome = Outcome::of_description(&found, description);
     let mapping = description.mapping();
-    outcome.lock = verdict::summary(description);
+
     outcome.scope.insert(0, scope_text(&found.searches));
     outcome.scope.extend([verdict::ticks(&mapping), verdict::premises(description)]);
     Ok(Checked { outcome, searches: found.searches, ticks: Some(mapping) })

@@ -1,7 +1,7 @@
 //! `leasehold check --libraries`: the verdicts on every library that a description can name.
 
 use indicatif::HumanCount;
-use leasehold_model::description::{Library, Severity};
+use leasehold_model::description::{Library, Severity, Usage};
 use serde::Serialize;
 
 use super::CheckArgs;
@@ -10,39 +10,14 @@ use super::search::Limits;
 use crate::exit::{ExitStatus, Failure, check_writable, write};
 use crate::report::{Level, Report};
 
-const NO_WAIT: &str = "renew_every = '2s'\nlifecycle.stop = ['cancel', 'release']";
-const WAIT: &str = "renew_every = '2s'\nlifecycle.stop = ['cancel', 'join', 'release']";
-
 #[derive(Debug, Serialize)]
 struct Row {
     library: &'static str,
-    usage: String,
-    /// The violated properties that a test reproduces with the real library.
+    usage: &'static str,
+    /// The violated properties that `test` also finds in a real program with this usage.
     confirmed: Vec<&'static str>,
     #[serde(flatten)]
     checked: Checked,
-}
-
-/// The ways to use a library, each with its fields in a description.
-fn usages(library: Library) -> Vec<(String, String)> {
-    let preset = library.preset();
-    let mut usages = Vec::new();
-    let mut add = |name: &str, fields: &str| usages.push((name.to_owned(), fields.to_owned()));
-    if preset.calls.is_none() {
-        add("its own renewal", "renew_every = '2s'");
-        return usages;
-    }
-    preset.built_in.iter().for_each(|built_in| add(&built_in.name, ""));
-    for (name, fields) in [("cancel, release", NO_WAIT), ("cancel, join, release", WAIT)] {
-        add(name, fields);
-        if library == Library::GoRedsync {
-            add(
-                &format!("{name}; set_nx_on_extend"),
-                &format!("{fields}\noptions.set_nx_on_extend = true"),
-            );
-        }
-    }
-    usages
 }
 
 /// Runs the command.
@@ -50,15 +25,13 @@ pub(super) fn run(args: &CheckArgs) -> Result<ExitStatus, Failure> {
     args.write.as_deref().map(check_writable).transpose()?;
     let limits = Limits::new(args);
     let mut rows = Vec::new();
-    for library in Library::ALL {
-        for (usage, fields) in usages(library) {
-            let text = format!("library = '{}'\nttl = '8s'\n{fields}", library.name());
-            let checked = check_built_in(&text, &limits, args.json)?;
-            let violated = checked.outcome.findings.iter().map(|finding| finding.property);
-            let confirmed = violated.filter(|it| library.preset().confirmed.contains(it));
-            let confirmed = confirmed.map(|property| property.name()).collect();
-            rows.push(Row { library: library.name(), usage, confirmed, checked });
-        }
+    for usage in Usage::all() {
+        let checked = check_built_in(&usage.text(), &limits, args.json)?;
+        // The real programs have a shorter TTL, and so may show more.
+        let violated = checked.outcome.findings.iter().map(|finding| finding.property.name());
+        let confirmed =
+            violated.filter(|name| usage.confirmed.iter().any(|known| known == name)).collect();
+        rows.push(Row { library: &usage.library, usage: &usage.name, confirmed, checked });
     }
     let mut report = report(&rows);
     let is_truncated = rows.iter().any(|row| row.checked.outcome.truncated);
@@ -90,9 +63,10 @@ fn report(rows: &[Row]) -> Report<serde_json::Value> {
     report.text(
         "From `leasehold check --libraries`. Each row is the check of a description with a TTL of 8s, a \
          renewal every 2s unless another library times it, default options, and 3 nodes if the library \
-         takes several. Messages may be late or lost and a renewer may stall; no server fails. \
-         \"Confirmed\": a test reproduces this violation with the real library on real servers, in at \
-         least one of its rows.",
+         takes several. Messages may be late or lost, a connection may fail, and a renewer may stall; no \
+         server fails. With a lifecycle of its own, the work ends only when it is done, except in recipes, \
+         in custom locks and where the row says so. \"Confirmed\": `leasehold test` finds the same failure in a real \
+         program with this usage and a TTL of 2s. It finds none there that the row denies.",
     );
     let cells = rows.iter().map(|Row { library, usage, confirmed, checked }| {
         let names = |severity| {
@@ -108,7 +82,7 @@ fn report(rows: &[Row]) -> Report<serde_json::Value> {
         let states = HumanCount(checked.searches.iter().map(|it| it.states as u64).sum());
         [
             (*library).to_owned(),
-            usage.clone(),
+            (*usage).to_owned(),
             checked.outcome.verdict(),
             names(Severity::Error),
             names(Severity::Warning),
@@ -118,8 +92,8 @@ fn report(rows: &[Row]) -> Report<serde_json::Value> {
     report.table(["library", "usage", "verdict", "violates", "known limits", "states"], cells);
     let presets = Library::ALL.map(Library::preset);
     report.table(
-        ["the model follows", "and leaves out"],
-        presets.map(|it| [it.source.clone(), it.leaves_out.join("; ")]),
+        ["the model follows", "not checked, and can give two holders", "also left out"],
+        presets.map(|it| [it.source.clone(), it.risks.join("; "), it.leaves_out.join("; ")]),
     );
     report
 }

@@ -12,19 +12,35 @@ use crate::report::Report;
 
 const LOCK: &str = "nodes = 3\nttl = '8s'\nrenew_every = '2s'";
 
-/// Each lifecycle with its library, its field in a description, and whether it must pass.
-const LIFECYCLES: [(&str, &str, &str, bool); 5] = [
-    ("cancel, release (detached)", "go-redsync", "lifecycle = 'detached'", false),
-    ("cancel, sleep, release (sleep)", "go-redsync", "lifecycle = 'sleep'", false),
-    ("check a flag first (double_check)", "go-redsync", "lifecycle = 'double_check'", false),
+/// The code of the issue and its variants. It works on whatever happens to its lease.
+const GO: &str = "library = 'go-redsync'\nlifecycle.work_ends = 'never'";
+
+/// Each lifecycle with its fields in a description, whether it has #158, and whether it must pass.
+const LIFECYCLES: [(&str, [&str; 2], bool, bool); 6] = [
+    ("cancel, release (detached)", [GO, "lifecycle.stop = ['cancel', 'release']"], true, false),
     (
-        "cancel, wait for the renewer, release",
-        "go-redsync",
-        "lifecycle.stop = ['cancel', 'join', 'release']",
+        "cancel, sleep, release (sleep)",
+        [GO, "lifecycle.stop = ['cancel', 'sleep', 'release']"],
+        true,
+        false,
+    ),
+    (
+        "check a flag first (double_check)",
+        [GO, "lifecycle.renewer = ['check_flag', 'extend']"],
+        true,
+        false,
+    ),
+    ("cancel, wait for the renewer, release", [GO, JOIN], false, false),
+    ("the same, TryLock, work ends at expiry", [RECIPE, JOIN], false, true),
+    (
+        "Leasehold (joined)",
+        ["library = 'leasehold'", "lifecycle.work_ends = 'at_expiry'"],
+        false,
         true,
     ),
-    ("Leasehold (joined)", "leasehold", "", true),
 ];
+const JOIN: &str = "lifecycle.stop = ['cancel', 'join', 'release']";
+const RECIPE: &str = "library = 'go-redsync'\noptions.tries = 1\nlifecycle.on_failure = 'stop'\nlifecycle.work_ends = 'at_expiry'";
 
 /// Printed last.
 pub(super) const NEXT: &str =
@@ -38,16 +54,23 @@ pub(super) struct Overview(Vec<Row>);
 struct Row {
     lifecycle: &'static str,
     must_pass: bool,
+    #[serde(skip)]
+    must_have_158: bool,
     #[serde(flatten)]
     checked: Checked,
 }
 
+impl Row {
+    fn violates(&self, property: Property) -> bool {
+        self.checked.outcome.with(Severity::Error).any(|finding| finding.property == property)
+    }
+}
+
 impl Overview {
     pub(super) fn search(limits: &Limits, quiet: bool) -> Result<Overview, Failure> {
-        let rows = LIFECYCLES.into_iter().map(|(lifecycle, library, field, must_pass)| {
-            let checked =
-                check_built_in(&format!("library = '{library}'\n{LOCK}\n{field}"), limits, quiet)?;
-            Ok(Row { lifecycle, must_pass, checked })
+        let rows = LIFECYCLES.into_iter().map(|(lifecycle, fields, must_have_158, must_pass)| {
+            let checked = check_built_in(&format!("{LOCK}\n{}", fields.join("\n")), limits, quiet)?;
+            Ok(Row { lifecycle, must_pass, must_have_158, checked })
         });
         rows.collect::<Result<_, _>>().map(Overview)
     }
@@ -57,8 +80,15 @@ impl Overview {
     }
 
     pub(super) fn mismatches(&self) -> impl Iterator<Item = String> {
-        self.0.iter().filter_map(|Row { lifecycle, must_pass, checked }| {
+        self.0.iter().filter_map(|row @ Row { lifecycle, must_pass, must_have_158, checked }| {
+            let has_158 = row.violates(Property::NoStrayMessage);
             match checked.outcome.status() {
+                ExitStatus::Failed if has_158 != *must_have_158 && !checked.outcome.truncated => {
+                    Some(format!(
+                        "{lifecycle}: #158 {}, expected the opposite",
+                        if has_158 { "occurs" } else { "is fixed" }
+                    ))
+                }
                 ExitStatus::Success if !must_pass => {
                     Some(format!("{lifecycle}: passes, expected a failure"))
                 }
@@ -86,27 +116,25 @@ impl Overview {
                 .skip_while(|line| !line.contains("wakes up") && !line.contains("stops"));
             report.code(race.collect::<Vec<_>>().join("\n"));
         }
-        let rows =
-            self.0.iter().map(|Row { lifecycle, checked: Checked { outcome, .. }, .. }| {
-                let names = |severity| {
-                    outcome
-                        .with(severity)
-                        .map(|it| it.property.name())
-                        .collect::<Vec<_>>()
-                        .join(", ")
-                };
-                [
-                    (*lifecycle).to_owned(),
-                    outcome.verdict(),
-                    names(Severity::Error),
-                    names(Severity::Warning),
-                ]
-            });
-        report
-            .table(["how the client stops", "verdict", "violates", "limits of the library"], rows);
-        let searches = self.0.iter().rev().take(1).flat_map(|row| &row.checked.searches);
-        let names: Vec<&str> = searches.map(|search| search.name.as_str()).collect();
-        report.text(format!("Scope: a pass covers {}. TTL 8s, renewed every 2s. Any message may be late or lost, and a renewer may stall.", names.join("; ")));
+        let rows = self.0.iter().map(|row| {
+            let has_two_holders =
+                row.violates(Property::WindowExclusion) || row.violates(Property::WorkExclusion);
+            [
+                row.lifecycle.to_owned(),
+                if row.violates(Property::NoStrayMessage) { "occurs" } else { "fixed" }.to_owned(),
+                if has_two_holders { "possible" } else { "no" }.to_owned(),
+                row.checked.outcome.verdict(),
+            ]
+        });
+        if self.is_truncated() {
+            report.text("TRUNCATED: the table shows only what was found so far.");
+        }
+        report.table(["how the client stops", "#158", "two holders", "verdict"], rows);
+        report.text(
+            "Scope: any number of clients on 3 nodes, TTL 8s, renewed every 2s. Any message may be late or lost, a \
+             connection may fail, and a renewer may stall. Waiting for the renewer fixes only #158: the work can \
+             outlast its lease, and go-redsync's Lock can delete its own key.",
+        );
         report
     }
 }

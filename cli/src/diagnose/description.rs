@@ -30,13 +30,14 @@ pub(super) fn of(summary: &Summary<'_>) -> Result<(String, String), String> {
             format!("# {}; needs [lifecycle]", interval(stats, late_renewal))
         }
         Some("renew_every") => interval(stats, late_renewal),
-        Some("[lifecycle]" | "stop" | "renewer" | "on_failure") if !renews => {
+        Some("stop" | "renewer" | "on_failure") if !renews => {
             format!("# {}", line.trim_start_matches("# "))
         }
         Some("stop") if late_renewal.is_some() => {
             format!("{line}    # ASSUMED; it would explain the renewals after a release")
         }
         Some("stop") => format!("{line}    # ASSUMED; nothing in the log points to this order"),
+        Some("work_ends") => format!("{line}    # ASSUMED; a log does not show the work"),
         Some("set_nx_on_extend") if stats.renewal_creates_key => {
             "set_nx_on_extend = true    # observed".to_owned()
         }

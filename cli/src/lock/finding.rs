@@ -28,7 +28,7 @@ pub(crate) struct Finding {
     /// The line of the file to look at.
     pub(super) line: usize,
     pub(crate) sentence: String,
-    pub(crate) remedy: &'static str,
+    pub(crate) remedy: String,
     /// The length of the trace.
     steps: Option<usize>,
     /// The first seed with this violation, for `sim`.
@@ -113,7 +113,7 @@ impl Finding {
                 format!("{}; if you accept this limit, remove it from deny", self.remedy)
             }
             Origin::Library | Origin::Lifecycle | Origin::Fault | Origin::Step => {
-                self.remedy.to_owned()
+                self.remedy.clone()
             }
         };
         report.finding(level, text, remedy);
@@ -150,6 +150,9 @@ pub(crate) fn story(trace: &Trace) -> Vec<String> {
         let note = if trace.unit == Micros::UNIT { with_units(&note) } else { note };
         lines.push(format!("{number:>2}  {note}"));
         number += steps.len();
+    }
+    if trace.breaks == Some(Property::WorkExclusion) {
+        lines.push("    The earlier lease has ended, but its work goes on.".to_owned());
     }
     lines
 }

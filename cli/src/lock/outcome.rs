@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use leasehold_model::description::{Lines, Policy, Severity};
-use leasehold_model::verdict::{Status, Verdict};
+use leasehold_model::description::{Caution, Description, Lines, Policy, Severity};
+use leasehold_model::verdict::{Status, Verdict, summary};
 use leasehold_world::{Property, PropertySet, counted};
 use serde::Serialize;
 
@@ -20,6 +20,10 @@ pub(crate) struct Outcome {
     pub(crate) lock: String,
     pub(crate) passed: bool,
     pub(crate) findings: Vec<Finding>,
+    /// What is assumed about the work, if the file does not say when it ends.
+    assumption: Option<Caution>,
+    /// What else the verdict does not cover, although it can harm the lock.
+    cautions: Vec<Caution>,
     /// What should have happened and did not, so that the lock was not put to the test.
     pub(crate) unchecked: Vec<String>,
     pub(crate) truncated: bool,
@@ -45,6 +49,16 @@ impl Outcome {
             properties: verdict.properties,
             status: verdict.status(),
             ..Outcome::default()
+        }
+    }
+
+    /// The caller names the file, and adds to the scope.
+    pub(crate) fn of_description(verdict: &Verdict, description: &Description) -> Outcome {
+        Outcome {
+            lock: summary(description),
+            assumption: description.assumption(),
+            cautions: description.cautions(),
+            ..Outcome::new(verdict, &description.policy, Some(&description.lines))
         }
     }
 
@@ -80,11 +94,17 @@ impl Outcome {
 
     pub(crate) fn add_to<T: Serialize>(&self, report: &mut Report<T>, verbose: bool) {
         report.heading(1, format!("{} {}: {}", printable(&self.file), self.verdict(), self.lock));
+        if let Some(assumption) = &self.assumption {
+            report.finding(Level::Warning, &assumption.text, "");
+        }
         for text in &self.unchecked {
             report.finding(Level::Error, text, "");
         }
         for (index, finding) in self.findings.iter().enumerate() {
             finding.add_to(report, index == 0, verbose);
+        }
+        for caution in &self.cautions {
+            report.finding(Level::Warning, &caution.text, "");
         }
         let warnings = self.with(Severity::Warning).count();
         if self.status() == ExitStatus::Truncated {
@@ -129,6 +149,12 @@ impl Outcome {
                 ..case(finding.property.name())
             });
         }
+        cases.extend(self.assumption.iter().chain(&self.cautions).map(|caution| TestCase {
+            line: Some(caution.line),
+            result: TestResult::Warning,
+            message: caution.text.clone(),
+            ..case(caution.name)
+        }));
         let mut gaps = self.unchecked.clone();
         gaps.extend(self.truncated.then(|| "stopped before the end".to_owned()));
         if gaps.is_empty() {

@@ -135,13 +135,24 @@ fn conclude(
         }
         found.add(Violation::new(property, trace, &described.0, policy));
     }
+    // Another build may have had other faults by default.
+    let expected = if stamped.is_of_this_build() {
+        described.clone()
+    } else {
+        DescribedLock(Scope::new(description.with_listed_faults())?)
+    };
     if stamp.is_whole() {
-        found.require_seen(&described.unseen(stats));
+        found.require_seen(&expected.unseen(stats));
     }
-    let mut outcome = Outcome::new(&found, policy, Some(&description.lines));
+    let mut outcome = Outcome::of_description(&found, description);
     outcome.file = path.display().to_string();
-    outcome.lock = verdict::summary(description);
-    outcome.scope.splice(..0, [scope_text(described, results), verdict::premises(description)]);
+
+    let model = if stamped.is_of_this_build() {
+        verdict::premises(description)
+    } else {
+        "Model: that of the build that ran the seeds. Run them again for today's.".to_owned()
+    };
+    outcome.scope.splice(..0, [scope_text(&expected, results), model]);
     let prefix = format!("{} sim", lock::artifact_prefix(path));
     let is_saved = stamp.shard.is_none() || output.save.is_some();
     let saved = if is_saved { outcome.save(output.save.as_deref(), &prefix) } else { Ok(()) };

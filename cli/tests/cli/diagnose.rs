@@ -338,7 +338,9 @@ fn the_description_has_what_was_observed() {
             assert!(!renews || name == "rslock" || settings.renew_every == 500_000, "{name}");
         }
     }
-    assert_eq!(leasehold(folder.0.path(), &["check", "go-redsync1"]).code, 0);
+    // A log does not show the work, so nothing may be assumed in its favour.
+    let checked = leasehold(folder.0.path(), &["check", "redis-py1"]);
+    assert!(checked.code == 1 && checked.stdout.contains("[work exclusion]"), "{checked:?}");
 
     let folder = Folder::with(&[&race("a", 0); 3]);
     let all = "0.log 1.log 2.log --description lock.toml";

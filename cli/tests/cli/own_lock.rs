@@ -3,10 +3,10 @@
 use std::fs;
 use std::io::{BufRead, BufReader};
 
-use leasehold_model::description::{Description, Library};
+use leasehold_model::description::{Description, Library, Severity, Usage};
 use leasehold_sim::{DescribedLock, record_plan};
 use leasehold_tests::command::{Ended, command, leasehold};
-use leasehold_world::{Property, Scope, replay};
+use leasehold_world::{Property, Scope, Trace, replay};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -21,8 +21,18 @@ fn bug() -> &'static str {
     blocks(TUTORIAL, "toml")[0]
 }
 
-fn fix() -> String {
+/// The fix of #158 alone.
+fn joined() -> String {
     bug().replacen(r#""cancel", "release""#, r#""cancel", "join", "release""#, 1)
+}
+
+fn recipe() -> &'static str {
+    blocks(TUTORIAL, "toml")[1]
+}
+
+/// A lock that passes, in few states.
+fn fix() -> String {
+    recipe().replace("nodes = 3", "nodes = 1")
 }
 
 struct Folder(TempDir);
@@ -76,7 +86,9 @@ impl Folder {
 fn the_tutorial_shows_real_output_and_tested_code() {
     let mut shown = blocks(TUTORIAL, "console");
     shown.retain(|block| block.starts_with("$ leasehold check"));
-    for (lock, code, shown) in [(bug().to_owned(), 1, shown[0]), (fix(), 0, shown[1])] {
+    for (lock, code, shown) in
+        [(bug(), 1, shown[0]), (&joined(), 1, shown[1]), (recipe(), 0, shown[2])]
+    {
         let output = Folder::with("lock.toml", lock).run("check lock.toml", code);
         let shown = shown.strip_prefix("$ leasehold check lock.toml\n").unwrap();
         assert!(output.starts_with(shown.trim_end_matches("…\n")), "{output}");
@@ -84,6 +96,97 @@ fn the_tutorial_shows_real_output_and_tested_code() {
     let go = blocks(TUTORIAL, "go");
     assert!(include_str!("../../../tests/interop/go-redsync/tutorial/bug.go").contains(go[0]));
     assert!(include_str!("../../../tests/interop/go-redsync/tutorial/fix.go").contains(go[1]));
+    assert!(include_str!("../../../tests/card/go/recipe/recipe.go").contains(go[2]));
+}
+
+#[test]
+fn the_recipe_has_two_holders_without_any_of_its_parts() {
+    for (part, instead, property) in [
+        ("tries = 1", "", "window exclusion"),
+        ("at_expiry", "on_failure", "work exclusion"),
+        ("at_expiry", "never", "work exclusion"),
+    ] {
+        let folder = Folder::with("lock.toml", recipe().replace(part, instead));
+        for command in ["check", "sim"] {
+            let result = folder.json(&format!("{command} lock.toml"), 1);
+            let first = &result.get("files").map_or(&result, |files| &files[0])["findings"][0];
+            assert_eq!(first["property"], property, "{command} {part}");
+            assert!(first["sentence"].as_str().unwrap().starts_with("two holders"));
+            assert!(first["remedy"].as_str().unwrap().contains(part), "{first}");
+            folder.expect(&format!("replay {}", first["trace_file"]), 1, property);
+        }
+    }
+}
+
+#[test]
+fn the_line_after_the_verdict_names_an_assumed_end_of_the_work() {
+    let folder =
+        Folder::with("lock.toml", "library = 'redis-py'\nttl = '20ms'\nrenew_every = 'never'");
+    for command in ["check", "sim"] {
+        let output = folder.run(&format!("{command} lock.toml"), 0);
+        let (verdict, rest) = output.split_once('\n').unwrap();
+        let warning = rest.split("\nwarning").next().unwrap();
+        assert!(verdict.contains("passes") && warning.starts_with("warning: assumed"), "{output}");
+        assert!(
+            warning.contains("two holders") && warning.contains("lifecycle.work_ends"),
+            "{output}"
+        );
+    }
+    assert!(!Folder::with("lock.toml", fix()).run("check lock.toml", 0).contains("assumed"));
+}
+
+#[test]
+fn the_simulator_agrees_with_the_checker_on_every_usage() {
+    let table = include_str!("../../../reports/library_verdicts.md");
+    for usage in Usage::all() {
+        let start = format!("| {} | {} |", usage.library, usage.name);
+        let row = table.lines().find(|row| row.starts_with(&start)).unwrap();
+        let description: Description = usage.text().parse().unwrap();
+        let lock = DescribedLock(Scope::new(description.with_faults()).unwrap());
+        let broken = lock.campaign(0..1_000, 1, &|_| true).stats.broken;
+        let is_error =
+            |property: &Property| description.policy.severity(*property) == Severity::Error;
+        let errors: Vec<Property> =
+            broken.iter().map(|(property, _)| property).filter(is_error).collect();
+        assert_eq!(errors.is_empty(), row.contains("| passes |"), "{row}: {errors:?}");
+    }
+}
+
+/// An attempt that ends at a deadline changes the amounts of clocks, here beyond the original's skew.
+#[test]
+fn a_shrunk_trace_keeps_its_clocks_and_its_renewer() {
+    let text =
+        "library = 'go-redsync'\nttl = '8s'\nrenew_every = '2s'\nlifecycle.work_ends = 'never'";
+    let folder = Folder::with("lock.toml", text);
+    let result = folder.json("sim lock.toml --seeds 700..800", 1);
+    for property in ["window exclusion", "work exclusion"] {
+        let mut findings = result["findings"].as_array().unwrap().iter();
+        let finding = findings.find(|finding| finding["property"] == property).unwrap();
+        let trace: Trace = folder.read(finding["trace_file"].as_str().unwrap()).parse().unwrap();
+        assert!(trace.scope.renews() || property != "work exclusion", "{trace}");
+    }
+}
+
+#[test]
+fn what_was_not_tried_does_not_pass() {
+    let folder = Folder::with("mutant.json", r#"{"ttl": 4, "mutant": "adopt-on-trust"}"#);
+    for (line, code, words) in [
+        ("sim --profile stall", 2, "it needs a lifecycle with a renewer task"),
+        ("sim --profile reset --transport pooled", 2, "it needs --transport fifo"),
+        ("sim --profile restart --lifecycle sleep", 2, "it needs --lifecycle joined"),
+        ("sim --profile crash --seeds 1..2", 1, "NOT COVERED: crash"),
+        ("sim --seeds 0..100000000 --for 1ms", 3, "TRUNCATED"),
+        ("sim --mutant adopt-on-trust --seeds 0..50", 2, "--profile handover"),
+        (
+            "check --scope hazards --lifecycle joined --mutant adopt-on-trust",
+            2,
+            "may never reach it",
+        ),
+        ("check mutant.json", 1, "may never reach the mutant"),
+    ] {
+        folder.expect(line, code, words);
+    }
+    folder.run("sim --mutant adopt-on-trust --profile handover --seeds 0..200", 1);
 }
 
 #[test]
@@ -114,7 +217,8 @@ fn the_bug_fails_and_replays_and_the_fix_passes() {
 
 #[test]
 fn init_writes_a_file_for_every_command_and_replaces_none() {
-    for (library, code) in Library::ALL.into_iter().zip([0, 1, 0, 0, 1, 1]) {
+    for library in Library::ALL {
+        let code = i32::from(library != Library::Leasehold);
         let folder = Folder::with("mine.toml", "# mine");
         folder.expect(&format!("init --library {} mine.toml", library.name()), 2, "exists");
         assert_eq!(folder.read("mine.toml"), "# mine");
@@ -128,12 +232,12 @@ fn init_writes_a_file_for_every_command_and_replaces_none() {
 #[test]
 fn advise_counts_every_lease_that_another_library_loses() {
     let line = "advise lock.toml --pause 9s --pauses-per-hour 6 --target-loss-per-day 10";
-    let advice = Folder::with("lock.toml", fix()).json(line, 0);
+    let advice = Folder::with("lock.toml", joined()).json(line, 0);
     let is_given = |it: &&Value| it["ttl_us"] == 8_000_000 && it["renew_every_us"] == 2_000_000;
     let given = advice["estimates"].as_array().unwrap().iter().find(is_given).unwrap();
     assert!((100.0..200.0).contains(&given["losses_per_day"].as_f64().unwrap()), "{given}");
     assert_eq!(advice["recommended"]["ttl_us"], 16_000_000);
-    assert_eq!(advice["recommended"]["node_timeout_us"], 3_000_000);
+    assert_eq!(advice["recommended"]["node_timeout_us"], 20_000_000);
 }
 
 #[test]
@@ -180,7 +284,12 @@ fn the_file_denies_and_allows_and_harmless_steps_are_hidden() {
         fix() + "[properties]\nallow = ['no orphan', 'true cause', 'continuity']",
     );
     let output = folder.run("check allow.toml", 0);
-    assert!(!output.contains("warning") && !output.contains("order at the node"), "{output}");
+    let warnings = output.matches("warning").count();
+    assert!(
+        warnings == output.matches("warning: not checked").count()
+            && !output.contains("order at the node"),
+        "{output}"
+    );
     folder.expect("check allow.toml --verbose", 0, "harmless by itself: a renewal ran at a node");
 }
 
@@ -278,7 +387,7 @@ fn problems(xml: &str) -> Vec<String> {
 
 #[test]
 fn junit_files_agree_with_the_exit_code() {
-    let folder = Folder::with("<&>.toml", bug());
+    let folder = Folder::with("<&>.toml", fix().replace(r#""join", "#, ""));
     folder.write("fix.toml", fix());
     folder.expect("check --junit fix.toml '<&>.toml'", 2, "would replace fix.toml");
     folder.write("bad.toml", "\"\\u001b\" = 1");
@@ -326,7 +435,8 @@ fn a_bare_check_begins_with_one_screen_of_answers() {
     check.wait().unwrap();
     assert!(screen.len() < 20 && screen[0].contains("lock already taken"), "{screen:#?}");
     let has_row = |name, verdict| screen.iter().any(|it| it.contains(name) && it.contains(verdict));
-    assert!(has_row("cancel, release", "FAILS") && has_row("wait for the renewer", "passes"));
+    assert!(has_row("cancel, release", "occurs") && has_row("wait for the renewer", "fixed"));
+    assert!(has_row("wait for the renewer", "FAILS") && has_row("TryLock", "passes"));
 }
 
 #[test]

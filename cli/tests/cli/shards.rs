@@ -162,7 +162,10 @@ fn a_digest_that_javascript_has_rounded_is_restored() {
 #[test]
 fn sigterm_keeps_the_results_so_far() {
     let files = Files::new();
-    files.write("lock.toml", format!("{LOCK}lifecycle.stop = ['cancel', 'join', 'release']"));
+    files.write(
+        "lock.toml",
+        format!("{LOCK}options.tries = 1\nlifecycle.stop = ['cancel', 'join', 'release']"),
+    );
     let lines = [
         "sim --seeds 0..1000000000 --shard 1/1",
         "sim --seeds 0..1000000000",

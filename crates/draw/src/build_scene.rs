@@ -1,8 +1,8 @@
 //! Replays a trace and collects what the diagram shows.
 
 use leasehold_world::{
-    Effects, ReplayError, Report, Step, Trace, Transition, Visitor, World, WorldTime, narrate,
-    visit,
+    Effects, ReplayError, Report, Scope, Step, Trace, Transition, Visitor, World, WorldTime,
+    narrate, visit,
 };
 
 use crate::annotations::Annotations;
@@ -32,8 +32,7 @@ impl Visitor for SceneBuilder<'_> {
             let transition = transition?;
             messages.follow(steps.len(), &transition);
             let Transition { step, effects, after, broken, .. } = transition;
-            let ended =
-                update_bars(&mut bars, steps.len(), &lane_states(&after, trace.scope.clients()));
+            let ended = update_bars(&mut bars, steps.len(), &lane_states(&after, &trace.scope));
             let passed = if let Step::Advance { clients, .. } = &step {
                 Some(clients[0].offset())
             } else {
@@ -105,14 +104,14 @@ fn connection_change<I, const N: usize, const C: usize>(
 
 fn lane_states<I: WorldTime, const N: usize, const C: usize>(
     world: &World<I, N, C>,
-    clients: usize,
+    scope: &Scope,
 ) -> Vec<(Lane, LaneState)> {
     let mut states = Vec::new();
-    for (client, c) in world.clients.iter().take(clients).zip(0..) {
+    for (client, c) in world.clients.iter().take(scope.clients()).zip(0..) {
         if client.paused {
             states.push((Lane::Client(c), LaneState::Paused));
         }
-        if client.believes() {
+        if client.works(scope) {
             states.push((Lane::Client(c), LaneState::Belief { generation: client.generation }));
         }
     }

@@ -60,7 +60,7 @@ impl<const N: usize, const C: usize> MessageTracker<N, C> {
                             client,
                             node,
                             command: message.command(),
-                            verb: effects.verb(message.command()),
+                            verb: effects.sent_verb(message.command()),
                             generation: message.generation(),
                             sent: index,
                             execution: None,

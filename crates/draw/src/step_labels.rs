@@ -82,6 +82,7 @@ fn task_name(task: TaskMove) -> &'static str {
         TaskMove::RenewerTakesMutex => "renewer takes mutex",
         TaskMove::RenewerDropsMutex => "renewer drops mutex",
         TaskMove::Abort => "gives up its work",
+        TaskMove::Retry => "tries again",
     }
 }
 

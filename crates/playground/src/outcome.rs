@@ -1,6 +1,6 @@
 //! The verdict on a description, as the page needs it.
 
-use leasehold_model::description::{Description, Severity};
+use leasehold_model::description::{Caution, Description, Severity};
 use leasehold_model::verdict::{Searched, Status, Verdict, Violation, premises, summary};
 use leasehold_world::Trace;
 use serde::Serialize;
@@ -12,6 +12,8 @@ pub(crate) struct Outcome {
     /// The lock in one line.
     lock: String,
     findings: Vec<Finding>,
+    /// What the verdict does not cover, although it can harm the lock.
+    cautions: Vec<Caution>,
     /// What should have happened and did not.
     unchecked: Vec<String>,
     /// Whether a search stopped at its limit.
@@ -31,7 +33,7 @@ struct Finding {
     severity: Severity,
     possible_only: bool,
     sentence: String,
-    remedy: &'static str,
+    remedy: String,
     trace: Option<String>,
 }
 
@@ -43,7 +45,7 @@ impl Outcome {
             severity: it.severity,
             possible_only: it.possible_only,
             sentence: it.sentence.clone(),
-            remedy: it.remedy,
+            remedy: it.remedy.clone(),
             trace: it.trace.as_ref().map(Trace::to_string),
         };
         let has_failed = verdict.status() == Status::Fails;
@@ -51,6 +53,7 @@ impl Outcome {
             status: if has_failed { Status::Fails } else { Status::Incomplete },
             lock: summary(description),
             findings: verdict.violations().iter().map(finding).collect(),
+            cautions: description.assumption().into_iter().chain(description.cautions()).collect(),
             unchecked: verdict.unchecked.clone(),
             truncated: verdict.truncated,
             searches: verdict.searches.clone(),

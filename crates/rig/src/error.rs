@@ -47,6 +47,12 @@ pub enum RigError {
         /// The contents of its log file.
         log: String,
     },
+    /// A trace needs commands that this library does not send.
+    #[error(
+        "the trace has the commands of a home-made lock, and only this library's are replayed; try \
+         that lock on real servers with `leasehold test`"
+    )]
+    HomeMade,
     /// Something did not happen within [`TIMEOUT`].
     #[error("timed out after {} s: {what}", TIMEOUT.as_secs())]
     Timeout {

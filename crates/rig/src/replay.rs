@@ -124,6 +124,9 @@ impl Replayer {
     /// If a server fails, or the model does not allow a step of the trace.
     pub fn replay(&mut self, trace: &Trace) -> Result<ServerReplay, RigError> {
         let scope = &trace.scope;
+        if !scope.tasks().calls.are_atomic_and_compare() {
+            return Err(RigError::HomeMade);
+        }
         let replay = self.begin(trace)?;
         visit(scope, &trace.unit, replay)?
     }

@@ -15,6 +15,8 @@ pub struct Action<I> {
     pub commands: Commands,
     /// Whether the `SET`s are exchanges.
     pub exchanges: bool,
+    /// Whether the replies to earlier `SET`s no longer count, because another try follows.
+    pub abandons_sets: bool,
     /// The report to the user.
     pub report: Option<Report<I>>,
     /// Whether the report is the result of a renewal.
@@ -36,6 +38,7 @@ impl<I> Action<I> {
             generation,
             commands: Commands::default(),
             exchanges: false,
+            abandons_sets: false,
             report: None,
             renewal_outcome: false,
             late_loss: false,

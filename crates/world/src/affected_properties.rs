@@ -20,7 +20,7 @@ pub struct PropertySet(u32);
 
 impl PropertySet {
     /// Every property.
-    pub const ALL: PropertySet = PropertySet((1 << Property::ALL.len()) - 1);
+    pub const ALL: PropertySet = PropertySet(u32::MAX >> (32 - Property::ALL.len()));
 
     /// The set of `properties`.
     pub const fn of(properties: &[Property]) -> PropertySet {
@@ -179,6 +179,8 @@ const BY_CLIENTS: PropertySet = PropertySet::of(&[
     Property::BoundedStop,
     Property::AdoptedOnce,
     Property::Succession,
+    Property::WorkExclusion,
+    Property::CallsEnd,
 ]);
 /// The same for a reply after which the client neither sends nor reports anything.
 const BY_QUIET_REPLIES: PropertySet = PropertySet::of(&[
@@ -186,6 +188,7 @@ const BY_QUIET_REPLIES: PropertySet = PropertySet::of(&[
     Property::LossTold,
     Property::ReleasesSent,
     Property::RenewalsRetried,
+    Property::CallsEnd,
 ]);
 /// Properties that running a command can violate: it changes what is stored.
 const BY_COMMANDS: PropertySet =
@@ -196,10 +199,15 @@ const BY_TIME: PropertySet = PropertySet::of(&[
     Property::BoundedRelease,
     Property::BoundedAcquire,
     Property::BoundedStop,
+    Property::WorkExclusion,
 ]);
 /// The same if no key expires.
-const BY_WAITING: PropertySet =
-    PropertySet::of(&[Property::BoundedRelease, Property::BoundedAcquire, Property::BoundedStop]);
+const BY_WAITING: PropertySet = PropertySet::of(&[
+    Property::BoundedRelease,
+    Property::BoundedAcquire,
+    Property::BoundedStop,
+    Property::WorkExclusion,
+]);
 const BY_NOTHING: PropertySet = PropertySet::of(&[]);
 
 /// The properties that this step, with these effects and violations, may have violated.

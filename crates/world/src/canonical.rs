@@ -55,11 +55,12 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
     /// Sets every clock to the origin.
     pub fn to_origin(&mut self, scope: &Scope) {
         let origin = I::default();
+        let stays = |gone_at: I| scope.tasks().calls.sets_ttl_separately && gone_at == I::never();
         for node in self.nodes.iter_mut().filter(|node| node.now != origin) {
-            if !node.key.is_none() {
+            if !node.key.is_none() && !stays(node.gone_at) {
                 node.gone_at = node.gone_at.plus(-node.now.offset());
             }
-            if !node.replica.key.is_none() {
+            if !node.replica.key.is_none() && !stays(node.replica.gone_at) {
                 node.replica.gone_at = node.replica.gone_at.plus(-node.now.offset());
             }
             let still_ignored = node.young_until > node.now;

@@ -124,6 +124,19 @@ impl<I: WorldTime> Client<I> {
         with_program!(&self.program, it => it.believes(self.now))
     }
 
+    /// Whether it does the work that needs the lock.
+    pub fn works(&self, scope: &Scope) -> bool {
+        self.believes() || self.overruns(scope)
+    }
+
+    /// Whether it works although its lease has ended. A lease that has only used up the renewals of the
+    /// scope does not count: a real client would have renewed it.
+    pub(crate) fn overruns(&self, scope: &Scope) -> bool {
+        scope.work_can_overrun()
+            && (self.lost() || self.may_believe() && !self.believes())
+            && (self.renewals_left > 0 || self.renewing() || !scope.renews())
+    }
+
     /// Whether the current lease is held, so that the client believes in it now or may do so later.
     pub fn may_believe(&self) -> bool {
         with_program!(&self.program, it => it.held())

@@ -4,6 +4,7 @@ use leasehold_proof::contract::Clause;
 use leasehold_protocol::{Answer, Command, Commands, LossCause, NodeSet};
 
 use crate::message::Value;
+use crate::two_commands::Half;
 
 /// What a client reports to its user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,6 +72,10 @@ pub struct Effects<I> {
     pub heard: Option<(Command, Answer)>,
     /// Whether the `SET`s that were sent, run or answered are exchanges.
     pub exchanges: bool,
+    /// What was run or answered, if it is one of the two commands of a call.
+    pub half: Option<Half>,
+    /// The same for what was sent.
+    pub sent_half: Option<Half>,
     /// The report to the user.
     pub report: Option<Report<I>>,
     /// Nodes whose value was changed by a command or by time, or that restart guards count again.
@@ -87,6 +92,8 @@ impl<I> Default for Effects<I> {
             executed: None,
             heard: None,
             exchanges: false,
+            half: None,
+            sent_half: None,
             report: None,
             changed,
             broken_clause: None,
@@ -128,6 +135,8 @@ pub enum Violation {
     StoredWhileClosed,
     /// A command that can create or delete the key ran after its lease was handed over.
     AfterHandOver,
+    /// A lease was reported as acquired when it was over.
+    LateGrant,
 }
 
 /// The violations in the last step only: states that differ in older violations are the same.

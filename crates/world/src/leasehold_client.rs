@@ -254,6 +254,7 @@ impl<I: WorldTime> LeaseholdClient<I> {
             generation,
             commands: output.commands,
             exchanges: lease.is_adopting(),
+            abandons_sets: false,
             report: output.event.map(|event| report(event, lease)),
             renewal_outcome: matches!(
                 output.event,

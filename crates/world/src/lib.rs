@@ -42,6 +42,7 @@ pub mod task_client;
 pub mod tickets;
 pub mod time;
 pub mod trace;
+pub mod two_commands;
 pub mod world;
 
 pub use affected_properties::{

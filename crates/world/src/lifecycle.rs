@@ -7,6 +7,7 @@ use leasehold_protocol::Span;
 use serde::{Deserialize, Serialize};
 
 use crate::enum_table;
+use crate::scope::is_zero;
 
 /// The largest number of steps in one list.
 pub const MAX_OPERATIONS: usize = 8;
@@ -122,6 +123,18 @@ enum_table! {
     Stop "stop";
 }
 
+enum_table! {
+    /// When the work under the lock ends, unless it is done before.
+    WorkEnds;
+
+    /// The program watches its own clock, and counts the lease from before its request.
+    AtExpiry "at_expiry";
+    /// When the program hears that a renewal has failed.
+    OnFailure "on_failure";
+    /// Only when it is done.
+    Never "never";
+}
+
 /// The program of a [`TaskClient`](crate::task_client::TaskClient).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -169,13 +182,61 @@ pub struct Calls {
     /// The error of a renewal that does not find its key, unless it is "lock already taken".
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
+    /// A failed acquisition is tried again with the same token. One more try stands for any number.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub retries_acquisition: bool,
+    /// The same for a renewal.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub retries_renewal: bool,
+    /// Each failed try of an acquisition is released, and the lease counts from the last. Otherwise,
+    /// it counts from the first.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub releases_each_try: bool,
+    /// A call succeeds even if the lease that it asked for is over when the reply arrives.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub accepts_late_replies: bool,
+    /// A call ends only if a majority is for it or against it.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub hangs_on_ties: bool,
+    /// The work rests from the moment a renewal is due until it has succeeded.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub suspends_work: bool,
+    /// Nobody is told if a renewal does not find its key.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub renews_silently: bool,
+    /// The cancel flag ends the renewer also during a renewal, which may still run.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub cancel_abandons_renewal: bool,
+    /// An acquisition is `SETNX`, and then `EXPIRE`.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub sets_ttl_separately: bool,
+    /// A release is `GET`, and then `DEL`.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub reads_before_release: bool,
+    /// A renewal takes any value for its own, because it does not compare or all tokens are equal.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub renews_any_value: bool,
+    /// The same for a release.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub releases_any_value: bool,
+}
+
+impl Calls {
+    /// Whether each call is one command, which changes no key of another lease. Only then may
+    /// [rivals](crate::rivals) stand for other clients, and this library's scripts for the calls.
+    pub fn are_atomic_and_compare(&self) -> bool {
+        !(self.sets_ttl_separately
+            || self.reads_before_release
+            || self.renews_any_value
+            || self.releases_any_value)
+    }
 }
 
 /// A list of steps that is not a program.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{list}: {problem}")]
 pub struct TasksError {
-    /// `renewer` or `stop`.
+    /// `renewer`, `stop` or `calls`.
     pub list: &'static str,
     /// The rule that it breaks, and what to do.
     pub problem: String,
@@ -199,6 +260,10 @@ impl Tasks {
         if from_release.any(|it| *it == Operation::Sleep) {
             let problem = "\"sleep\" must come before \"release\"; move or remove it";
             return Err(of("stop")(problem.to_owned()));
+        }
+        if self.calls.retries_acquisition && self.calls.sets_ttl_separately {
+            let problem = "the model has no further tries with sets_ttl_separately; remove one";
+            return Err(of("calls")(problem.to_owned()));
         }
         Ok(())
     }

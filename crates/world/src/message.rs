@@ -66,10 +66,22 @@ impl std::fmt::Debug for Value {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Message(u16);
 
-/// The last one is an exchange, which is a `SET` to its lease.
-const COMMANDS: [Command; 5] =
-    [Command::Set, Command::Extend, Command::Release, Command::Kill, Command::Set];
+/// The command for each value of the lowest bits. The constants below name the special forms.
+const COMMANDS: [Command; 8] = [
+    Command::Set,
+    Command::Set,
+    Command::Extend,
+    Command::Release,
+    Command::Kill,
+    Command::Set,
+    Command::Set,
+    Command::Release,
+];
+/// Such a message is not zero, because generations start at 1.
+const EXPIRE: u16 = 0;
 const EXCHANGE: u16 = 5;
+const ABANDONED_SET: u16 = 6;
+const DEL: u16 = 7;
 const ANSWERS: [Answer; 7] = [
     Answer::Done,
     Answer::Missing,
@@ -102,10 +114,27 @@ impl Message {
         self.0 & 7 == EXCHANGE
     }
 
+    /// The second of the [two commands](crate::two_commands) of the call that this message began.
+    pub(crate) fn second_half(self) -> Message {
+        let form = if self.command() == Command::Set { EXPIRE } else { DEL };
+        Message(form | u16::from(self.generation()) << 8)
+    }
+
+    /// Whether it is a [`second_half`](Self::second_half), or the reply to one.
+    pub(crate) fn is_second_half(self) -> bool {
+        matches!(self.0 & 7, EXPIRE | DEL)
+    }
+
+    /// Whether it is the `SET` of an earlier try, whose reply nobody reads.
+    #[inline]
+    pub(crate) fn is_abandoned(self) -> bool {
+        self.0 & 7 == ABANDONED_SET
+    }
+
     /// The command.
     #[inline]
     pub fn command(self) -> Command {
-        COMMANDS[usize::from((self.0 & 7) - 1)]
+        COMMANDS[usize::from(self.0 & 7)]
     }
 
     /// The number of the lease that sent it.
@@ -332,9 +361,20 @@ impl Pipe {
         }
     }
 
+    /// The client stops waiting for its `SET`s. They keep their place, and may still run.
+    pub(crate) fn abandon_sets(&mut self) {
+        for bits in self.messages.iter_mut().take_while(|bits| **bits != 0) {
+            let message = Message(*bits);
+            if message.command() == Command::Set && message.age() == 0 {
+                *bits = *bits & !7 | ABANDONED_SET;
+            }
+        }
+    }
+
     /// Whether the client library may send message `index` again.
     pub fn may_resend(&self, index: usize) -> bool {
-        self.get(index).is_some_and(|message| message.age() == 0) && self.len() < CAPACITY
+        let is_awaited = |message: Message| message.age() == 0 && !message.is_abandoned();
+        self.get(index).is_some_and(is_awaited) && self.len() < CAPACITY
     }
 
     /// The client library stops waiting for the reply to message `index` and sends the command

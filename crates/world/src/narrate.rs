@@ -7,6 +7,7 @@ use leasehold_protocol::{Answer, Command, LossCause, NodeSet};
 use crate::effects::{Effects, Executed, Report};
 use crate::step::{Step, TaskMove};
 use crate::time::WorldTime;
+use crate::two_commands::Half;
 
 /// Describes `step` and its `effects`, for example "c0 receives n1's reply to SET: OK".
 pub fn narrate<I: WorldTime, const N: usize, const C: usize>(
@@ -18,11 +19,8 @@ pub fn narrate<I: WorldTime, const N: usize, const C: usize>(
         parts.push(execution(executed, effects));
     }
     if let (Step::Reply { client, node, .. }, Some((command, answer))) = (step, effects.heard) {
-        let result = if answer == Answer::Done {
-            "OK"
-        } else {
-            result_text(command, answer, effects.exchanges)
-        };
+        let is_plain = answer == Answer::Done && effects.half != Some(Half::Get);
+        let result = if is_plain { "OK" } else { result_text(command, answer, effects) };
         let verb = effects.verb(command);
         parts.push(format!("c{client} receives n{node}'s reply to {verb}: {result}"));
     }
@@ -31,7 +29,7 @@ pub fn narrate<I: WorldTime, const N: usize, const C: usize>(
     }
     for (command, nodes) in effects.sent.in_order() {
         if !nodes.is_empty() {
-            parts.push(format!("sends {} to {}", effects.verb(command), names(nodes)));
+            parts.push(format!("sends {} to {}", effects.sent_verb(command), names(nodes)));
         }
     }
     if let Some(clause) = effects.broken_clause {
@@ -68,6 +66,7 @@ fn step_text<I: WorldTime, const N: usize, const C: usize>(
             TaskMove::RenewerTakesMutex => format!("c{c}'s renewer takes the mutex"),
             TaskMove::RenewerDropsMutex => format!("c{c}'s renewer drops the mutex"),
             TaskMove::Abort => format!("c{c} gives up its work and stops"),
+            TaskMove::Retry => format!("c{c} tries again with the same token"),
         },
         Step::Stall(c) => format!("c{c}'s renewer stalls"),
         Step::Pause(c) => format!("c{c} is paused; its clock keeps running"),
@@ -127,14 +126,18 @@ fn time_text<I: WorldTime>(nodes: &[I], clients: &[I]) -> String {
 fn execution<I>(executed: &Executed, effects: &Effects<I>) -> String {
     let Executed { node, command, value, answer, stray, .. } = *executed;
     let connection = if stray { " from an abandoned connection" } else { "" };
-    let result = result_text(command, answer, effects.exchanges);
+    let result = result_text(command, answer, effects);
     let server = if executed.at_old_primary { "the old primary of " } else { "" };
     format!("{server}n{node} runs {} of {value:?}{connection}: {result}", effects.verb(command))
 }
 
 /// The result of a command that a node has run.
-fn result_text(command: Command, answer: Answer, is_exchange: bool) -> &'static str {
+fn result_text<I>(command: Command, answer: Answer, effects: &Effects<I>) -> &'static str {
+    let is_exchange = effects.exchanges;
     match (command, answer) {
+        (_, Answer::Done) if effects.half == Some(Half::Setnx) => "key set, without a TTL",
+        (_, Answer::Done) if effects.half == Some(Half::Expire) => "key has the full TTL",
+        (_, Answer::Done) if effects.half == Some(Half::Get) => "key holds its token",
         (Command::Set, Answer::Done) if is_exchange => "key holds the new value",
         (Command::Set, Answer::Foreign) if is_exchange => "key holds another value",
         (Command::Set, Answer::Done) => "key set",
@@ -188,8 +191,17 @@ pub fn verb(command: Command) -> &'static str {
 }
 
 impl<I> Effects<I> {
-    /// The [`verb`] for a command of this step.
+    /// The [`verb`] for a command that was run or answered in this step.
     pub fn verb(&self, command: Command) -> &'static str {
+        self.half.map_or(self.whole_verb(command), Half::verb)
+    }
+
+    /// The [`verb`] for a command that was sent in this step.
+    pub fn sent_verb(&self, command: Command) -> &'static str {
+        self.sent_half.map_or(self.whole_verb(command), Half::verb)
+    }
+
+    fn whole_verb(&self, command: Command) -> &'static str {
         if self.exchanges && command == Command::Set { "exchange" } else { verb(command) }
     }
 }

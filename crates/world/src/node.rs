@@ -94,7 +94,7 @@ impl<I: WorldTime> Node<I> {
         Answer::Done
     }
 
-    fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.key = Value::NONE;
         self.gone_at = I::default();
     }

@@ -4,7 +4,7 @@
 use leasehold_protocol::Command;
 
 use crate::effects::Violation;
-use crate::message::Value;
+use crate::message::{Message, Value};
 use crate::scope::Scope;
 use crate::time::WorldTime;
 use crate::world::World;
@@ -16,10 +16,11 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
         scope: &Scope,
         c: u8,
         n: u8,
-        command: Command,
-        value: Value,
+        (message, value): (Message, Value),
         (before, changed_others): (Value, bool),
     ) {
+        let command = message.command();
+        let calls = &scope.tasks().calls;
         let stores = self.nodes[usize::from(n)].key == value;
         let compares = matches!(command, Command::Extend | Command::Release);
         if compares && changed_others && !before.is_none() {
@@ -33,8 +34,13 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
         }
         let client = &mut self.clients[usize::from(c)];
         let present = value.generation() == client.generation;
+        // The release of a failed try does not end the lease that a later try gets.
+        let may_go_on = (calls.retries_acquisition || calls.retries_renewal)
+            && present
+            && client.task_client().is_some_and(|tasks| !tasks.has_released());
         let Some(released) = client.released_at(value.generation()) else { return };
         match command {
+            Command::Release if may_go_on => {}
             Command::Release => released.insert(n),
             Command::Set if stores && released.contains(n) => {
                 self.violations.insert(Violation::Orphan);
@@ -47,7 +53,8 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
                 // If a late `SET` has stored the value before, it is an orphan and not a zombie.
                 if stores && before.is_none() {
                     let is_awaited = scope.is_custom() && present && client.renewing();
-                    self.violations.insert(if is_awaited {
+                    let is_abandoned = calls.cancel_abandons_renewal && message.age() == 0;
+                    self.violations.insert(if is_awaited || is_abandoned {
                         Violation::Revival
                     } else {
                         Violation::Zombie

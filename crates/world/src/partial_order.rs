@@ -56,7 +56,9 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
         let mut ignored = Effects::default();
         for index in 0..pipe.len() {
             let Some(message) = pipe.get(index) else { return false };
-            let without_effect = client.only_cleans_up() || client.ignores(message.command());
+            let without_effect = client.only_cleans_up()
+                || client.ignores(message.command())
+                || message.is_abandoned();
             if without_effect && pipe.may_arrive(index, scope.ordered()) {
                 self.reply(scope, c, n, index as u8, &mut ignored);
                 return true;
@@ -76,7 +78,8 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
     fn changes_nothing(&self, scope: &Scope, c: u8, n: u8, message: Message) -> bool {
         let generation = message.generation();
         let node = &self.nodes[usize::from(n)];
-        let compares = scope.mutant.is_none_or(|mutant| mutant.compares(message.command()));
+        let compares = scope.mutant.is_none_or(|mutant| mutant.compares(message.command()))
+            && scope.tasks().calls.are_atomic_and_compare();
         if node.down || node.key == Value::new(c, generation) || !compares {
             return false;
         }

@@ -10,7 +10,7 @@ use crate::client::Client;
 use crate::effects::Violation;
 use crate::enum_table;
 use crate::leasehold_client::LeaseholdClient;
-use crate::lifecycle::{Lifecycle, OnFailure};
+use crate::lifecycle::{Lifecycle, OnFailure, WorkEnds};
 use crate::message::{Link, Value};
 use crate::node::Node;
 use crate::scope::{Faults, Scope, Settings};
@@ -226,6 +226,25 @@ enum_table! {
         verdict: "another client held the lock between the giver and the adopter",
         situation: "an exchange is in transit to a node that no longer stores the ticket",
     };
+    /// No client works after its lease has ended while another one has the lock. Assumes that the work
+    /// ends at expiry.
+    WorkExclusion "work exclusion", Texts {
+        alias: "two workers",
+        verdict: "a client works on after its lease has ended, while another one has the lock",
+        situation: "",
+    };
+    /// A lease is not over when it is reported as acquired. Assumes nothing.
+    TimelyGrant "timely grant", Texts {
+        alias: "late grant",
+        verdict: "the lock was reported as acquired after its lease had ended",
+        situation: "",
+    };
+    /// A call ends when every node has answered. Assumes nothing.
+    CallsEnd "calls end", Texts {
+        alias: "tied vote",
+        verdict: "a call never ends: half of the nodes have agreed, and half have not",
+        situation: "",
+    };
 }
 
 impl Property {
@@ -261,6 +280,8 @@ impl Property {
                 | Property::StopEnds
                 | Property::AdoptedOnce
                 | Property::Succession
+                | Property::WorkExclusion
+                | Property::CallsEnd
         )
     }
 
@@ -274,6 +295,7 @@ impl Property {
     /// Whether the property is meaningful in this scope. For example, exclusion needs two clients,
     /// and the losses and release times of a `TaskClient` are not checked.
     pub fn applies(self, scope: &Scope) -> bool {
+        let calls = &scope.tasks().calls;
         match self {
             Property::WindowExclusion => scope.clients() > 1,
             Property::OwnKeysOnly => scope.is_contended(),
@@ -297,8 +319,14 @@ impl Property {
             }
             Property::NoOrphan | Property::NoLeftover => !scope.may_refuse_kills(),
             // Other errors do not claim that someone has the lock.
-            Property::TrueCause => scope.renews() && scope.tasks().calls.error.is_none(),
-            Property::NoStrayMessage => scope.renews(),
+            Property::TrueCause => Property::NoStrayMessage.applies(scope) && calls.error.is_none(),
+            Property::NoStrayMessage => scope.renews() && !calls.renews_silently,
+            Property::WorkExclusion => scope.is_contended() && scope.work_can_overrun(),
+            // Work that ends at expiry does not start either.
+            Property::TimelyGrant => {
+                calls.accepts_late_replies && scope.settings().work_ends != Some(WorkEnds::AtExpiry)
+            }
+            Property::CallsEnd => calls.hangs_on_ties && scope.config.nodes().is_multiple_of(2),
             Property::StopEnds => scope.stops() && scope.tasks().stop_waits(),
             Property::BoundedStop => scope.renews() && Property::StopEnds.applies(scope),
             Property::NoRevival => {
@@ -312,6 +340,8 @@ impl Property {
             Property::RenewalsRetried => {
                 scope.lifecycle == Lifecycle::Joined && retries_renewals(scope)
                     || scope.renews() && scope.tasks().on_failure == OnFailure::Quit
+                    // Work that ends with its lease may go without renewals.
+                    && scope.settings().work_ends != Some(WorkEnds::AtExpiry)
             }
             Property::TrueReports => scope.lifecycle == Lifecycle::Joined && scope.stops(),
             Property::ValidityBacked | Property::Residue | Property::RoomForMessages => true,
@@ -343,6 +373,9 @@ impl Property {
             Property::WindowExclusion => window_exclusion(world),
             Property::ValidityBacked => among.clients.iter(C).all(|c| is_backed(world, scope, c)),
             Property::Continuity => continuity(world),
+            Property::WorkExclusion => work_exclusion(world, scope),
+            Property::TimelyGrant => !world.violations.contains(Violation::LateGrant),
+            Property::CallsEnd => no_tasks(&|tasks, _| tasks.hangs(scope)),
             Property::Claimed => {
                 !(scope.settings().rivals && world.clients[0].believes())
                     || world.claims(0) >= majority(scope.config.nodes())
@@ -389,6 +422,15 @@ impl Property {
 
 fn window_exclusion<I: WorldTime, const N: usize, const C: usize>(world: &World<I, N, C>) -> bool {
     world.clients.iter().filter(|client| client.believes()).count() <= 1
+}
+
+fn work_exclusion<I: WorldTime, const N: usize, const C: usize>(
+    world: &World<I, N, C>,
+    scope: &Scope,
+) -> bool {
+    let workers = || world.clients.iter().filter(|client| client.works(scope)).count();
+    !world.clients.iter().any(|client| client.overruns(scope))
+        || workers() == 1 && !world.rival_may_believe(scope, 0)
 }
 
 /// The number of nodes that store the value, including nodes that are down and keep their data.

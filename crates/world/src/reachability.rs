@@ -161,7 +161,12 @@ impl<I: WorldTime, const N: usize, const C: usize> ClientView<'_, I, N, C> {
                 self.lease().is_some_and(Lease::is_adopting)
                     && self.messages().sets.into_iter().any(lacks_ticket)
             }
-            Property::RoomForMessages | Property::NoRevival | Property::Contract => false,
+            Property::RoomForMessages
+            | Property::NoRevival
+            | Property::Contract
+            | Property::WorkExclusion
+            | Property::TimelyGrant
+            | Property::CallsEnd => false,
         }
     }
 

@@ -6,12 +6,12 @@ use std::hash::{Hash, Hasher};
 use leasehold_proof::contract::{Call, Clause};
 use leasehold_protocol::config::UnknownName;
 use leasehold_protocol::{
-    self, Config, ConfigError, Drift, Extend, Input, Instant, Lease, Moment, Mutant, Output, Span,
-    UnknownMutant,
+    self, Command, Config, ConfigError, Drift, Extend, Input, Instant, Lease, Moment, Mutant,
+    Output, Span, UnknownMutant,
 };
 use serde::{Deserialize, Serialize};
 
-use crate::lifecycle::{Lifecycle, Operation, Tasks, TasksError, UnknownLifecycle};
+use crate::lifecycle::{Lifecycle, Operation, Tasks, TasksError, UnknownLifecycle, WorkEnds};
 
 /// What a client may do.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -150,7 +150,7 @@ impl Faults {
     }
 }
 
-fn is_zero<T: Default + PartialEq>(value: &T) -> bool {
+pub(crate) fn is_zero<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
@@ -165,6 +165,9 @@ pub struct Settings {
     /// The steps of the lifecycle `custom`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tasks: Option<Tasks>,
+    /// When the work ends; null if it rests whenever the lease is not valid.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub work_ends: Option<WorkEnds>,
     /// `touch` or `touch_or_set`.
     pub extend: String,
     /// `fifo` or `pooled`.
@@ -237,6 +240,7 @@ impl Default for Settings {
         Settings {
             lifecycle: Lifecycle::Joined.name().to_owned(),
             tasks: None,
+            work_ends: None,
             extend: Extend::Touch.name().to_owned(),
             transport: leasehold_protocol::Transport::Fifo.name().to_owned(),
             nodes: 1,
@@ -510,6 +514,17 @@ impl Scope {
         self.settings.roles.iter().any(|role| role.renewals > 0)
     }
 
+    /// Whether the work can go on after its lease has ended. The only failure that this library reports
+    /// is the loss of the lease, and it does so in time.
+    #[inline]
+    pub fn work_can_overrun(&self) -> bool {
+        match self.settings.work_ends {
+            Some(WorkEnds::Never) => true,
+            Some(WorkEnds::OnFailure) => self.lifecycle != Lifecycle::Joined,
+            Some(WorkEnds::AtExpiry) | None => false,
+        }
+    }
+
     /// Whether any client may stop.
     pub fn stops(&self) -> bool {
         self.settings.roles.iter().any(|role| role.stops)
@@ -552,6 +567,16 @@ impl Scope {
                 (output, Clause::violated_by(&call))
             }
             Some(mutant) => (mutant.handle(lease, config, moment, input), None),
+        }
+    }
+
+    /// Whether the calls of another library tell its own value from others when they run `command`.
+    #[inline]
+    pub(crate) fn compares(&self, command: Command) -> bool {
+        match command {
+            Command::Extend => !self.tasks.calls.renews_any_value,
+            Command::Release => !self.tasks.calls.releases_any_value,
+            Command::Set | Command::Kill => true,
         }
     }
 

@@ -6,6 +6,7 @@
 //! task cancels and releases, and the renewer sends its renewal. Rounds and validity are those of this
 //! library.
 
+mod acquisition;
 mod calls;
 mod renewer;
 mod stop;
@@ -52,6 +53,8 @@ pub enum Main {
     Unlocking,
     /// Every node has replied to its release.
     Done,
+    /// Between two tries of an acquisition.
+    Retrying,
 }
 
 /// The state of the renewer task.
@@ -106,6 +109,10 @@ pub struct TaskClient<I> {
     pending: NodeSet,
     /// Nodes that have not replied to a release.
     owed: NodeSet,
+    /// Nodes whose next reply to a release belongs to an earlier try.
+    owed_by_try: NodeSet,
+    /// Whether the library tries again if the call in progress fails.
+    has_another_try: bool,
 }
 
 impl<I: WorldTime> ClientProgram<I> for TaskClient<I> {
@@ -120,7 +127,7 @@ impl<I: WorldTime> ClientProgram<I> for TaskClient<I> {
     fn stopped(&self) -> bool {
         match self.main {
             Main::Stopping | Main::Unlocking | Main::Done => true,
-            Main::Idle | Main::Acquiring | Main::Working => false,
+            Main::Idle | Main::Acquiring | Main::Retrying | Main::Working => false,
         }
     }
 
@@ -145,7 +152,7 @@ impl<I: WorldTime> ClientProgram<I> for TaskClient<I> {
     fn ignores(&self, command: Command, renewals_left: u8) -> bool {
         match command {
             Command::Set => self.main != Main::Acquiring,
-            Command::Extend => self.renewer != Renewer::InFlight && renewals_left == 0,
+            Command::Extend => self.renewer != Renewer::InFlight && !self.may_extend(renewals_left),
             Command::Release | Command::Kill => false,
         }
     }
@@ -184,7 +191,8 @@ impl<I: WorldTime> ClientProgram<I> for TaskClient<I> {
         let stop = |operation| self.ready_step_of_stop(scope, now) == Some(operation);
         let renewer = |operation| self.ready_step_of_renewer(scope) == Some(operation);
         match task {
-            TaskMove::Timeout => self.timed_out(scope, now),
+            TaskMove::Timeout => self.main != Main::Retrying && self.timed_out(scope, now),
+            TaskMove::Retry => self.main == Main::Retrying && self.timed_out(scope, now),
             TaskMove::Abort => self.renewer_gave_up(scope, OnFailure::Stop),
             TaskMove::Cancel => stop(Operation::Cancel),
             TaskMove::Join => stop(Operation::Join),
@@ -210,14 +218,10 @@ impl<I: WorldTime> ClientProgram<I> for TaskClient<I> {
     }
 
     fn start(&mut self, context: &Context<'_, I>) -> Action<I> {
-        let (now, config) = (context.moment.now, &context.scope.config);
-        let all_nodes = NodeSet::all(config.nodes());
         *self = self.remaining_renewer();
-        self.main = Main::Acquiring;
-        self.round = Round::begin(now, config.nodes(), all_nodes);
-        self.main_deadline = now.plus(config.settings().node_timeout);
+        self.has_another_try = context.scope.tasks().calls.retries_acquisition;
         let mut action = Action::nothing(context.generation);
-        action.commands.set = all_nodes;
+        self.begin_try(context.scope, context.moment.now, &mut action);
         action
     }
 
@@ -234,18 +238,19 @@ impl<I: WorldTime> ClientProgram<I> for TaskClient<I> {
                 self.finish_acquisition(scope, now, &mut action)
             }
             TaskMove::Timeout => self.finish_renewal(scope, now, &mut action),
+            TaskMove::Retry => self.retry(scope, now, &mut action),
             TaskMove::Abort => self.begin_stop(scope, now),
             TaskMove::Cancel
             | TaskMove::Join
             | TaskMove::TakeMutex
             | TaskMove::DropMutex
             | TaskMove::Unlock => self.continue_stop(scope, now, &mut action),
-            TaskMove::WakeUp => self.wake_up(scope),
+            TaskMove::WakeUp => self.wake_up(scope, now),
             TaskMove::Check
             | TaskMove::RenewerTakesMutex
             | TaskMove::RenewerDropsMutex
             | TaskMove::Send => self.continue_renewer(scope, now, &mut action),
-            TaskMove::Quit => self.renewer = Renewer::Off,
+            TaskMove::Quit => self.quit(),
         }
         action
     }
@@ -267,6 +272,10 @@ impl<I: WorldTime> ClientProgram<I> for TaskClient<I> {
     /// The round counts an error. A release on this connection stays unanswered.
     fn connection_failed(&mut self, context: &Context<'_, I>, node: u8) -> [Action<I>; 2] {
         let Context { scope, moment, generation, .. } = *context;
+        self.owed_by_try.remove(node);
+        if self.main == Main::Retrying {
+            self.end_clean_up_at(node, moment.now);
+        }
         let of = generation - u8::from(self.previous_renewal.0.is_open());
         let renews = self.main != Main::Acquiring || of != generation;
         let failed = |command| (node, command, Answer::Unknown);
@@ -292,6 +301,7 @@ impl<I: WorldTime> ClientProgram<I> for TaskClient<I> {
             previous_renewal: PreviousRenewal(self.previous_renewal.0.permute(order)),
             pending: self.pending.permute(order),
             owed: self.owed.permute(order),
+            owed_by_try: self.owed_by_try.permute(order),
             ..self
         }
     }
@@ -300,21 +310,23 @@ impl<I: WorldTime> ClientProgram<I> for TaskClient<I> {
         if self.main != Main::Working {
             self.valid_until = I::default();
         }
-        if self.main != Main::Acquiring && self.stop_left == 0 {
+        if !self.is_acquiring() && self.stop_left == 0 {
             self.main_deadline = I::default();
         } else if scope.tasks().stop_waits() {
             // The clock is at the origin, and it does not matter for how long a step has been due.
             self.main_deadline = self.main_deadline.max(I::default());
         }
         if renewals_left == 0 || self.renewer == Renewer::Off {
-            self.pending = NodeSet::EMPTY;
             self.timer_at = I::default();
+        }
+        if !self.may_extend(renewals_left) || self.renewer == Renewer::Off {
+            self.pending = NodeSet::EMPTY;
         }
         self
     }
 
     fn view_of(&self, node: u8) -> u32 {
         let rounds = self.previous_renewal.0.view_of(node) << 5 | self.round.view_of(node);
-        u32::from(rounds << 2 | bits_of(&[self.pending, self.owed], node))
+        u32::from(rounds << 3 | bits_of(&[self.owed_by_try, self.pending, self.owed], node))
     }
 }

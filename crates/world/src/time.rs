@@ -23,6 +23,11 @@ pub trait WorldTime: Instant + Send + Sync + 'static {
     /// The moment `span` after the origin.
     fn at(span: Span) -> Self;
 
+    /// The expiry of a key without a TTL.
+    fn never() -> Self {
+        Self::at(Span::MAX)
+    }
+
     /// The time from the origin to this moment.
     fn offset(self) -> Span {
         self.since(Self::at(0))

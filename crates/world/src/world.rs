@@ -1,6 +1,6 @@
 //! The state of the model, and the function that applies a step to it.
 
-use leasehold_protocol::{Answer, Command, Extend, Moment, NodeSet};
+use leasehold_protocol::{Answer, Command, Extend, Moment, NodeSet, validity};
 
 use crate::action::Action;
 use crate::client::Client;
@@ -15,6 +15,7 @@ use crate::scope::{Faults, Scope};
 use crate::step::Step;
 use crate::tickets::Tickets;
 use crate::time::WorldTime;
+use crate::two_commands::Half;
 
 /// The complete state of the model. `I` is the type of clocks. There is room for `N` nodes and `C`
 /// clients; the scope says how many are in use.
@@ -255,7 +256,17 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
             if action.renewal_outcome && (past || client.is_past_stop(scope)) {
                 self.violations.insert(Violation::ReportAfterStop);
             }
-            let saw_other_value = std::mem::take(client.ghost.saw_other_value_in(past));
+            if let Report::Acquired { valid_until } = report
+                && !validity::believed(client.now, valid_until)
+            {
+                self.violations.insert(Violation::LateGrant);
+            }
+            let saw_other_value = *client.ghost.saw_other_value_in(past);
+            // A renewal that outlasts the release still has to report what it has seen.
+            let is_released = matches!(report, Report::Released { .. });
+            if !(is_released && client.task_client().is_some() && client.renewing()) {
+                *client.ghost.saw_other_value_in(past) = false;
+            }
             if reports_taken(&report) && !saw_other_value {
                 // The client's own release is the reason if the remaining nodes are not a majority.
                 let nodes = scope.config.nodes();
@@ -275,18 +286,18 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
             effects.report = Some(report);
             self.observe_tickets(c, &action);
         }
+        if action.abandons_sets {
+            self.pipes[usize::from(c)].iter_mut().for_each(Pipe::abandon_sets);
+        }
         for (command, nodes) in action.commands.in_order() {
             for node in nodes {
-                let pipe = &mut self.pipes[usize::from(c)][usize::from(node)];
                 let message = if action.exchanges && command == Command::Set {
                     effects.exchanges = true;
                     Message::exchange(action.generation)
                 } else {
                     Message::new(command, action.generation)
                 };
-                if !pipe.push(message) {
-                    self.violations.insert(Violation::PipeFull);
-                }
+                self.send(scope, (c, node), message, effects);
             }
         }
         let sent = &mut effects.sent;
@@ -294,6 +305,20 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
         sent.set = sent.set.or(action.commands.set);
         sent.extend = sent.extend.or(action.commands.extend);
         sent.release = sent.release.or(action.commands.release);
+    }
+
+    #[inline]
+    pub(crate) fn send(
+        &mut self,
+        scope: &Scope,
+        (c, n): (u8, u8),
+        message: Message,
+        effects: &mut Effects<I>,
+    ) {
+        effects.sent_half = Half::of(scope, message);
+        if !self.pipes[usize::from(c)][usize::from(n)].push(message) {
+            self.violations.insert(Violation::PipeFull);
+        }
     }
 
     /// The nodes that store `value`, or will do so if a command in transit runs.
@@ -325,11 +350,16 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
         let node = &mut self.nodes[usize::from(n)];
         let (before, gone_at) = (node.key, node.gone_at);
         let ticket = self.tickets.replaced_by(c, message);
-        let mut answer = if message.is_exchange() {
+        let is_blind = !scope.compares(command) && !before.is_none();
+        let token = if is_blind { before } else { value };
+        effects.half = Half::of(scope, message);
+        let mut answer = if let Some(half) = effects.half {
+            half.run(node, token, scope.config_of(c).ttl())
+        } else if message.is_exchange() {
             effects.exchanges = true;
             node.exchange(ticket, value, scope.config_of(c), scope.mutant)
         } else {
-            node.run(command, value, scope.config_of(c), scope.mutant)
+            node.run(command, token, scope.config_of(c), scope.mutant)
         };
         if scope.settings().confirmations > 0 {
             answer = node.confirm(scope, command, answer);
@@ -362,7 +392,10 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
             stray,
             at_old_primary,
         });
-        self.check_execution(scope, c, n, command, value, (before, changed && before != value));
+        if !matches!(effects.half, Some(Half::Get | Half::Expire)) {
+            let changed_others = changed && before != value;
+            self.check_execution(scope, c, n, (message, value), (before, changed_others));
+        }
     }
 
     pub(crate) fn reply(
@@ -380,13 +413,17 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
         pipe.remove(usize::from(index));
         effects.heard = Some((message.command(), answer));
         effects.exchanges = message.is_exchange();
+        effects.half = Half::of(scope, message);
+        if message.is_abandoned() || self.continue_call(scope, (c, n), message, effects) {
+            return;
+        }
         let client = &mut self.clients[usize::from(c)];
         if answer == Answer::Refused {
             // A client that is told that the script is missing loads it again before it sends
             // anything else.
             self.nodes[usize::from(n)].scripts_lost = false;
             if message.command() == Command::Release && client.leasehold().is_some() {
-                pipe.link = Link::ReleaseRefused;
+                self.pipes[usize::from(c)][usize::from(n)].link = Link::ReleaseRefused;
             }
         }
         let (of, answered) = (message.generation(), (n, message.command(), answer));

@@ -95,6 +95,12 @@ impl<'a> Field<'a> {
         self.value.is_some()
     }
 
+    /// Whether this is a table with the field `name` and no other.
+    pub(super) fn has_just(&self, name: &str) -> bool {
+        let table = self.value.and_then(|value| value.get_ref().as_table());
+        table.is_some_and(|table| table.len() == 1) && self.get(name).is_set()
+    }
+
     pub(super) fn as_str(&self) -> Option<&'a str> {
         self.value?.get_ref().as_str()
     }
@@ -148,6 +154,14 @@ impl<'a> Field<'a> {
             let integer = value.as_integer()?;
             let number = u8::from_str_radix(integer.as_str(), integer.radix()).ok()?;
             (1..=most).contains(&number).then_some(number)
+        })
+    }
+
+    /// A number from 1 on.
+    pub(super) fn count(&self) -> Result<Option<u64>> {
+        self.read("is not a number from 1 on; write, say, 1, without quotes", |value| {
+            let integer = value.as_integer()?;
+            u64::from_str_radix(integer.as_str(), integer.radix()).ok().filter(|count| *count > 0)
         })
     }
 

@@ -1,23 +1,33 @@
 //! The description of a user's lock: one TOML file for the checker, the simulator and `advise`.
 
+mod cautions;
 mod fields;
+mod home_made;
 mod parse;
 mod policy;
 mod preset;
 mod remedy;
+mod searches;
 mod template;
 mod ticks;
+mod usage;
 
 use leasehold_protocol::Span;
-use leasehold_world::lifecycle::{OnFailure, Operation};
-use leasehold_world::{Property, Role, Scope, Settings, enum_table};
+use leasehold_world::lifecycle::{Calls, OnFailure, Operation, WorkEnds};
+use leasehold_world::{Property, Scope, Settings, enum_table};
 
+use home_made::HomeMade;
+use preset::Work;
+
+pub use cautions::Caution;
 pub use fields::{InvalidFile, format_duration, parse_duration};
 pub use policy::{Origin, Policy, Severity};
 pub use preset::{BuiltIn, Library, Preset};
 pub use remedy::{remedy, sentence};
+pub use searches::Search;
 pub use template::template;
 pub use ticks::{MappedDuration, TickMapping};
+pub use usage::Usage;
 
 /// The version of the format.
 pub const VERSION: u8 = 1;
@@ -66,13 +76,15 @@ pub struct Description {
     pub library: Library,
     /// One client with the exact durations, in microseconds, and without the faults below.
     pub scope: Scope,
-    /// The faults that the file asks for.
+    /// The faults that the file asks for. Those of the [`Preset`] come on top.
     pub faults: Vec<Fault>,
     /// Which violations fail.
     pub policy: Policy,
     /// Where its fields are.
     pub lines: Lines,
+    /// Whether the file describes a renewer and a stop.
     has_lifecycle: bool,
+    home_made: Option<HomeMade>,
 }
 
 /// The lines of the fields that messages point to. A missing field has the line of its table.
@@ -86,13 +98,21 @@ pub struct Lines {
     pub faults: usize,
     stop: usize,
     on_failure: usize,
+    work_ends: usize,
+    options: usize,
+    renew_every: Option<usize>,
 }
 
 impl Lines {
     /// The line to look at if `property` is violated.
     pub fn of(&self, property: Property, origin: Origin) -> usize {
+        let is_about_calls = policy::EXCLUSION.contains(&property)
+            || matches!(property, Property::OwnKeysOnly | Property::Residue);
         match origin {
             _ if property == Property::RenewalsRetried => self.on_failure,
+            _ if property == Property::WorkExclusion => self.work_ends,
+            _ if property == Property::CallsEnd => self.nodes,
+            Origin::Lifecycle if is_about_calls => self.options,
             Origin::Lifecycle | Origin::Step => self.stop,
             Origin::Library => self.library,
             Origin::Fault => self.faults,
@@ -100,27 +120,16 @@ impl Lines {
     }
 }
 
-/// One search of the model checker.
-#[derive(Clone, Debug)]
-pub struct Search {
-    /// What it covers, in a few words.
-    pub name: String,
-    /// Its constants, in ticks.
-    pub settings: Settings,
-}
-
-impl Search {
-    /// The same search for one client alone, which has far fewer states if the lock is broken.
-    #[must_use]
-    pub fn without_rivals(self) -> Search {
-        let name = self.name.replace("any number of clients", "1 client").replace("each ", "");
-        Search { name, settings: Settings { rivals: false, ..self.settings } }
-    }
-}
-
 impl Description {
     /// The exact settings with all faults.
     pub fn with_faults(&self) -> Settings {
+        let mut settings = self.with_listed_faults();
+        self.library.preset().faults.iter().for_each(|fault| fault.add_to(&mut settings));
+        settings
+    }
+
+    /// The exact settings with only the faults that the file asks for.
+    pub fn with_listed_faults(&self) -> Settings {
         let mut settings = self.scope.settings().clone();
         self.faults.iter().for_each(|fault| fault.add_to(&mut settings));
         settings
@@ -131,50 +140,35 @@ impl Description {
         TickMapping::of(&self.with_faults())
     }
 
-    /// The searches that check the lock, the smaller ones first. Each fault has its own, because
-    /// each multiplies the number of states.
-    pub fn searches(&self) -> Vec<Search> {
-        let base = self.mapping().apply(self.scope.settings());
-        let holder =
-            |renewals: u8| Role { renewals: renewals.min(base.roles[0].renewals), ..base.roles[0] };
-        let renewed = |times| if self.scope.renews() { times } else { "" };
-        let all_nodes = match base.nodes {
-            1 => "1 node".to_owned(),
-            nodes => format!("{nodes} nodes"),
-        };
-        let pair = Settings { nodes: 1, roles: vec![holder(2), holder(0)], ..base.clone() };
-        let single = Settings { roles: vec![holder(1)], ..base.clone() };
-        let mut faults: Vec<_> = self.faults.iter().copied().map(Some).collect();
-        faults.extend(self.faults.is_empty().then_some(None));
-        let mut searches = Vec::new();
-        for (mut settings, fault) in
-            [pair, single].iter().flat_map(|it| faults.iter().map(|fault| (it.clone(), fault)))
-        {
-            fault.iter().for_each(|fault| fault.add_to(&mut settings));
-            settings.rivals = settings.roles.len() == 1;
-            let mut name = if settings.rivals {
-                format!("any number of clients on {all_nodes}{}", renewed(", each renews once"))
-            } else {
-                format!("2 clients on 1 node{}", renewed(", one renews twice"))
-            };
-            name.extend(fault.map(|fault| format!(", 1 {}", fault.name())));
-            let search = Search { name, settings };
-            searches.push(if *fault == Some(Fault::Failover) {
-                search.without_rivals()
-            } else {
-                search
-            });
-        }
-        searches
-    }
-
-    /// The library's function that renews the lock, if the user has no renewer.
+    /// The library's own renewer, if the user has none.
     pub fn built_in(&self) -> Option<&'static BuiltIn> {
         self.library.preset().built_in.as_ref().filter(|_| !self.has_lifecycle)
     }
 
-    /// The lifecycle in a few words.
+    /// The function of the library that runs the work, and so decides when it ends.
+    fn runs_work(&self) -> Option<&'static str> {
+        let built_in = self.built_in().filter(|_| self.scope.renews())?;
+        (built_in.work != Work::Apart).then_some(&built_in.name)
+    }
+
+    /// The lifecycle and the choices that matter for it, in a few words.
     pub fn lifecycle(&self) -> String {
+        let work = self.scope.settings().work_ends.map(|ends| match ends {
+            WorkEnds::AtExpiry => "work ends at expiry",
+            WorkEnds::OnFailure => "work ends when a renewal fails",
+            WorkEnds::Never => "work ends only when it is done",
+        });
+        let retries = |calls: &Calls| calls.retries_acquisition;
+        let has_one_try = self.library.preset().calls.as_ref().is_some_and(retries)
+            && !retries(&self.scope.tasks().calls);
+        let mut parts = vec![self.renewer_and_stop()];
+        parts.extend(work.map(str::to_owned));
+        parts.extend(has_one_try.then(|| "1 try".to_owned()));
+        parts.extend(self.home_made.map(|lock| lock.describe(self.scope.renews())));
+        parts.join("; ")
+    }
+
+    fn renewer_and_stop(&self) -> String {
         let tasks = self.scope.tasks();
         if !self.scope.renews() {
             return "never renewed".to_owned();
@@ -192,7 +186,7 @@ impl Description {
         match self.built_in() {
             _ if self.has_lifecycle => text,
             Some(built_in) => format!("{} renews", built_in.name),
-            None => text + " (assumed: the file has no [lifecycle])",
+            None => text + " (assumed: the file has no lifecycle.stop)",
         }
     }
 }

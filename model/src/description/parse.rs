@@ -3,12 +3,13 @@
 use std::str::FromStr;
 
 use leasehold_protocol::{ConfigError, Extend, Span, Transport};
-use leasehold_world::lifecycle::{Calls, OnFailure, Operation, Tasks};
+use leasehold_world::lifecycle::{Calls, OnFailure, Operation, Tasks, WorkEnds};
 use leasehold_world::{Faults, Lifecycle, Property, Role, Scope, ScopeError, Settings};
 
 use super::fields::{Field, InvalidFile, Result, document, format_duration};
 use super::{
-    BuiltIn, Description, Fault, Library, Lines, Policy, Preset, VERSION, library_defaults,
+    BuiltIn, Description, Fault, HomeMade, Library, Lines, Policy, Preset, VERSION, Work,
+    library_defaults,
 };
 
 const MS: Span = 1_000;
@@ -53,19 +54,28 @@ impl FromStr for Description {
         file.get("options").has_only(&options)?;
 
         let mut settings = basics(&file, preset)?;
+        let lifecycle = file.get("lifecycle");
+        settings.work_ends = lifecycle.get("work_ends").choice(&WorkEnds::ALL, WorkEnds::name)?;
         match &preset.calls {
             Some(calls) => other_library(&file, preset, calls, &mut settings)?,
             None => this_library(&file, &mut settings)?,
         }
         renewal(&file, &mut settings)?;
+        let options = file.get("options");
+        let home_made =
+            (library == Library::Custom).then(|| HomeMade::read(&options)).transpose()?;
+        if let (Some(lock), Some(tasks)) = (home_made, &mut settings.tasks) {
+            lock.apply(&mut tasks.calls, renews(&file)).name().clone_into(&mut settings.extend);
+        }
         let faults = faults(&file.get("faults"), &settings)?;
         let scope = Scope::new(settings).map_err(|error| locate(&file, &error))?;
-        let lifecycle = file.get("lifecycle");
-        Ok(Description {
+        let line_if_set = |field: Field<'_>| field.is_set().then(|| field.line());
+        let mut description = Description {
             library,
             scope,
             faults,
-            has_lifecycle: lifecycle.is_set(),
+            has_lifecycle: has_lifecycle(&file),
+            home_made,
             policy: policy(&file.get("properties"), preset)?,
             lines: Lines {
                 library: file.get("library").line(),
@@ -73,9 +83,24 @@ impl FromStr for Description {
                 faults: file.get("faults").line(),
                 stop: lifecycle.get("stop").line(),
                 on_failure: lifecycle.get("on_failure").line(),
+                work_ends: lifecycle.get("work_ends").line(),
+                options: line_if_set(options).unwrap_or(file.get("library").line()),
+                renew_every: line_if_set(file.get("renew_every")),
             },
-        })
+        };
+        description.policy.runs_work = description.runs_work();
+        Ok(description)
     }
+}
+
+/// Whether the file describes a renewer and a stop, and not only the end of the work.
+fn has_lifecycle(file: &Field<'_>) -> bool {
+    let table = file.get("lifecycle");
+    table.is_set() && !table.has_just("work_ends")
+}
+
+fn renews(file: &Field<'_>) -> bool {
+    file.get("renew_every").as_str() != Some("never")
 }
 
 fn basics(file: &Field<'_>, preset: &Preset) -> Result<Settings> {
@@ -101,9 +126,9 @@ fn basics(file: &Field<'_>, preset: &Preset) -> Result<Settings> {
 }
 
 fn this_library(file: &Field<'_>, settings: &mut Settings) -> Result<()> {
-    let lifecycle = file.get("lifecycle");
-    if lifecycle.is_set() {
-        return Err(lifecycle.error("Leasehold renews and releases by itself; remove this"));
+    if has_lifecycle(file) {
+        let problem = "Leasehold renews and releases by itself; remove all but work_ends";
+        return Err(file.get("lifecycle").error(problem));
     }
     let timeouts = file.get("timeouts");
     timeouts.has_only(&["command", "release"])?;
@@ -131,25 +156,18 @@ fn other_library(
     settings: &mut Settings,
 ) -> Result<()> {
     let mut tasks = Tasks { calls: calls.clone(), ..lifecycle(&file.get("lifecycle"))? };
-    if let Some(built_in) = preset.built_in.as_ref().filter(|_| !file.get("lifecycle").is_set()) {
-        let interval = file.get("renew_every");
-        let BuiltIn { name, shortest_ttl_ms, .. } = built_in;
-        if built_in.has_fixed_schedule && interval.is_set() && interval.as_str() != Some("never") {
-            return Err(interval.error(format!(
-                "{name} has no interval; remove this, or describe your own renewer in [lifecycle]"
-            )));
+    match &preset.built_in {
+        Some(BuiltIn { name, work: Work::Apart, .. }) if has_lifecycle(file) => {
+            let problem = format!("only {name} can renew this lock; remove all but work_ends");
+            return Err(file.get("lifecycle").error(problem));
         }
-        if !interval.is_set() && settings.ttl < shortest_ttl_ms * MS {
-            return Err(file.get("ttl").invalid(format!(
-                "is below the {shortest_ttl_ms}ms that {name} needs; raise it, or set renew_every"
-            )));
+        Some(built_in) if renews(file) && !has_lifecycle(file) => {
+            use_built_in(file, built_in, &mut tasks, settings)?
         }
-        tasks.stop = vec![Operation::Cancel, Operation::Join, Operation::Release];
+        Some(_) | None => {}
+    }
+    if settings.work_ends == Some(WorkEnds::OnFailure) && !calls.renews_silently {
         tasks.on_failure = OnFailure::Stop;
-        tasks.calls.failed_extend_releases &= !built_in.suspends_work;
-        let scope = Scope::new(settings.clone()).map_err(|error| locate(file, &error))?;
-        let validity = scope.config.validity();
-        settings.renew_every = (validity - built_in.renews_before_ms * MS).max(MS);
     }
 
     let timeouts = file.get("timeouts");
@@ -158,13 +176,18 @@ fn other_library(
         Some("never") => Ok(None),
         _ => field.duration().map(|timeout| timeout.or(default)),
     };
-    settings.renewal_timeout =
-        timeout(timeouts.get("command"), preset.timeout_ms.map(|ms| ms * MS))?;
-    let acquire = timeout(timeouts.get("acquire"), settings.renewal_timeout)?;
+    let command = timeouts.get("command");
+    let usual = preset.acquire_timeout_ms.filter(|_| !command.is_set()).map(|ms| ms * MS);
+    settings.renewal_timeout = timeout(command, preset.timeout_ms.map(|ms| ms * MS))?;
+    let acquire = timeout(timeouts.get("acquire"), usual.or(settings.renewal_timeout))?;
     settings.node_timeout = acquire.unwrap_or(settings.ttl);
     tasks.calls.acquire_never_times_out = acquire.is_none();
 
     let options = file.get("options");
+    if let Some(tries) = options.get("tries").count()? {
+        tasks.calls.retries_acquisition &= tries > 1;
+        tasks.calls.retries_renewal &= tries > 1;
+    }
     if options.get("set_nx_on_extend").flag()? == Some(true) {
         Extend::TouchOrSet.name().clone_into(&mut settings.extend);
     }
@@ -177,6 +200,45 @@ fn other_library(
     Ok(())
 }
 
+/// Lets the library's own renewer take the place of the user's.
+fn use_built_in(
+    file: &Field<'_>,
+    built_in: &BuiltIn,
+    tasks: &mut Tasks,
+    settings: &mut Settings,
+) -> Result<()> {
+    let interval = file.get("renew_every");
+    let BuiltIn { name, shortest_ttl_ms, work, .. } = built_in;
+    if built_in.has_fixed_schedule && interval.is_set() {
+        return Err(interval.error(format!(
+            "{name} has no interval; remove this, or describe your own renewer in [lifecycle]"
+        )));
+    }
+    if !interval.is_set() && settings.ttl < shortest_ttl_ms * MS {
+        return Err(file.get("ttl").invalid(format!(
+            "is below the {shortest_ttl_ms}ms that {name} needs; raise it, or set renew_every"
+        )));
+    }
+    if let Some(before_ms) = built_in.renews_before_ms {
+        let scope = Scope::new(settings.clone()).map_err(|error| locate(file, &error))?;
+        settings.renew_every = (scope.config.validity() - before_ms * MS).max(MS);
+    }
+    if *work == Work::Apart {
+        tasks.stop = vec![Operation::Release, Operation::Cancel];
+        return Ok(());
+    }
+    if settings.work_ends.is_some() {
+        return Err(file.get("lifecycle").get("work_ends").error(format!(
+            "{name} runs the work and decides when it ends; remove this, or add the stop of your own renewer"
+        )));
+    }
+    tasks.stop = vec![Operation::Cancel, Operation::Join, Operation::Release];
+    tasks.on_failure = OnFailure::Stop;
+    tasks.calls.suspends_work = *work == Work::Suspended;
+    settings.work_ends = (*work == Work::Signalled).then_some(WorkEnds::OnFailure);
+    Ok(())
+}
+
 /// What the file leaves out is as in `detached`: a default that passed would say nothing about the
 /// user's code.
 fn lifecycle(table: &Field<'_>) -> Result<Tasks> {
@@ -185,7 +247,7 @@ fn lifecycle(table: &Field<'_>) -> Result<Tasks> {
         let named = table.choice(&presets, Lifecycle::name)?;
         return Ok(named.and_then(Lifecycle::preset).unwrap_or_default());
     }
-    table.has_only(&["renewer", "stop", "sleep", "on_failure"])?;
+    table.has_only(&["renewer", "stop", "sleep", "on_failure", "work_ends"])?;
     let default = Lifecycle::Detached.preset().unwrap_or_default();
     let renewer = table.get("renewer").list(&Operation::OF_RENEWER, Operation::name)?;
     let stop = table.get("stop").list(&Operation::OF_STOP, Operation::name)?;
@@ -206,7 +268,7 @@ fn lifecycle(table: &Field<'_>) -> Result<Tasks> {
 fn renewal(file: &Field<'_>, settings: &mut Settings) -> Result<()> {
     let field = file.get("renew_every");
     let mut role = Role { starts: 1, renewals: u8::MAX, stops: true, ..Role::default() };
-    if field.as_str() != Some("never") {
+    if renews(file) {
         settings.renew_every = field.duration()?.unwrap_or(settings.renew_every);
         if settings.max_hold.is_some_and(|longest| longest <= settings.renew_every) {
             let rule =
@@ -215,10 +277,9 @@ fn renewal(file: &Field<'_>, settings: &mut Settings) -> Result<()> {
         }
         // No scheduler promises to run a task in time.
         settings.faults = Faults { stalls: settings.tasks.is_some().into(), ..Faults::default() };
-    } else if file.get("lifecycle").is_set() {
-        return Err(
-            field.invalid("leaves the lifecycle unchecked; set an interval, or remove [lifecycle]")
-        );
+    } else if has_lifecycle(file) {
+        let rule = "leaves the lifecycle unchecked; set an interval, or keep only work_ends in [lifecycle]";
+        return Err(field.invalid(rule));
     } else {
         role.renewals = 0;
     }
@@ -242,7 +303,7 @@ fn faults(field: &Field<'_>, settings: &Settings) -> Result<Vec<Fault>> {
     Ok(faults)
 }
 
-fn policy(table: &Field<'_>, preset: &Preset) -> Result<Policy> {
+fn policy(table: &Field<'_>, preset: &'static Preset) -> Result<Policy> {
     table.has_only(&["deny", "allow"])?;
     // These two say that the model is wrong, so no verdict would mean anything.
     let of_model = [Property::RoomForMessages, Property::Contract];
@@ -257,7 +318,14 @@ fn policy(table: &Field<'_>, preset: &Preset) -> Result<Policy> {
             .get("allow")
             .error(format!("{:?} is also denied; list it once", both.name())));
     }
-    Ok(Policy { limits: preset.limits.clone(), denied, allowed, hides_steps: true })
+    Ok(Policy {
+        limits: preset.limits.clone(),
+        denied,
+        allowed,
+        hides_steps: true,
+        one_try: preset.one_try.as_deref(),
+        runs_work: None,
+    })
 }
 
 /// Finds the field that a rule of the protocol is about.

@@ -51,6 +51,10 @@ pub struct Policy {
     pub denied: Vec<Property>,
     pub(super) allowed: Vec<Property>,
     pub(super) hides_steps: bool,
+    /// How to get a new token for each try with this library.
+    pub(super) one_try: Option<&'static str>,
+    /// The function of the library that runs the work, if the lock uses one.
+    pub(super) runs_work: Option<&'static str>,
 }
 
 impl Policy {

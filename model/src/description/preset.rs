@@ -8,6 +8,8 @@ use leasehold_world::lifecycle::Calls;
 use leasehold_world::{Property, enum_table};
 use serde::Deserialize;
 
+use super::Fault;
+
 enum_table! {
     /// A lock library.
     Library, data: &'static str;
@@ -24,6 +26,10 @@ enum_table! {
     RedisPy "redis-py", include_str!("../../lifecycles/redis-py.toml");
     /// A lock on one server for Go.
     BsmRedislock "bsm-redislock", include_str!("../../lifecycles/bsm-redislock.toml");
+    /// The `RLock` of the Java client, with its watchdog.
+    Redisson "redisson", include_str!("../../lifecycles/redisson.toml");
+    /// A home-made lock on one server.
+    Custom "custom", include_str!("../../lifecycles/custom.toml");
 }
 
 impl Library {
@@ -52,38 +58,56 @@ impl FromStr for Library {
 pub struct Preset {
     /// The versions whose source it follows.
     pub source: String,
-    /// What the real library does and the model does not.
+    /// What the real library does and the model does not. None of it can give two holders.
     pub leaves_out: Vec<String>,
+    /// What the model leaves out although it can give two holders, each with a remedy.
+    pub risks: Vec<String>,
     /// The properties that the library can violate with any lifecycle.
     pub limits: Vec<Property>,
-    /// The violations that a test reproduces with the real library.
-    pub confirmed: Vec<Property>,
+    /// What its Redis client does when a connection fails. Every check has these faults.
+    pub faults: Vec<Fault>,
     /// Its own way to renew in the background, if it has one.
     pub built_in: Option<BuiltIn>,
     /// How its calls behave; `None` for this library, whose real state machine is run.
     pub calls: Option<Calls>,
     pub(super) transport: String,
     pub(super) single_node: bool,
+    /// How long a call waits for a reply, with all resends.
     pub(super) timeout_ms: Option<Span>,
+    /// The same for an acquisition, if it differs.
+    pub(super) acquire_timeout_ms: Option<Span>,
+    /// How to get a new token for each try, if further tries can do harm.
+    pub(super) one_try: Option<String>,
     pub(super) drift_ppm: u32,
     pub(super) drift_floor_ms: Span,
     /// The fields of the table `options`.
     pub(super) options: Vec<String>,
 }
 
-/// A function that renews a lock around the user's work. It waits for a renewal before it releases,
-/// and ends the work when one fails.
+/// A library's own renewer.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct BuiltIn {
-    /// The name of the function.
+    /// Its name.
     pub name: String,
-    /// How long before the end of the lease it renews.
-    pub(super) renews_before_ms: Span,
+    /// How long before the end of the lease it renews; `None` for a renewal after each third of the TTL.
+    pub(super) renews_before_ms: Option<Span>,
     /// Whether no option changes that.
     pub has_fixed_schedule: bool,
     /// The shortest TTL that it accepts with that schedule.
     pub(super) shortest_ttl_ms: Span,
-    /// Whether the work rests during a renewal, so that none of it follows a failed one.
-    pub(super) suspends_work: bool,
+    pub(super) work: Work,
+}
+
+/// What a library's renewer does with the user's work.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Work {
+    /// Nothing. The renewer runs until the release has returned.
+    #[default]
+    Apart,
+    /// A function runs the work, and tells it when a renewal has failed.
+    Signalled,
+    /// A function runs the work, but not during a renewal or after a failed one.
+    Suspended,
 }

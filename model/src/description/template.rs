@@ -1,11 +1,9 @@
 //! The commented description that `leasehold init` writes.
 
-use leasehold_protocol::Transport;
+use super::home_made::CHOICES;
+use super::{Library, Preset, VERSION, Work, format_duration};
 
-use super::{Library, VERSION, format_duration};
-
-const LIFECYCLE: &str = r#"[lifecycle]
-# What your code does when its work is done: cancel, sleep, join, take_mutex, drop_mutex, release.
+const RENEWER_AND_STOP: &str = r#"# What your code does when its work is done: cancel, sleep, join, take_mutex, drop_mutex, release.
 # If it waits for the renewer to end, write ["cancel", "join", "release"].
 stop = ["cancel", "release"]
 # What the renewer does at each turn: sleep, check_flag, take_mutex, drop_mutex, extend.
@@ -14,8 +12,13 @@ renewer = ["extend"]
 on_failure = "continue"
 "#;
 
+const WORK: &str = r#"# If the lease is lost, the work ends "at_expiry" by your own clock, "on_failure" of a renewal, or "never".
+work_ends = "never"
+"#;
+
 /// Each option with an example and its meaning.
-const OPTIONS: [(&str, &str); 7] = [
+const OPTIONS: [(&str, &str); 8] = [
+    ("tries", "1                  # one try per call; further tries have the same token"),
     ("set_nx_on_extend", "true    # WithSetNXOnExtend"),
     ("fail_fast", "true           # WithFailFast"),
     ("restart_guard", "true    # the default with three or more nodes"),
@@ -32,26 +35,13 @@ pub fn template(library: Library) -> String {
     let source = &preset.source;
     let left_out: String = preset.leaves_out.iter().map(|it| format!("# - {it}\n")).collect();
     let nodes = if preset.single_node { 1 } else { 3 };
-    let network = if preset.transport == Transport::Pooled.name() { "resend" } else { "reset" };
     let optional = if preset.built_in.is_some() { "# " } else { "" };
-    let lifecycle = match (&preset.calls, &preset.built_in) {
-        (None, _) => String::new(),
-        (Some(_), None) => format!("{LIFECYCLE}\n"),
-        (Some(_), Some(built_in)) => {
-            let lines: String = LIFECYCLE
-                .lines()
-                .map(|it| format!("# {}\n", it.trim_start_matches("# ")))
-                .collect();
-            format!("# Without this table, {} renews the lock.\n{lines}\n", built_in.name)
-        }
-    };
+    let lifecycle = lifecycle(preset);
     let timeout = match preset.calls {
         None => "400ms".to_owned(),
         Some(_) => preset.timeout_ms.map_or("never".to_owned(), |ms| format_duration(ms * 1_000)),
     };
-    let options = OPTIONS.iter().filter(|(name, _)| preset.options.iter().any(|it| it == name));
-    let options: String = options.map(|(name, value)| format!("# {name} = {value}\n")).collect();
-    let options = if options.is_empty() { options } else { format!("[options]\n{options}\n") };
+    let options = options(preset);
     format!(
         r#"# Describes a lock for `leasehold check`, `sim` and `advise`. Change it to match your code.
 # The model follows {source}. It leaves out:
@@ -61,16 +51,43 @@ nodes = {nodes}    # independent Redis servers; replicas do not count
 ttl = "8s"
 {optional}renew_every = "2s"    # or "never"
 
-# Messages can always be late or lost. More faults: pause, {network}, crash, amnesia, failover.
+# Messages can always be late or lost, and connections fail. More faults: pause, crash, amnesia, failover.
 # faults = ["pause"]
 
-{lifecycle}[timeouts]
-# command = "{timeout}"    # how long the client waits for a reply
+{lifecycle}
+[timeouts]
+# command = "{timeout}"    # how long a call waits for a reply, with all resends
 
-{options}[properties]
+[options]
+{options}
+[properties]
 # Known limits of the library are warnings. Deny one to fail on it, or allow it to accept it.
 # deny = ["no zombie"]
 # allow = ["no orphan"]
 "#
     )
+}
+
+fn lifecycle(preset: &Preset) -> String {
+    let optional = |function: &str, fields: &str| {
+        let table = format!("[lifecycle]\n{fields}");
+        let lines = table.lines().map(|line| format!("# {}\n", line.trim_start_matches("# ")));
+        format!("# Without this table, {function} runs the work.\n{}", lines.collect::<String>())
+    };
+    match (&preset.calls, &preset.built_in) {
+        (None, _) => optional("with_lock", WORK),
+        (Some(_), None) => format!("[lifecycle]\n{RENEWER_AND_STOP}{WORK}"),
+        (Some(_), Some(built_in)) if built_in.work == Work::Apart => format!("[lifecycle]\n{WORK}"),
+        (Some(_), Some(built_in)) => optional(&built_in.name, &format!("{RENEWER_AND_STOP}{WORK}")),
+    }
+}
+
+fn options(preset: &Preset) -> String {
+    let has = |name: &str| preset.options.iter().any(|option| option == name);
+    let examples = OPTIONS.iter().filter(|(name, _)| has(name));
+    let choices = CHOICES.iter().filter(|(name, _)| has(name)).filter_map(|(name, values)| {
+        let (default, others) = values.split_last()?;
+        Some(format!("{name} = {default:?}    # or \"{}\"\n", others.join("\", \"")))
+    });
+    examples.map(|(name, value)| format!("# {name} = {value}\n")).chain(choices).collect()
 }

@@ -8,16 +8,22 @@ use leasehold_world::{Property, Scope, Settings};
 use proptest::prelude::*;
 
 const CONTROL: Control<'_> = Control { threads: 1, progress: &|_| true, cross_check_up_to: 0 };
-const GO: &str = "library = 'go-redsync'\nttl = '8s'\nrenew_every = '2s'\n";
+const LOCK: &str = "library = 'go-redsync'\nttl = '8s'\nrenew_every = '2s'\n";
+const GO: &str = "library = 'go-redsync'\nttl = '8s'\nrenew_every = '2s'\noptions.tries = 1\n";
 const WAIT: &str = "lifecycle.stop = ['cancel', 'join', 'release']\n";
 
 /// The names of the violated properties with this severity.
 fn violated(text: &str, severity: Severity) -> Vec<&'static str> {
     let description: Description = text.parse().unwrap();
     let mut all = BTreeSet::new();
-    for search in description.searches() {
+    let is_error = |property: &Property| description.policy.severity(*property) == Severity::Error;
+    // Those that only confirm take most of the time; `check --libraries` has them.
+    for search in description.searches().into_iter().filter(|search| !search.only_confirms) {
+        let search =
+            if all.iter().any(is_error) { search.after_failure().unwrap() } else { search };
         let report = search_case(&Scope::new(search.settings).unwrap(), &CONTROL).unwrap();
-        assert_eq!(report.unseen, Unseen::default(), "{text}");
+        let unseen = Unseen { renewal: !description.scope.renews(), ..Unseen::default() };
+        assert_eq!(report.unseen, unseen, "{text}");
         all.extend(report.seen_broken.into_iter().map(Property::for_real_clients));
     }
     all.retain(|property| description.policy.severity(*property) == severity);
@@ -73,17 +79,18 @@ fn a_renewal_during_the_wait_does_not_count_as_after_the_stop() {
 #[test]
 fn a_limit_of_the_library_does_not_hide_the_same_harm_by_the_lifecycle() {
     let lock = format!("{GO}options.set_nx_on_extend = true\n");
-    // After the release, a rival may take the key before the renewal does.
-    assert_eq!(errors(&lock), "no stray message, no revival");
+    // If a rival takes the key after the release, "lock already taken" is true, and no stray message.
+    assert_eq!(errors(&format!("{lock}nodes = 1")), "no revival");
     assert_eq!(errors(&format!("{lock}{WAIT}")), "");
     assert_eq!(errors(&format!("{lock}{WAIT}properties.deny = ['no zombie']")), "no zombie");
 }
 
 #[test]
 fn options_and_faults_change_the_verdict() {
-    let two_holders = "window exclusion, validity is backed";
+    let two_holders = TWO_HOLDERS;
     for (field, expected) in [
         ("lifecycle.on_failure = 'quit'", "failed renewals are retried"),
+        ("lifecycle.on_failure = 'quit'\nlifecycle.work_ends = 'at_expiry'", ""),
         ("lifecycle.on_failure = 'stop'", ""),
         ("faults = ['amnesia']", two_holders),
         ("faults = ['failover']", two_holders),
@@ -98,11 +105,146 @@ fn options_and_faults_change_the_verdict() {
     assert_eq!(errors(&format!("{ours}options.restart_guard = true")), "");
 }
 
+const TWO_HOLDERS: &str = "window exclusion, validity is backed";
+
+#[test]
+fn only_work_that_ends_at_expiry_has_one_holder() {
+    for lock in [
+        format!("{GO}nodes = 1\n{WAIT}lifecycle.on_failure = 'stop'\n"),
+        format!("library = 'redis-py'\nttl = '8s'\n{WAIT}"),
+        "library = 'redis-py'\nttl = '20ms'\nrenew_every = 'never'\n".to_owned(),
+        "library = 'node-redlock'\nnodes = 1\nttl = '8s'\nrenew_every = 'never'\n".to_owned(),
+    ] {
+        for (ends, expected) in
+            [("at_expiry", ""), ("on_failure", "work exclusion"), ("never", "work exclusion")]
+        {
+            assert_eq!(
+                errors(&format!("{lock}lifecycle.work_ends = '{ends}'")),
+                expected,
+                "{lock}{ends}"
+            );
+        }
+        assert!(lock.parse::<Description>().unwrap().assumption().is_some(), "{lock}");
+    }
+    // Leasehold's only failure is the loss, which it reports in time.
+    for (ends, expected) in [("at_expiry", ""), ("on_failure", ""), ("never", "work exclusion")] {
+        let text =
+            format!("library = 'leasehold'\nnodes = 1\nttl = '8s'\nlifecycle.work_ends = '{ends}'");
+        assert_eq!(errors(&text), expected, "{ends}");
+    }
+}
+
+#[test]
+fn a_function_that_runs_the_work_decides_when_it_ends() {
+    for (library, expected) in [("node-redlock", "work exclusion"), ("rslock", "")] {
+        let text = format!("library = '{library}'\nnodes = 1\nttl = '8s'\noptions.tries = 1\n");
+        assert_eq!(errors(&text), expected);
+        assert_eq!(text.parse::<Description>().unwrap().assumption(), None);
+        let error =
+            format!("{text}lifecycle.work_ends = 'at_expiry'").parse::<Description>().unwrap_err();
+        assert!(error.problem.contains("runs the work and decides"), "{error}");
+    }
+    let error =
+        format!("library = 'redisson'\nttl = '8s'\n{WAIT}").parse::<Description>().unwrap_err();
+    assert!(error.problem.contains("only the watchdog can renew"), "{error}");
+}
+
+#[test]
+fn further_tries_do_harm_only_if_a_clean_up_can_overtake_them() {
+    let careful = format!("nodes = 1\n{WAIT}lifecycle.work_ends = 'at_expiry'\n");
+    for (lock, expected) in [
+        (format!("{LOCK}{careful}"), TWO_HOLDERS),
+        (format!("{LOCK}{careful}options.tries = 2"), TWO_HOLDERS),
+        // The clean-up is awaited, but sent twice.
+        (format!("{LOCK}{careful}timeouts.command = 'never'"), TWO_HOLDERS),
+        (format!("{LOCK}{careful}options.tries = 1"), ""),
+        (format!("library = 'node-redlock'\nttl = '8s'\n{careful}"), ""),
+        ("library = 'rslock'\nnodes = 1\nttl = '8s'".to_owned(), TWO_HOLDERS),
+    ] {
+        assert_eq!(errors(&lock), expected, "{lock}");
+    }
+    // On one connection that does not fail, the clean-up stays ahead of the next try.
+    let using: Description = "library = 'rslock'\nnodes = 1\nttl = '8s'".parse().unwrap();
+    let mut settings = using.searches().pop().unwrap().settings;
+    settings.faults.resets = 0;
+    let report = search_case(&Scope::new(settings).unwrap(), &CONTROL).unwrap();
+    assert!(!report.seen_broken.contains(&Property::ValidityBacked));
+}
+
+#[test]
+fn late_grants_and_tied_votes_are_found_where_the_library_has_them() {
+    for (library, is_accepted) in
+        [("redis-py", true), ("bsm-redislock", true), ("node-redlock", true), ("go-redsync", false)]
+    {
+        let text = format!(
+            "library = '{library}'\nnodes = 1\nttl = '8s'\nrenew_every = 'never'\ntimeouts.command = 'never'"
+        );
+        assert_eq!(
+            violated(&text, Severity::Warning).contains(&"timely grant"),
+            is_accepted,
+            "{library}"
+        );
+    }
+    for (library, nodes, expected) in [
+        ("node-redlock", 2, "calls end"),
+        ("node-redlock", 3, ""),
+        ("node-redlock", 4, "calls end"),
+        ("rslock", 2, ""),
+    ] {
+        let text = format!(
+            "library = '{library}'\nnodes = {nodes}\nttl = '8s'\nrenew_every = 'never'\noptions.tries = 1"
+        );
+        assert_eq!(errors(&text), expected, "{library} {nodes}");
+    }
+}
+
+#[test]
+fn a_home_made_lock_passes_only_if_it_names_every_safe_choice() {
+    let safe = ["token = 'unique'", "acquire = 'set_nx_px'", "release = 'compare'"];
+    let lock = "library = 'custom'\nttl = '8s'\nrenew_every = 'never'\n[options]\n";
+    assert_eq!(errors(&format!("{lock}{}", safe.join("\n"))), "");
+    let foreign = "validity is backed, own keys only";
+    for (index, expected) in [foreign, "residue", foreign].into_iter().enumerate() {
+        let mut options = safe;
+        options[index] = "";
+        assert_eq!(errors(&format!("{lock}{}", options.join("\n"))), expected, "{options:?}");
+    }
+    let read_first = format!("{lock}{}\n{}\nrelease = 'get_then_del'", safe[0], safe[1]);
+    assert_eq!(errors(&read_first), foreign);
+}
+
+#[test]
+fn a_renewal_without_time_for_its_reply_gets_a_warning() {
+    for (interval, warns) in [("2s", false), ("7s", false), ("7500ms", true), ("7900ms", true)] {
+        let text = format!("library = 'go-redsync'\nttl = '8s'\nrenew_every = '{interval}'");
+        let cautions = text.parse::<Description>().unwrap().cautions();
+        assert_eq!(
+            cautions.iter().any(|caution| caution.text.contains("leasehold advise")),
+            warns,
+            "{interval}"
+        );
+    }
+}
+
+#[test]
+fn the_checker_has_the_faults_of_the_simulator() {
+    for library in Library::ALL {
+        let description: Description = template(library).parse().unwrap();
+        let simulated = description.with_faults().faults;
+        // Without a pool, the simulator ends a connection on which a message was lost.
+        assert_eq!(simulated.resets > 0, description.scope.ordered(), "{library:?}");
+        assert!(
+            description.searches().iter().any(|search| search.settings.faults == simulated),
+            "{library:?}"
+        );
+    }
+}
+
 #[test]
 fn a_timeout_longer_than_the_ttl_still_ends_a_renewal() {
     let description: Description = format!("{GO}nodes = 1\n{WAIT}").parse().unwrap();
     let settings =
-        Settings { renewal_timeout: Some(9), ..description.searches().pop().unwrap().settings };
+        Settings { renewal_timeout: Some(9), ..description.searches().remove(0).settings };
     let report = search_case(&Scope::new(settings).unwrap(), &CONTROL).unwrap();
     // Only a renewal that has timed out can run after this release.
     assert!(report.seen_broken.contains(&Property::OrderAtNode));
@@ -134,7 +276,12 @@ fn an_error_names_the_line_the_field_and_a_remedy() {
         ("renew_every = '2d'", "renew_every: '2d' is out of range; choose 1ms to 24h"),
         ("renew_every = '9s'", "renew_every: '9s' is not shorter than a lease, which lasts 7.92s"),
         ("faults = ['reset']", "faults: \"reset\" needs one connection per node"),
-        ("options.repair = true", "options.repair: unknown field; use set_nx_on_extend"),
+        ("options.repair = true", "options.repair: unknown field; use tries, set_nx_on_extend"),
+        ("options.tries = 0", "options.tries: 0 is not a number from 1 on"),
+        (
+            "lifecycle.work_ends = 'soon'",
+            "lifecycle.work_ends: 'soon' is not possible here; use one of: at_expiry",
+        ),
         ("lifecycle.stop = ['cancel', 'unlock']", "lifecycle.stop: 'unlock' is not possible here"),
         ("lifecycle.stop = []", "lifecycle.stop: \"release\" occurs 0 times"),
         (

@@ -333,24 +333,56 @@ fn descriptions() -> impl Strategy<Value = Description> {
         "'node-redlock'",
         "'rslock'",
         "'redis-py'",
+        "'go-redsync'\noptions.tries = 1",
+        "'custom'",
+        "'custom'\noptions = { token = 'unique', acquire = 'set_nx_px', renewal = 'acquire_again', release = 'get_then_del' }",
     ]);
     let lists =
         (steps("extend", &["sleep", "check_flag"]), steps("release", &["cancel", "sleep", "join"]));
     let faults = subsequence(&["pause", "reset", "resend", "crash", "amnesia"], 0..=1);
-    let parts =
-        (library, lists, faults, select(&["continue", "quit", "stop"]), select(&["1s", "never"]));
-    parts.prop_filter_map("invalid", |(library, (renewer, stop), faults, on_failure, timeout)| {
+    let work =
+        select(&["", "work_ends = 'at_expiry'", "work_ends = 'on_failure'", "work_ends = 'never'"]);
+    let ends = (select(&["continue", "quit", "stop"]), work);
+    let parts = (library, lists, faults, ends, select(&["1s", "never"]));
+    parts.prop_filter_map("invalid", |(library, (renewer, stop), faults, (on_failure, work), timeout)| {
         let text = format!(
             "library = {library}\nttl = '2s'\nrenew_every = '1s'\nfaults = {faults:?}\n\
              timeouts.command = '{timeout}'\n\
-             [lifecycle]\nrenewer = {renewer:?}\nstop = {stop:?}\non_failure = '{on_failure}'"
+             [lifecycle]\nrenewer = {renewer:?}\nstop = {stop:?}\non_failure = '{on_failure}'\n{work}"
         );
         text.parse().ok()
     })
 }
 
+/// One client that renews once, with further tries and the listed faults, and rivals if they apply.
+fn one_client(description: &Description) -> Settings {
+    let settings = description.mapping().apply(&description.with_listed_faults());
+    let roles = vec![Role { renewals: 1, ..settings.roles[0] }];
+    Settings { roles, rivals: description.scope.tasks().calls.are_atomic_and_compare(), ..settings }
+}
+
+/// With further tries, the unreduced search would be too large.
+fn with_one_try(mut settings: Settings) -> Settings {
+    let calls = &mut settings.tasks.as_mut().unwrap().calls;
+    (calls.retries_acquisition, calls.retries_renewal) = (false, false);
+    settings
+}
+
 fn compare_on_two_nodes(description: &Description) {
-    compare::<2, 1>(&Settings { nodes: 2, ..description.searches().pop().unwrap().settings });
+    compare::<2, 1>(&Settings { nodes: 2, ..with_one_try(one_client(description)) });
+}
+
+#[test]
+#[ignore = "takes a minute: .ci/nightly runs it"]
+fn reductions_keep_the_verdicts_of_further_tries_on_two_nodes() {
+    for library in ["go-redsync", "node-redlock", "rslock"] {
+        let text = format!(
+            "library = '{library}'\nnodes = 2\nttl = '2s'\nrenew_every = 'never'\ntimeouts.command = '2s'"
+        );
+        let mut settings = one_client(&text.parse().unwrap());
+        settings.roles[0].renewals = 0;
+        compare::<2, 1>(&settings);
+    }
 }
 
 proptest! {
@@ -358,14 +390,15 @@ proptest! {
 
     #[test]
     fn reductions_keep_the_verdicts_of_generated_descriptions(description in descriptions()) {
-        let settings = description.searches().pop().unwrap().settings;
+        let settings = one_client(&description);
         let holder = settings.roles[0];
         let on_one_node = |roles| Settings { nodes: 1, roles, ..settings.clone() };
-        compare::<1, 1>(&on_one_node(vec![Role { renewals: 2, ..holder }]));
+        compare::<1, 1>(&with_one_try(on_one_node(vec![Role { renewals: 2, ..holder }])));
         if description.faults.is_empty() {
+            compare::<1, 1>(&on_one_node(vec![holder]));
             compare_on_two_nodes(&description);
             let roles = vec![holder, Role { starts: 1, ..Role::default() }];
-            compare::<1, 2>(&Settings { rivals: false, ..on_one_node(roles) });
+            compare::<1, 2>(&with_one_try(Settings { rivals: false, ..on_one_node(roles) }));
         }
     }
 

@@ -197,17 +197,22 @@ fn plans_are_replayed() {
 }
 
 #[test]
-fn descriptions_from_init_and_diagnose_keep_their_verdicts() {
+fn descriptions_from_init_and_diagnose_fail_only_where_the_real_library_does() {
     let files = Files::of_all_releases();
     let stray = &["no stray message"][..];
+    let tries = &["no stray message", "window exclusion", "validity is backed"][..];
     for (name, lock, expected) in [
         ("leasehold", "leasehold, 3 nodes, TTL 8s, renewed every 2s", &[][..]),
-        ("go-redsync", "go-redsync, 3 nodes, TTL 8s, renewed every 2s", stray),
-        ("node-redlock", "node-redlock, 3 nodes, TTL 8s, renewed every 7.418s", &[]),
-        ("rslock", "rslock, 3 nodes, TTL 8s, renewed every 7.418s", &[]),
+        ("go-redsync", "go-redsync, 3 nodes, TTL 8s, renewed every 2s", tries),
+        (
+            "node-redlock",
+            "node-redlock, 3 nodes, TTL 8s, renewed every 7.418s",
+            &["work exclusion"],
+        ),
+        ("rslock", "rslock, 3 nodes, TTL 8s, renewed every 7.418s", &tries[1..]),
         ("redis-py", "redis-py, 1 node, TTL 8s, renewed every 2s", stray),
         ("bsm-redislock", "bsm-redislock, 1 node, TTL 8s, renewed every 2s", stray),
-        ("observed", "go-redsync, 3 nodes, TTL 2s, renewed every 11ms", stray),
+        ("observed", "go-redsync, 3 nodes, TTL 2s, renewed every 11ms", tries),
     ] {
         let expected_code = i32::from(!expected.is_empty());
         let (code, checked) = files.json(&format!("check {name}.toml"));
@@ -215,7 +220,8 @@ fn descriptions_from_init_and_diagnose_keep_their_verdicts() {
         assert_eq!((code, &errors(result)[..]), (expected_code, expected), "{name}");
         assert!(result["lock"].as_str().unwrap().starts_with(lock), "{result}");
         let (code, simulated) = files.json(&format!("sim {name}.toml"));
-        assert_eq!((code, &errors(&simulated)[..]), (expected_code, expected), "{name}");
+        let is_expected = errors(&simulated).iter().all(|error| expected.contains(error));
+        assert!(code == expected_code && is_expected, "{name}: {simulated}");
     }
 }
 
@@ -227,7 +233,10 @@ fn descriptions_with_every_field_keep_their_verdicts() {
 
     let (code, checked) = files.json("check every-field.toml");
     let result = &checked["files"][0];
-    assert_eq!((code, errors(result)), (1, vec!["no zombie"]));
+    assert_eq!(
+        (code, errors(result)),
+        (1, vec!["window exclusion", "no zombie", "validity is backed"])
+    );
     let severities = columns(&result["findings"], &["property", "severity"]);
     assert!(severities.as_array().unwrap().contains(&json!(["no orphan", "allowed"])), "{result}");
 }

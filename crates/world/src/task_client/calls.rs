@@ -1,18 +1,18 @@
-//! The calls into the lock library: acquire, extend and release.
+//! The calls into the lock library: their timeouts and replies, the renewal and the release.
 
 use leasehold_protocol::{Answer, Command, NodeSet, Round, Verdict, validity};
 
 use super::{Main, Renewer, TaskClient};
 use crate::action::Action;
 use crate::effects::Report;
-use crate::lifecycle::OnFailure;
+use crate::lifecycle::{OnFailure, WorkEnds};
 use crate::program::ClientProgram;
 use crate::scope::Scope;
 use crate::time::WorldTime;
 
 impl<I: WorldTime> TaskClient<I> {
     /// The renewal in progress.
-    fn renewal(&mut self) -> &mut Round<I> {
+    pub(super) fn renewal(&mut self) -> &mut Round<I> {
         if self.previous_renewal.0.is_open() {
             &mut self.previous_renewal.0
         } else {
@@ -31,13 +31,25 @@ impl<I: WorldTime> TaskClient<I> {
     /// When the current round times out, if it does.
     pub(super) fn timeout(&self, scope: &Scope) -> Option<I> {
         match (self.main, self.renewer) {
-            (Main::Acquiring, _) if scope.tasks().calls.acquire_never_times_out => None,
-            (Main::Acquiring, _) => Some(self.main_deadline),
+            _ if self.hangs(scope) => None,
+            (Main::Retrying, _) if self.owed.is_empty() => Some(self.main_deadline),
+            _ if self.is_acquiring() && scope.tasks().calls.acquire_never_times_out => None,
+            _ if self.is_acquiring() => Some(self.main_deadline),
             (_, Renewer::InFlight) => {
                 scope.settings().renewal_timeout.map(|after| self.renewal_started().plus(after))
             }
             _ => None,
         }
+    }
+
+    /// Whether every node has answered a call that does not end.
+    pub(crate) fn hangs(&self, scope: &Scope) -> bool {
+        waits_for_majority(scope, &self.round) && self.round.is_open() && is_answered(&self.round)
+    }
+
+    /// Whether another extend can be sent.
+    pub(super) fn may_extend(&self, renewals_left: u8) -> bool {
+        renewals_left > 0 || self.has_another_try || self.renewer == Renewer::Awake
     }
 
     pub(super) fn send_renewal(&mut self, scope: &Scope, now: I, action: &mut Action<I>) {
@@ -70,7 +82,8 @@ impl<I: WorldTime> TaskClient<I> {
             Command::Set if self.main == Main::Acquiring && self.round.awaits(node) => {
                 self.round.count(node, answer);
                 let is_decided = self.round.verdict(quorum) != Verdict::Pending;
-                if is_answered(&self.round) || is_decided && !calls.acquire_waits_for_all {
+                let ends = is_answered(&self.round) || is_decided && !calls.acquire_waits_for_all;
+                if ends && !waits_for_majority(scope, &self.round) {
                     self.finish_acquisition(scope, now, &mut action);
                 }
             }
@@ -82,11 +95,14 @@ impl<I: WorldTime> TaskClient<I> {
                     round.count(node, answer);
                     let is_decided = round.verdict(quorum) == Verdict::Won
                         || round.rules_out_quorum(scope.config.nodes(), quorum);
-                    if is_answered(round) || is_decided && calls.extend_returns_early {
+                    let ends = is_answered(round) || is_decided && calls.extend_returns_early;
+                    if ends && !waits_for_majority(scope, round) {
                         self.finish_renewal(scope, now, &mut action);
                     }
                 }
             }
+            Command::Release if self.owed_by_try.contains(node) => self.owed_by_try.remove(node),
+            Command::Release if self.main == Main::Retrying => self.end_clean_up_at(node, now),
             Command::Release => {
                 self.owed.remove(node);
                 if self.main == Main::Unlocking && self.owed.is_empty() {
@@ -100,60 +116,54 @@ impl<I: WorldTime> TaskClient<I> {
         action
     }
 
-    /// Ends the acquisition with the replies so far.
-    pub(super) fn finish_acquisition(&mut self, scope: &Scope, now: I, action: &mut Action<I>) {
-        let round = std::mem::take(&mut self.round);
-        let until = round.t0.plus(scope.config.validity());
-        self.main_deadline = I::default();
-        if round.verdict(scope.config.quorum()) == Verdict::Won && validity::believed(now, until) {
-            self.main = Main::Working;
-            self.valid_until = until;
-            if self.renewer == Renewer::Off {
-                self.renewer = Renewer::Waiting;
-                self.timer_at = now.plus(scope.settings().renew_every);
-            }
-            action.report = Some(Report::Acquired { valid_until: until });
-            return;
-        }
-        action.report = Some(Report::Denied { taken: !round.tally.foreign.is_empty() });
-        self.cancelled = true;
-        // A library without a clean-up takes a late grant for a success, and its user releases it.
-        if scope.tasks().calls.acquire_leaves_keys && round.tally.done.is_empty() {
-            self.main = Main::Done;
-        } else {
-            self.release(scope, action);
-        }
-    }
-
     /// Ends the renewal with the replies so far, and reports the result.
     pub(super) fn finish_renewal(&mut self, scope: &Scope, now: I, action: &mut Action<I>) {
+        let mut has_another_try = false;
         if self.previous_renewal.0.is_open() {
             self.pending = NodeSet::EMPTY;
+        } else {
+            has_another_try = std::mem::take(&mut self.has_another_try);
         }
+        let calls = &scope.tasks().calls;
         let round = std::mem::take(self.renewal());
         let quorum = scope.config.quorum();
         let until = round.t0.plus(scope.config.validity());
-        let extended = round.verdict(quorum) == Verdict::Won && validity::believed(now, until);
-        self.after_renewal(scope, now, extended);
-        if !extended && scope.tasks().calls.failed_extend_releases {
+        let is_in_time = calls.accepts_late_replies || validity::believed(now, until);
+        let extended = round.verdict(quorum) == Verdict::Won && is_in_time;
+        if !extended && calls.failed_extend_releases {
             action.commands.release = round.asked;
-            if self.renewer_gave_up(scope, OnFailure::Stop) {
-                // The main task hears of the failure only when these releases have returned.
-                self.owed = round.asked;
-            }
+        }
+        if !extended && has_another_try {
+            // The renewer is before the same step again.
+            self.renewer = Renewer::Awake;
+            return;
+        }
+        self.after_renewal(scope, now, extended);
+        if self.renewer_gave_up(scope, OnFailure::Stop) {
+            // The main task hears of the failure only when these releases have returned.
+            self.owed = action.commands.release;
         }
         action.renewal_outcome = true;
         action.report = Some(if extended {
-            if !self.stopped() {
+            let is_over = scope.settings().work_ends == Some(WorkEnds::AtExpiry) && self.lost(now);
+            if !self.stopped() && !is_over {
                 self.valid_until = until;
             }
             Report::Extended { valid_until: until }
-        } else if round.rules_out_quorum(scope.config.nodes(), quorum) {
+        } else if round.rules_out_quorum(scope.config.nodes(), quorum) && !calls.renews_silently {
             Report::AlreadyTaken
         } else {
             Report::RenewalFailed
         });
     }
+}
+
+/// Whether the library needs a majority for or against the call, and there is neither.
+fn waits_for_majority<I>(scope: &Scope, round: &Round<I>) -> bool {
+    let (done, quorum) = (round.tally.done, scope.config.quorum());
+    scope.tasks().calls.hangs_on_ties
+        && done.len() < quorum
+        && round.tally.counted().without(done).len() < quorum
 }
 
 fn is_answered<I>(round: &Round<I>) -> bool {

@@ -1,6 +1,8 @@
 //! The renewer's steps.
 
-use super::{Main, PreviousRenewal, Renewer, Task, TaskClient};
+use leasehold_protocol::Round;
+
+use super::{PreviousRenewal, Renewer, Task, TaskClient};
 use crate::action::Action;
 use crate::lifecycle::{OnFailure, Operation};
 use crate::scope::Scope;
@@ -14,12 +16,32 @@ impl<I: WorldTime> TaskClient<I> {
     /// Whether it sees the cancel flag between two turns. One that sleeps takes another turn first,
     /// if the scope has one left.
     pub(super) fn quits(&self, scope: &Scope, renewals_left: u8) -> bool {
-        self.renewer == Renewer::Waiting
-            && self.cancelled
-            && (renewals_left == 0 || !scope.tasks().renewer_sleeps())
+        self.cancelled
+            && match self.renewer {
+                Renewer::Waiting => renewals_left == 0 || !scope.tasks().renewer_sleeps(),
+                Renewer::InFlight => scope.tasks().calls.cancel_abandons_renewal,
+                Renewer::Off | Renewer::Awake => false,
+            }
     }
 
-    pub(super) fn wake_up(&mut self, scope: &Scope) {
+    pub(super) fn quit(&mut self) {
+        if self.renewer == Renewer::InFlight {
+            *self.renewal() = Round::default();
+            self.renewer_done = 0;
+            self.has_another_try = false;
+            self.mutex.take_if(|owner| *owner == Task::Renewer);
+        }
+        self.renewer = Renewer::Off;
+    }
+
+    pub(super) fn wake_up(&mut self, scope: &Scope, now: I) {
+        let calls = &scope.tasks().calls;
+        if calls.suspends_work {
+            self.valid_until = self.valid_until.min(now);
+        }
+        if !self.is_acquiring() {
+            self.has_another_try = calls.retries_renewal;
+        }
         self.renewer = Renewer::Awake;
         self.renewer_done = scope.tasks().renewer_sleeps().into();
     }
@@ -27,7 +49,7 @@ impl<I: WorldTime> TaskClient<I> {
     /// The step that it can take now. It waits during an acquisition, because the lock object has
     /// only one round.
     pub(super) fn ready_step_of_renewer(&self, scope: &Scope) -> Option<Operation> {
-        if self.renewer != Renewer::Awake || self.main == Main::Acquiring {
+        if self.renewer != Renewer::Awake || self.is_acquiring() {
             return None;
         }
         let next = scope.tasks().renewer.get(usize::from(self.renewer_done)).copied();
@@ -39,7 +61,10 @@ impl<I: WorldTime> TaskClient<I> {
         self.stalled = false;
         match operation {
             Operation::Extend => return self.send_renewal(scope, now, action),
-            Operation::CheckFlag if self.cancelled => return self.end_turn(scope, now),
+            Operation::CheckFlag if self.cancelled => {
+                self.has_another_try = false;
+                return self.end_turn(scope, now);
+            }
             Operation::TakeMutex => self.mutex = Some(Task::Renewer),
             Operation::DropMutex => self.mutex = None,
             Operation::CheckFlag

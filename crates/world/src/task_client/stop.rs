@@ -2,7 +2,7 @@
 
 use super::{Main, Renewer, Task, TaskClient};
 use crate::action::Action;
-use crate::lifecycle::{OnFailure, Operation};
+use crate::lifecycle::{OnFailure, Operation, WorkEnds};
 use crate::scope::Scope;
 use crate::time::WorldTime;
 
@@ -76,6 +76,7 @@ impl<I: WorldTime> TaskClient<I> {
             && self.renewer == Renewer::Off
             && scope.tasks().on_failure == policy
             && self.owed.is_empty()
+            && (policy != OnFailure::Stop || scope.settings().work_ends != Some(WorkEnds::Never))
     }
 
     /// Whether the stop needs the renewer to end, or to drop the mutex.

@@ -271,3 +271,38 @@ proptest! {
         }
     }
 }
+
+/// The renewal meets another client's key at n1, and the release is reported before the renewal is.
+#[test]
+fn a_renewal_that_has_met_a_rival_is_no_stray_message_after_the_release() {
+    let trace = parsed(
+        r#"leasehold trace 1
+unit us
+scope {"lifecycle":"detached","nodes":2,"ttl":8000000,"renew_every":3000000,"node_timeout":400000,"roles":[{"starts":1,"renewals":1,"stops":true},{"starts":1}]}
+1  start c0
+2  run c0 n1 #0
+3  run c0 n0 #0
+4  reply c0 n0 #0
+5  reply c0 n1 #0
+6  advance n 3000000 3000000 c 3000000 3000000
+7  choose c0
+8  start c1
+9  stop c0
+10  unlock c0
+11  run c0 n1 #0
+12  reply c0 n1 #0
+13  run c1 n1 #0
+14  send c0
+15  run c0 n0 #0
+16  run c0 n0 #1
+17  run c0 n1 #0
+18  reply c0 n1 #0
+19  reply c0 n0 #0
+20  reply c0 n0 #0
+end 20"#,
+    );
+    let replayed = replay(&trace.unwrap()).unwrap();
+    assert!(replayed.frames[19].line.note.contains("lock already taken"));
+    let broken: Vec<&str> = replayed.broken.iter().map(|(_, property)| property.name()).collect();
+    assert_eq!(broken, ["no renewal after stop", "order at the node", "nothing reported after"]);
+}

@@ -1,0 +1,82 @@
+//! The acquisition, with its further tries.
+
+use leasehold_protocol::{NodeSet, Round, Verdict, validity};
+
+use super::{Main, Renewer, TaskClient};
+use crate::action::Action;
+use crate::effects::Report;
+use crate::scope::Scope;
+use crate::time::WorldTime;
+
+impl<I: WorldTime> TaskClient<I> {
+    pub(super) fn is_acquiring(&self) -> bool {
+        matches!(self.main, Main::Acquiring | Main::Retrying)
+    }
+
+    pub(super) fn begin_try(&mut self, scope: &Scope, now: I, action: &mut Action<I>) {
+        let all_nodes = NodeSet::all(scope.config.nodes());
+        let began = if self.round.is_open() { self.round.t0 } else { now };
+        self.main = Main::Acquiring;
+        self.round = Round::begin(began, scope.config.nodes(), all_nodes);
+        self.main_deadline = now.plus(scope.config.settings().node_timeout);
+        action.commands.set = all_nodes;
+    }
+
+    /// Ends the try with the replies so far.
+    pub(super) fn finish_acquisition(&mut self, scope: &Scope, now: I, action: &mut Action<I>) {
+        let round = std::mem::take(&mut self.round);
+        let has_another_try = std::mem::take(&mut self.has_another_try);
+        let calls = &scope.tasks().calls;
+        let until = round.t0.plus(scope.config.validity());
+        let is_in_time = calls.accepts_late_replies || validity::believed(now, until);
+        self.main_deadline = I::default();
+        if round.verdict(scope.config.quorum()) == Verdict::Won && is_in_time {
+            self.main = Main::Working;
+            self.valid_until = until;
+            if self.renewer == Renewer::Off {
+                self.renewer = Renewer::Waiting;
+                self.timer_at = now.plus(scope.settings().renew_every);
+            }
+            action.report = Some(Report::Acquired { valid_until: until });
+            return;
+        }
+        if has_another_try {
+            return self.prepare_retry(scope, now, round.t0, action);
+        }
+        action.report = Some(Report::Denied { taken: !round.tally.foreign.is_empty() });
+        self.cancelled = true;
+        // A library without a clean-up takes a late grant for a success, and its user releases it.
+        if calls.acquire_leaves_keys && round.tally.done.is_empty() {
+            self.main = Main::Done;
+        } else {
+            self.release(scope, action);
+        }
+    }
+
+    /// The next try follows when the clean-up has been answered or has timed out.
+    fn prepare_retry(&mut self, scope: &Scope, now: I, began: I, action: &mut Action<I>) {
+        self.main = Main::Retrying;
+        action.abandons_sets = true;
+        if scope.tasks().calls.releases_each_try {
+            self.owed = NodeSet::all(scope.config.nodes());
+            self.main_deadline = now.plus(scope.config.settings().node_timeout);
+            action.commands.release = self.owed;
+        } else {
+            // A round that waits for nobody keeps the start of the lease.
+            self.round = Round::begin(began, scope.config.nodes(), NodeSet::EMPTY);
+            self.main_deadline = now;
+        }
+    }
+
+    pub(super) fn end_clean_up_at(&mut self, node: u8, now: I) {
+        self.owed.remove(node);
+        if self.owed.is_empty() {
+            self.main_deadline = now;
+        }
+    }
+
+    pub(super) fn retry(&mut self, scope: &Scope, now: I, action: &mut Action<I>) {
+        self.owed_by_try = std::mem::take(&mut self.owed);
+        self.begin_try(scope, now, action);
+    }
+}

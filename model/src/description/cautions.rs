@@ -1,0 +1,56 @@
+//! What a verdict does not cover, although it can harm the lock.
+
+use leasehold_protocol::Span;
+
+use super::{Description, format_duration};
+
+/// A reply always has time if so much of the lease is left.
+const AMPLE: Span = 1_000_000;
+
+/// A warning that comes from the description, and not from a search.
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
+pub struct Caution {
+    /// Identifies it in JSON and in the results of tests.
+    pub name: &'static str,
+    /// The line of the file to look at.
+    pub line: usize,
+    /// What can happen, and what to do.
+    pub text: String,
+}
+
+impl Description {
+    /// The assumption about the work, if the file leaves that open. It belongs right after the verdict.
+    pub fn assumption(&self) -> Option<Caution> {
+        let text = "assumed: work ends when the lease expires, or two holders follow; set lifecycle.work_ends";
+        let is_open = self.scope.settings().work_ends.is_none() && self.runs_work().is_none();
+        is_open.then_some(Caution {
+            name: "assumed end of the work",
+            line: self.lines.work_ends,
+            text: text.to_owned(),
+        })
+    }
+
+    /// All other cautions.
+    pub fn cautions(&self) -> Vec<Caution> {
+        let risks = self.library.preset().risks.iter().map(|risk| Caution {
+            name: "left out of the model",
+            line: self.lines.library,
+            text: format!("not checked, and can give two holders: {risk}"),
+        });
+        self.late_renewal().into_iter().chain(risks).collect()
+    }
+
+    /// The checker's ticks lose ratios, so no search can see this.
+    fn late_renewal(&self) -> Option<Caution> {
+        let config = &self.scope.config;
+        let left = config.validity() - self.scope.settings().renew_every;
+        let is_late = self.scope.renews() && left < AMPLE.min(config.ttl() / 10);
+        let text = format!(
+            "a renewal has only {} for its reply, so ordinary delays end the lease. Renew after a third \
+             of the TTL; `leasehold advise` with this file counts the lost leases",
+            format_duration(left)
+        );
+        let line = self.lines.renew_every.filter(|_| is_late)?;
+        Some(Caution { name: "late renewal", line, text })
+    }
+}
