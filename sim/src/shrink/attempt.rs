@@ -106,6 +106,17 @@ pub(super) struct Goal {
     pub(super) needs_report: bool,
     /// How much the rates of the clocks may differ.
     pub(super) clock_skew: ClockSkew,
+    /// Whether a client must be able to renew. Otherwise, work would outlast its lease for no reason.
+    pub(super) needs_renewer: bool,
+}
+
+impl Goal {
+    /// Whether the settings and clocks of `schedule` can show the same failure.
+    pub(super) fn allows(self, schedule: &Schedule, unit: Unit) -> bool {
+        self.property.applies(&schedule.scope)
+            && (unit == Unit::Ticks || self.clock_skew.allows(schedule))
+            && (schedule.scope.renews() || !self.needs_renewer)
+    }
 }
 
 /// Whether `property` is broken and, if `needs_report` is set, the step reports a failure.
@@ -128,8 +139,7 @@ pub(super) fn attempt(
     goal: Goal,
     lookup: Lookup,
 ) -> Option<AttemptResult> {
-    let within_skew = unit == Unit::Ticks || goal.clock_skew.allows(schedule);
-    if !goal.property.applies(&schedule.scope) || !within_skew {
+    if !goal.allows(schedule, unit) {
         return None;
     }
     visit(&schedule.scope, unit.name(), Attempt { schedule, goal, lookup }).ok()?

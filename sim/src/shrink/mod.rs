@@ -133,7 +133,12 @@ pub fn shrink(
     let unit = Unit::of(trace)?;
     let like = Trace { breaks: Some(property), steps: Vec::new(), ..trace.clone() };
     let (whole, cause) = failing(trace, property, unit, &like)?;
-    let goal = Goal { property, needs_report: cause.is_some(), clock_skew: ClockSkew::of(&whole) };
+    let goal = Goal {
+        property,
+        needs_report: cause.is_some(),
+        clock_skew: ClockSkew::of(&whole),
+        needs_renewer: property == Property::WorkExclusion && trace.scope.renews(),
+    };
     let mut search = Search::new(whole, unit, (goal, cause), &like, progress);
     search.run();
     let attempts = search.attempts();

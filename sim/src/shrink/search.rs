@@ -181,6 +181,7 @@ impl<'a> Search<'a> {
         let simpler = Schedule { scope: candidate.scope.clone(), steps: taken.steps };
         if simpler.complexity() >= self.smallest.complexity()
             || !suits(&simpler)
+            || !self.goal.allows(&simpler, self.unit)
             || !self.has_same_cause(&simpler)
         {
             return false;
