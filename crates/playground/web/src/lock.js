@@ -18,9 +18,17 @@ renew_every = "2s"
 [lifecycle]
 renewer = ["extend"]
 stop = ["cancel", "release"]
+work_ends = "never"
+
+[options]
+tries = 32
 `;
-const FIX = 'stop = ["cancel", "join", "release"]';
-const STOP = /^([ \t]*)stop\s*=\s*\[[^\]]*\]/m;
+/** @type {[field: string, line: RegExp][]} What a remedy may name, and the line that this replaces. */
+const FIXES = [
+  ['stop = ["cancel", "join", "release"]', /^([ \t]*)stop\s*=\s*\[[^\]]*\]/m],
+  ['work_ends = "at_expiry"', /^([ \t]*)work_ends\s*=.*/m],
+  ["tries = 1", /^([ \t]*)(?:# )?tries\s*=.*/m],
+];
 
 const library = byId("library", HTMLSelectElement);
 const editor = byId("description", HTMLTextAreaElement);
@@ -30,6 +38,8 @@ const running = byId("running", HTMLElement);
 const progress = byId("progress", HTMLProgressElement);
 const progressText = byId("progress-text", HTMLElement);
 const findings = byId("findings", HTMLElement);
+const repaired = byId("repaired", HTMLElement);
+const cautions = byId("cautions", HTMLElement);
 const coverage = byId("coverage", HTMLElement);
 const limit = byId("limit", HTMLSelectElement);
 const seeds = byId("seeds", HTMLInputElement);
@@ -76,16 +86,24 @@ function forget(reason) {
   generation += 1;
   engine.cancel();
   running.hidden = true;
+  repaired.replaceChildren();
   findings.replaceChildren();
+  cautions.replaceChildren();
   coverage.replaceChildren();
   showVerdict(verdict, "none", "Not checked.", reason);
 }
 
-function check() {
+/** @param {Finding} [toFix] The error that the last edit was meant to remove. */
+function check(toFix) {
   const max_states = Number(limit.value);
-  return search(undefined, (description, onUpdate) =>
-    engine.ask("check", { description, max_states }, onUpdate),
-  );
+  return search(undefined, async (description, onUpdate) => {
+    const outcome = await engine.ask("check", { description, max_states }, onUpdate);
+    const remains = outcome.findings.some(({ property }) => property === toFix?.property);
+    if (toFix && !remains && !outcome.truncated) {
+      repaired.textContent = `Fixed: ${toFix.sentence}.`;
+    }
+    return outcome;
+  });
 }
 
 function simulate() {
@@ -206,6 +224,10 @@ function showFindings(outcome, description) {
     if (place !== item) findings.insertBefore(item, place);
   });
 
+  cautions.replaceChildren(
+    ...outcome.cautions.map(({ text }) => element("p", { className: "muted" }, `Warning: ${text}.`)),
+  );
+
   const searches = outcome.searches.map(({ name, states, truncated }) => {
     return `Searched ${name}: ${counted(states, "state")}${truncated ? ", TRUNCATED" : ""}.`;
   });
@@ -234,13 +256,14 @@ function idOf({ property }) {
 function findingItem(finding, description) {
   const { severity, sentence, property, remedy, trace } = finding;
   const isError = severity === "error";
-  const fixed = description.replace(STOP, `$1${FIX}`);
-  const canFix = isError && remedy.includes(FIX) && fixed !== description;
+  const fix = FIXES.find(([field]) => remedy.includes(field));
+  const fixed = fix ? description.replace(fix[1], `$1${fix[0]}`) : description;
+  const canFix = isError && fixed !== description;
   const applyFix = () => {
     editor.value = fixed;
     library.value = "";
     verdict.focus();
-    check();
+    check(finding);
   };
   const showTrace = async () => {
     await openFinding(finding, description);

@@ -36,6 +36,7 @@ export interface Outcome {
   status: "fails" | "not_checked" | "incomplete" | "passes";
   lock: string;
   findings: Finding[];
+  cautions: { name: string; line: number; text: string }[];
   unchecked: string[];
   truncated: boolean;
   searches: { name: string; states: number; truncated: boolean }[];

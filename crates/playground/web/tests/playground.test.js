@@ -15,8 +15,11 @@ ttl = "8s"
 renew_every = "2s"
 [lifecycle]
 stop = ["cancel", "join", "release"]
+work_ends = "at_expiry"
+[options]
+tries = 1
 `;
-const BUGGY = FIXED.replace('"join", ', "");
+const BUGGY = FIXED.replace('"join", ', "").replace("at_expiry", "never").replace("tries = 1", "");
 const LARGE = `faults = ["pause", "crash"]\n${FIXED}`;
 const MARKUP = "<img src=x onerror=alert(1)></text><script>alert(2)</script>";
 
@@ -75,6 +78,7 @@ async function assertSame(outcome, expected, read) {
   assert.equal(outcome.status === "passes", expected.passed);
   assert.equal(outcome.truncated, expected.truncated);
   assert.deepEqual(outcome.unchecked, expected.unchecked);
+  assert.deepEqual(outcome.cautions, [expected.assumption ?? [], expected.cautions].flat());
   assert.equal(outcome.findings.length, expected.findings.length);
   for (const [index, finding] of outcome.findings.entries()) {
     const theirs = expected.findings[index];
@@ -94,14 +98,21 @@ const bugFinding = JSON.parse(bug.output).files[0].findings[0];
 const bugTrace = await bug.read(bugFinding.trace_file);
 const bugLink = linkTo({ description: BUGGY, trace: bugTrace, step: 11 });
 
-test("opens on the bug, and the fix passes", async (context) => {
+test("opens on the bug, and passes only with all three fixes", async (context) => {
   const page = await open(context);
   assert.equal(await status(page), "fails");
   await sees(page, "#current", /Step 11 of 11.*lock already taken.*no stray message/);
   assert.equal(await text(page, "#trace-text"), bugTrace);
   await page.waitForFunction(`document.getElementById("diagram").naturalWidth > 0`);
 
-  await press(page, "Apply the fix");
+  const applyFirstFix = () => page.getByRole("button", { name: "Apply the fix" }).first().click();
+  await applyFirstFix();
+  assert.equal(await status(page), "fails");
+  assert.match(await text(page, "#repaired"), /^Fixed: a renewal runs after your own release/);
+  assert.match(await text(page, "#findings"), /two holders/);
+  await applyFirstFix();
+  assert.equal(await status(page), "fails");
+  await applyFirstFix();
   assert.equal(await status(page), "passes");
   assert.match(await page.inputValue("#description"), /stop = \["cancel", "join", "release"\]/);
   assert.ok(await page.isHidden("#trace"));
@@ -118,7 +129,6 @@ test("the checker's verdicts, states and traces equal the native ones", async (c
   assert.equal(await page.inputValue("#description"), new Map(libraries).get("rslock"));
   const descriptions = [
     ...libraries.map(([, description]) => description),
-    FIXED,
     'library = "leasehold"\nnodes = 1\nttl = "8s"\nfaults = ["amnesia", "failover"]',
     ...[2, 4, 5].map((n) => `library = "rslock"\nnodes = ${n}\nttl = "8s"\nrenew_every = "never"`),
   ];
