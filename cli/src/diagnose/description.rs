@@ -37,6 +37,9 @@ pub(super) fn of(summary: &Summary<'_>) -> Result<(String, String), String> {
             format!("{line}    # ASSUMED; it would explain the renewals after a release")
         }
         Some("stop") => format!("{line}    # ASSUMED; nothing in the log points to this order"),
+        Some("token" | "acquire" | "renewal" | "release" | "cancel") => {
+            format!("{line}. ASSUMED: the worst case, not what the log shows")
+        }
         Some("work_ends") => format!("{line}    # ASSUMED; a log does not show the work"),
         Some("set_nx_on_extend") if stats.renewal_creates_key => {
             "set_nx_on_extend = true    # observed".to_owned()

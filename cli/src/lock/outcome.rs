@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use leasehold_model::description::{Caution, Description, Lines, Policy, Severity};
+use leasehold_model::description::{Caution, Description, Library, Lines, Policy, Severity};
 use leasehold_model::verdict::{Status, Verdict, summary};
 use leasehold_world::{Property, PropertySet, counted};
 use serde::Serialize;
@@ -34,6 +34,8 @@ pub(crate) struct Outcome {
     pub(crate) properties: PropertySet,
     #[serde(skip)]
     status: Status,
+    #[serde(skip)]
+    is_home_made: bool,
 }
 
 impl Outcome {
@@ -58,6 +60,7 @@ impl Outcome {
             lock: summary(description),
             assumption: description.assumption(),
             cautions: description.cautions(),
+            is_home_made: description.library == Library::Custom,
             ..Outcome::new(verdict, &description.policy, Some(&description.lines))
         }
     }
@@ -114,10 +117,11 @@ impl Outcome {
                 "",
             );
         } else if self.passed && warnings > 0 {
+            let owner = if self.is_home_made { "lock" } else { "library" };
             let hint = if verbose { "" } else { "; --verbose shows traces and remedies" };
             report.finding(
                 Level::Ok,
-                format!("no failure, {} of the library{hint}", counted(warnings, "known limit")),
+                format!("no failure, {} of the {owner}{hint}", counted(warnings, "known limit")),
                 "",
             );
         } else if self.passed {

@@ -134,6 +134,7 @@ impl<I: WorldTime> Client<I> {
     pub(crate) fn overruns(&self, scope: &Scope) -> bool {
         scope.work_can_overrun()
             && (self.lost() || self.may_believe() && !self.believes())
+            && !self.task_client().is_some_and(|tasks| tasks.work_rests(scope))
             && (self.renewals_left > 0 || self.renewing() || !scope.renews())
     }
 

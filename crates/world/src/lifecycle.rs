@@ -198,7 +198,8 @@ pub struct Calls {
     /// A call ends only if a majority is for it or against it.
     #[serde(skip_serializing_if = "is_zero")]
     pub hangs_on_ties: bool,
-    /// The work rests from the moment a renewal is due until it has succeeded.
+    /// The work rests from the moment the renewer wakes up until a renewal has succeeded. The first one is due
+    /// counted from the request, however slow the grant was.
     #[serde(skip_serializing_if = "is_zero")]
     pub suspends_work: bool,
     /// Nobody is told if a renewal does not find its key.

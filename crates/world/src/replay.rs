@@ -261,11 +261,21 @@ impl Visitor for Describe<'_> {
             replay.frames.push(Frame {
                 elapsed: after.clients[0].now.offset(),
                 line: Line { note: narrate(&step, &effects), ..line.clone() },
-                state: describe(&after, self.0.scope.config.nodes().into()),
+                state: describe(&after, self.0.scope.config.nodes().into())
+                    + &overruns(&after, &self.0.scope),
             });
         }
         Ok(replay)
     }
+}
+
+/// Names the clients that work although their lease has ended.
+fn overruns<I: WorldTime, const N: usize, const C: usize>(
+    world: &World<I, N, C>,
+    scope: &Scope,
+) -> String {
+    let late = world.clients.iter().enumerate().filter(|(_, client)| client.overruns(scope));
+    late.map(|(c, _)| format!(" c{c} works on")).collect()
 }
 
 /// One short line with the values of the first `nodes` nodes and the clients that believe they hold

@@ -453,7 +453,7 @@ impl Scope {
         let Some(tasks) = &self.settings.tasks else { return self.lifecycle.to_string() };
         let error = tasks.calls.error.as_ref();
         format!(
-            "custom (stop: {}; renewer: {}{})",
+            "another library (stop: {}; renewer: {}{})",
             Operation::list(&tasks.stop),
             Operation::list(&tasks.renewer),
             error.map_or(String::new(), |it| format!("; \"lock already taken\" stands for {it:?}"))

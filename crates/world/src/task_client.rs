@@ -37,6 +37,25 @@ impl<I: Hash> Hash for PreviousRenewal<I> {
     }
 }
 
+/// What remains of earlier tries of a call, and whether one follows. Most clients have neither, and then
+/// it is not hashed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Tries {
+    /// Nodes whose next reply to a release belongs to an earlier try.
+    owed: NodeSet,
+    /// Whether the library tries again if the call in progress fails.
+    has_another: bool,
+}
+
+impl Hash for Tries {
+    #[inline]
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        if *self != Tries::default() {
+            (self.owed, self.has_another).hash(state);
+        }
+    }
+}
+
 /// The state of the main task.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Main {
@@ -109,10 +128,7 @@ pub struct TaskClient<I> {
     pending: NodeSet,
     /// Nodes that have not replied to a release.
     owed: NodeSet,
-    /// Nodes whose next reply to a release belongs to an earlier try.
-    owed_by_try: NodeSet,
-    /// Whether the library tries again if the call in progress fails.
-    has_another_try: bool,
+    tries: Tries,
 }
 
 impl<I: WorldTime> ClientProgram<I> for TaskClient<I> {
@@ -219,7 +235,7 @@ impl<I: WorldTime> ClientProgram<I> for TaskClient<I> {
 
     fn start(&mut self, context: &Context<'_, I>) -> Action<I> {
         *self = self.remaining_renewer();
-        self.has_another_try = context.scope.tasks().calls.retries_acquisition;
+        self.tries.has_another = context.scope.tasks().calls.retries_acquisition;
         let mut action = Action::nothing(context.generation);
         self.begin_try(context.scope, context.moment.now, &mut action);
         action
@@ -272,7 +288,7 @@ impl<I: WorldTime> ClientProgram<I> for TaskClient<I> {
     /// The round counts an error. A release on this connection stays unanswered.
     fn connection_failed(&mut self, context: &Context<'_, I>, node: u8) -> [Action<I>; 2] {
         let Context { scope, moment, generation, .. } = *context;
-        self.owed_by_try.remove(node);
+        self.tries.owed.remove(node);
         if self.main == Main::Retrying {
             self.end_clean_up_at(node, moment.now);
         }
@@ -301,7 +317,7 @@ impl<I: WorldTime> ClientProgram<I> for TaskClient<I> {
             previous_renewal: PreviousRenewal(self.previous_renewal.0.permute(order)),
             pending: self.pending.permute(order),
             owed: self.owed.permute(order),
-            owed_by_try: self.owed_by_try.permute(order),
+            tries: Tries { owed: self.tries.owed.permute(order), ..self.tries },
             ..self
         }
     }
@@ -327,6 +343,6 @@ impl<I: WorldTime> ClientProgram<I> for TaskClient<I> {
 
     fn view_of(&self, node: u8) -> u32 {
         let rounds = self.previous_renewal.0.view_of(node) << 5 | self.round.view_of(node);
-        u32::from(rounds << 3 | bits_of(&[self.owed_by_try, self.pending, self.owed], node))
+        u32::from(rounds << 3 | bits_of(&[self.tries.owed, self.pending, self.owed], node))
     }
 }

@@ -9,6 +9,12 @@ use toml::de::{DeTable, DeValue};
 /// The longest duration. A longer one is a mistake, such as a confused unit.
 const LONGEST: Duration = Duration::from_secs(24 * 3_600);
 
+/// The table of some fields that are easily put elsewhere.
+const HOMES: [(&str, &[&str]); 2] = [
+    ("lifecycle", &["work_ends", "on_failure", "stop", "renewer"]),
+    ("options", &["tries", "token", "renewal", "cancel"]),
+];
+
 /// Why a file does not describe a lock.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("line {line}: {problem}")]
@@ -125,7 +131,14 @@ impl<'a> Field<'a> {
         let Some(table) = self.read(&rule, DeValue::as_table)? else { return Ok(()) };
         let unknown = table.keys().filter(|key| !known.contains(&key.get_ref().as_ref()));
         let Some(key) = unknown.min_by_key(|key| key.span().start) else { return Ok(()) };
+        let home = HOMES.iter().find(|(_, fields)| fields.contains(&key.get_ref().as_ref()));
         let remedy = match (known.join(", "), self.path.as_str()) {
+            (known, path) if home.is_some_and(|(table, _)| *table == path) => {
+                format!("only other libraries have it; use {known}")
+            }
+            _ if home.is_some() => {
+                format!("move it below the line [{}]", home.map_or("", |(table, _)| table))
+            }
             (known, _) if known.is_empty() => "this library has none, so remove it".to_owned(),
             (known, "") => format!("use {known}"),
             (known, _) => format!("use {known}, or move it above the first [table]"),
@@ -159,7 +172,7 @@ impl<'a> Field<'a> {
 
     /// A number from 1 on.
     pub(super) fn count(&self) -> Result<Option<u64>> {
-        self.read("is not a number from 1 on; write, say, 1, without quotes", |value| {
+        self.read("is not a number from 1 on; write 1 for one try", |value| {
             let integer = value.as_integer()?;
             u64::from_str_radix(integer.as_str(), integer.radix()).ok().filter(|count| *count > 0)
         })

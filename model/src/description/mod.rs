@@ -146,18 +146,20 @@ impl Description {
     }
 
     /// The function of the library that runs the work, and so decides when it ends.
-    fn runs_work(&self) -> Option<&'static str> {
-        let built_in = self.built_in().filter(|_| self.scope.renews())?;
-        (built_in.work != Work::Apart).then_some(&built_in.name)
+    fn runs_work(&self) -> Option<&'static BuiltIn> {
+        self.built_in().filter(|built_in| self.scope.renews() && built_in.work != Work::Apart)
     }
 
     /// The lifecycle and the choices that matter for it, in a few words.
     pub fn lifecycle(&self) -> String {
-        let work = self.scope.settings().work_ends.map(|ends| match ends {
-            WorkEnds::AtExpiry => "work ends at expiry",
-            WorkEnds::OnFailure => "work ends when a renewal fails",
-            WorkEnds::Never => "work ends only when it is done",
-        });
+        let work =
+            self.scope.settings().work_ends.filter(|_| self.runs_work().is_none()).map(|ends| {
+                match ends {
+                    WorkEnds::AtExpiry => "work ends at expiry",
+                    WorkEnds::OnFailure => "work ends when a renewal fails",
+                    WorkEnds::Never => "work ends only when it is done",
+                }
+            });
         let retries = |calls: &Calls| calls.retries_acquisition;
         let has_one_try = self.library.preset().calls.as_ref().is_some_and(retries)
             && !retries(&self.scope.tasks().calls);

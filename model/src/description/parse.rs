@@ -88,7 +88,8 @@ impl FromStr for Description {
                 renew_every: line_if_set(file.get("renew_every")),
             },
         };
-        description.policy.runs_work = description.runs_work();
+        description.policy.overrun =
+            description.runs_work().map(|function| function.overrun.as_str());
         Ok(description)
     }
 }
@@ -224,7 +225,7 @@ fn use_built_in(
         settings.renew_every = (scope.config.validity() - before_ms * MS).max(MS);
     }
     if *work == Work::Apart {
-        tasks.stop = vec![Operation::Release, Operation::Cancel];
+        // As by default, a renewal can be under way during the release.
         return Ok(());
     }
     if settings.work_ends.is_some() {
@@ -235,7 +236,7 @@ fn use_built_in(
     tasks.stop = vec![Operation::Cancel, Operation::Join, Operation::Release];
     tasks.on_failure = OnFailure::Stop;
     tasks.calls.suspends_work = *work == Work::Suspended;
-    settings.work_ends = (*work == Work::Signalled).then_some(WorkEnds::OnFailure);
+    settings.work_ends = Some(WorkEnds::OnFailure);
     Ok(())
 }
 
@@ -324,7 +325,7 @@ fn policy(table: &Field<'_>, preset: &'static Preset) -> Result<Policy> {
         allowed,
         hides_steps: true,
         one_try: preset.one_try.as_deref(),
-        runs_work: None,
+        overrun: None,
     })
 }
 

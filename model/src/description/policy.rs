@@ -53,8 +53,8 @@ pub struct Policy {
     pub(super) hides_steps: bool,
     /// How to get a new token for each try with this library.
     pub(super) one_try: Option<&'static str>,
-    /// The function of the library that runs the work, if the lock uses one.
-    pub(super) runs_work: Option<&'static str>,
+    /// The remedy for work that outlasts its lease, if a function of the library runs it.
+    pub(super) overrun: Option<&'static str>,
 }
 
 impl Policy {

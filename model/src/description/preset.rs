@@ -97,13 +97,15 @@ pub struct BuiltIn {
     /// The shortest TTL that it accepts with that schedule.
     pub(super) shortest_ttl_ms: Span,
     pub(super) work: Work,
+    /// How the work that it runs can outlast the lease, and what to do.
+    pub(super) overrun: String,
 }
 
 /// What a library's renewer does with the user's work.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Work {
-    /// Nothing. The renewer runs until the release has returned.
+    /// Nothing. The release does not wait for the renewer.
     #[default]
     Apart,
     /// A function runs the work, and tells it when a renewal has failed.

@@ -39,11 +39,8 @@ pub fn sentence(property: Property, scope: &Scope) -> String {
 /// Says what to change.
 pub fn remedy(property: Property, scope: &Scope, trace: Option<&Trace>, policy: &Policy) -> String {
     let property = property.for_real_clients();
-    if let Some(function) = policy.runs_work.filter(|_| property == Property::WorkExclusion) {
-        return format!(
-            "{function} tells the work only after a renewal has failed, which can be late or never: replace \
-             it by the recipe in docs/recipes.md, which watches the clock"
-        );
+    if let Some(remedy) = policy.overrun.filter(|_| property == Property::WorkExclusion) {
+        return remedy.to_owned();
     }
     match policy.one_try {
         Some(advice) if EXCLUSION.contains(&property) && trace.is_some_and(is_due_to_tries) => {
@@ -95,7 +92,14 @@ fn fixed_remedy(property: Property, scope: &Scope, trace: Option<&Trace>) -> &'s
             "set key and TTL in one command: acquire = \"set_nx_px\""
         }
         Property::OwnKeysOnly | Property::WindowExclusion | Property::ValidityBacked
-            if calls.renews_any_value || calls.releases_any_value || calls.reads_before_release =>
+            if calls.reads_before_release
+                && !calls.releases_any_value
+                && !calls.renews_any_value =>
+        {
+            "the key can change between GET and DEL; compare and delete in one script: release = \"compare\""
+        }
+        Property::OwnKeysOnly | Property::WindowExclusion | Property::ValidityBacked
+            if calls.renews_any_value || calls.releases_any_value =>
         {
             "give each lease a random token, and compare it in the script that renews or deletes: \
              token = \"unique\", renewal = \"compare\", release = \"compare\""

@@ -81,6 +81,11 @@ impl Description {
 
         if !self.scope.tasks().calls.are_atomic_and_compare() {
             // Rivals never change the key of another client, but these clients can.
+            let mut three_leases = self.two_clients(&given, [1, 0], ", one renews once");
+            three_leases.name += ", 3 leases";
+            // One lease ends another, and a third begins.
+            three_leases.settings.roles[0].starts = 2;
+            searches.push(three_leases);
             let both = self.two_clients(&given, [1, 1], ", both renew once");
             let both = Search { only_confirms: true, ..both };
             searches.extend(both.with_each(&[&not_listed[..], &self.faults].concat()));

@@ -84,7 +84,8 @@ fn lifecycle(preset: &Preset) -> String {
 
 fn options(preset: &Preset) -> String {
     let has = |name: &str| preset.options.iter().any(|option| option == name);
-    let examples = OPTIONS.iter().filter(|(name, _)| has(name));
+    let retries = preset.calls.as_ref().is_some_and(|calls| calls.retries_acquisition);
+    let examples = OPTIONS.iter().filter(|(name, _)| has(name) && (retries || *name != "tries"));
     let choices = CHOICES.iter().filter(|(name, _)| has(name)).filter_map(|(name, values)| {
         let (default, others) = values.split_last()?;
         Some(format!("{name} = {default:?}    # or \"{}\"\n", others.join("\", \"")))

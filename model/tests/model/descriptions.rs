@@ -144,6 +144,8 @@ fn a_function_that_runs_the_work_decides_when_it_ends() {
             format!("{text}lifecycle.work_ends = 'at_expiry'").parse::<Description>().unwrap_err();
         assert!(error.problem.contains("runs the work and decides"), "{error}");
     }
+    let paused = "library = 'rslock'\nnodes = 1\nttl = '8s'\noptions.tries = 1\nfaults = ['pause']";
+    assert_eq!(errors(paused), "work exclusion");
     let error =
         format!("library = 'redisson'\nttl = '8s'\n{WAIT}").parse::<Description>().unwrap_err();
     assert!(error.problem.contains("only the watchdog can renew"), "{error}");
@@ -203,7 +205,7 @@ fn a_home_made_lock_passes_only_if_it_names_every_safe_choice() {
     let safe = ["token = 'unique'", "acquire = 'set_nx_px'", "release = 'compare'"];
     let lock = "library = 'custom'\nttl = '8s'\nrenew_every = 'never'\n[options]\n";
     assert_eq!(errors(&format!("{lock}{}", safe.join("\n"))), "");
-    let foreign = "validity is backed, own keys only";
+    let foreign = "window exclusion, validity is backed, own keys only";
     for (index, expected) in [foreign, "residue", foreign].into_iter().enumerate() {
         let mut options = safe;
         options[index] = "";
@@ -277,6 +279,8 @@ fn an_error_names_the_line_the_field_and_a_remedy() {
         ("renew_every = '9s'", "renew_every: '9s' is not shorter than a lease, which lasts 7.92s"),
         ("faults = ['reset']", "faults: \"reset\" needs one connection per node"),
         ("options.repair = true", "options.repair: unknown field; use tries, set_nx_on_extend"),
+        ("work_ends = 'never'", "work_ends: unknown field; move it below the line [lifecycle]"),
+        ("options.token = 'unique'", "options.token: unknown field; only other libraries have it"),
         ("options.tries = 0", "options.tries: 0 is not a number from 1 on"),
         (
             "lifecycle.work_ends = 'soon'",

@@ -25,7 +25,7 @@ impl<I: WorldTime> TaskClient<I> {
     /// Ends the try with the replies so far.
     pub(super) fn finish_acquisition(&mut self, scope: &Scope, now: I, action: &mut Action<I>) {
         let round = std::mem::take(&mut self.round);
-        let has_another_try = std::mem::take(&mut self.has_another_try);
+        let has_another_try = std::mem::take(&mut self.tries.has_another);
         let calls = &scope.tasks().calls;
         let until = round.t0.plus(scope.config.validity());
         let is_in_time = calls.accepts_late_replies || validity::believed(now, until);
@@ -35,7 +35,8 @@ impl<I: WorldTime> TaskClient<I> {
             self.valid_until = until;
             if self.renewer == Renewer::Off {
                 self.renewer = Renewer::Waiting;
-                self.timer_at = now.plus(scope.settings().renew_every);
+                let from = if calls.suspends_work { round.t0 } else { now };
+                self.timer_at = from.plus(scope.settings().renew_every);
             }
             action.report = Some(Report::Acquired { valid_until: until });
             return;
@@ -76,7 +77,7 @@ impl<I: WorldTime> TaskClient<I> {
     }
 
     pub(super) fn retry(&mut self, scope: &Scope, now: I, action: &mut Action<I>) {
-        self.owed_by_try = std::mem::take(&mut self.owed);
+        self.tries.owed = std::mem::take(&mut self.owed);
         self.begin_try(scope, now, action);
     }
 }

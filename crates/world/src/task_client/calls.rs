@@ -49,7 +49,7 @@ impl<I: WorldTime> TaskClient<I> {
 
     /// Whether another extend can be sent.
     pub(super) fn may_extend(&self, renewals_left: u8) -> bool {
-        renewals_left > 0 || self.has_another_try || self.renewer == Renewer::Awake
+        renewals_left > 0 || self.tries.has_another || self.renewer == Renewer::Awake
     }
 
     pub(super) fn send_renewal(&mut self, scope: &Scope, now: I, action: &mut Action<I>) {
@@ -101,7 +101,7 @@ impl<I: WorldTime> TaskClient<I> {
                     }
                 }
             }
-            Command::Release if self.owed_by_try.contains(node) => self.owed_by_try.remove(node),
+            Command::Release if self.tries.owed.contains(node) => self.tries.owed.remove(node),
             Command::Release if self.main == Main::Retrying => self.end_clean_up_at(node, now),
             Command::Release => {
                 self.owed.remove(node);
@@ -122,7 +122,7 @@ impl<I: WorldTime> TaskClient<I> {
         if self.previous_renewal.0.is_open() {
             self.pending = NodeSet::EMPTY;
         } else {
-            has_another_try = std::mem::take(&mut self.has_another_try);
+            has_another_try = std::mem::take(&mut self.tries.has_another);
         }
         let calls = &scope.tasks().calls;
         let round = std::mem::take(self.renewal());

@@ -28,10 +28,15 @@ impl<I: WorldTime> TaskClient<I> {
         if self.renewer == Renewer::InFlight {
             *self.renewal() = Round::default();
             self.renewer_done = 0;
-            self.has_another_try = false;
+            self.tries.has_another = false;
             self.mutex.take_if(|owner| *owner == Task::Renewer);
         }
         self.renewer = Renewer::Off;
+    }
+
+    /// Whether the library does not run the work, because a renewal is under way or has failed.
+    pub(crate) fn work_rests(&self, scope: &Scope) -> bool {
+        scope.tasks().calls.suspends_work && self.renewer != Renewer::Waiting
     }
 
     pub(super) fn wake_up(&mut self, scope: &Scope, now: I) {
@@ -40,7 +45,7 @@ impl<I: WorldTime> TaskClient<I> {
             self.valid_until = self.valid_until.min(now);
         }
         if !self.is_acquiring() {
-            self.has_another_try = calls.retries_renewal;
+            self.tries.has_another = calls.retries_renewal;
         }
         self.renewer = Renewer::Awake;
         self.renewer_done = scope.tasks().renewer_sleeps().into();
@@ -62,7 +67,7 @@ impl<I: WorldTime> TaskClient<I> {
         match operation {
             Operation::Extend => return self.send_renewal(scope, now, action),
             Operation::CheckFlag if self.cancelled => {
-                self.has_another_try = false;
+                self.tries.has_another = false;
                 return self.end_turn(scope, now);
             }
             Operation::TakeMutex => self.mutex = Some(Task::Renewer),
