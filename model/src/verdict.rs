@@ -404,7 +404,11 @@ pub fn summary(description: &Description) -> String {
 /// What a verdict on this lock takes for granted.
 pub fn premises(description: &Description) -> String {
     let preset = description.library.preset();
-    format!("Model: {}. Left out: {}.", preset.source, preset.leaves_out.join("; "))
+    format!(
+        "Model: {}; assumes that no step of work is under way when a lease ends. Left out: {}.",
+        preset.source,
+        preset.leaves_out.join("; ")
+    )
 }
 
 /// The ticks of each duration, and what they cannot show.
