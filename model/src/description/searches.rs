@@ -86,6 +86,7 @@ impl Description {
             // One lease ends another, and a third begins.
             three_leases.settings.roles[0].starts = 2;
             searches.push(three_leases);
+            searches.extend(self.any_number(&given, 1, 1).without_rivals().with_each(&not_listed));
             let both = self.two_clients(&given, [1, 1], ", both renew once");
             let both = Search { only_confirms: true, ..both };
             searches.extend(both.with_each(&[&not_listed[..], &self.faults].concat()));
