@@ -23,7 +23,9 @@ mod judge;
 pub mod monitor;
 mod names;
 mod note;
+mod recording;
 mod redact;
+mod reply;
 mod report;
 mod request;
 mod shadow;
@@ -36,7 +38,9 @@ pub use cause::{Cause, Severity};
 pub use caveats::{Caveat, CaveatInput, SAVED_CAVEAT, collect_saved_caveat};
 pub use names::Token;
 pub use note::Note;
+pub use recording::{RECORDING, RECORDING_VERSION, Recorder};
 pub use redact::Redactor;
+pub use reply::Reply;
 pub use report::{
     Evidence, Finding, Incident, KeyStats, LeaseEnd, LeaseSummary, Mark, Meaning, NodeStats,
     NodeSummary, Report, SecondHolder, Spread, Unclassified,

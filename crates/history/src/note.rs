@@ -6,7 +6,7 @@ use crate::request::{Request, number};
 const CLIENT: &[u8] = b"leasehold-1";
 
 /// A note in a log. It has the form of a request, but does not count as one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Note {
     /// The server is being watched. So the log reaches this time, and a silence in it is no sign of a stall.
     Watching,
@@ -17,11 +17,20 @@ pub enum Note {
         /// The end.
         until: i64,
     },
+    /// The answer to a question of [`History::take_questions`](crate::History::take_questions).
+    Found {
+        /// The number that `SELECT` takes.
+        database: u32,
+        /// The name of the key.
+        key: Vec<u8>,
+        /// What `PTTL` has answered: -1 without a TTL, and -2 without a key.
+        ttl_ms: i64,
+    },
 }
 
 impl Note {
     /// The request that stands for this note `at` a time of the server.
-    pub fn request(self, at: i64) -> Request {
+    pub fn request(&self, at: i64) -> Request {
         let mut request = Request::default();
         request.at = at;
         request.client.extend_from_slice(CLIENT);
@@ -29,6 +38,9 @@ impl Note {
             Note::Watching => request.push(0, ["WATCHING"]),
             Note::Stalled { from, until } => {
                 request.push(0, ["STALLED", &from.to_string(), &until.to_string()])
+            }
+            Note::Found { database, key, ttl_ms } => {
+                request.push(*database, [b"FOUND", &key[..], ttl_ms.to_string().as_bytes()]);
             }
         }
         request
@@ -42,6 +54,11 @@ impl Note {
             b"STALLED" => Some(Note::Stalled {
                 from: number(command.word(1))?,
                 until: number(command.word(2))?,
+            }),
+            b"FOUND" => Some(Note::Found {
+                database: command.database,
+                key: command.word(1).to_vec(),
+                ttl_ms: number(command.word(2))?,
             }),
             _ => None,
         }

@@ -56,7 +56,7 @@ impl Redactor {
         }
         keys.sort_unstable();
         write(request, |index, position, word| {
-            let command = commands[index];
+            let Some(&command) = commands.get(index) else { return self.hash(word) };
             if position > 0 && is_any(command.word(0), &WITH_PASSWORDS) {
                 if is_migrated_key(command, position) { word } else { b"(redacted)" }.to_vec()
             } else if self.keeps_values

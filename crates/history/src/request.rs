@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use crate::reply::Reply;
 use crate::verb::Verb;
 
 /// One command, or a script and then the commands that it has called. [`clear`](Self::clear) it to reuse
@@ -18,6 +19,10 @@ pub struct Request {
     pub may_be_cut: bool,
     /// The keys that it has changed, if the server tells. Then no outcome is unknown.
     pub changed_keys: Option<Vec<Vec<u8>>>,
+    /// What the client was told, if that is known.
+    pub reply: Option<Reply>,
+    /// It may have run this much earlier: a proxy only knows that it ran between sending and reply.
+    pub leeway: i64,
     pub(crate) bytes: Vec<u8>,
     pub(crate) words: Vec<Range<usize>>,
     commands: Vec<Header>,
@@ -49,6 +54,8 @@ impl Request {
         self.commands.clear();
         self.may_be_cut = false;
         self.changed_keys = None;
+        self.reply = None;
+        self.leeway = 0;
     }
 
     /// Adds the client's command, and after that the calls of its script.

@@ -127,6 +127,10 @@ impl Parser {
     /// Returns false if no record begins in the line.
     fn records(&mut self, line: &[u8], sink: &mut impl FnMut(Item<'_>)) -> bool {
         let Some(mut head) = record::head(line) else { return false };
+        if head.client == record::REPLY.as_bytes() {
+            let has_request = self.pending.commands().len() > 0;
+            return has_request && record::reply(head.words, &mut self.pending).is_some();
+        }
         loop {
             if head.client != b"lua" {
                 self.begin(&head, sink);

@@ -2,7 +2,11 @@
 
 use memchr::{memchr_iter, memchr2};
 
+use crate::reply::Reply;
 use crate::request::{Request, number};
+
+/// In place of a client, it marks the reply to the request before.
+pub(super) const REPLY: &str = "reply";
 
 /// Longer words are cut. They are neither keys nor tokens, and the start of a script identifies it.
 const MAX_WORD: usize = 1 << 16;
@@ -111,7 +115,7 @@ pub(super) fn halve_escapes(words: &[u8]) -> Vec<u8> {
 }
 
 /// Writes a request as `MONITOR` does. `word` may replace each word; it gets the numbers of the command and
-/// of the word.
+/// of the word. The value of a reply counts as the argument of one more command.
 pub fn write(request: &Request, mut word: impl FnMut(usize, usize, &[u8]) -> Vec<u8>) -> String {
     let mut text = String::new();
     let (seconds, micros) = (request.at / 1_000_000, request.at % 1_000_000);
@@ -123,5 +127,23 @@ pub fn write(request: &Request, mut word: impl FnMut(usize, usize, &[u8]) -> Vec
         }
         text.push('\n');
     }
+    if let Some(reply) = &request.reply {
+        let [name, value] = reply.words();
+        let index = request.commands().len();
+        let value =
+            if let Reply::Value(_) = reply { word(index, 1, value) } else { value.to_vec() };
+        let (name, value, leeway) = (name.escape_ascii(), value.escape_ascii(), request.leeway);
+        text += &format!("{seconds}.{micros:06} [0 {REPLY}] \"{name}\" \"{value}\" \"{leeway}\"\n");
+    }
     text
+}
+
+/// Adds the reply in a record to its request.
+pub(super) fn reply(words: &[u8], request: &mut Request) -> Option<()> {
+    let mut record = Request::default();
+    command(words, 0, &mut record)?;
+    let record = record.commands().next()?;
+    request.leeway = number(record.word(2))?.max(0);
+    request.reply = Some(Reply::parse(record.word(0), record.word(1))?);
+    Some(())
 }

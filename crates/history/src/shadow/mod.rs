@@ -88,6 +88,7 @@ pub struct History {
     filter: Vec<WildMatch>,
     assume_locks: bool,
     tally: Tally,
+    questions: Vec<(usize, u32, Vec<u8>)>,
 }
 
 /// What a request does to one key.
@@ -112,6 +113,7 @@ impl History {
             filter: options.keys.iter().map(|pattern| WildMatch::new(pattern)).collect(),
             assume_locks: options.assume_locks,
             tally: Tally::new(options.leases),
+            questions: Vec::new(),
         }
     }
 
@@ -124,6 +126,21 @@ impl History {
     /// Whether the name alone marks a key as a lock: by [`Options::keys`], or else by a word in it.
     pub fn is_named_as_lock(&self, key: &[u8]) -> bool {
         self.is_chosen(key).unwrap_or_else(|| says_lock(key))
+    }
+
+    /// Adds a server that has become a primary, beside the others. Returns its number, or `None` if there
+    /// are [`MAX_NODES`].
+    pub fn add_node(&mut self) -> Option<usize> {
+        (self.nodes.len() < MAX_NODES).then(|| {
+            self.nodes.push(Node::default());
+            self.nodes.len() - 1
+        })
+    }
+
+    /// Keys that may have denied every attempt so far, each with its node and database. A live capture asks
+    /// for their `PTTL`, and passes on the answers as [`Note::Found`].
+    pub fn take_questions(&mut self) -> Vec<(usize, u32, Vec<u8>)> {
+        std::mem::take(&mut self.questions)
     }
 
     /// The clock of this node is ahead of that of node 0. Call it before the first request.

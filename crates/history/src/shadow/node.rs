@@ -111,6 +111,7 @@ impl Node {
                 let offset = self.stats.clock_offset;
                 remember(&mut self.stalls, (from - offset, until - offset));
             }
+            Note::Found { .. } => {}
         }
     }
 

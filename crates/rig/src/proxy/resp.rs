@@ -3,6 +3,7 @@
 //!
 //! The redis crate parses messages but does not report where in a stream a message ends.
 
+use leasehold_history::Reply;
 use redis::Value;
 
 /// A RESP message: its bytes and its parsed value.
@@ -94,6 +95,22 @@ pub fn is_push(message: &Value, is_subscriber: bool) -> bool {
     let kind = words(message).first().copied().unwrap_or_default();
     let is_for_subscribers = kind.ends_with(b"message") || kind.ends_with(b"subscribe");
     matches!(message, Value::Push { .. }) || is_subscriber && is_for_subscribers
+}
+
+/// What a reply tells the lock history.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the enum is not exhaustive")]
+pub fn reply(value: &Value) -> Reply {
+    match value {
+        Value::Nil | Value::Boolean(false) => Reply::Nil,
+        Value::Int(number) => Reply::number(*number),
+        Value::BulkString(text) => Reply::Value(text.clone()),
+        Value::Array(items) | Value::Set(items) => items.first().map_or(Reply::Nil, reply),
+        Value::Attribute { data, .. } => reply(data),
+        Value::ServerError(error) => Reply::error(
+            format!("{} {}", error.code(), error.details().unwrap_or_default()).as_bytes(),
+        ),
+        _ => Reply::One,
+    }
 }
 
 #[cfg(test)]
