@@ -74,8 +74,8 @@ fn finding(summary: &Summary<'_>, finding: &Finding) -> Value {
 fn example(summary: &Summary<'_>, incident: &Incident) -> Value {
     let line = |Evidence { mark, meaning }: &Evidence| {
         json!({
-            "log": summary.observation.names[usize::from(mark.node)],
-            "line": mark.line,
+            "log": summary.locate(*mark).0,
+            "line": summary.locate(*mark).1,
             "at_us": mark.at,
             "command": mark.command(),
             "meaning": meaning,
@@ -122,8 +122,8 @@ fn command(summary: &Summary<'_>, command: &Unclassified) -> Value {
         "database": command.database,
         "command": command.command,
         "count": command.count,
-        "log": summary.observation.names[usize::from(command.example.node)],
-        "line": command.example.line,
+        "log": summary.locate(command.example).0,
+        "line": summary.locate(command.example).1,
     })
 }
 

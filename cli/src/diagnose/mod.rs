@@ -6,18 +6,19 @@
 mod description;
 pub(crate) mod html;
 mod json;
-mod lines;
 mod live;
 mod read;
+mod source;
 mod summary;
 mod text;
 pub(crate) mod timelines;
+mod unpack;
 mod words;
 
 use std::path::{Path, PathBuf};
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use leasehold_history::monitor::LineCounts;
+use leasehold_history::monitor::{Layout, LineCounts};
 use leasehold_history::{Cause, Options, Report};
 use leasehold_model::description::Library;
 
@@ -39,7 +40,7 @@ Exit codes:
 #[derive(clap::Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct DiagnoseArgs {
-    /// The output of `redis-cli monitor`, one file per server; - for standard input
+    /// The output of `redis-cli monitor`, as files or a directory; - for standard input
     #[arg(value_name = "FILE")]
     files: Vec<PathBuf>,
     /// Read a built-in log of go-redsync, whose renewals race with its releases
@@ -87,6 +88,8 @@ struct Observation {
     names: Vec<String>,
     /// Limits of the verdict that only the source of the logs knows. Each becomes a warning.
     caveats: Vec<String>,
+    /// Finds the file and the line of a mark.
+    layout: Layout,
 }
 
 /// Begins the caveat of a capture that was cut short.

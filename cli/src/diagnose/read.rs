@@ -1,97 +1,103 @@
-//! Reads logs from files and pipes.
+//! Reads logs from files, directories and pipes.
 
-use std::fs::File;
-use std::io::{self, IsTerminal, Read};
+use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use indicatif::{ProgressBar, ProgressFinish};
-use leasehold_history::monitor::{EXAMPLE, LineCounts, Logs};
-use leasehold_history::{MAX_NODES, Options, collect_saved_caveat};
-use leasehold_world::counted;
+use indicatif::ProgressFinish;
+use leasehold_history::Options;
+use leasehold_history::monitor::{self, EXAMPLE, Input, Layout, Logs, ReadError, Reading};
+use leasehold_history::words::list;
 
 use super::Observation;
-use super::lines::{Lines, MAX_LINE_MIB};
+use super::source::{Source, is_stdin, name};
 use crate::exit::{Failure, print_warning};
 use crate::layout::bar;
 
-const CAPTURE: &str = "redis-cli monitor > node0.log";
-/// So many bytes of all logs together are searched for the offsets of their clocks.
-const PREVIEW: usize = 3 << 20;
+/// In a directory, these are no logs, although they may quote records.
+const DOCUMENTS: [&str; 4] = ["html", "md", "svg", "toml"];
 
 static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
 /// The log with which the tutorial begins.
 pub(super) fn example(options: Options) -> Observation {
     let (report, counts) = Logs::read(&[EXAMPLE.as_bytes()], options);
-    Observation { report, counts, names: vec!["example.log".to_owned()], caveats: Vec::new() }
+    let names = vec!["example.log".to_owned()];
+    Observation { report, counts, names, caveats: Vec::new(), layout: Layout::default() }
 }
 
-/// Reads one log for each node, side by side.
-pub(super) fn files(paths: &[PathBuf], options: Options) -> Result<Observation, Failure> {
-    check_paths(paths)?;
-    let size: Option<u64> = paths.iter().map(|path| size(path)).sum();
-    let is_pasted = paths.iter().any(|path| is_stdin(path)) && io::stdin().is_terminal();
+/// Reads the logs of all servers.
+pub(super) fn files(arguments: &[PathBuf], options: Options) -> Result<Observation, Failure> {
+    check_paths(arguments)?;
+    let (mut paths, mut skipped) = (Vec::new(), Vec::new());
+    for path in arguments {
+        if !is_stdin(path) && path.is_dir() {
+            paths.extend(directory(path, &mut skipped)?);
+        } else {
+            paths.push((path.clone(), false));
+        }
+    }
+    let size: Option<u64> = paths.iter().map(|(path, _)| size(path)).sum();
+    let is_pasted = arguments.iter().any(|path| is_stdin(path)) && io::stdin().is_terminal();
     if is_pasted {
         print_warning("reading from the terminal: paste the log, then press Ctrl-D");
     } else if size.is_none() {
         outlive_first_interrupt();
     }
     let template = match size {
-        Some(_) => "reading {wide_bar} {bytes} of {total_bytes}, {eta} left",
+        Some(_) => "reading {wide_bar} {bytes} in {elapsed}",
         None => "reading: {bytes} in {elapsed}",
     };
     let progress =
         bar(size.unwrap_or(u64::MAX), template, is_pasted).with_finish(ProgressFinish::AndClear);
-    let opened = paths.iter().map(|path| {
-        open(path, &progress, PREVIEW / paths.len()).map_err(|error| failure(path, error))
+    let sources = paths.iter().map(|(path, is_optional)| {
+        Source::new(path, *is_optional, &progress).map_err(|error| failure(name(path), error))
     });
-    let (mut lines, starts): (Vec<Lines>, Vec<Vec<u8>>) = opened.collect::<Result<_, _>>()?;
+    let sources: Vec<Source> = sources.collect::<Result<_, _>>()?;
+    let inputs: Vec<&dyn Input> = sources.iter().map(|source| source as &dyn Input).collect();
+    let Reading { report, counts, names, warnings: mut caveats, mut layout } =
+        monitor::read(&inputs, options)
+            .map_err(|ReadError { name, error }| failure(name, error))?;
 
-    let mut logs = Logs::new(&starts.iter().map(Vec::as_slice).collect::<Vec<_>>(), options);
-    let mut caveats = Vec::new();
-    while let Some(node) = logs.next_node() {
-        let read = |line: &[u8]| {
-            collect_saved_caveat(line, &mut caveats);
-            logs.line(node, line);
-        };
-        match lines[node].read(read) {
-            Ok(true) => {}
-            Ok(false) => logs.end(node),
-            Err(error) => return Err(failure(&paths[node], error)),
-        }
+    if !skipped.is_empty() {
+        layout.notes.push(format!("not read: {}", list(skipped, 8)));
     }
-    let (report, counts) = logs.finish();
-    check_records(paths, &counts, &starts)?;
-
-    let names: Vec<String> = paths.iter().map(|path| name(path)).collect();
-    let copy = (0..paths.len()).filter(|&node| counts[node].records > 0).find_map(|node| {
-        let original = starts[..node].iter().position(|start| *start == starts[node])?;
-        Some((&names[node], &names[original]))
-    });
-    if let Some((copy, original)) = copy {
-        caveats.push(format!("{copy} looks like a copy of {original}, but counts as a server"));
-    }
-    let too_long: u64 = lines.iter().map(|lines| lines.too_long).sum();
-    if too_long > 0 {
-        caveats.push(format!("{} over the limit of {MAX_LINE_MIB} MiB", counted(too_long, "line")));
+    for source in sources.iter().filter(|source| source.is_cut.get()) {
+        caveats.push(format!("{} is cut off: the verdict covers what it has", source.name()));
     }
     if IS_INTERRUPTED.load(Ordering::Relaxed) {
         caveats.push("Ctrl-C was pressed: the verdict covers what had arrived".to_owned());
     }
-    Ok(Observation { report, counts, names, caveats })
+    Ok(Observation { report, counts, names, caveats, layout })
+}
+
+/// The files of a directory by name, each with whether it may be skipped if it is no log. Adds the names of
+/// subdirectories, hidden files, documents and devices to `skipped`.
+fn directory(path: &Path, skipped: &mut Vec<String>) -> Result<Vec<(PathBuf, bool)>, Failure> {
+    let entries =
+        path.read_dir().and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
+    let mut entries: Vec<PathBuf> = entries.map_err(|error| failure(name(path), error))?;
+    entries.sort();
+    let mut files = Vec::new();
+    for entry in entries {
+        let file_name = entry.file_name().unwrap_or_default().to_string_lossy();
+        let is_document =
+            DOCUMENTS.iter().any(|extension| entry.extension() == Some(extension.as_ref()));
+        if !entry.is_file() || file_name.starts_with('.') || is_document {
+            skipped.push(name(&entry));
+        } else {
+            files.push((entry, true));
+        }
+    }
+    if files.is_empty() {
+        let reason = "no log is in this directory, and subdirectories are not read; name the logs";
+        return Err(invalid(name(path), reason));
+    }
+    Ok(files)
 }
 
 pub(super) fn is_same_file(a: &Path, b: &Path) -> bool {
     a == b || matches!((a.canonicalize(), b.canonicalize()), (Ok(a), Ok(b)) if a == b)
-}
-
-fn is_stdin(path: &Path) -> bool {
-    path.as_os_str() == "-"
-}
-
-fn name(path: &Path) -> String {
-    if is_stdin(path) { "stdin".to_owned() } else { path.to_string_lossy().into_owned() }
 }
 
 /// `None` for a pipe.
@@ -111,36 +117,22 @@ fn outlive_first_interrupt() {
     });
 }
 
-fn open(path: &Path, progress: &ProgressBar, preview: usize) -> io::Result<(Lines, Vec<u8>)> {
-    let source: Box<dyn Read> =
-        if is_stdin(path) { Box::new(io::stdin()) } else { Box::new(File::open(path)?) };
-    Lines::new(progress.wrap_read(source), preview)
+fn invalid(name: String, reason: impl Into<String>) -> Failure {
+    Failure::Input { path: name.into(), reason: reason.into() }
 }
 
-fn invalid(path: &Path, reason: impl Into<String>) -> Failure {
-    Failure::Input { path: name(path).into(), reason: reason.into() }
-}
-
-fn failure(path: &Path, error: io::Error) -> Failure {
+fn failure(name: String, error: io::Error) -> Failure {
     if error.kind() == io::ErrorKind::InvalidData {
-        invalid(path, error.to_string())
+        invalid(name, error.to_string())
     } else {
-        Failure::Read { path: name(path).into(), error }
+        Failure::Read { path: name.into(), error }
     }
 }
 
 fn check_paths(paths: &[PathBuf]) -> Result<(), Failure> {
     if paths.is_empty() {
-        return Err(Failure::Argument(format!(
-            "no log given; capture one with `{CAPTURE}` and name it, or try --example"
-        )));
-    }
-    if paths.len() > MAX_NODES {
-        return Err(Failure::Argument(format!(
-            "{} files, but each stands for a server and the limit is {MAX_NODES}; join the parts of \
-             one server's log with cat",
-            paths.len()
-        )));
+        let text = "no log given; capture one with `redis-cli monitor > node0.log` and name it, or try --example";
+        return Err(Failure::Argument(text.to_owned()));
     }
     for (index, path) in paths.iter().enumerate() {
         // It is not quoted, because it may have a password.
@@ -148,41 +140,10 @@ fn check_paths(paths: &[PathBuf]) -> Result<(), Failure> {
             let text = format!("file {} is a URL; name a server with --node URL", index + 1);
             return Err(Failure::Argument(text));
         }
-        if !is_stdin(path) && path.is_dir() {
-            let logs = path.join("*.log");
-            let reason = format!("it is a directory; name the logs in it: {}", logs.display());
-            return Err(invalid(path, reason));
-        }
-        if paths[..index].iter().any(|earlier| is_same_file(earlier, path)) {
-            let reason = "it is named twice, but each file stands for a server; name it once";
-            return Err(invalid(path, reason));
+        let is_pipe = is_stdin(path) || path.exists() && !path.is_file() && !path.is_dir();
+        if is_pipe && paths[..index].iter().any(|earlier| is_same_file(earlier, path)) {
+            return Err(invalid(name(path), "it is named twice, but can be read only once"));
         }
     }
     Ok(())
-}
-
-/// An empty log among others may be that of an idle server. A file with other text is a mistake, and
-/// would change what a majority is.
-fn check_records(
-    paths: &[PathBuf],
-    counts: &[LineCounts],
-    starts: &[Vec<u8>],
-) -> Result<(), Failure> {
-    let has_no_record = counts.iter().all(|it| it.records == 0);
-    let other_text = counts.iter().position(|it| it.records == 0 && it.unreadable > 0);
-    let Some(node) = other_text.or(has_no_record.then_some(0)) else {
-        return Ok(());
-    };
-    let start = String::from_utf8_lossy(&starts[node]);
-    let refusals = ["NOAUTH", "WRONGPASS", "NOPERM", "ERR unknown command"];
-    let remedy = match refusals.iter().find(|it| start.contains(**it)) {
-        Some(refusal) => {
-            format!("the server said {refusal}: capture as a user who may run MONITOR")
-        }
-        None if has_no_record => format!("run `{CAPTURE}` while your program uses its locks"),
-        None => "each file stands for a server, so leave this one out".to_owned(),
-    };
-    let lines = counted(counts[node].lines, "line");
-    let record = r#"1700000000.123456 [0 10.0.0.1:5000] "GET" "k""#;
-    Err(invalid(&paths[node], format!("no record like `{record}` in {lines}; {remedy}")))
 }

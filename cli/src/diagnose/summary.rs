@@ -109,12 +109,13 @@ impl<'a> Summary<'a> {
 
     /// What limits the verdict. Each caveat names up to `limit` logs or keys.
     pub(super) fn caveats(&self, limit: usize) -> Vec<Caveat> {
-        let Observation { report, counts, names, caveats } = self.observation;
+        let Observation { report, counts, names, caveats, layout } = self.observation;
         let input = CaveatInput {
             report,
             keys: &self.keys,
             patterns: &self.args.keys,
             counts,
+            layout,
             names: names.iter().map(|name| printable(name)).collect(),
             of_source: caveats.iter().map(|text| printable(text)).collect(),
             escape: escaped,
@@ -136,7 +137,14 @@ impl<'a> Summary<'a> {
 
     /// `FILE:LINE`
     pub(super) fn place(&self, mark: Mark) -> String {
-        mark.place(&self.log_name(mark.node.into()))
+        let Observation { layout, names, .. } = self.observation;
+        printable(&layout.place(mark, &names[usize::from(mark.node)]))
+    }
+
+    /// The file and the line.
+    pub(super) fn locate(&self, mark: Mark) -> (&str, u64) {
+        let Observation { layout, names, .. } = self.observation;
+        layout.locate(mark, &names[usize::from(mark.node)])
     }
 
     /// Which lease an example is about.

@@ -4,7 +4,7 @@ use serde::Serialize;
 use wildmatch::WildMatch;
 
 use crate::Severity::{self, Note, Warning};
-use crate::monitor::LineCounts;
+use crate::monitor::{Layout, LineCounts};
 use crate::words::{counted, duration, key_name, list};
 use crate::{KeyStats, NodeStats, Report};
 
@@ -48,6 +48,8 @@ pub struct CaveatInput<'a> {
     pub patterns: &'a [String],
     /// One for each log.
     pub counts: &'a [LineCounts],
+    /// How the logs were put together.
+    pub layout: &'a Layout,
     /// The name of each log, ready to be shown.
     pub names: Vec<String>,
     /// Warnings that only the source of the logs knows, ready to be shown.
@@ -62,6 +64,9 @@ impl CaveatInput<'_> {
         let mut caveats = Caveats { input: self, limit, all: Vec::new() };
         for text in &self.of_source {
             caveats.add(Warning, "source", text);
+        }
+        for text in &self.layout.notes {
+            caveats.add(Note, "form", (self.escape)(text));
         }
         caveats.of_selection();
         caveats.of_lines();
@@ -193,7 +198,8 @@ impl Caveats<'_> {
         let report = input.report;
         let commands = report.unclassified.iter().map(|it| {
             let key = input.key_name(&it.key, it.database);
-            let place = it.example.place(&input.names[usize::from(it.example.node)]);
+            let log = &input.names[usize::from(it.example.node)];
+            let place = (input.escape)(&input.layout.place(it.example, log));
             format!("{} on {key} ({}, see {place})", (input.escape)(&it.command), it.count)
         });
         let text = "unclassified commands on locks, whose effect is not known";

@@ -1,10 +1,9 @@
 //! Judges `MONITOR` logs as `leasehold diagnose` does.
 
 use leasehold_draw::{Timeline, TimelineBar, TimelineColor, TimelineRow, timeline};
-use leasehold_history::monitor::Logs;
+use leasehold_history::monitor::{self, Input, Layout, Reading, Text};
 use leasehold_history::{
-    CaveatInput, Finding, MAX_NODES, Meaning, Options, Report, Severity, advice,
-    collect_saved_caveat, words,
+    CaveatInput, Finding, MAX_NODES, Meaning, Options, Report, Severity, advice, words,
 };
 use leasehold_world::counted;
 use serde::Serialize;
@@ -57,27 +56,32 @@ pub(crate) fn diagnose(logs: &[String], keys: &[String]) -> Result<Diagnosis, Er
     if !(1..=MAX_NODES).contains(&logs.len()) {
         return Err(Error::new(format!("give the logs of 1 to {MAX_NODES} servers")));
     }
-    let texts: Vec<&[u8]> = logs.iter().map(String::as_bytes).collect();
+    let texts = logs
+        .iter()
+        .zip(1..)
+        .map(|(log, number)| Text { name: format!("log {number}"), bytes: log.as_bytes() });
+    let texts: Vec<Text<'_>> = texts.collect();
+    let inputs: Vec<&dyn Input> = texts.iter().map(|text| text as &dyn Input).collect();
     let options = Options { keys: keys.to_vec(), leases: MAX_LEASES, ..Options::default() };
-    let (report, counts) = Logs::read(&texts, options);
+    let Reading { report, counts, names, warnings: saved, layout } =
+        monitor::read(&inputs, options).map_err(|refusal| {
+            Error::new(visible(&format!("{}: {}", refusal.name, refusal.error)))
+        })?;
     let errors = report.findings.iter().filter(|it| it.cause.severity() == Severity::Error);
     let coverage = format!(
         "{} of {}; {} on {}",
         counted(report.keys.iter().map(|it| it.holds.count).sum::<u64>(), "lease"),
         counted(report.keys.len(), "key"),
         counted(report.nodes.iter().map(|it| it.requests).sum::<u64>(), "command"),
-        counted(logs.len(), "server"),
+        counted(names.len(), "server"),
     );
-    let mut saved = Vec::new();
-    for line in logs.iter().flat_map(|log| log.lines()) {
-        collect_saved_caveat(line.as_bytes(), &mut saved);
-    }
     let input = CaveatInput {
         report: &report,
         keys: &report.keys.iter().collect::<Vec<_>>(),
         patterns: keys,
         counts: &counts,
-        names: (1..=logs.len()).map(|number| format!("server {number}")).collect(),
+        layout: &layout,
+        names: names.iter().map(|name| visible(name)).collect(),
         of_source: saved.iter().map(|text| visible(text)).collect(),
         escape: visible,
     };
@@ -93,7 +97,12 @@ pub(crate) fn diagnose(logs: &[String], keys: &[String]) -> Result<Diagnosis, Er
         failures: errors.map(|it| it.count).sum(),
         locks: report.keys.len(),
         coverage,
-        findings: report.findings.iter().take(MAX_FINDINGS).map(diagnosed).collect(),
+        findings: report
+            .findings
+            .iter()
+            .take(MAX_FINDINGS)
+            .map(|finding| diagnosed(finding, &layout, &names))
+            .collect(),
         warnings,
         notes,
         timeline: (!report.leases.is_empty()).then(|| timeline(&leases(&report))),
@@ -109,9 +118,10 @@ fn visible(text: &str) -> String {
     text.chars().map(visible).collect()
 }
 
-fn diagnosed(finding: &Finding) -> Diagnosed {
+fn diagnosed(finding: &Finding, layout: &Layout, names: &[String]) -> Diagnosed {
     let evidence = finding.examples.iter().take(1).flat_map(|it| &it.evidence).map(|it| {
-        let place = format!("server {}, line {}", it.mark.node + 1, it.mark.line);
+        let (log, line) = layout.locate(it.mark, &names[usize::from(it.mark.node)]);
+        let place = format!("{log}, line {line}");
         [place, it.mark.command(), it.meaning.words().to_owned()]
     });
     Diagnosed {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use humantime::format_duration;
 use indicatif::HumanBytes;
+use leasehold_history::monitor::Layout;
 use leasehold_history::{History, Options};
 use leasehold_world::counted;
 
@@ -57,7 +58,10 @@ pub(super) fn run(args: &LiveArgs, options: Options) -> Result<Captured, Failure
             shell_word(folder)
         ));
     }
-    Ok(Captured { observation: Observation { report, counts, names, caveats }, saved })
+    Ok(Captured {
+        observation: Observation { report, counts, names, caveats, layout: Layout::default() },
+        saved,
+    })
 }
 
 fn record(

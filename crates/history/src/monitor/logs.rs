@@ -7,75 +7,83 @@ use crate::{Map, fingerprint};
 
 /// Smaller differences between logs are delays of the network rather than of clocks.
 const MIN_CLOCK_OFFSET: i64 = 20_000;
+/// So many bytes of all logs together are searched for the offsets of their clocks.
+const PREVIEW: usize = 3 << 20;
 
-/// The logs of all nodes. Pass the next line of [`next_node`](Self::next_node) until there is none.
-#[derive(Clone, Debug)]
-pub struct Logs {
-    history: History,
-    logs: Vec<Log>,
+/// The lines of one server.
+pub(super) trait Feed {
+    type Error;
+
+    /// Passes the next line to the parser. Returns its length, or `None` at the end.
+    fn step(
+        &mut self,
+        parser: &mut Parser,
+        sink: &mut impl FnMut(Item<'_>),
+    ) -> Result<Option<usize>, Self::Error>;
 }
 
-#[derive(Clone, Debug, Default)]
-struct Log {
-    parser: Parser,
-    clock_offset: i64,
-    has_ended: bool,
+impl<'a, I: Iterator<Item = &'a [u8]>> Feed for I {
+    type Error = std::convert::Infallible;
+
+    fn step(
+        &mut self,
+        parser: &mut Parser,
+        sink: &mut impl FnMut(Item<'_>),
+    ) -> Result<Option<usize>, Self::Error> {
+        Ok(self.next().inspect(|line| parser.line(line, sink)).map(<[u8]>::len))
+    }
+}
+
+/// The logs of all servers, after they have been read.
+#[derive(Debug)]
+pub struct Logs {
+    pub(super) report: Report,
+    pub(super) parsers: Vec<Parser>,
 }
 
 impl Logs {
-    /// `starts` has the first bytes of each log, up to [`MAX_NODES`](crate::MAX_NODES) of them. Commands that
-    /// they share show how the clocks differ; a megabyte is plenty, and nothing is fine if clocks agree.
-    pub fn new(starts: &[&[u8]], options: Options) -> Logs {
-        let mut history = History::new(starts.len(), options);
-        let mut logs = vec![Log::default(); starts.len()];
-        if let [first, _, ..] = starts {
-            let first = unique_commands(first);
-            for (node, log) in logs.iter_mut().enumerate().skip(1) {
-                log.clock_offset = clock_offset(&first, &unique_commands(starts[node]));
-                history.set_clock_offset(node, log.clock_offset);
-            }
-        }
-        Logs { history, logs }
-    }
-
-    /// Reads logs that are in memory.
+    /// Reads one log for each server, each in the order of its lines. [`read`](super::read()) also finds
+    /// out which lines belong to which server.
     pub fn read(texts: &[&[u8]], options: Options) -> (Report, Vec<LineCounts>) {
-        let starts: Vec<_> = texts.iter().map(|text| &text[..text.len().min(1 << 20)]).collect();
-        let mut logs = Logs::new(&starts, options);
-        let mut lines: Vec<_> =
-            texts.iter().map(|it| it.split_inclusive(|&byte| byte == b'\n')).collect();
-        while let Some(node) = logs.next_node() {
-            match lines[node].next() {
-                Some(line) => logs.line(node, line),
-                None => logs.end(node),
+        let open = |node: usize| Ok(texts[node].split_inclusive(|&byte| byte == b'\n'));
+        let Ok((logs, _)) = Logs::judge(texts.len(), open, options);
+        (logs.report, logs.parsers.iter().map(Parser::counts).collect())
+    }
+
+    /// Reads the logs of up to [`MAX_NODES`](crate::MAX_NODES) servers. Also returns the feeds that have ended.
+    pub(super) fn judge<F: Feed>(
+        nodes: usize,
+        open: impl Fn(usize) -> Result<F, F::Error>,
+        options: Options,
+    ) -> Result<(Logs, Vec<F>), F::Error> {
+        let mut history = History::new(nodes, options);
+        let mut offsets = vec![0; nodes];
+        if nodes > 1 {
+            let first = unique_commands(open(0)?, PREVIEW / nodes)?;
+            for (node, offset) in offsets.iter_mut().enumerate().skip(1) {
+                *offset = clock_offset(&first, &unique_commands(open(node)?, PREVIEW / nodes)?);
+                history.set_clock_offset(node, *offset);
             }
         }
-        logs.finish()
-    }
-
-    /// The log that is furthest behind; `None` when all have ended.
-    pub fn next_node(&self) -> Option<usize> {
-        let open = self.logs.iter().enumerate().filter(|(_, log)| !log.has_ended);
-        open.min_by_key(|(_, log)| log.parser.pending.at - log.clock_offset).map(|(node, _)| node)
-    }
-
-    /// Reads the next line of a log.
-    pub fn line(&mut self, node: usize, line: &[u8]) {
-        self.logs[node].parser.line(line, &mut |item| pass(&mut self.history, node, item));
-    }
-
-    /// A log has no more lines.
-    pub fn end(&mut self, node: usize) {
-        self.logs[node].has_ended = true;
-        self.logs[node].parser.end(&mut |item| pass(&mut self.history, node, item));
-    }
-
-    /// Ends all logs, and judges them.
-    pub fn finish(mut self) -> (Report, Vec<LineCounts>) {
-        while let Some(node) = self.next_node() {
-            self.end(node);
+        let mut feeds = (0..nodes).map(open).collect::<Result<Vec<F>, _>>()?;
+        let mut parsers = vec![Parser::default(); nodes];
+        let mut unfinished: Vec<usize> = (0..nodes).collect();
+        // The log that is furthest behind is next.
+        while let Some(&node) =
+            unfinished.iter().min_by_key(|&&node| parsers[node].pending.at - offsets[node])
+        {
+            let mut sink = |item: Item<'_>| pass(&mut history, node, item);
+            let (feed, parser) = (&mut feeds[node], &mut parsers[node]);
+            let mut has_more = feed.step(parser, &mut sink)?.is_some();
+            while has_more && unfinished.len() == 1 {
+                has_more = feed.step(parser, &mut sink)?.is_some();
+            }
+            if !has_more {
+                parser.end(&mut sink);
+                unfinished.retain(|&other| other != node);
+            }
         }
-        (self.history.finish(), self.logs.iter().map(|log| log.parser.counts()).collect())
+        Ok((Logs { report: history.finish(), parsers }, feeds))
     }
 }
 
@@ -88,21 +96,28 @@ fn pass(history: &mut History, node: usize, item: Item<'_>) {
     }
 }
 
-/// When each command that may carry a token ran; `None` if it ran more than once.
-fn unique_commands(text: &[u8]) -> Map<u64, Option<i64>> {
+/// When each command that may carry a token ran in the first bytes; `None` if it ran more than once.
+fn unique_commands<F: Feed>(
+    mut feed: F,
+    mut bytes: usize,
+) -> Result<Map<u64, Option<i64>>, F::Error> {
     let mut times = Map::default();
     let mut parser = Parser::default();
-    for line in text.split(|&byte| byte == b'\n') {
-        parser.line(line, &mut |item| {
-            if let Item::Request(request) = item
-                && let Some(command) = request.commands().next().filter(|it| it.words().len() >= 5)
-            {
-                let id = fingerprint(command.words().collect::<Vec<_>>());
-                times.entry(id).and_modify(|at| *at = None).or_insert(Some(request.at));
-            }
-        });
+    let mut sink = |item: Item<'_>| {
+        if let Item::Request(request) = item
+            && let Some(command) =
+                request.commands().next().filter(|command| command.words().len() >= 5)
+        {
+            let id = fingerprint(command.words().collect::<Vec<_>>());
+            times.entry(id).and_modify(|at| *at = None).or_insert(Some(request.at));
+        }
+    };
+    while bytes > 0
+        && let Some(length) = feed.step(&mut parser, &mut sink)?
+    {
+        bytes = bytes.saturating_sub(length);
     }
-    times
+    Ok(times)
 }
 
 /// How far the clock of `other` is ahead: the median difference, if most differences are close to it.

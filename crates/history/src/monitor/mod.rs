@@ -2,17 +2,52 @@
 //!
 //! Three kinds of lines are not records but mean something: a later `OK` says that the monitor has connected
 //! again, `...` that lines are missing, and [`eviction_line`] that the server has evicted keys.
+//!
+//! [`Parser`] reads one log line by line: `line` takes off what other programs have added, with `table` and
+//! `time`, and `record` reads the rest.
+//!
+//! [`read()`] also finds out which lines belong to which server. Its terms:
+//!
+//! - A *label* is the name of a server in the prefix or in a column of a line.
+//! - A *track* has the lines of one input with one label.
+//! - A *part* is a run of a track in which time goes forward. A *piece* is a part with its track and input.
+//!
+//! `file` takes the form of each input from its first lines, and `plain` reads ordinary ones in one pass.
+//! If anything surprises it, `survey` finds the parts, `calendar` puts them on one time line, `arrange`
+//! assigns them to servers, and `merge` reads those of each server by time.
 
+mod arrange;
+mod calendar;
+mod file;
+mod input;
+mod layout;
+mod line;
+mod lines;
 mod logs;
+mod merge;
+mod part;
+mod plain;
+mod read;
 mod record;
+mod rotation;
+mod survey;
+mod table;
+mod time;
 
 use serde::Serialize;
 
+pub use input::{Input, ReadError, Text};
+pub use layout::Layout;
 pub use logs::Logs;
+pub use read::{Reading, read};
 pub use record::write;
 
+use crate::collect_saved_caveat;
 use crate::request::{Request, number};
 use crate::shadow::Event;
+use line::{Decoder, Kind, Line};
+use record::Head;
+use time::{CUT_OFF, Clock, Origin};
 
 /// A log of go-redsync on one server, whose renewals race with its releases.
 pub const EXAMPLE: &str = include_str!("example.log");
@@ -26,6 +61,12 @@ const MAX_REQUEST_BYTES: usize = 1 << 23;
 /// The line that stands for [`Event::Evicted`].
 pub fn eviction_line(from: i64, until: i64) -> String {
     format!("{EVICTED} {from} {until}")
+}
+
+fn eviction(comment: &[u8]) -> Option<Event> {
+    let times = str::from_utf8(comment).ok()?.trim().strip_prefix(EVICTED)?;
+    let (from, until) = times.trim().split_once(' ')?;
+    Some(Event::Evicted { from: number(from.as_bytes())?, until: number(until.as_bytes())? })
 }
 
 /// What a log contains.
@@ -62,6 +103,14 @@ pub struct Parser {
     /// Whether that is the first request of the log.
     is_first: bool,
     counts: LineCounts,
+    /// The number of the line in marks.
+    number: u64,
+    decoder: Decoder,
+    clock: Clock,
+    /// The caveats that a capture has saved in the log.
+    saved_caveats: Vec<String>,
+    /// Set by a line that may belong to another part or server: how far time goes back there.
+    surprise: Option<i64>,
 }
 
 impl Parser {
@@ -72,27 +121,61 @@ impl Parser {
 
     /// Reads a line, with or without its end. A request is complete when the next one begins.
     pub fn line(&mut self, line: &[u8], sink: &mut impl FnMut(Item<'_>)) {
-        self.counts.lines += 1;
-        if self.records(line, sink)
-            || record::straighten(line).is_some_and(|it| self.records(&it, sink))
+        self.number += 1;
+        if let Some((stamp, text)) = record::usual(line)
+            && let Some(head) = record::head_at(text, 0)
         {
-            return;
+            self.counts.lines += 1;
+            let at = self.time(stamp);
+            self.records(head, at, sink);
+        } else {
+            self.unusual(line, sink);
         }
-        let text = String::from_utf8_lossy(line);
-        let text = text.trim_start_matches(['\u{feff}', '>', '+', ' ']).trim();
-        let times = text.strip_prefix(EVICTED).and_then(|times| times.trim().split_once(' '));
-        let times =
-            times.and_then(|(from, until)| number(from.as_bytes()).zip(number(until.as_bytes())));
-        if let Some((from, until)) = times {
-            sink(Item::Event(Event::Evicted { from, until }, self.counts.lines));
-        } else if text == "OK" {
-            self.interrupt(Event::Reconnected, sink);
-        } else if ["...", "…", "[...]", "(...)", "--"].iter().any(|it| text.starts_with(it)) {
-            self.interrupt(Event::Gap, sink);
-        } else if !text.is_empty()
-            && !["```", "~~~", "#", "//"].iter().any(|it| text.starts_with(it))
-        {
-            self.unreadable(sink);
+    }
+
+    #[cold]
+    fn unusual(&mut self, line: &[u8], sink: &mut impl FnMut(Item<'_>)) {
+        self.decoder.has_records = self.counts.records > 0;
+        let line = self.decoder.decode(line);
+        let stamp = line.stamp.filter(|_| line.kind == Kind::Record);
+        let has_label = line.kind == Kind::Record && !line.label.is_empty();
+        let has_other_time = stamp.is_some_and(|stamp| stamp.origin != Origin::Epoch);
+        let is_next_log = line.kind == Kind::Title && self.counts.records > 0;
+        if has_label || has_other_time || is_next_log || !self.decoder.section.is_empty() {
+            self.surprise = Some(0);
+        }
+        let at = stamp.and_then(|stamp| self.time(stamp));
+        self.decoded(&line, at, sink);
+    }
+
+    #[inline]
+    fn time(&mut self, stamp: time::Stamp) -> Option<i64> {
+        let last = self.clock.last.unwrap_or(0);
+        let at = self.clock.read(stamp)?;
+        if at < last {
+            self.surprise = Some(last - at);
+        }
+        Some(at)
+    }
+
+    /// Reads a line whose prefix and time have been read.
+    fn decoded(&mut self, line: &Line<'_>, at: Option<i64>, sink: &mut impl FnMut(Item<'_>)) {
+        self.counts.lines += 1;
+        match line.kind {
+            Kind::Record => match record::head(&line.text) {
+                Some(head) => self.records(head, at, sink),
+                None => self.unreadable(sink),
+            },
+            Kind::Ok => self.interrupt(Event::Reconnected, sink),
+            Kind::Gap => self.interrupt(Event::Gap, sink),
+            Kind::Comment => {
+                collect_saved_caveat(&line.text, &mut self.saved_caveats);
+                if let Some(event) = eviction(&line.text) {
+                    sink(Item::Event(event, self.number));
+                }
+            }
+            Kind::Title | Kind::Blank => {}
+            Kind::Unreadable => self.unreadable(sink),
         }
     }
 
@@ -113,62 +196,69 @@ impl Parser {
     /// The line may have been any command.
     fn unreadable(&mut self, sink: &mut impl FnMut(Item<'_>)) {
         self.counts.unreadable += 1;
-        self.counts.first_unreadable.get_or_insert(self.counts.lines);
+        self.counts.first_unreadable.get_or_insert(self.number);
         self.interrupt(Event::Gap, sink);
     }
 
     fn interrupt(&mut self, event: Event, sink: &mut impl FnMut(Item<'_>)) {
         self.end(sink);
         if self.counts.records > 0 {
-            sink(Item::Event(event, self.counts.lines));
+            sink(Item::Event(event, self.number));
         }
     }
 
-    /// Returns false if no record begins in the line.
-    fn records(&mut self, line: &[u8], sink: &mut impl FnMut(Item<'_>)) -> bool {
-        let Some(mut head) = record::head(line) else { return false };
+    /// Reads a record, and any that follow it in its line.
+    fn records(
+        &mut self,
+        mut head: Head<'_>,
+        mut at: Option<i64>,
+        sink: &mut impl FnMut(Item<'_>),
+    ) {
         if head.client == record::REPLY.as_bytes() {
-            let has_request = self.pending.commands().len() > 0;
-            return has_request && record::reply(head.words, &mut self.pending).is_some();
+            if self.pending.commands().len() == 0
+                || record::reply(head.words, &mut self.pending).is_none()
+            {
+                self.unreadable(sink);
+            }
+            return;
         }
         loop {
             if head.client != b"lua" {
-                self.begin(&head, sink);
+                self.begin(&head, at, sink);
             } else if !self.pending.is_script()
                 || self.pending.commands().len() > MAX_CALLS
                 || self.pending.bytes.len() > MAX_REQUEST_BYTES
             {
                 self.counts.records += 1;
                 self.counts.skipped_calls += 1;
-                self.interrupt(Event::Gap, sink);
-                return true;
+                return self.interrupt(Event::Gap, sink);
             }
-            let Some(next) = self.command(&head) else {
-                self.unreadable(sink);
-                return true;
-            };
+            let Some(rest) = self.command(&head) else { return self.unreadable(sink) };
             self.counts.records += 1;
-            self.counts.untimed += u64::from(head.at.is_none());
-            let Some(next) = next else { return true };
+            self.counts.untimed += u64::from(at.is_none());
+            let Some(next) = rest.first().and_then(|_| record::head(rest)) else { return };
+            // Only a time since 1970 needs no clock that has followed the log.
+            let stamp = time::split(&rest[..next.start]).1;
+            at = stamp.filter(|stamp| stamp.origin == Origin::Epoch).map(time::Stamp::micros);
             head = next;
         }
     }
 
-    fn begin(&mut self, head: &record::Head<'_>, sink: &mut impl FnMut(Item<'_>)) {
-        let at = head.at.unwrap_or(self.pending.at);
+    fn begin(&mut self, head: &Head<'_>, at: Option<i64>, sink: &mut impl FnMut(Item<'_>)) {
+        let at = at.unwrap_or(self.pending.at);
         // The first line of a pasted log may lack its time, or the first digits of it.
-        if self.is_first && at - self.pending.at > 1_000_000_000_000_000 {
+        if self.is_first && at - self.pending.at > CUT_OFF {
             self.pending.at = at;
         }
         self.flush(sink);
         self.is_first = self.counts.records == 0;
         self.pending.at = at;
-        self.pending.line = self.counts.lines;
+        self.pending.line = self.number;
         self.pending.client.extend_from_slice(head.client);
     }
 
-    /// Adds the command of a record, if it can be read. Returns the next record in the same line.
-    fn command<'a>(&mut self, head: &record::Head<'a>) -> Option<Option<record::Head<'a>>> {
+    /// Adds the command of a record, if it can be read. Returns the further records in the same line.
+    fn command<'a>(&mut self, head: &Head<'a>) -> Option<&'a [u8]> {
         let before = self.pending.commands().len();
         let mut repaired = Vec::new();
         if head.words.starts_with(b"\\") {
@@ -176,19 +266,19 @@ impl Parser {
             record::unescape(&[head.words, b"\""].concat(), &mut repaired)?;
         } else {
             match record::command(head.words, head.database, &mut self.pending) {
-                Some([]) => return Some(None),
+                Some([]) => return Some(&[]),
                 Some(rest) if !rest.contains(&b'"') && !rest.starts_with(b"...") => {
-                    return Some(None);
+                    return Some(&[]);
                 }
                 Some(rest) if rest[0].is_ascii_digit() && record::head(rest).is_some() => {
-                    return Some(record::head(rest));
+                    return Some(rest);
                 }
                 Some(_) | None => self.pending.truncate(before),
             }
             repaired = record::halve_escapes(head.words);
         }
         if let Some([]) = record::command(&repaired, head.database, &mut self.pending) {
-            return Some(None);
+            return Some(&[]);
         }
         self.pending.truncate(before);
         None

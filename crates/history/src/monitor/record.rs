@@ -1,7 +1,8 @@
 //! One record of `MONITOR`, such as `1700000000.123456 [0 10.0.0.1:5000] "GET" "k"`.
 
-use memchr::{memchr_iter, memchr2};
+use memchr::{memchr, memchr_iter, memchr2};
 
+use super::time::Stamp;
 use crate::reply::Reply;
 use crate::request::{Request, number};
 
@@ -15,50 +16,49 @@ const MAX_CLIENT: usize = 300;
 
 /// What comes before the command.
 pub(super) struct Head<'a> {
-    pub(super) at: Option<i64>,
+    /// Where its `[` is.
+    pub(super) start: usize,
     pub(super) database: u32,
     pub(super) client: &'a [u8],
     /// From the first quotation mark on, or from the backslash before it.
     pub(super) words: &'a [u8],
 }
 
-/// Finds the first record. Anything may come before it, such as a prompt.
-pub(super) fn head(text: &[u8]) -> Option<Head<'_>> {
-    memchr_iter(b'[', text).find_map(|open| {
-        let inside = &text[open + 1..];
-        let space = inside.iter().take(8).position(|&byte| byte == b' ')?;
-        let database = u32::try_from(number(&inside[..space])?).ok()?;
-        let source = &inside[space + 1..];
-        // An IPv6 address has brackets of its own.
-        let (close, words) = memchr_iter(b']', &source[..source.len().min(MAX_CLIENT)])
-            .map(|close| (close, source[close + 1..].trim_ascii_start()))
-            .find(|(_, words)| matches!(words, [b'"', ..] | [b'\\', b'"', ..]))?;
-        Some(Head {
-            at: time(text[..open].trim_ascii_end()),
-            database,
-            client: &source[..close],
-            words,
-        })
-    })
+impl Head<'_> {
+    /// Whether a request begins here. Calls and replies belong to the one before.
+    pub(super) fn is_request(&self) -> bool {
+        self.client != b"lua" && self.client != REPLY.as_bytes()
+    }
 }
 
-/// The seconds at the end of `text`.
-fn time(text: &[u8]) -> Option<i64> {
-    // As the server writes it.
-    if let Ok(usual) = <&[u8; 17]>::try_from(text)
-        && let (seconds, [b'.', micros @ ..]) = usual.split_at(10)
-        && seconds.iter().chain(micros).fold(true, |all, byte| all & byte.is_ascii_digit())
-    {
-        let value =
-            |digits: &[u8]| digits.iter().fold(0, |sum, byte| sum * 10 + i64::from(byte - b'0'));
-        return Some(value(seconds) * 1_000_000 + value(micros));
-    }
-    let digits = |text: &[u8]| text.iter().rev().take_while(|byte| byte.is_ascii_digit()).count();
-    let (before, fraction) = text.split_at(text.len() - digits(text));
-    let before = before.strip_suffix(b".")?;
-    let seconds = number(&before[before.len() - digits(before).min(10)..])?;
-    let decimals = fraction.len().min(6);
-    Some(seconds * 1_000_000 + number(&fraction[..decimals])? * 10_i64.pow(6 - decimals as u32))
+/// The time and the rest of a line that is just as Redis has written it.
+#[inline]
+pub(super) fn usual(line: &[u8]) -> Option<(Stamp, &[u8])> {
+    let (time, [b' ', record @ ..]) = line.split_first_chunk()? else { return None };
+    let is_whole = matches!(record, [b'[', .., b'"', b'\n'] | [b'[', .., b'"', b'\r', b'\n']);
+    Some((Stamp::usual(time)?, record)).filter(|_| is_whole && memchr(0x1b, record).is_none())
+}
+
+/// Finds the first record. Anything may come before it, such as a prompt.
+pub(super) fn head(text: &[u8]) -> Option<Head<'_>> {
+    memchr_iter(b'[', text).find_map(|start| head_at(text, start))
+}
+
+/// The record whose `[` is at `start`.
+#[inline]
+pub(super) fn head_at(text: &[u8], start: usize) -> Option<Head<'_>> {
+    let inside = &text[start + 1..];
+    let space = inside.iter().take(8).position(|&byte| byte == b' ')?;
+    let database = u32::try_from(number(&inside[..space])?).ok()?;
+    let source = &inside[space + 1..];
+    // An IPv6 address has brackets of its own. Those of a prefix end before the record.
+    let (close, words) = memchr_iter(b']', &source[..source.len().min(MAX_CLIENT)])
+        .take(if source.starts_with(b"[") || source.starts_with(b"unix:") { 9 } else { 1 })
+        .map(|close| (close, source[close + 1..].trim_ascii_start()))
+        .find(|(_, words)| {
+            matches!(words, [b'"', ..] | [b'\\', b'"', ..] | [b'\\', b'\\', b'"' | b'\\', ..])
+        })?;
+    Some(Head { start, database, client: &source[..close], words })
 }
 
 /// Adds the command at the start of `text`. Returns what follows it, or `None` if a word does not end.
@@ -107,6 +107,16 @@ pub(super) fn straighten(line: &[u8]) -> Option<Vec<u8>> {
     let straight =
         text.replace(['“', '”'], "\"").replace(['\u{a0}', '\t'], " ").replace("&quot;", "\"");
     (straight != text).then(|| straight.into_bytes())
+}
+
+/// Undoes the escapes that a string around a whole record has added.
+pub(super) fn peel(mut text: &[u8]) -> Vec<u8> {
+    let mut peeled = Vec::with_capacity(text.len());
+    while let [b'\\', byte @ (b'\\' | b'"' | b'/'), rest @ ..] | [byte, rest @ ..] = text {
+        peeled.push(*byte);
+        text = rest;
+    }
+    peeled
 }
 
 /// Undoes doubled escapes inside words, where `\\"` stands for `\"`.

@@ -275,7 +275,15 @@ test("a pasted log gets the native findings, and stays in the browser", async (c
 
   await page.fill("#logs textarea", "no log");
   await press(page, "Diagnose");
-  assert.equal(await status(page, "log-verdict"), "not_checked");
+  assert.equal(await status(page, "log-verdict"), "error");
+  await sees(page, "#log-verdict", "no record like");
+
+  // Rotated parts, with the newest first.
+  const middle = log.indexOf("\n", log.length / 2) + 1;
+  await page.fill("#logs textarea", log.slice(middle) + log.slice(0, middle));
+  await press(page, "Diagnose");
+  assert.equal(await status(page, "log-verdict"), "fails");
+  await sees(page, "#log-findings", "joined as the log of one server");
 
   const before = requests.length;
   await page.fill("#logs textarea", log);
@@ -295,7 +303,7 @@ test("a pasted log gets the native findings, and stays in the browser", async (c
   await page.fill("#logs textarea", damaged);
   await press(page, "Diagnose");
   assert.equal(await status(page, "log-verdict"), "incomplete");
-  const theirs = await native(["diagnose", "server 1", "--json"], { "server 1": damaged });
+  const theirs = await native(["diagnose", "log 1", "--json"], { "log 1": damaged });
   /** @type {{ level: string, text: string }[]} */
   const caveats = JSON.parse(theirs.output).caveats;
   assert.deepEqual(
