@@ -21,10 +21,19 @@ fn seeds() -> Range<u64> {
     variable("HISTORY_SEED").map_or(0..variable("HISTORY_SEEDS").unwrap_or(250), |it| it..it + 1)
 }
 
+fn texts(run: &Run) -> Vec<String> {
+    let text = |node: &node::Node| node.log.iter().flat_map(|(_, line)| [line, "\n"]).collect();
+    run.nodes.iter().map(text).collect()
+}
+
+/// The logs of a run with faults.
+pub(crate) fn logs(seed: u64) -> Vec<String> {
+    texts(&Run::simulate(seed, true))
+}
+
 #[allow(clippy::print_stdout, reason = "shows the logs of a single seed")]
 fn incidents(run: &Run) -> Vec<Incident> {
-    let text = |node: &node::Node| node.log.iter().flat_map(|it| [&it.1, "\n"]).collect();
-    let logs: Vec<String> = run.nodes.iter().map(text).collect();
+    let logs = texts(run);
     if variable("HISTORY_SEED").is_some() {
         for (number, node) in run.nodes.iter().enumerate() {
             node.log.iter().for_each(|(at, line)| println!("{at} node{number} {line}"));
