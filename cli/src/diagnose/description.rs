@@ -65,7 +65,7 @@ pub(super) fn of(summary: &Summary<'_>) -> Result<(String, String), String> {
 }
 
 fn nodes(summary: &Summary<'_>, stats: &KeyStats) -> String {
-    let nodes = if stats.nodes > 1 { summary.observation.names.len() } else { 1 };
+    let nodes = if stats.is_redlock { summary.observation.names.len() } else { 1 };
     if nodes > MAX_NODES {
         format!("nodes = {MAX_NODES}    # observed: {nodes}, which is more than `check` takes")
     } else {

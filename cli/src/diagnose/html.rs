@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
-use leasehold_history::advice;
+use leasehold_history::{NO_TRACE, advice};
 use leasehold_world::counted;
 use quick_xml::escape::escape;
 
@@ -32,7 +32,12 @@ pub(crate) fn may_replace(path: &Path) -> bool {
 pub(super) fn page(summary: &Summary<'_>) -> String {
     let (level, verdict) = summary.verdict();
     let level = level.name();
-    let coverage = element("p", &summary.coverage());
+    let blind_spots =
+        summary.caveats(LIST_ITEMS).into_iter().filter(|caveat| caveat.kind == NO_TRACE);
+    let lines = [summary.observation.report.coverage()]
+        .into_iter()
+        .chain(blind_spots.map(|caveat| caveat.text));
+    let coverage: String = lines.map(|line| element("p", &line)).collect();
     let causes: String = summary.groups.iter().map(|group| cause(summary, group)).collect();
     let limits = limits(summary);
     let keys = keys(summary);
@@ -122,7 +127,7 @@ fn cause(summary: &Summary<'_>, group: &Group<'_>) -> String {
 
 fn limits(summary: &Summary<'_>) -> String {
     let mut items = String::new();
-    for caveat in summary.caveats(LIST_ITEMS) {
+    for caveat in summary.caveats(LIST_ITEMS).into_iter().filter(|caveat| caveat.kind != NO_TRACE) {
         let level = Level::from(caveat.level).name();
         let text = escaped(&caveat.text);
         items += &format!("<li><span class=\"level {level}\">{level}:</span> {text}</li>\n");

@@ -1,6 +1,6 @@
 //! The diagnosis for programs. Within a version, fields are only added.
 
-use leasehold_history::{Evidence, Finding, Incident, KeyStats, Spread, Unclassified, advice};
+use leasehold_history::{Clue, Evidence, Finding, Incident, KeyStats, Spread, Unexplained, advice};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 use serde_json::{Value, json};
 
@@ -33,7 +33,9 @@ impl Serialize for Document<'_> {
         };
         let findings = report.findings.iter().map(|it| finding(summary, it));
         let logs = (0..report.nodes.len()).map(|node| log(summary, node));
-        let unclassified = report.unclassified.iter().map(|it| command(summary, it));
+        let unclassified = report.unclassified().map(|each| command(summary, each, each.label()));
+        let unexplained =
+            report.unexplained.iter().map(|each| command(summary, each, each.command.clone()));
         let other_keys = report
             .other_keys
             .iter()
@@ -43,6 +45,7 @@ impl Serialize for Document<'_> {
         map.serialize_entry("verdict", verdict)?;
         map.serialize_entry("failures", &summary.failures())?;
         map.serialize_entry("findings", &List(findings))?;
+        map.serialize_entry("unexplained", &List(unexplained))?;
         map.serialize_entry("keys", &List(report.keys.iter().map(key)))?;
         map.serialize_entry("caveats", &summary.caveats(LIST_ITEMS))?;
         map.serialize_entry("logs", &List(logs))?;
@@ -88,6 +91,7 @@ fn example(summary: &Summary<'_>, incident: &Incident) -> Value {
         "ttl_us": incident.ttl,
         "silence_us": incident.silence,
         "culprit": incident.culprit,
+        "clue": incident.clue.as_ref().map(Clue::name),
         "second_holder": incident.second_holder.as_ref().map(|token| summary.token(token)),
         "lines": incident.evidence.iter().map(line).collect::<Value>(),
     })
@@ -108,6 +112,9 @@ fn key(stats: &KeyStats) -> Value {
         "late_renewals_at_minority": stats.late_renewals_at_minority,
         "losses_at_minority": stats.losses_at_minority,
         "unknown_outcomes": stats.unknown_outcomes,
+        "clean_ups": stats.clean_ups,
+        "redlock": stats.is_redlock,
+        "blind_spot": stats.blind_spot,
     })
 }
 
@@ -116,11 +123,12 @@ fn spread(spread: Spread) -> Value {
     json!({ "count": spread.count, "min_us": min, "mean_us": spread.mean(), "max_us": max })
 }
 
-fn command(summary: &Summary<'_>, command: &Unclassified) -> Value {
+fn command(summary: &Summary<'_>, command: &Unexplained, name: String) -> Value {
     json!({
         "key": command.key,
         "database": command.database,
-        "command": command.command,
+        "command": name,
+        "reason": command.reason,
         "count": command.count,
         "log": summary.locate(command.example).0,
         "line": summary.locate(command.example).1,

@@ -4,7 +4,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use leasehold_history::{
-    Cause, Caveat, CaveatInput, Finding, Incident, KeyStats, Mark, Meaning, Severity, Spread, Token,
+    Cause, Caveat, CaveatInput, Clue, Finding, Incident, KeyStats, Mark, Meaning, Severity, Spread,
+    Token,
 };
 use leasehold_world::counted;
 
@@ -68,43 +69,13 @@ impl<'a> Summary<'a> {
 
     /// How many incidents make the command exit with 1.
     pub(super) fn failures(&self) -> u64 {
-        self.groups.iter().filter(|it| it.level() == Level::Error).map(Group::count).sum()
+        self.observation.report.failures(&self.args.allow)
     }
 
     /// The answer in a few words.
     pub(super) fn verdict(&self) -> (Level, String) {
-        let allowed: u64 = self.groups.iter().filter(|it| it.is_allowed).map(Group::count).sum();
-        match self.failures() {
-            0 if self.keys.is_empty() => (Level::Warning, "no locks seen".to_owned()),
-            0 if allowed > 0 => (Level::Ok, format!("no lock failure but {allowed} allowed")),
-            0 => (Level::Ok, "no lock failure found".to_owned()),
-            failures => (Level::Error, counted(failures, "lock failure")),
-        }
-    }
-
-    /// The times of the first and the last command.
-    pub(super) fn period(&self) -> (i64, i64) {
-        let nodes = || self.observation.report.nodes.iter().filter(|it| it.requests > 0);
-        let first = nodes().map(|it| it.first).min().unwrap_or(0);
-        (first, nodes().map(|it| it.last).max().unwrap_or(first))
-    }
-
-    /// What the verdict is based on.
-    pub(super) fn coverage(&self) -> String {
-        let nodes = &self.observation.report.nodes;
-        let commands = counted(nodes.iter().map(|it| it.requests).sum::<u64>(), "command");
-        let mut text = format!("{commands} on {}", counted(nodes.len(), "server"));
-        let (first, last) = self.period();
-        if first > 0 {
-            text += &format!(" in {}", duration(last - first));
-        }
-        if self.keys.is_empty() {
-            return text;
-        }
-        let leases = counted(self.keys.iter().map(|it| it.holds.count).sum::<u64>(), "lease");
-        let at_least =
-            if self.keys.iter().any(|it| it.key.contains('*')) { "at least " } else { "" };
-        format!("{leases} of {at_least}{}; {text}", counted(self.keys.len(), "key"))
+        let (severity, text) = self.observation.report.verdict(&self.args.allow);
+        (severity.map_or(Level::Ok, Level::from), text)
     }
 
     /// What limits the verdict. Each caveat names up to `limit` logs or keys.
@@ -157,6 +128,9 @@ impl<'a> Summary<'a> {
             parts.push(format!("on {} of {nodes} servers", incident.nodes.len()));
         }
         parts.extend(incident.culprit.iter().map(|it| format!("removed by {}", printable(it))));
+        if let Some(Clue::OtherKey(key, database)) = &incident.clue {
+            parts.push(format!("released as {}", key_name(key, *database)));
+        }
         let second = incident.second_holder.iter();
         parts.extend(second.map(|token| format!("second holder {}", self.token(token))));
         parts.join(", ")

@@ -1,6 +1,6 @@
 //! The diagnosis for a terminal: one screen, or everything with `--verbose`.
 
-use leasehold_history::advice;
+use leasehold_history::{NO_TRACE, advice};
 use leasehold_world::counted;
 use serde::Serialize;
 
@@ -17,7 +17,16 @@ pub(super) fn add(output: &mut Report<impl Serialize>, summary: &Summary<'_>) {
         if summary.args.verbose { usize::MAX } else { limit }
     };
     let (level, verdict) = summary.verdict();
-    output.text(format!("{}: {}", coloured(level, &verdict), summary.coverage()));
+    output.text(format!(
+        "{}: {}",
+        coloured(level, &verdict),
+        summary.observation.report.coverage()
+    ));
+    let (blind_spots, caveats): (Vec<_>, Vec<_>) =
+        summary.caveats(limit(LIST_ITEMS)).into_iter().partition(|caveat| caveat.kind == NO_TRACE);
+    for caveat in blind_spots {
+        output.finding(caveat.level.into(), caveat.text, "");
+    }
     for (index, group) in summary.groups.iter().enumerate() {
         let label = group.label();
         if index >= limit(EXPLAINED_CAUSES) {
@@ -35,7 +44,7 @@ pub(super) fn add(output: &mut Report<impl Serialize>, summary: &Summary<'_>) {
     // On two lines, to leave room for long keys.
     let header = KEY_COLUMNS.map(|name| name.replacen(' ', "\n", 1));
     output.table(header, summary.keys.iter().take(limit(TABLE_ROWS)).map(|it| key_row(it)));
-    for caveat in summary.caveats(limit(LIST_ITEMS)) {
+    for caveat in caveats {
         output.finding(caveat.level.into(), caveat.text, "");
     }
     let mut hidden = Vec::new();

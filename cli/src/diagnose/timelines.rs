@@ -103,10 +103,14 @@ pub(super) fn of_incident(summary: &Summary<'_>, finding: &Finding, incident: &I
         let class = match line.meaning {
             Meaning::Acquired | Meaning::Renewed | Meaning::Released => "point held",
             Meaning::TakenByAnother => "point second",
-            Meaning::Interrupted => "point note",
+            Meaning::Interrupted | Meaning::Denied | Meaning::Inspected => "point note",
             Meaning::Removed
             | Meaning::RenewalFailed
             | Meaning::ReleaseFailed
+            | Meaning::Asked
+            | Meaning::CountedDown
+            | Meaning::RenewedAnother
+            | Meaning::DataStored
             | Meaning::StoredAgain => "point error",
         };
         let source = element("code", &format!("{place} {command}"));

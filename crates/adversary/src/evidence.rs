@@ -225,7 +225,9 @@ fn is_explained(logged: Hazard, key: &str, judgement: &Judgement) -> bool {
         logged,
         Hazard::RenewalAfterOwnRelease
             | Hazard::RenewerNeverStops
-            | Hazard::Logged(Cause::LongHold)
+            | Hazard::NoTtl
+            | Hazard::ExpiresDespiteRenewals
+            | Hazard::Logged(Cause::LongHold | Cause::Contention)
     ) || is_expiry && is_futile
 }
 

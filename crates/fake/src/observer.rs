@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use leasehold::testing::server::{Change, Server};
-use leasehold_history::{Event, History, Note, Options, Request};
+use leasehold::testing::server::{Change, Server, StoredValue};
+use leasehold_history::{ChangedKey, Event, History, Note, Options, Request};
 
 use crate::LockReport;
 use crate::refusals::Refusals;
@@ -20,6 +20,15 @@ pub(crate) struct Observer {
     line: u64,
     faults: Vec<(i64, String)>,
     pub(crate) refusals: Refusals,
+}
+
+fn changed_key(change: &Change) -> ChangedKey {
+    let value = if let Some(StoredValue::String(value)) = &change.value {
+        Some(value.clone())
+    } else {
+        None
+    };
+    ChangedKey { key: change.key.clone(), value }
 }
 
 impl Observer {
@@ -72,8 +81,7 @@ impl Observer {
         // Any command of a transaction may have made a change.
         let is_known = requests.len() == 1 || changes.is_empty();
         for mut request in requests {
-            request.changed_keys =
-                is_known.then(|| changes.iter().map(|change| change.key.clone()).collect());
+            request.changed_keys = is_known.then(|| changes.iter().map(changed_key).collect());
             self.history.request(node, &request);
         }
     }

@@ -55,9 +55,9 @@ impl Summary<'_> {
         overlaps.sort_by(|a, b| a.from_ms.total_cmp(&b.from_ms));
         let mut late_renewals: Vec<_> = leases().filter_map(|it| self.late_renewal(it)).collect();
         late_renewals.sort_by(|a, b| a.renewed_ms.total_cmp(&b.renewed_ms));
-        let unclassified = report.unclassified.iter().map(|it| Unclassified {
+        let unclassified = report.unclassified().map(|it| Unclassified {
             lock: lock(&it.key, it.database),
-            command: it.command.clone(),
+            command: it.label(),
             count: it.count,
         });
         let on_one_node = report.keys.iter().filter(|key| key.nodes == 1 && report.nodes.len() > 1);

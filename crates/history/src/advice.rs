@@ -1,12 +1,18 @@
 //! What to change, for each cause.
 
 use crate::words::duration;
-use crate::{Cause, Finding, Meaning};
+use crate::{Cause, Clue, Finding, Meaning};
 
 /// The remedy for some findings of one cause.
 pub fn advice(cause: Cause, findings: &[&Finding]) -> String {
     let mut text = String::new();
-    if let Some(silence) = findings.iter().filter_map(|it| it.longest_silence).max() {
+    let examples = || findings.iter().flat_map(|finding| &finding.examples);
+    let mut clues: Vec<&str> =
+        examples().filter_map(|example| example.clue.as_ref().map(hint)).collect();
+    clues.sort_unstable();
+    clues.dedup();
+    let silence = findings.iter().filter_map(|finding| finding.longest_silence).max();
+    if let Some(silence) = silence.filter(|_| cause != Cause::ServerStalled) {
         // Rounded up, so that it does suffice.
         let step = match silence {
             ..1_000_000 => 10_000,
@@ -18,9 +24,14 @@ pub fn advice(cause: Cause, findings: &[&Finding]) -> String {
         let silence = duration(silence);
         text += &format!("A TTL of {ttl} would have sufficed: the longest silence was {silence}. ");
     }
-    text += remedy(cause);
-    let mut evidence = findings.iter().flat_map(|it| &it.examples).flat_map(|it| &it.evidence);
-    if evidence.any(|it| it.meaning == Meaning::StoredAgain) {
+    clues.iter().for_each(|clue| text += &format!("{clue} "));
+    let was_punctual =
+        silence.is_none() && examples().any(|example| example.clue == Some(Clue::RenewalRejected));
+    text += remedy(if was_punctual { Cause::WriteRefused } else { cause });
+    let mut evidence = examples().flat_map(|example| &example.evidence);
+    if cause == Cause::NoTtl && !findings.is_empty() {
+        text += " Delete the key that is stuck, once its holder has gone.";
+    } else if evidence.any(|line| line.meaning == Meaning::StoredAgain) {
         text += " Do not let a renewal create a missing key: that hides a loss, and after a release \
                  it blocks others for a TTL.";
     } else if cause == Cause::RenewalAfterOwnRelease {
@@ -28,6 +39,36 @@ pub fn advice(cause: Cause, findings: &[&Finding]) -> String {
                  `--allow renewal_after_own_release`.";
     }
     text
+}
+
+fn hint(clue: &Clue) -> &'static str {
+    match clue {
+        Clue::OtherEncoding => {
+            "The key stores the token in another encoding: turn off the serializer or compression for locks."
+        }
+        Clue::OtherThread => {
+            "The token names another thread of the holder's process: unlock on the thread that locked."
+        }
+        Clue::OtherKey(..) => {
+            "The token went to another key or database: use the same prefix and connection in scripts."
+        }
+        Clue::OtherToken => {
+            "The holder's connection presented another token: keep the one that acquired."
+        }
+        Clue::Reentry => {
+            "The holder has unlocked less often than it has locked, which keeps its renewer going."
+        }
+        Clue::EmptyToken => "The token was empty.",
+        Clue::AfterDenial => "The sender had been denied the lock: release only after a grant.",
+        Clue::SharedToken => "Several leases have the same token, so comparing it protects none.",
+        Clue::StoredDeadline => {
+            "The value is a deadline on a client's clock: let the server expire the key instead."
+        }
+        Clue::ShorterTtl => "The renewals set less than the full TTL.",
+        Clue::RenewalRejected => {
+            "The holder renewed in time, but the server answered with an error."
+        }
+    }
 }
 
 /// The part of the [`advice`] that does not depend on the findings.
@@ -38,9 +79,37 @@ pub fn remedy(cause: Cause) -> &'static str {
              tokens stop the writes of a paused holder."
         }
         Cause::DeletedByAnothersRelease => {
-            "Release with a script that compares the token, not with a plain DEL. Raise the TTL or \
-             renew in time, so that leases do not expire during the work."
+            "Give each lease a random token, and compare and delete in one script."
         }
+        Cause::DeletedByLateCleanup => {
+            "Use a new token for each try: try once, in a loop of your own."
+        }
+        Cause::RenewsAnothersLock => {
+            "Give each lease a random token, and compare and renew in one script."
+        }
+        Cause::TwoPrimaries => {
+            "Send all clients to one primary, and set `min-replicas-to-write 1` so that an old one refuses \
+             writes. Only fencing tokens make a failover safe. If the servers are unrelated, diagnose each alone."
+        }
+        Cause::ExpiresDespiteRenewals => {
+            "Let each renewal present the token and set the full TTL. If a library renews, upgrade it."
+        }
+        Cause::NoTtl => "Set token and TTL in one command: SET key token NX PX ttl.",
+        Cause::RenewedByWaiters => "Set the TTL only with a grant: SET key token NX PX ttl.",
+        Cause::UnbalancedReentry => {
+            "Unlock once for each lock, and do not let the client send an attempt again after a timeout."
+        }
+        Cause::KeyHoldsData => {
+            "Give locks a key prefix of their own: a lock is a key beside the data."
+        }
+        Cause::BlockedByOlderKey => {
+            "Ask for the key's PTTL and TYPE, as `diagnose --node URL` does: it may have no TTL, or hold data."
+        }
+        Cause::BlockedByOwnKey => "Release with the same token after a try that got no reply.",
+        Cause::ReleaseRefused => {
+            "Release with the key and the token that acquired, and check the reply."
+        }
+        Cause::Contention => "Wait for longer, or hold the lock for a shorter time.",
         Cause::DeletedByThirdParty => {
             "Find the sender by its address in CLIENT LIST. Keep clean-ups and forced unlocks away \
              from held locks, with a key prefix and an ACL."
@@ -63,7 +132,7 @@ pub fn remedy(cause: Cause) -> &'static str {
              evictions, restarts or refused writes. `leasehold doctor` checks the servers."
         }
         Cause::ServerStalled => {
-            "Raise the TTL, or find the stall with SLOWLOG GET and LATENCY DOCTOR: a slow command, a \
+            "Find the stall with SLOWLOG GET and LATENCY DOCTOR: a slow command, a \
              fork, swapping or a paused machine."
         }
         Cause::ExpiredNobodyHolds => {

@@ -6,10 +6,13 @@ use wildmatch::WildMatch;
 use crate::Severity::{self, Note, Warning};
 use crate::monitor::{Layout, LineCounts};
 use crate::words::{counted, duration, key_name, list};
-use crate::{KeyStats, NodeStats, Report};
+use crate::{KeyStats, NodeStats, Report, Unexplained};
 
 /// Begins a caveat in a log that a live capture has saved.
 pub const SAVED_CAVEAT: &str = "# leasehold 1 warns: ";
+
+/// The kind of the caveat that belongs beside the verdict.
+pub const NO_TRACE: &str = "no_trace";
 
 /// More than a capture saves.
 const MAX_SAVED: usize = 10 * crate::MAX_NODES;
@@ -62,6 +65,17 @@ impl CaveatInput<'_> {
     /// The warnings, then the notes. Each names up to `limit` logs or keys.
     pub fn caveats(&self, limit: usize) -> Vec<Caveat> {
         let mut caveats = Caveats { input: self, limit, all: Vec::new() };
+        let blind = self.keys.iter().filter_map(|stats| {
+            Some(format!(
+                "{} ({})",
+                self.key_name(&stats.key, stats.database),
+                stats.blind_spot?.words()
+            ))
+        });
+        caveats.add_list(
+            (Warning, NO_TRACE, "this kind of lock can fail without a trace in the log"),
+            blind,
+        );
         for text in &self.of_source {
             caveats.add(Warning, "source", text);
         }
@@ -178,7 +192,9 @@ impl Caveats<'_> {
             (stats.requests == 0).then(|| counted(counts.lines, "line"))
         });
         let nodes = self.input.report.nodes.iter().filter(|it| it.requests > 1);
-        let first_end = nodes.map(|it| it.last).min().unwrap_or(i64::MAX);
+        // One primary may follow another.
+        let is_redlock = self.input.keys.iter().any(|key| key.is_redlock);
+        let first_end = nodes.map(|it| it.last).min().filter(|_| is_redlock).unwrap_or(i64::MAX);
         let text = "a log begins after another has ended; if they are parts of one server's log, \
                     join them with cat";
         self.add_logs((Warning, "no_overlap", text), |_, it| {
@@ -196,12 +212,20 @@ impl Caveats<'_> {
     fn of_keys(&mut self) {
         let input = self.input;
         let report = input.report;
-        let commands = report.unclassified.iter().map(|it| {
-            let key = input.key_name(&it.key, it.database);
-            let log = &input.names[usize::from(it.example.node)];
-            let place = (input.escape)(&input.layout.place(it.example, log));
-            format!("{} on {key} ({}, see {place})", (input.escape)(&it.command), it.count)
-        });
+        let describe = |command: &Unexplained| {
+            let key = input.key_name(&command.key, command.database);
+            let log = &input.names[usize::from(command.example.node)];
+            let place = (input.escape)(&input.layout.place(command.example, log));
+            format!(
+                "{} on {key} ({}, see {place})",
+                (input.escape)(&command.label()),
+                command.count
+            )
+        };
+        let others = report.unexplained.iter().filter(|command| !command.reason.is_unclassified());
+        let text = "neither a healthy lease nor a finding explains these commands";
+        self.add_list((Warning, "unexplained", text), others.map(describe));
+        let commands = report.unclassified().map(describe);
         let text = "unclassified commands on locks, whose effect is not known";
         self.add_list((Warning, "unclassified", text), commands);
         if report.forgotten > 0 {
@@ -221,6 +245,11 @@ impl Caveats<'_> {
         self.add_keys((Warning, "replaced", text), |it| it.replaced);
         let text = "renewals and releases with an unknown outcome may hide a lost key";
         self.add_keys((Note, "unknown_outcomes", text), |it| it.unknown_outcomes);
+        let text = "releases followed a denial at once and changed nothing; many libraries clean up like that";
+        self.add_keys(
+            (Note, "clean_ups", text),
+            |key| if key.is_redlock { 0 } else { key.clean_ups },
+        );
         let names = |is_listed: fn(&KeyStats) -> bool| {
             input
                 .keys
@@ -235,6 +264,11 @@ impl Caveats<'_> {
         if report.nodes.len() > 1 {
             let text = "seen on one server only, and judged without a majority";
             self.add_list((Note, "single_node", text), names(|it| it.nodes == 1));
+            let text = "no token went to several servers at once, so each was judged alone";
+            self.add_list(
+                (Note, "not_redlock", text),
+                names(|key| key.nodes > 1 && !key.is_redlock),
+            );
         }
     }
 }

@@ -2,16 +2,36 @@
 //! of any lock library.
 //!
 //! 1. [`monitor`] reads the output of `MONITOR` as [`Request`]s: a command, or a script with its calls.
-//! 2. `classify` turns a request into operations: acquire, renew, release. There are no replies, but the
-//!    calls of a script stand for one: a read and then a write has succeeded, a read alone was refused.
-//!    The outcome of a plain command is unknown.
+//! 2. `classify` turns a request into operations: acquire, renew, release. A [`Reply`] tells the outcome. Without
+//!    one, the calls of a script stand for it: a read and then a write has succeeded, a read alone was
+//!    refused. The outcome of a plain command is then unknown.
 //! 3. `shadow` keeps what each node must be storing, which decides unknown outcomes. It joins the nodes by
 //!    token into leases.
-//! 4. `judge` names what went wrong with a lease, and `tally` adds that up to a [`Report`].
+//! 4. `judge` names what went wrong with a lease, or else checks that it was healthy. `tally` adds that up to
+//!    a [`Report`].
 //! 5. [`advice()`] says what to change, and [`CaveatInput::caveats`] what limits the verdict.
 //!
 //! Caches and rate limiters also use `SET NX`. So a key counts as a lock only if a token is presented again,
 //! if its name says "lock" and it gets deleted, or if [`Options`] say so.
+//!
+//! | term | meaning |
+//! |---|---|
+//! | node | a server, or its log |
+//! | mark | a line of a log: its node, its time and its command |
+//! | lease | one attempt to acquire a lock, and all that follows from it; one that was denied holds nothing |
+//! | copy | a lease at one node |
+//! | slot | a key at one node: who is stored in it |
+//! | place | a slot at the time of a command, with all that the command may change |
+//! | holder | a lease that a slot stores |
+//! | former holder | a lease that has lost its key, and whose client has not released it |
+//! | occupant | a value in the key that belongs to no lease: data, or a key from before the log |
+//! | trust | how sure it is that a copy is stored: guessed, likely or proved |
+//! | role, habits | what a script is for, and what it has done in earlier runs |
+//! | loss | what removed a key before its TTL ended |
+//! | failure | a holder has come back and not found its token |
+//! | problems | what only few copies have, such as a loss or a failure |
+//! | gap | a place in a log where commands may be missing |
+//! | incident, finding | one cause in one lease, and all incidents of one cause and key |
 //!
 //! Times are in microseconds. Memory is bounded: old leases are judged and forgotten.
 
@@ -31,21 +51,22 @@ mod request;
 mod shadow;
 mod tally;
 mod verb;
+mod verdict;
 pub mod words;
 
 pub use advice::{advice, remedy};
-pub use cause::{Cause, Severity};
-pub use caveats::{Caveat, CaveatInput, SAVED_CAVEAT, collect_saved_caveat};
+pub use cause::{Cause, Clue, Severity};
+pub use caveats::{Caveat, CaveatInput, NO_TRACE, SAVED_CAVEAT, collect_saved_caveat};
 pub use names::Token;
 pub use note::Note;
 pub use recording::{RECORDING, RECORDING_VERSION, Recorder};
 pub use redact::Redactor;
 pub use reply::Reply;
 pub use report::{
-    Evidence, Finding, Incident, KeyStats, LeaseEnd, LeaseSummary, Mark, Meaning, NodeStats,
-    NodeSummary, Report, SecondHolder, Spread, Unclassified,
+    BlindSpot, Evidence, Finding, Incident, KeyStats, LeaseEnd, LeaseSummary, Mark, Meaning,
+    NodeStats, NodeSummary, Reason, Report, SecondHolder, Spread, Unexplained,
 };
-pub use request::{Command, Request};
+pub use request::{ChangedKey, Command, Request};
 pub use shadow::{Event, History, MAX_NODES, Options};
 
 /// Never iterated where the order shows.

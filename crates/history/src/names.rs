@@ -4,6 +4,10 @@ use std::fmt::{self, Write};
 
 use smallvec::SmallVec;
 
+use crate::cause::Clue;
+use crate::classify::MIN_UNIQUE_TOKEN;
+use crate::request::number;
+
 /// The value that identifies a lease. With it, anyone can release the lock, so it is displayed as a hash:
 /// the one that the library logs as the id of a lease.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -60,6 +64,47 @@ pub(crate) fn pattern(key: &[u8]) -> SmallVec<[u8; 64]> {
         }
     }
     pattern
+}
+
+/// The longest part of a value that encodings leave alone, if it is long enough to be unique.
+pub(crate) fn core(value: &[u8]) -> Option<&[u8]> {
+    let parts = value.split(|byte| !byte.is_ascii_alphanumeric() && !b"-_+/=.".contains(byte));
+    parts.rev().max_by_key(|part| part.len()).filter(|part| part.len() >= MIN_UNIQUE_TOKEN)
+}
+
+/// The process and the thread in a token such as Redisson's `UUID:17`.
+pub(crate) fn process_and_thread(token: &[u8]) -> Option<(&[u8], &[u8])> {
+    let (process, thread) = token.split_at(memchr::memrchr(b':', token)?);
+    (process.len() >= MIN_UNIQUE_TOKEN && number(&thread[1..]).is_some())
+        .then_some((process, thread))
+}
+
+/// How a token that was refused resembles the one that is stored.
+pub(crate) fn near_miss(stored: &[u8], presented: &[u8]) -> Option<Clue> {
+    match (process_and_thread(stored), process_and_thread(presented)) {
+        _ if stored == presented => None,
+        _ if presented.is_empty() => Some(Clue::EmptyToken),
+        (Some(stored), Some(presented)) => (stored.0 == presented.0).then_some(Clue::OtherThread),
+        _ => core(stored)?.eq_ignore_ascii_case(core(presented)?).then_some(Clue::OtherEncoding),
+    }
+}
+
+/// In the hash of a value, it precedes the deadline that the value was, in units of [`DEADLINE_UNIT`].
+pub(crate) const DEADLINE: &str = "#until-";
+pub(crate) const DEADLINE_UNIT: i64 = 10_000;
+
+/// The time that a value stands for, if that is within a day of `now`, in any unit from seconds on.
+pub(crate) fn deadline(value: &[u8], now: i64) -> Option<i64> {
+    if let Some(rest) = value.strip_prefix(DEADLINE.as_bytes()) {
+        let digits = str::from_utf8(rest).ok()?.split('-').next()?;
+        return i64::from_str_radix(digits, 16).ok()?.checked_mul(DEADLINE_UNIT);
+    }
+    if !(10..=20).contains(&value.len()) || value[0] != b'1' {
+        return None;
+    }
+    let time: f64 = str::from_utf8(value).ok()?.parse().ok()?;
+    let times = [1e6, 1e3, 1.0, 1e-3].into_iter().map(|unit| (time * unit) as i64);
+    times.into_iter().find(|time| time.abs_diff(now) < 86_400_000_000)
 }
 
 /// Whether the key calls itself a lock.

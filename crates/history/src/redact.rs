@@ -1,14 +1,16 @@
 //! Writes requests without their secrets, such that they have the same history.
 //!
 //! Commands, keys, options and TTLs stay. Any other word becomes a salted hash that keeps what `classify` asks
-//! of it: what it equals, which token it contains, whether it is short or long, and whether it is a number, a
-//! time, a plain word or a document.
+//! of it: what it equals, which token it contains or resembles, whether it is short or long, and whether it is
+//! a number, a time, a plain word or a document. Of a deadline that a client stores, it keeps the time.
 
-use crate::classify::access::{Access, accesses};
-use crate::classify::roles::outline;
-use crate::classify::script::is_time;
+use crate::classify::access::{Access, accesses, is_any};
+use crate::classify::answered::ttl_argument;
+use crate::classify::script::{is_time, looks_like_token};
+use crate::classify::text::outline;
 use crate::classify::{MAX_TOKEN, MIN_UNIQUE_TOKEN};
 use crate::monitor::write;
+use crate::names::{DEADLINE, DEADLINE_UNIT, core, deadline, process_and_thread};
 use crate::request::{Command, Request, number};
 use crate::verb::Verb;
 use crate::{Map, fingerprint};
@@ -28,6 +30,8 @@ pub struct Redactor {
     ttls: Map<u64, ()>,
     /// Fingerprints of values that were stored.
     tokens: Map<u64, ()>,
+    /// Those that are deadlines, with their times.
+    deadlines: Map<u64, i64>,
     /// The lengths of these values, by the fingerprint of their start.
     token_lengths: Map<u64, usize>,
     /// Fingerprints of the texts that [`new_script`](Self::new_script) has seen.
@@ -42,6 +46,7 @@ impl Redactor {
             keeps_values,
             ttls: Map::default(),
             tokens: Map::default(),
+            deadlines: Map::default(),
             token_lengths: Map::default(),
             scripts: Map::default(),
         }
@@ -54,6 +59,14 @@ impl Redactor {
         for &command in commands.iter().filter(|it| !is_any(it.word(0), &WITH_PASSWORDS)) {
             self.learn(command, &mut keys);
         }
+        self.learn_deadline(request);
+        // Without calls, only the script's own words name its keys and its TTL.
+        let script = commands.first().filter(|command| {
+            command.verb.is_script() && commands.len() == 1 && request.reply.is_some()
+        });
+        let first_argument = script.map_or(usize::MAX, |script| 3 + script.count(2));
+        let ttl =
+            script.and_then(|script| ttl_argument(script.words_from(first_argument), request.at));
         keys.sort_unstable();
         write(request, |index, position, word| {
             let Some(&command) = commands.get(index) else { return self.hash(word) };
@@ -61,6 +74,7 @@ impl Redactor {
                 if is_migrated_key(command, position) { word } else { b"(redacted)" }.to_vec()
             } else if self.keeps_values
                 || is_syntax(command, position)
+                || position >= first_argument && Some(word) == ttl
                 || keys.binary_search(&word).is_ok()
             {
                 word.to_vec()
@@ -69,6 +83,11 @@ impl Redactor {
                 (Verb::Eval | Verb::EvalRo, 1) | (Verb::Script, 2)
             ) {
                 outline(word).into_bytes()
+            } else if position >= first_argument
+                && number(word).is_some()
+                && !looks_like_token(word)
+            {
+                b"0".to_vec()
             } else if let Some(token) =
                 command.verb.is_script().then(|| self.token_in(word)).flatten()
             {
@@ -92,6 +111,7 @@ impl Redactor {
         }
         let mut load = request.clone();
         load.truncate(0);
+        load.reply = None;
         load.push(command.database, [&b"SCRIPT"[..], b"LOAD", outline(text).as_bytes()]);
         Some(load)
     }
@@ -105,6 +125,7 @@ impl Redactor {
         }
         if self.tokens.len() >= MAX_REMEMBERED {
             self.tokens.clear();
+            self.deadlines.clear();
             self.token_lengths.clear();
         }
         accesses(command, 0, |key, access| {
@@ -114,6 +135,17 @@ impl Redactor {
             }
             if let Access::AddMember { member, .. } | Access::ReadMember(member) = access {
                 self.learn_token(member);
+            }
+        });
+    }
+
+    fn learn_deadline(&mut self, request: &Request) {
+        let Some(command) = request.commands().next() else { return };
+        accesses(command, 0, |_, access| {
+            if let Access::Store { value, .. } = access
+                && let Some(at) = deadline(value, request.at)
+            {
+                self.deadlines.insert(fingerprint(value), at);
             }
         });
     }
@@ -136,16 +168,37 @@ impl Redactor {
         })
     }
 
+    /// Keeps what makes two tokens a near miss.
     fn hash(&self, word: &[u8]) -> Vec<u8> {
+        let digits = || self.digest(word).bytes().map(|byte| b'0' + byte % 10)[..7].to_vec();
+        if word.len() > MAX_TOKEN {
+            self.hash_whole(word)
+        } else if let Some(at) = self.deadlines.get(&fingerprint(word)) {
+            [format!("{DEADLINE}{:x}-", at / DEADLINE_UNIT).into_bytes(), digits()].concat()
+        } else if let Some((process, _)) = process_and_thread(word) {
+            [self.hash_whole(process), b":".to_vec(), digits()].concat()
+        } else if let Some(core) = core(word).filter(|core| core.len() < word.len()) {
+            let start = if is_document(word) { b"{" } else { b"#" };
+            [start.to_vec(), self.hash_whole(core), b"#".to_vec(), digits()].concat()
+        } else {
+            self.hash_whole(word)
+        }
+    }
+
+    fn digest(&self, word: &[u8]) -> sha1_smol::Digest {
+        let mut sha = sha1_smol::Sha1::from(self.salt.to_le_bytes());
+        sha.update(word);
+        sha.digest()
+    }
+
+    fn hash_whole(&self, word: &[u8]) -> Vec<u8> {
         if is_any(word, &TTL_OPTIONS)
             || is_any(word, &OTHER_OPTIONS)
             || self.ttls.contains_key(&fingerprint(word))
         {
             return word.to_vec();
         }
-        let mut sha = sha1_smol::Sha1::from(self.salt.to_le_bytes());
-        sha.update(word);
-        let digest = sha.digest();
+        let digest = self.digest(word);
         let length = match word.len() {
             ..MIN_UNIQUE_TOKEN => MIN_UNIQUE_TOKEN - 1,
             // A longer number is a token rather than a time.
@@ -161,7 +214,7 @@ impl Redactor {
                 digest.bytes().map(|byte| b'a' + byte % 26).to_vec()
             }
             None => {
-                let start = if matches!(word, [b'{' | b'[' | b'<', ..]) { '{' } else { '#' };
+                let start = if is_document(word) { '{' } else { '#' };
                 format!("{start}{}", &digest.to_string()[..17]).into_bytes()
             }
             Some(..0) => digits("-9"),
@@ -177,8 +230,8 @@ impl Redactor {
     }
 }
 
-fn is_any(word: &[u8], names: &[&str]) -> bool {
-    names.iter().any(|name| word.eq_ignore_ascii_case(name.as_bytes()))
+fn is_document(word: &[u8]) -> bool {
+    matches!(word, [b'{' | b'[' | b'<', ..])
 }
 
 fn is_ttl(command: Command<'_>, position: usize) -> bool {

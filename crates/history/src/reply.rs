@@ -59,6 +59,25 @@ impl Reply {
         )
     }
 
+    /// Whether it is what commands and most scripts answer when they have done their work.
+    pub(crate) fn is_positive(&self) -> bool {
+        matches!(self, Reply::One | Reply::Many | Reply::Value(_))
+    }
+
+    /// Whether the server has not run the command.
+    pub(crate) fn is_rejection(&self) -> bool {
+        self.is_error(&REJECTIONS)
+    }
+
+    /// Whether clients just send the command again, in another form or to another server.
+    pub(crate) fn is_redirection(&self) -> bool {
+        self.is_error(&["NOSCRIPT", "MOVED", "ASK", "TRYAGAIN", "NOAUTH", "EXECABORT"])
+    }
+
+    pub(crate) fn is_error(&self, codes: &[&str]) -> bool {
+        matches!(self, Reply::Error(error) if codes.iter().any(|code| code.as_bytes() == error))
+    }
+
     /// Its name in a log, and its text if it has one.
     pub(crate) fn words(&self) -> [&[u8]; 2] {
         match self {

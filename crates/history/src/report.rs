@@ -2,7 +2,7 @@
 //!
 //! Keys and addresses are the users' text, with any control characters.
 
-use crate::cause::Cause;
+use crate::cause::{Cause, Clue};
 use crate::names::Token;
 use crate::verb::Verb;
 
@@ -19,14 +19,21 @@ pub struct Report {
     pub leases: Vec<LeaseSummary>,
     /// How many more there were.
     pub leases_left_out: u64,
-    /// Commands on the keys of locks whose effect is not known.
-    pub unclassified: Vec<Unclassified>,
+    /// Commands on the keys of locks that neither a healthy lease nor a finding explains.
+    pub unexplained: Vec<Unexplained>,
     /// Patterns of keys that were created with `NX` but do not count as locks, and how often.
     pub other_keys: Vec<(String, u64)>,
     /// Leases of locks that were forgotten while still held, for lack of memory.
     pub forgotten: u64,
     /// One for each log.
     pub nodes: Vec<NodeStats>,
+}
+
+impl Report {
+    /// The [unexplained](Self::unexplained) commands whose effect is not known either.
+    pub fn unclassified(&self) -> impl Iterator<Item = &Unexplained> + Clone {
+        self.unexplained.iter().filter(|command| command.reason.is_unclassified())
+    }
 }
 
 /// What the log of one node covers.
@@ -44,7 +51,7 @@ pub struct NodeStats {
     pub gaps: u64,
     /// Scripts.
     pub scripts: u64,
-    /// Scripts that called a command. If none did, the log lacks the `lua` lines that show outcomes.
+    /// Scripts with a call or a reply. If there are none, the log lacks the lines that show outcomes.
     pub scripts_with_calls: u64,
 }
 
@@ -119,6 +126,8 @@ pub struct Incident {
     pub culprit: Option<String>,
     /// Another client that got the lock before the holder could know of its loss.
     pub second_holder: Option<Token>,
+    /// What points to the mistake.
+    pub clue: Option<Clue>,
 }
 
 /// A line that shows a part of an [`Incident`].
@@ -152,6 +161,18 @@ pub enum Meaning {
     ReleaseFailed,
     /// A renewal stores the key again.
     StoredAgain,
+    /// The holder asks for the key, which no longer has its token.
+    Asked,
+    /// A client is denied the lock.
+    Denied,
+    /// A release leaves the key, because the holder has locked more than once.
+    CountedDown,
+    /// A command changes the TTL of another holder.
+    RenewedAnother,
+    /// A command stores data in the key.
+    DataStored,
+    /// A live capture has asked for the TTL of the key.
+    Inspected,
 }
 
 impl Meaning {
@@ -168,6 +189,12 @@ impl Meaning {
             Meaning::RenewalFailed => "the holder's renewal fails",
             Meaning::ReleaseFailed => "the holder's release fails",
             Meaning::StoredAgain => "a renewal stores the key again",
+            Meaning::Asked => "the holder asks, and no longer has it",
+            Meaning::Denied => "an attempt is denied",
+            Meaning::CountedDown => "a release only counts down",
+            Meaning::RenewedAnother => "it sets the TTL of another holder",
+            Meaning::DataStored => "data is stored in the key",
+            Meaning::Inspected => "the capture asks for its TTL",
         }
     }
 }
@@ -213,8 +240,10 @@ pub struct KeyStats {
     pub key: String,
     /// Its database.
     pub database: u32,
-    /// On how many nodes it was used. On one, that node decides alone; on more, a majority of all does.
+    /// On how many nodes it was used.
     pub nodes: usize,
+    /// Whether a majority of all nodes decides. Otherwise each does alone.
+    pub is_redlock: bool,
     /// How long it was held, as far as the log shows.
     pub holds: Spread,
     /// From the first denied attempt of a connection or token until it got the lock.
@@ -240,6 +269,36 @@ pub struct KeyStats {
     pub is_confirmed: bool,
     /// Renewals and releases whose outcome the log does not show. A lost key may hide behind them.
     pub unknown_outcomes: u64,
+    /// Releases that followed a denial at once, and changed nothing.
+    pub clean_ups: u64,
+    /// Why this kind of lock can fail without a trace in the log, if it can.
+    pub blind_spot: Option<BlindSpot>,
+}
+
+/// Why a lock can fail without a trace in its log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum BlindSpot {
+    /// No command checks the token.
+    NoToken,
+    /// Several leases have the same token.
+    SharedToken,
+    /// A renewal stores a missing key like an existing one.
+    RenewalStoresKey,
+    /// Commands check the token, but only their replies tell the outcome.
+    NoReplies,
+}
+
+impl BlindSpot {
+    /// In a few words.
+    pub fn words(self) -> &'static str {
+        match self {
+            BlindSpot::NoToken => "no command checks its token",
+            BlindSpot::SharedToken => "its holders share a token",
+            BlindSpot::RenewalStoresKey => "a renewal stores a missing key",
+            BlindSpot::NoReplies => "only replies show its outcomes",
+        }
+    }
 }
 
 /// One lease, or an attempt that some nodes have stored.
@@ -325,9 +384,60 @@ pub struct NodeSummary {
     pub is_reentrant: bool,
 }
 
-/// Commands of one kind on the key of a lock, whose effect is not known.
+/// What keeps a command from being explained.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Reason {
+    /// Its effect is not known.
+    UnknownEffect,
+    /// A script has only read a key that had its token.
+    OnlyRead,
+    /// A renewal has failed, and the grant of its lease is not in the log.
+    RenewalWithoutGrant,
+    /// A release has failed, and the grant of its lease is not in the log.
+    ReleaseWithoutGrant,
+    /// A command of a holder has failed, and no cause fits.
+    Failed,
+    /// It has changed a key that had no holder.
+    NoHolder,
+    /// It has removed a held lock, whose holder did not come back.
+    RemovedWhileHeld,
+    /// An attempt may have been granted or denied.
+    UnconfirmedAttempt,
+}
+
+impl Reason {
+    /// In words, to stand after the command.
+    pub fn words(self) -> &'static str {
+        match self {
+            Reason::UnknownEffect => "its effect is not known",
+            Reason::OnlyRead => "a script that only read",
+            Reason::RenewalWithoutGrant => {
+                "a failed renewal of a lease whose grant is not in the log"
+            }
+            Reason::ReleaseWithoutGrant => {
+                "a failed release of a lease whose grant is not in the log"
+            }
+            Reason::Failed => "it did not find the holder's token",
+            Reason::NoHolder => "the lock had no holder",
+            Reason::RemovedWhileHeld => "it removed a held lock, whose holder did not come back",
+            Reason::UnconfirmedAttempt => {
+                "nobody renews or releases, so an older key may deny all attempts"
+            }
+        }
+    }
+
+    /// Whether it is not even known what the command was for.
+    pub fn is_unclassified(self) -> bool {
+        self <= Reason::RenewalWithoutGrant
+    }
+}
+
+/// Commands of one kind on the key of a lock, which neither a healthy lease nor a finding explains.
 #[derive(Clone, Debug)]
-pub struct Unclassified {
+pub struct Unexplained {
+    /// What is odd about them.
+    pub reason: Reason,
     /// The key.
     pub key: String,
     /// Its database.
@@ -338,4 +448,15 @@ pub struct Unclassified {
     pub count: u64,
     /// One of them.
     pub example: Mark,
+}
+
+impl Unexplained {
+    /// The command, with the reason if there is more to say than that its effect is not known.
+    pub fn label(&self) -> String {
+        if self.reason == Reason::UnknownEffect {
+            self.command.clone()
+        } else {
+            format!("{} ({})", self.command, self.reason.words())
+        }
+    }
 }

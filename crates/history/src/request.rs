@@ -18,7 +18,7 @@ pub struct Request {
     /// Whether calls of the script may be missing, as at the end of a log.
     pub may_be_cut: bool,
     /// The keys that it has changed, if the server tells. Then no outcome is unknown.
-    pub changed_keys: Option<Vec<Vec<u8>>>,
+    pub changed_keys: Option<Vec<ChangedKey>>,
     /// What the client was told, if that is known.
     pub reply: Option<Reply>,
     /// It may have run this much earlier: a proxy only knows that it ran between sending and reply.
@@ -26,6 +26,15 @@ pub struct Request {
     pub(crate) bytes: Vec<u8>,
     pub(crate) words: Vec<Range<usize>>,
     commands: Vec<Header>,
+}
+
+/// See [`Request::changed_keys`].
+#[derive(Clone, Debug)]
+pub struct ChangedKey {
+    /// Its name.
+    pub key: Vec<u8>,
+    /// `None` unless it is a string.
+    pub value: Option<Vec<u8>>,
 }
 
 #[derive(Clone, Debug)]

@@ -1,12 +1,12 @@
 //! Adds up judged leases, in bounded memory.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cause::Cause;
 use crate::judge::Judge;
 use crate::names::{pattern, text};
 use crate::report::{
-    Finding, Incident, KeyStats, LeaseSummary, Mark, NodeStats, Report, Unclassified,
+    Finding, Incident, KeyStats, LeaseSummary, Mark, NodeStats, Reason, Report, Unexplained,
 };
 use crate::shadow::state::{Key, Trust};
 use crate::{Map, NEVER, fingerprint};
@@ -23,7 +23,7 @@ pub(crate) struct Tally {
     /// By the fingerprint of database and name.
     row_numbers: Map<u64, usize>,
     findings: BTreeMap<(Cause, u32, String), Finding>,
-    unclassified: BTreeMap<(usize, String), (u64, Mark)>,
+    unexplained: BTreeMap<(usize, Reason, String), (u64, Mark)>,
     other_keys: BTreeMap<Vec<u8>, u64>,
     /// Without and with incidents.
     leases: [Vec<LeaseSummary>; 2],
@@ -65,20 +65,20 @@ impl Tally {
         }
     }
 
-    pub(crate) fn unclassified_of(&mut self, key: &mut Key) {
+    pub(crate) fn unexplained_of(&mut self, key: &mut Key) {
         let Some(row) = key.row else { return };
-        for (command, (count, mark)) in std::mem::take(&mut key.unclassified) {
-            self.unclassified(row, command, count, mark);
+        for ((reason, command), (count, mark)) in std::mem::take(&mut key.unexplained) {
+            self.unexplained(row, reason, command, count, mark);
         }
     }
 
-    fn unclassified(&mut self, row: usize, command: String, count: u64, mark: Mark) {
-        let command = if self.unclassified.len() < 10 * MAX_ROWS {
+    fn unexplained(&mut self, row: usize, reason: Reason, command: String, count: u64, mark: Mark) {
+        let command = if self.unexplained.len() < 10 * MAX_ROWS {
             command
         } else {
             "other commands".to_owned()
         };
-        self.unclassified.entry((row, command)).or_insert((0, mark)).0 += count;
+        self.unexplained.entry((row, reason, command)).or_insert((0, mark)).0 += count;
     }
 
     pub(crate) fn lease(&mut self, row: usize, judge: &Judge<'_>, is_lock: bool) {
@@ -86,8 +86,10 @@ impl Tally {
         self.rows[row].is_confirmed |= is_lock;
         add_stats(&mut self.rows[row], judge, &incidents);
         incidents.iter().for_each(|incident| self.incident(row, judge.key, incident));
-        if let Some((what, mark)) = judge.unclassified().filter(|_| incidents.is_empty()) {
-            self.unclassified(row, format!("{} ({what})", mark.command()), 1, mark);
+        if incidents.is_empty()
+            && let Some((reason, mark)) = judge.unexplained()
+        {
+            self.unexplained(row, reason, mark.command(), 1, mark);
         }
         if judge.lease.stored().next().is_some() {
             let leases = &mut self.leases[usize::from(!incidents.is_empty())];
@@ -126,14 +128,22 @@ impl Tally {
         }
     }
 
-    pub(crate) fn into_report(self, nodes: Vec<NodeStats>) -> Report {
-        let describe = |((row, command), (count, example)): ((usize, String), (u64, Mark))| {
-            let KeyStats { key, database, .. } = self.rows[row].clone();
-            Unclassified { key, database, command, count, example }
-        };
+    pub(crate) fn into_report(mut self, nodes: Vec<NodeStats>) -> Report {
+        // Waiters give up because of any other finding on their key.
+        let others = self.findings.keys().filter(|id| id.0 < Cause::LongHold);
+        let failing: BTreeSet<_> =
+            others.map(|(_, database, key)| (*database, key.clone())).collect();
+        self.findings.retain(|(cause, database, key), _| {
+            *cause != Cause::Contention || !failing.contains(&(*database, key.clone()))
+        });
+        let describe =
+            |((row, reason, command), (count, example)): ((usize, Reason, String), (u64, Mark))| {
+                let KeyStats { key, database, .. } = self.rows[row].clone();
+                Unexplained { reason, key, database, command, count, example }
+            };
         let mut report = Report {
             findings: self.findings.into_values().collect(),
-            unclassified: self.unclassified.into_iter().map(describe).collect(),
+            unexplained: self.unexplained.into_iter().map(describe).collect(),
             keys: self.rows,
             leases: self.leases.into_iter().flatten().collect(),
             leases_left_out: self.leases_left_out,
@@ -155,15 +165,20 @@ impl Tally {
 fn add_stats(stats: &mut KeyStats, judge: &Judge<'_>, incidents: &[Incident]) {
     let lease = judge.lease;
     stats.nodes = stats.nodes.max(judge.key.slots.len());
+    stats.is_redlock |= judge.quorum > 1;
     let Some(copy) =
         lease.stored().max_by_key(|copy| copy.renewals.count).filter(|_| judge.is_held)
     else {
         stats.denials += u64::from(lease.acquired_by.is_some());
+        let is_clean_up =
+            lease.acquired_by.is_some() && lease.is_released() && incidents.is_empty();
+        stats.clean_ups += u64::from(is_clean_up);
         return;
     };
     stats.holds.add((judge.end().1 - judge.held_from()).max(0));
     lease.waited.into_iter().for_each(|waited| stats.waits.add(waited));
     stats.renewals.merge(copy.renewals);
+    stats.blind_spot = stats.blind_spot.into_iter().chain(judge.blind_spot()).min();
     stats.closest_to_expiry =
         stats.closest_to_expiry.into_iter().chain(copy.closest_to_expiry).min();
     if copy.ttl < NEVER && !copy.is_shortened {
@@ -172,11 +187,11 @@ fn add_stats(stats: &mut KeyStats, judge: &Judge<'_>, incidents: &[Incident]) {
     stats.replaced += u64::from(incidents.is_empty() && judge.is_replaced());
     stats.unknown_outcomes += u64::from(copy.unknown_outcomes);
     let copies = || lease.copies.iter();
-    stats.renewal_creates_key |= copies().any(|it| it.mishaps().is_stored_again);
+    stats.renewal_creates_key |= copies().any(|it| it.problems().is_stored_again);
     let is_reported = incidents.iter().any(|it| it.cause == Cause::RenewalAfterOwnRelease);
     stats.late_renewals_at_minority +=
         u64::from(!is_reported && copies().any(|it| judge.late_renewal_at(it).is_some()));
     let has_lost_key = copies()
-        .any(|it| it.mishaps().failure.as_ref().is_some_and(|it| it.trust > Trust::Guessed));
+        .any(|it| it.problems().failure.as_ref().is_some_and(|it| it.trust > Trust::Guessed));
     stats.losses_at_minority += u64::from(!lease.is_lost && has_lost_key);
 }

@@ -59,6 +59,8 @@ verbs! {
     FlushAll b"FLUSHALL", FlushDb b"FLUSHDB", SwapDb b"SWAPDB",
     Type b"TYPE", Watch b"WATCH", StrLen b"STRLEN", ZRange b"ZRANGE", Keys b"KEYS", Echo b"ECHO",
     ZRevRange b"ZREVRANGE", ZRangeByScore b"ZRANGEBYSCORE", SMembers b"SMEMBERS", Time b"TIME",
+    Dump b"DUMP", Touch b"TOUCH", ExpireTime b"EXPIRETIME", PExpireTime b"PEXPIRETIME", HVals b"HVALS",
+    Migrate b"MIGRATE", Restore b"RESTORE", RestoreAsking b"RESTORE-ASKING",
     Publish b"PUBLISH", SPublish b"SPUBLISH", Subscribe b"SUBSCRIBE", Unsubscribe b"UNSUBSCRIBE",
 }
 

@@ -24,6 +24,8 @@ const MAX_ROWS: usize = 20;
 pub(crate) struct Diagnosis {
     /// The number of incidents that are errors.
     failures: u64,
+    /// The verdict, if there is no failure and yet no pass.
+    doubt: Option<String>,
     /// The number of keys that are locks. Without any, nothing was checked.
     locks: usize,
     /// What the verdict is based on.
@@ -67,14 +69,7 @@ pub(crate) fn diagnose(logs: &[String], keys: &[String]) -> Result<Diagnosis, Er
         monitor::read(&inputs, options).map_err(|refusal| {
             Error::new(visible(&format!("{}: {}", refusal.name, refusal.error)))
         })?;
-    let errors = report.findings.iter().filter(|it| it.cause.severity() == Severity::Error);
-    let coverage = format!(
-        "{} of {}; {} on {}",
-        counted(report.keys.iter().map(|it| it.holds.count).sum::<u64>(), "lease"),
-        counted(report.keys.len(), "key"),
-        counted(report.nodes.iter().map(|it| it.requests).sum::<u64>(), "command"),
-        counted(names.len(), "server"),
-    );
+    let (severity, verdict) = report.verdict(&[]);
     let input = CaveatInput {
         report: &report,
         keys: &report.keys.iter().collect::<Vec<_>>(),
@@ -94,9 +89,10 @@ pub(crate) fn diagnose(logs: &[String], keys: &[String]) -> Result<Diagnosis, Er
         notes.push(format!("not shown: {}; select fewer keys", counted(more, "further finding")));
     }
     Ok(Diagnosis {
-        failures: errors.map(|it| it.count).sum(),
+        failures: report.failures(&[]),
+        doubt: (severity == Some(Severity::Warning)).then_some(verdict),
         locks: report.keys.len(),
-        coverage,
+        coverage: report.coverage(),
         findings: report
             .findings
             .iter()

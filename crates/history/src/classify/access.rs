@@ -38,6 +38,8 @@ pub(crate) enum Access<'a> {
     RemoveMember(&'a [u8]),
     Delete(Condition<'a>),
     Expire(i64),
+    /// The key is moved here from another shard.
+    Arrive,
     /// The key is a counter.
     Count,
     /// The name of the command.
@@ -99,7 +101,6 @@ pub(crate) fn accesses<'a>(
         options.map_or(unknown, |(condition, ttl)| Access::Store { value, condition, ttl })
     };
     let expire = |unit, origin| match ttl(word(2), unit, origin) {
-        Some(0) if length == 3 => Access::Delete(Always),
         Some(ttl) if length == 3 => Access::Expire(ttl),
         Some(_) | None => unknown,
     };
@@ -136,12 +137,12 @@ pub(crate) fn accesses<'a>(
         ExpireAt => visit(key, expire(SECOND, now)),
         PExpireAt => visit(key, expire(MILLISECOND, now)),
         Persist => visit(key, Access::Expire(NEVER)),
-        Get | GetRange | HGetAll | HMGet | HKeys => visit(key, Access::ReadValue),
+        Get | GetRange | HGetAll | HMGet | HKeys | HVals => visit(key, Access::ReadValue),
         MGet => command.words_from(1).for_each(|key| visit(key, Access::ReadValue)),
         HGet | HExists | ZScore | ZRank | SIsMember => visit(key, Access::ReadMember(word(2))),
         Exists => command.words_from(1).for_each(|key| visit(key, Access::ReadSize)),
         HLen | ZCard | ZCount | SCard => visit(key, Access::ReadSize),
-        Ttl | PTtl => visit(key, Access::ReadTtl),
+        Ttl | PTtl | ExpireTime | PExpireTime => visit(key, Access::ReadTtl),
         HSet | HMSet => pairs(2).for_each(|(field, value)| visit(key, add(field, value, Always))),
         HSetNx => visit(key, add(word(2), word(3), Missing)),
         HIncrBy if word(3).starts_with(b"-") => visit(key, Access::Decrement(word(2))),
@@ -154,21 +155,52 @@ pub(crate) fn accesses<'a>(
             command.words_from(2).for_each(|it| visit(key, Access::RemoveMember(it)))
         }
         Incr | IncrBy | Decr | DecrBy => visit(key, Access::Count),
-        DelEx | Other => command
-            .words_from(1)
-            .take(if names_keys(word(0)) { 64 } else { 1 })
-            .for_each(|key| visit(key, unknown)),
+        RestoreAsking => visit(key, Access::Arrive),
+        Other if is_any(word(0), &["RENAME", "RENAMENX", "COPY"]) => {
+            command.words_from(1).take(2).for_each(|key| visit(key, unknown));
+        }
+        DelEx | Restore | Other => visit(key, unknown),
+        // Its lease is followed to the server at which the key arrives.
+        Migrate => {}
         // Semaphores let their members expire with it.
         ZRemRangeByScore => {}
         Eval | EvalSha | Fcall | EvalRo | EvalShaRo | FcallRo | Script | FlushAll | FlushDb
         | SwapDb | Type | Watch | StrLen | ZRange | Keys | Echo | Publish | SPublish
-        | Subscribe | Unsubscribe | ZRevRange | ZRangeByScore | SMembers | Time => {}
+        | Subscribe | Unsubscribe | ZRevRange | ZRangeByScore | SMembers | Time | Dump | Touch => {}
     }
 }
 
-/// Whether a command changes keys other than its first argument.
-fn names_keys(name: &[u8]) -> bool {
-    ["RENAME", "RENAMENX", "COPY", "MIGRATE"]
-        .iter()
-        .any(|it| name.eq_ignore_ascii_case(it.as_bytes()))
+/// Whether the first argument of a command that is no [`Verb`] is a key. Of others, it may be a password.
+pub(crate) fn begins_with_key(name: &[u8]) -> bool {
+    const WRITES: [&str; 24] = [
+        "LPUSH",
+        "RPUSH",
+        "LPOP",
+        "RPOP",
+        "BLPOP",
+        "BRPOP",
+        "LREM",
+        "LMOVE",
+        "BLMOVE",
+        "RPOPLPUSH",
+        "BRPOPLPUSH",
+        "SPOP",
+        "ZINCRBY",
+        "ZPOPMIN",
+        "BZPOPMIN",
+        "XADD",
+        "APPEND",
+        "SETRANGE",
+        "SETBIT",
+        "GETEX",
+        "HSETEX",
+        "HEXPIRE",
+        "HPEXPIRE",
+        "RENAME",
+    ];
+    Verb::of(name) != Verb::Other || name.is_empty() || is_any(name, &WRITES)
+}
+
+pub(crate) fn is_any(word: &[u8], names: &[&str]) -> bool {
+    names.iter().any(|name| word.eq_ignore_ascii_case(name.as_bytes()))
 }

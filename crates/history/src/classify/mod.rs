@@ -1,8 +1,10 @@
 //! Turns what a request did to one key into an operation on a lock.
 
 pub(crate) mod access;
+pub(crate) mod answered;
 pub(crate) mod roles;
 pub(crate) mod script;
+pub(crate) mod text;
 
 use access::{Access, Condition};
 
@@ -14,8 +16,17 @@ pub(crate) const MIN_UNIQUE_TOKEN: usize = 8;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
     Done,
+    /// It has not found what it needs: its token, or a free key.
     Refused,
+    /// The server has answered with an error, and has not run it.
+    Rejected,
     Unknown,
+}
+
+impl Outcome {
+    pub(crate) fn of(is_done: bool) -> Outcome {
+        if is_done { Outcome::Done } else { Outcome::Refused }
+    }
 }
 
 /// How a key stores its holders.
@@ -41,6 +52,8 @@ pub(crate) struct Claim<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Operation<'a> {
     Acquire(Claim<'a>),
+    /// An attempt that sets the TTL even if it is denied.
+    AcquireAndExpire(Claim<'a>),
     Renew(Claim<'a>),
     /// A renewal that stores the token, which may create the key. If it does so only if the key is free, it
     /// `has_failed` to find its token.
@@ -53,6 +66,12 @@ pub(crate) enum Operation<'a> {
     Leave(Claim<'a>),
     /// The token replaces another one, which the client has named.
     Exchange(Claim<'a>),
+    /// A deadline replaces the one in the key, as with `GETSET`.
+    TakeOver(Claim<'a>),
+    /// A client asks whether the key has this token.
+    Ask(&'a [u8]),
+    /// The key arrives from another server.
+    Arrive,
     Delete,
     Expire(i64),
     /// Another value is stored, if `always` or if the key exists.
@@ -70,12 +89,14 @@ impl<'a> Operation<'a> {
         use Operation::*;
         match self {
             Acquire(claim)
+            | AcquireAndExpire(claim)
+            | TakeOver(claim)
             | Renew(claim)
             | Restore { claim, .. }
             | Exchange(claim)
             | Release(claim)
             | Leave(claim) => Some(claim),
-            Delete | Expire(_) | Overwrite { .. } | Count | Unknown(_) => None,
+            Ask(_) | Arrive | Delete | Expire(_) | Overwrite { .. } | Count | Unknown(_) => None,
         }
     }
 }
@@ -93,6 +114,8 @@ pub(crate) struct TokenFacts {
     pub(crate) is_open: bool,
     /// Whether the log proves that the node has stored it.
     pub(crate) is_proved: bool,
+    /// Whether it was stored until its TTL ended.
+    pub(crate) has_expired: bool,
     pub(crate) ttl: i64,
 }
 
@@ -103,6 +126,8 @@ pub(crate) trait KeyFacts {
     fn last_token(&self) -> Option<&[u8]>;
     /// Whether the log proves which token it has.
     fn is_known(&self) -> bool;
+    /// Whether a value is a time, and the key has had one like it.
+    fn is_deadline(&self, value: &[u8]) -> bool;
     /// Whether a script has released it.
     fn has_release_script(&self) -> bool;
 }
@@ -118,6 +143,7 @@ pub(crate) fn plain<'a>(access: Access<'a>, facts: &impl KeyFacts) -> Option<Ope
                 Operation::Renew(claim(value, ttl))
             }
             Condition::Equals(_) => Operation::Unknown(b"SET"),
+            Condition::Always if facts.is_deadline(value) => Operation::TakeOver(claim(value, ttl)),
             Condition::Exists | Condition::Always => match facts.token(value) {
                 Some(_) if condition == Condition::Exists && value.len() >= MIN_UNIQUE_TOKEN => {
                     Operation::Renew(Claim { form: Form::Unchecked, ..claim(value, ttl) })
@@ -141,8 +167,8 @@ pub(crate) fn plain<'a>(access: Access<'a>, facts: &impl KeyFacts) -> Option<Ope
         Access::Count => Operation::Count,
         Access::Unknown(name) => Operation::Unknown(name),
         Access::AddMember { .. } | Access::Decrement(_) => Operation::Unknown(b""),
-        Access::ReadValue | Access::ReadMember(_) | Access::ReadSize | Access::ReadTtl => {
-            return None;
-        }
+        Access::Arrive => Operation::Arrive,
+        Access::ReadMember(member) => facts.token(member).map(|_| Operation::Ask(member))?,
+        Access::ReadValue | Access::ReadSize | Access::ReadTtl => return None,
     })
 }

@@ -1,5 +1,6 @@
 //! What each script is for. That tells what it has tried when it changed nothing.
 
+use super::text::{Text, digest};
 use crate::request::Command;
 use crate::verb::Verb;
 use crate::{Map, fingerprint};
@@ -20,15 +21,21 @@ pub(crate) enum Role {
     Query,
 }
 
-/// What a script has done when the key had its token. If it does something else, the token was gone.
+/// What a script has done in the past, which tells how to read its next run.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Habits {
+    /// When the key had its token. If it does something else, the token was gone.
     pub(crate) only_sets_ttl: bool,
+    /// Likewise.
     pub(crate) only_reads: bool,
+    /// After a `SETNX` that has failed.
+    pub(crate) sets_no_ttl: bool,
+    /// How often its reply was positive when the key had its token, less how often it was not.
+    pub(crate) positive_replies: i32,
 }
 
 /// What a script has been seen to do.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Known {
     acquires: bool,
     renews: bool,
@@ -36,6 +43,7 @@ struct Known {
     habits: Habits,
     /// What its text allows, if that is only one thing.
     by_text: Option<Role>,
+    text: Option<Text>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -66,7 +74,9 @@ impl Roles {
         let id = fingerprint(digest(text).as_bytes());
         if self.ids.len() < MAX_SCRIPTS {
             self.ids.insert(key, id);
-            self.known.entry(id).or_default().by_text = role_by_text(text);
+            let known = self.known.entry(id).or_default();
+            known.text = Text::read(text);
+            known.by_text = known.text.as_ref().and_then(Text::only_role);
         }
         id
     }
@@ -104,6 +114,15 @@ impl Roles {
         self.known.get(&script).map(|it| it.habits).unwrap_or_default()
     }
 
+    pub(crate) fn text(&self, script: ScriptId) -> Option<&Text> {
+        self.known.get(&script)?.text.as_ref()
+    }
+
+    /// Whether the script has been seen to renew or to release.
+    pub(crate) fn has_served_holder(&self, script: ScriptId) -> bool {
+        self.known.get(&script).is_some_and(|known| known.renews || known.releases)
+    }
+
     /// The role of a script, if it is known. One that has another role too acquires unless `is_holder`.
     pub(crate) fn of(&self, script: ScriptId, is_holder: bool) -> Option<Role> {
         match *self.known.get(&script)? {
@@ -117,64 +136,4 @@ impl Roles {
             Known { by_text, .. } => by_text,
         }
     }
-}
-
-const OUTLINE: &str = "-- outline of ";
-
-/// Stands for a script whose text may contain secrets. It has the same id and the same role.
-pub(crate) fn outline(text: &[u8]) -> String {
-    let call = match role_by_text(text) {
-        Some(Role::Release) => " call('DEL')",
-        Some(Role::Renew) => " call('PEXPIRE')",
-        Some(Role::Query) => " call('GET')",
-        Some(Role::Acquire) | None => "",
-    };
-    format!("{OUTLINE}{}{call}", digest(text))
-}
-
-fn digest(text: &[u8]) -> String {
-    match text.strip_prefix(OUTLINE.as_bytes()).and_then(|rest| rest.get(..40)) {
-        Some(digest) => String::from_utf8_lossy(digest).into_owned(),
-        None => sha1_smol::Sha1::from(text).digest().to_string(),
-    }
-}
-
-fn role_by_text(text: &[u8]) -> Option<Role> {
-    use Verb::*;
-    let mut role = None;
-    for start in memchr::memmem::find_iter(text, b"call") {
-        let Some(arguments) = text[start + 4..].trim_ascii_start().strip_prefix(b"(") else {
-            continue;
-        };
-        let [quote @ (b'"' | b'\''), rest @ ..] = arguments.trim_ascii_start() else { return None };
-        let verb = Verb::of(rest.split(|byte| byte == quote).next()?);
-        let this = if matches!(verb, Del | Unlink | HDel | ZRem | SRem) {
-            Role::Release
-        } else if matches!(verb, Expire | PExpire | ExpireAt | PExpireAt) {
-            Role::Renew
-        } else if matches!(
-            verb,
-            Get | MGet
-                | HGet
-                | HExists
-                | ZScore
-                | Exists
-                | Ttl
-                | PTtl
-                | Publish
-                | Type
-                | Time
-                | ZRemRangeByScore
-        ) {
-            Role::Query
-        } else {
-            return None;
-        };
-        role = match role {
-            None | Some(Role::Query) => Some(this),
-            Some(other) if this == other || this == Role::Query => Some(other),
-            Some(_) => return None,
-        };
-    }
-    role
 }

@@ -21,7 +21,7 @@ pub(crate) struct Run<'a, 'b> {
     pub(crate) may_be_cut: bool,
 }
 
-fn looks_like_token(word: &[u8]) -> bool {
+pub(crate) fn looks_like_token(word: &[u8]) -> bool {
     // Numbers of up to 13 digits are TTLs and times.
     (MIN_UNIQUE_TOKEN..=MAX_TOKEN).contains(&word.len())
         && (word.len() > 13 || number(word).is_none())
@@ -50,7 +50,9 @@ impl<'a> Run<'a, '_> {
             return Some(self.store(claim, facts, roles));
         }
         let ttl = self.ttl();
-        let token = self.presented(facts);
+        let has_written = self.accesses.iter().any(|access| weight(*access) > 0);
+        let token =
+            if has_written { self.compared(facts, true) } else { self.presented(facts, roles) };
         let is_member = |token| {
             [Access::ReadMember(token), Access::RemoveMember(token)]
                 .iter()
@@ -181,8 +183,8 @@ impl<'a> Run<'a, '_> {
         let is_other_script =
             known.and_then(|it| it.acquired_by).is_some_and(|it| it != self.script);
         // A script that both acquires and renews does the latter for a holder.
-        let is_holder =
-            claim.form == Form::Exclusive && known.is_some_and(|it| it.is_open && it.is_proved);
+        let is_holder = claim.form == Form::Exclusive
+            && known.is_some_and(|known| known.is_open && (known.is_proved || known.has_expired));
         let role = roles.of(self.script, is_other_script || is_holder);
         let renews = match known {
             _ if role == Some(Role::Renew) => true,
@@ -227,12 +229,36 @@ impl<'a> Run<'a, '_> {
             return Operation::Overwrite { ttl: claim.ttl, always: true };
         }
         // At the start of a log, this may also be the renewal of an earlier lease. Then it is learned later.
-        roles.learn(self.script, Role::Acquire);
-        Operation::Acquire(claim)
+        let habits = roles.learn(self.script, Role::Acquire);
+        let ends_with_ttl = matches!(
+            self.accesses,
+            [
+                Access::Store { condition: Condition::Missing, .. }
+                    | Access::AddMember { condition: Condition::Missing, .. },
+                Access::Expire(_)
+            ]
+        );
+        let Some(habits) = habits else { return Operation::Acquire(claim) };
+        habits.sets_no_ttl |= claim.outcome == Outcome::Refused;
+        match (ends_with_ttl, habits.sets_no_ttl) {
+            (true, true) => Operation::Acquire(Claim { outcome: Outcome::Done, ..claim }),
+            (true, false) => Operation::AcquireAndExpire(claim),
+            (false, _) => Operation::Acquire(claim),
+        }
+    }
+
+    /// The token of a script that may have failed. An argument that only contains the stored token stands for
+    /// it if the script has worked before. Otherwise that difference may be why it has failed.
+    pub(super) fn presented(&self, facts: &impl KeyFacts, roles: &Roles) -> Option<&'a [u8]> {
+        self.compared(facts, roles.has_served_holder(self.script))
+    }
+
+    pub(super) fn has_empty_argument(&self) -> bool {
+        self.words[..self.arguments].iter().any(|word| word.is_empty())
     }
 
     /// The argument that the script may have compared with the key.
-    fn presented(&self, facts: &impl KeyFacts) -> Option<&'a [u8]> {
+    fn compared(&self, facts: &impl KeyFacts, may_be_part: bool) -> Option<&'a [u8]> {
         let mut members = self.accesses.iter().filter_map(|access| {
             if let Access::ReadMember(member) = *access { Some(member) } else { None }
         });
@@ -243,7 +269,9 @@ impl<'a> Run<'a, '_> {
                 self.words.contains(member) && (looks_like_token(member) || is_known(member))
             })
             .or_else(|| self.words.iter().copied().find(is_known))
-            .or_else(|| arguments().find_map(|word| find(word, facts.last_token()?)))
+            .or_else(|| {
+                arguments().find_map(|word| find(word, facts.last_token().filter(|_| may_be_part)?))
+            })
             .or_else(|| arguments().find(|word| looks_like_token(word)))
     }
 
@@ -270,8 +298,8 @@ impl<'a> Run<'a, '_> {
             Role::Release if role.is_none() && is_stored && facts.has_release_script() => {
                 Some(Operation::Unknown(b""))
             }
-            Role::Query => None,
-            _ if claim.token.is_empty() => None,
+            Role::Query => known.map(|_| Operation::Ask(claim.token)),
+            _ if claim.token.is_empty() && !self.has_empty_argument() => None,
             Role::Renew => Some(Operation::Renew(claim)),
             Role::Release => Some(Operation::Release(claim)),
         }
@@ -304,7 +332,7 @@ fn weight(access: Access<'_>) -> u8 {
         Access::ReadValue | Access::ReadMember(_) | Access::ReadSize | Access::ReadTtl => 0,
         Access::AddMember { .. } => 1,
         Access::Expire(_) => 2,
-        Access::Unknown(_) => 3,
+        Access::Unknown(_) | Access::Arrive => 3,
         Access::Decrement(_) => 4,
         Access::RemoveMember(_) => 5,
         Access::Store { .. } | Access::Count => 6,

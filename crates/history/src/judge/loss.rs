@@ -1,11 +1,11 @@
 //! Why a lease was lost.
 
 use super::Judge;
-use crate::cause::Cause;
+use crate::cause::{Cause, Clue};
 use crate::classify::roles::{PLAIN, Role};
 use crate::report::{Incident, LeaseEnd, Meaning, SecondHolder};
 use crate::shadow::node::Loss;
-use crate::shadow::state::{Failure, NodeLease, TOLERANCE, Trust};
+use crate::shadow::state::{Attempt, Failure, NodeLease, ROUND, TOLERANCE, Trust};
 
 /// After so many deletions and no release with a token, that is how the clients release.
 const USUAL_DELETIONS: u32 = 3;
@@ -16,8 +16,11 @@ impl Judge<'_> {
             return self.loss_of_earlier_lease().or_else(|| self.loss_after_hidden_grant());
         }
         if self.lease.is_lost {
-            let at_node = |copy: &NodeLease| self.failure(copy, copy.mishaps().failure.as_ref()?);
+            let at_node = |copy: &NodeLease| self.failure(copy, copy.problems().failure.as_ref()?);
             return self.join(self.lease.stored().filter_map(at_node).collect());
+        }
+        if let Some(incident) = self.at_enough_nodes(|copy| self.misdirected_renewals(copy)) {
+            return Some(incident);
         }
         let incidents: Vec<_> =
             self.lease.stored().filter_map(|copy| self.unnoticed_loss(copy)).collect();
@@ -38,6 +41,7 @@ impl Judge<'_> {
     pub(super) fn is_release(&self, loss: &Loss) -> bool {
         loss.cause == Cause::DeletedByThirdParty
             && !self.key.checks_token
+            && !loss.is_foreign
             && (loss.is_own || self.key.deletions >= USUAL_DELETIONS)
     }
 
@@ -45,16 +49,21 @@ impl Judge<'_> {
         let Failure { attempt, last_write, expires, gap, .. } = *failure;
         let (role, is_known_role) = self.role(&attempt);
         let failed = match role {
-            Role::Renew if copy.mishaps().is_stored_again => Meaning::StoredAgain,
+            Role::Renew if copy.problems().is_stored_again => Meaning::StoredAgain,
             Role::Renew => Meaning::RenewalFailed,
             Role::Release => Meaning::ReleaseFailed,
+            Role::Query
+                if attempt.role == Role::Query && self.is_holders_question(copy, &attempt) =>
+            {
+                Meaning::Asked
+            }
             Role::Acquire | Role::Query => return None,
         };
         let mut lines = vec![(last_write, Meaning::Renewed), (attempt.mark, failed)];
         let (node, at) = (self.node(copy), attempt.mark.at);
         let second = self.second_holder(at);
         let loss = failure.loss.as_ref().filter(|loss| loss.cause != Cause::GoneEarly);
-        if let Some(loss) = loss.filter(|loss| self.is_release(loss)) {
+        if let Some(loss) = loss.filter(|loss| role == Role::Renew && self.is_release(loss)) {
             lines.push((loss.mark, Meaning::Released));
             return Some(self.incident(Cause::RenewalAfterOwnRelease, copy, &lines));
         }
@@ -63,11 +72,19 @@ impl Judge<'_> {
         lines.extend(gap.map(|it| (it.mark, Meaning::Interrupted)));
         let gone_at = failure.loss.as_ref().map_or(at, |loss| loss.mark.at);
         let has_expired = loss.is_none() && gone_at > expires - TOLERANCE;
+        let futility = has_expired.then(|| self.futility(copy, last_write.at, at)).flatten();
+        lines.extend(futility.iter().filter_map(|(_, line)| *line));
+        let clue = futility.map(|(clue, _)| clue);
         let (cause, is_clear) = match (loss, second) {
+            _ if clue.as_ref().is_some_and(|clue| *clue != Clue::RenewalRejected) => {
+                (Cause::ExpiresDespiteRenewals, false)
+            }
             (Some(loss), _) if loss.cause == Cause::DeletedByThirdParty => {
                 (loss.cause, self.key.checks_token)
             }
-            (Some(loss), _) => (loss.cause, loss.cause != Cause::DeletedByAnothersRelease),
+            (Some(loss), _) => {
+                (loss.cause, loss.cause != Cause::DeletedByAnothersRelease && !loss.is_foreign)
+            }
             _ if !has_expired && gap.is_some_and(|gap| gap.may_be_restart) => {
                 (Cause::RestartedEmpty, false)
             }
@@ -87,13 +104,96 @@ impl Judge<'_> {
             is_seen: is_clear
                 && is_timed
                 && is_known_role
+                && role != Role::Query
                 && attempt.is_proved
                 && failure.trust == Trust::Proved
                 && gap.is_none(),
-            silence: has_expired.then_some(at - last_write.at),
+            silence: (has_expired && clue.is_none()).then_some(at - last_write.at),
+            clue: clue
+                .or_else(|| loss?.clue.clone())
+                .or(self.key.shares_token.then_some(Clue::SharedToken)),
             culprit: loss.and_then(|loss| loss.culprit.clone()),
             second_holder: second.map(|it| it.0.token.clone()),
             ..self.incident(cause, copy, &lines)
+        })
+    }
+
+    /// Whether a question for the key came from the holder. One without a token may come from anyone on its
+    /// connection, unless holders are known to ask.
+    pub(super) fn is_holders_question(&self, copy: &NodeLease, question: &Attempt) -> bool {
+        let is_habit = self.key.is_read_first || self.key.is_watched;
+        let may_compare = !self.key.checks_token && self.key.deletions == 0;
+        let is_taken = self.second_holder(question.mark.at).is_some();
+        question.is_proved || is_habit || !copy.has_retried && (may_compare || is_taken)
+    }
+
+    /// Why the lease expired although its holder renewed in time, and the line that shows it.
+    fn futility(
+        &self,
+        copy: &NodeLease,
+        last_write: i64,
+        noticed: i64,
+    ) -> Option<(Clue, Option<(crate::Mark, Meaning)>)> {
+        let is_punctual = |attempt: &Attempt| {
+            attempt.role == Role::Renew
+                && (last_write..last_write + copy.ttl).contains(&attempt.mark.at)
+        };
+        let problems = copy.problems();
+        let rejection = problems.rejection.map(|attempt| (attempt, Clue::RenewalRejected));
+        let mut misses = problems.near_miss.iter().chain(&rejection);
+        if let Some((attempt, clue)) = misses.find(|(attempt, _)| is_punctual(attempt)) {
+            return Some((clue.clone(), Some((attempt.mark, Meaning::RenewalFailed))));
+        }
+        let has_shrunk = copy.ttl < copy.full_ttl - copy.full_ttl / 10;
+        (has_shrunk && noticed - last_write < copy.full_ttl).then_some((Clue::ShorterTtl, None))
+    }
+
+    /// The lease has expired, and all that its holder sent were renewals that missed it.
+    fn misdirected_renewals(&self, copy: &NodeLease) -> Option<Incident> {
+        let has_expired = copy.gone_at == Some(copy.expires) && !self.lease.is_released();
+        let (clue, line) =
+            self.futility(copy, copy.last_write.at, copy.expires).filter(|_| has_expired)?;
+        let (mark, meaning) = line.filter(|_| clue != Clue::RenewalRejected)?;
+        let second = self.second_holder(crate::NEVER);
+        let mut lines = vec![(copy.last_write, Meaning::Renewed), (mark, meaning)];
+        lines.extend(second.map(|(second, _)| (second.mark, Meaning::TakenByAnother)));
+        Some(Incident {
+            clue: Some(clue),
+            ..self.incident(Cause::ExpiresDespiteRenewals, copy, &lines)
+        })
+    }
+
+    /// Another server has granted the lock while this one's holder had it.
+    pub(super) fn two_primaries(&self) -> Option<Incident> {
+        let (id, second) =
+            self.lease.successor.as_deref().filter(|_| self.quorum == 1 && self.is_held)?;
+        let other = self.leases.all.get(*id)?.at(second.mark.node)?;
+        let copy = self.lease.stored().next()?;
+        let has_acted = |copy: &NodeLease| {
+            let is_deleted = copy.problems().loss.as_ref().is_some_and(|loss| loss.is_own);
+            copy.trust == Trust::Proved || copy.renewals.count > 0 || is_deleted
+        };
+        let until = self.end().1.min(self.node(copy).stats.last);
+        if self.lease.at(second.mark.node).is_some_and(|copy| copy.was_stored)
+            || second.mark.at > until - ROUND
+            || !has_acted(other)
+            || !has_acted(copy) && copy.trust == Trust::Guessed
+        {
+            return None;
+        }
+        let mut lines = vec![(second.mark, Meaning::TakenByAnother)];
+        lines.extend(copy.release.map(|release| (release.mark, Meaning::Released)));
+        let is_proved = |copy: &NodeLease| copy.is_proved() && copy.has_attempt;
+        Some(Incident {
+            is_seen: is_proved(copy)
+                && is_proved(other)
+                && copy.release.is_some_and(|release| release.has_succeeded),
+            nodes: vec![
+                copy.first.node.min(second.mark.node).into(),
+                copy.first.node.max(second.mark.node).into(),
+            ],
+            second_holder: Some(second.token.clone()),
+            ..self.incident(Cause::TwoPrimaries, copy, &lines)
         })
     }
 
@@ -109,13 +209,13 @@ impl Judge<'_> {
             && self
                 .lease
                 .stored()
-                .any(|it| it.mishaps().loss.as_ref().is_some_and(|it| it.culprit.is_some()))
+                .any(|it| it.problems().loss.as_ref().is_some_and(|it| it.culprit.is_some()))
     }
 
     /// The holder has not come back. If its key was deleted or flushed, that may be a clean-up after it.
     fn unnoticed_loss(&self, copy: &NodeLease) -> Option<Incident> {
         let loss = copy
-            .mishaps()
+            .problems()
             .loss
             .as_ref()
             .filter(|loss| !loss.is_exchange)
@@ -147,6 +247,7 @@ impl Judge<'_> {
         };
         Some(Incident {
             is_seen: is_accident && is_explained,
+            clue: loss.clue.clone(),
             culprit: loss.culprit.clone(),
             second_holder: second.map(|it| it.0.token.clone()),
             ..self.incident(cause, copy, &lines)
@@ -155,12 +256,12 @@ impl Judge<'_> {
 
     /// The attempt seemed to be denied, but only a holder renews, and that has failed.
     fn loss_after_hidden_grant(&self) -> Option<Incident> {
-        if self.lease.acquired_by != Some(PLAIN) || self.lease.reuses_token {
+        if self.lease.acquired_by != Some(PLAIN) || self.lease.reuses_token() {
             return None;
         }
         let at_node = |copy: &NodeLease| {
-            let failure = copy.mishaps().failure.as_ref().map(|it| it.attempt);
-            let renewal = copy.mishaps().unexplained.or(failure)?;
+            let failure = copy.problems().failure.as_ref().map(|it| it.attempt);
+            let renewal = copy.problems().unexplained.or(failure)?;
             let (from, at) = (copy.first.at, renewal.mark.at);
             let cause = if at - from > copy.ttl {
                 Cause::ExpiredNobodyHolds
@@ -170,8 +271,7 @@ impl Judge<'_> {
             (copy.has_attempt && renewal.is_proved && self.role(&renewal) == (Role::Renew, true))
                 .then(|| self.incident(cause, copy, &[(renewal.mark, Meaning::RenewalFailed)]))
         };
-        let incidents: Vec<_> = self.lease.copies.iter().filter_map(at_node).collect();
-        (incidents.len() >= self.quorum).then(|| self.join(incidents))?
+        self.at_majority(self.lease.copies.iter(), at_node)
     }
 
     /// The lease began before the log, which shows no renewal of it for a whole TTL and then a failed one.
@@ -179,10 +279,10 @@ impl Judge<'_> {
         let ttl = self
             .key
             .ttl
-            .filter(|_| self.lease.acquired_by.is_none() && !self.lease.reuses_token)?;
+            .filter(|_| self.lease.acquired_by.is_none() && !self.lease.reuses_token())?;
         let at_node = |copy: &NodeLease| {
             let renewal = copy
-                .mishaps()
+                .problems()
                 .unexplained
                 .filter(|it| it.is_proved && self.role(it) == (Role::Renew, true))?;
             let lines = [(renewal.mark, Meaning::RenewalFailed)];
@@ -190,7 +290,6 @@ impl Judge<'_> {
                 .covers(renewal.mark.at, ttl)
                 .then(|| self.incident(Cause::ExpiredNobodyHolds, copy, &lines))
         };
-        let incidents: Vec<_> = self.lease.copies.iter().filter_map(at_node).collect();
-        (incidents.len() >= self.quorum).then(|| self.join(incidents))?
+        self.at_majority(self.lease.copies.iter(), at_node)
     }
 }

@@ -1,55 +1,94 @@
 //! What went wrong with one lease. Only what costs it a majority is a finding.
 
+mod account;
+mod blocked;
 mod loss;
 mod summary;
 
 use crate::NEVER;
-use crate::cause::Cause;
+use crate::cause::{Cause, Clue};
 use crate::classify::roles::{PLAIN, Role, Roles};
 use crate::report::{Evidence, Incident, LeaseEnd, Mark, Meaning};
 use crate::shadow::node::Node;
-use crate::shadow::state::{Attempt, Key, Lease, Leases, NodeLease, ROUND, Trust};
+use crate::shadow::state::{Attempt, Key, Lease, LeaseId, Leases, NodeLease, ROUND, Trust};
 
 /// A hold of this many TTLs is worth a note.
 const LONG_HOLD: i64 = 3;
 
 pub(crate) struct Judge<'a> {
+    id: LeaseId,
     pub(crate) lease: &'a Lease,
     pub(crate) key: &'a Key,
     leases: &'a Leases,
     nodes: &'a [Node],
     roles: &'a Roles,
-    quorum: usize,
+    pub(crate) quorum: usize,
     pub(crate) is_held: bool,
 }
 
 impl<'a> Judge<'a> {
     pub(crate) fn new(
-        lease: &'a Lease,
+        id: LeaseId,
         key: &'a Key,
         leases: &'a Leases,
         nodes: &'a [Node],
         roles: &'a Roles,
+        voters: usize,
     ) -> Self {
-        let quorum = key.quorum(nodes.len());
-        let is_held = lease.had_majority && lease.stored().count() >= quorum;
-        Judge { lease, key, leases, nodes, roles, quorum, is_held }
+        let lease = &leases.all[id];
+        let quorum = key.quorum(voters);
+        let was_granted = |copy: &&NodeLease| {
+            let occupant =
+                key.slot(copy.first.node).and_then(|slot| key.slots[slot].occupant.as_ref());
+            copy.trust == Trust::Proved
+                || occupant.is_none_or(|occupant| occupant.denied_all_until < copy.first.at)
+        };
+        let is_held = lease.had_majority && lease.stored().filter(was_granted).count() >= quorum;
+        Judge { id, lease, key, leases, nodes, roles, quorum, is_held }
     }
 
     /// Without `is_lock`, the key is only assumed to be one, and may be meant to expire.
     pub(crate) fn incidents(&self, is_lock: bool) -> Vec<Incident> {
         let mut incidents = Vec::new();
-        let is_plain = |it: &NodeLease| !it.has_mishaps() && !it.is_acquired_late;
+        let is_plain = |it: &NodeLease| !it.has_problems() && !it.is_acquired_late;
         if !self.lease.copies.iter().all(is_plain) {
             let loss = self.loss().filter(|it| is_lock || it.cause != Cause::ExpiredNobodyHolds);
             incidents.extend(loss.or_else(|| self.refusal()));
+            incidents.extend(self.renewal_of_another());
+            incidents.extend(self.rejection());
             incidents.extend(self.late_renewal());
             incidents.extend(self.late_acquisition());
         }
-        if is_lock && self.is_held && incidents.is_empty() {
-            incidents.extend(self.never_released().or_else(|| self.long_hold()));
+        if incidents.is_empty() {
+            incidents.extend(self.two_primaries());
+        }
+        if is_lock && incidents.is_empty() {
+            incidents.extend(if self.is_held {
+                self.stuck().or_else(|| self.never_released()).or_else(|| self.long_hold())
+            } else {
+                self.denial()
+            });
         }
         incidents
+    }
+
+    /// One incident, if enough nodes have one to cost the lease its majority.
+    fn at_enough_nodes(
+        &self,
+        at_node: impl Fn(&NodeLease) -> Option<Incident>,
+    ) -> Option<Incident> {
+        let incidents: Vec<_> = self.lease.stored().filter_map(at_node).collect();
+        self.costs_majority(incidents.len()).then(|| self.join(incidents))?
+    }
+
+    /// One incident, if a majority of the nodes has one.
+    fn at_majority<'c>(
+        &self,
+        copies: impl Iterator<Item = &'c NodeLease>,
+        at_node: impl Fn(&NodeLease) -> Option<Incident>,
+    ) -> Option<Incident> {
+        let incidents: Vec<_> = copies.filter_map(at_node).collect();
+        (incidents.len() >= self.quorum).then(|| self.join(incidents))?
     }
 
     fn node(&self, copy: &NodeLease) -> &Node {
@@ -88,6 +127,7 @@ impl<'a> Judge<'a> {
             silence: None,
             culprit: None,
             second_holder: None,
+            clue: None,
         }
     }
 
@@ -99,7 +139,7 @@ impl<'a> Judge<'a> {
     /// How many nodes may store the lease without their logs showing it.
     fn unknown_nodes(&self) -> usize {
         let is_known = |copy: &&NodeLease| {
-            let refusal = copy.mishaps().unexplained.or(copy.release);
+            let refusal = copy.problems().unexplained.or(copy.release);
             copy.was_stored && !copy.is_doubted
                 || refusal.is_some_and(|it| it.is_proved)
                     && !self.node(copy).has_gap_after(copy.first)
@@ -139,7 +179,7 @@ impl<'a> Judge<'a> {
 
     /// The release at this node and the first renewal after it.
     pub(crate) fn late_renewal_at(&self, copy: &NodeLease) -> Option<(Attempt, Attempt)> {
-        let (renewal, release) = (copy.mishaps().late_renewal?, copy.release?);
+        let (renewal, release) = (copy.problems().late_renewal?, copy.release?);
         let is_one = self.role(&renewal).0 == Role::Renew && self.role(&release).0 == Role::Release;
         (is_one && self.lease.stored().count() > 0 && !self.is_of_earlier_try(&release))
             .then_some((release, renewal))
@@ -149,7 +189,7 @@ impl<'a> Judge<'a> {
     /// long after it.
     fn is_of_earlier_try(&self, release: &Attempt) -> bool {
         let renewals = self.lease.copies.iter().filter_map(|copy| copy.last_renewal);
-        self.lease.reuses_token
+        self.lease.reuses_token()
             && renewals.filter(|at| *at > release.mark.at + ROUND).count() >= self.quorum
     }
 
@@ -158,38 +198,71 @@ impl<'a> Judge<'a> {
             // After a release, an acquisition and a renewal may be the next lease with this token.
             let (release, renewal) =
                 self.late_renewal_at(copy).filter(|_| !copy.is_acquired_late)?;
-            let meaning = if copy.mishaps().is_stored_again {
+            let meaning = if copy.problems().is_stored_again {
                 Meaning::StoredAgain
             } else {
                 Meaning::RenewalFailed
             };
             let lines = [(release.mark, Meaning::Released), (renewal.mark, meaning)];
-            let is_seen = renewal.is_proved && self.role(&renewal).1 && self.role(&release).1;
+            let is_own_release = copy.problems().suspect.is_none();
+            let is_seen = renewal.is_proved
+                && is_own_release
+                && self.role(&renewal).1
+                && self.role(&release).1;
             Some(Incident { is_seen, ..self.incident(Cause::RenewalAfterOwnRelease, copy, &lines) })
         };
-        let incidents: Vec<_> = self.lease.stored().filter_map(at_node).collect();
-        self.costs_majority(incidents.len()).then(|| self.join(incidents))?
+        self.at_enough_nodes(at_node)
     }
 
     fn refusal(&self) -> Option<Incident> {
         let at_node = |copy: &NodeLease| {
             let (failure, success) =
-                copy.mishaps().refusal.as_ref().filter(|it| it.0.attempt.is_proved)?;
+                copy.problems().refusal.as_ref().filter(|it| it.0.attempt.is_proved)?;
             let failed = match self.role(&failure.attempt) {
                 (Role::Renew, _) => Meaning::RenewalFailed,
                 (Role::Release, true) => Meaning::ReleaseFailed,
                 (Role::Release | Role::Acquire | Role::Query, _) => return None,
             };
-            let succeeded =
-                if success.role == Role::Renew { Meaning::Renewed } else { Meaning::Released };
+            let succeeded = match success.role {
+                Role::Renew => Meaning::Renewed,
+                Role::Release => Meaning::Released,
+                Role::Acquire | Role::Query => Meaning::Denied,
+            };
             Some(self.incident(
                 Cause::WriteRefused,
                 copy,
                 &[(failure.attempt.mark, failed), (success.mark, succeeded)],
             ))
         };
-        let incidents: Vec<_> = self.lease.stored().filter_map(at_node).collect();
-        self.costs_majority(incidents.len()).then(|| self.join(incidents))?
+        self.at_enough_nodes(at_node)
+    }
+
+    fn rejection(&self) -> Option<Incident> {
+        self.at_enough_nodes(|copy| {
+            let attempt = copy.problems().rejection?;
+            let meaning = if attempt.role == Role::Renew {
+                Meaning::RenewalFailed
+            } else {
+                Meaning::ReleaseFailed
+            };
+            Some(Incident {
+                is_seen: true,
+                ..self.incident(Cause::WriteRefused, copy, &[(attempt.mark, meaning)])
+            })
+        })
+    }
+
+    fn renewal_of_another(&self) -> Option<Incident> {
+        self.at_enough_nodes(|copy| {
+            let mut lines = vec![(copy.problems().renewed_another?, Meaning::RenewedAnother)];
+            lines.extend(
+                self.lease
+                    .successor
+                    .as_ref()
+                    .map(|second| (second.1.mark, Meaning::TakenByAnother)),
+            );
+            Some(self.incident(Cause::RenewsAnothersLock, copy, &lines))
+        })
     }
 
     fn late_acquisition(&self) -> Option<Incident> {
@@ -204,16 +277,18 @@ impl<'a> Judge<'a> {
             incident.evidence = lines.map(|(mark, meaning)| Evidence { mark, meaning }).into();
             Some(incident)
         };
-        let incidents: Vec<_> = self.lease.stored().filter_map(at_node).collect();
-        (incidents.len() >= self.quorum).then(|| self.join(incidents))?
+        self.at_majority(self.lease.stored(), at_node)
     }
 
     fn never_released(&self) -> Option<Incident> {
-        if self.lease.is_released() {
+        if self.lease.is_released()
+            || self.unconfirmed_attempt().is_some()
+            || self.unclear_question().is_some()
+        {
             return None;
         }
         let at_node = |copy: &NodeLease| {
-            let has_expired = copy.gone_at == Some(copy.expires) && copy.mishaps().gap.is_none();
+            let has_expired = copy.gone_at == Some(copy.expires) && copy.problems().gap.is_none();
             let is_holder = copy.trust > Trust::Guessed || copy.renewals_sent > 0;
             let mut lines = vec![(copy.last_write, Meaning::Renewed)];
             lines.extend(
@@ -222,9 +297,7 @@ impl<'a> Judge<'a> {
             (has_expired && is_holder && !copy.is_shortened)
                 .then(|| self.incident(Cause::NeverReleased, copy, &lines))
         };
-        let incidents: Vec<_> = self.lease.stored().filter_map(at_node).collect();
-        (incidents.len() >= self.quorum && self.end().0 == LeaseEnd::Expired)
-            .then(|| self.join(incidents))?
+        self.at_majority(self.lease.stored(), at_node).filter(|_| self.end().0 == LeaseEnd::Expired)
     }
 
     fn long_hold(&self) -> Option<Incident> {
@@ -232,23 +305,14 @@ impl<'a> Judge<'a> {
             !it.is_shortened && (it.last_write.at - it.first.at) / LONG_HOLD > it.ttl
         };
         let copy = self.lease.stored().find(is_long)?;
-        let incident = self.incident(Cause::LongHold, copy, &[(copy.last_write, Meaning::Renewed)]);
+        let counted_down = copy.problems().counted_down.filter(|_| !self.lease.is_released());
+        let mut lines = Vec::from_iter(counted_down.map(|mark| (mark, Meaning::CountedDown)));
+        lines.push((copy.last_write, Meaning::Renewed));
+        let incident = self.incident(Cause::LongHold, copy, &lines);
         Some(Incident {
+            clue: counted_down.map(|_| Clue::Reentry),
             is_seen: copy.is_proved() && !self.node(copy).has_gap_after(copy.first),
             ..incident
-        })
-    }
-
-    /// A command with the token that has changed nothing, for a reason that the log does not show.
-    pub(crate) fn unclassified(&self) -> Option<(&'static str, Mark)> {
-        self.lease.copies.iter().find_map(|copy| {
-            let mishaps = copy.mishaps();
-            let query =
-                mishaps.refusal.as_ref().map(|it| it.0.attempt).filter(|it| !self.role(it).1);
-            let renewal =
-                mishaps.unexplained.filter(|it| !self.is_held && self.role(it).0 == Role::Renew);
-            query.map(|it| ("a script that only read", it.mark)).or(renewal
-                .map(|it| ("a failed renewal of a lease whose grant is not in the log", it.mark)))
         })
     }
 }

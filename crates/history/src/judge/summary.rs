@@ -28,9 +28,10 @@ impl Judge<'_> {
 
     /// A deletion counts, unless the holder comes back or its library checks tokens. So does an exchange,
     /// unless the holder comes back.
-    fn released_at(&self, copy: &NodeLease) -> Option<i64> {
-        let deletion = copy.mishaps().loss.as_ref().filter(|loss| {
-            let is_last = !copy.has_failed() && (loss.is_own || !self.key.checks_token);
+    pub(super) fn released_at(&self, copy: &NodeLease) -> Option<i64> {
+        let deletion = copy.problems().loss.as_ref().filter(|loss| {
+            let is_last =
+                !copy.has_failed() && !loss.is_foreign && (loss.is_own || !self.key.checks_token);
             self.is_release(loss)
                 || loss.cause == Cause::DeletedByThirdParty && is_last
                 || loss.is_exchange && !copy.has_failed()
@@ -88,9 +89,9 @@ impl Judge<'_> {
             last_renewal: copy.last_renewal,
             renewals_sent: copy.renewals_sent.into(),
             released: self.released_at(copy),
-            late_renewals: late.map_or(0, |_| copy.mishaps().late_renewals.into()),
+            late_renewals: late.map_or(0, |_| copy.problems().late_renewals.into()),
             first_late_renewal: late,
-            is_stored_again: late.is_some() && copy.mishaps().is_stored_again,
+            is_stored_again: late.is_some() && copy.problems().is_stored_again,
             is_acquired_late: copy.is_acquired_late,
             is_reentrant: copy
                 .release

@@ -1,7 +1,7 @@
 //! Attempts to acquire a lock: which lease they begin, and whether they succeed.
 
 use super::slot::{Place, Source};
-use super::state::{Attempt, LeaseId, TOLERANCE, Trust, Waiter};
+use super::state::{Attempt, CLEAN_UP_WITHIN, LeaseId, TOLERANCE, Trust, Try, Waiter};
 use crate::classify::{Claim, Outcome};
 use crate::{NEVER, fingerprint};
 
@@ -14,8 +14,10 @@ const ACQUIRE_WITHIN: i64 = 100_000;
 const MAX_WAITERS: usize = 32;
 
 impl Place<'_> {
-    pub(super) fn acquire(&mut self, claim: Claim<'_>, source: Source<'_>) {
+    /// Returns whether it is granted.
+    pub(super) fn acquire(&mut self, claim: Claim<'_>, source: Source<'_>) -> bool {
         let mark = self.mark;
+        self.reconsider(claim, source);
         let granted = self.grant(claim);
         let id = self.lease_of_attempt(claim, granted.is_some());
         self.leases.all[id].acquired_by.get_or_insert(source.script);
@@ -25,17 +27,67 @@ impl Place<'_> {
             copy.has_attempt = true;
             copy.clients = [source.client; 2];
             copy.ttl = claim.ttl.unwrap_or(NEVER);
+            self.count_tries(id, granted.is_some());
         }
-        // A client that tries again is not about to release its old lease.
-        if self.expired_lease_of(source.client).is_some() {
-            self.slot().expired = None;
-        }
-        if let Some(trust) = granted {
-            self.store(id, claim, trust, mark);
+        self.note_retry(source.client);
+        match granted {
+            Some(trust) => self.store(id, claim, trust, mark),
+            None => self.deny(id, claim, source),
         }
         if is_first {
             self.note_wait(id, claim, source.client, granted.is_some());
         }
+        let slot = self.slot();
+        slot.tries = slot.tries.saturating_add(1);
+        slot.last_try = Some(Try {
+            lease: id,
+            client: source.client,
+            at: mark.at,
+            is_denied: granted.is_none(),
+            lacks_ttl: claim.ttl == Some(NEVER),
+        });
+        granted.is_some()
+    }
+
+    /// Carries on what the try before, with the same token, has left.
+    fn count_tries(&mut self, id: LeaseId, is_granted: bool) {
+        let mark = self.mark;
+        let lease = &self.leases.all[id];
+        let earlier = lease
+            .earlier
+            .filter(|_| lease.has_unique_token())
+            .and_then(|id| self.leases.all.get(id));
+        let Some((earlier, copy)) =
+            earlier.and_then(|earlier| Some((earlier, earlier.at(mark.node)?)))
+        else {
+            return;
+        };
+        let was_held = copy.renewals_sent > 0
+            || copy.release.is_some_and(|release| {
+                release.has_succeeded
+                    && copy.open_tries == 0
+                    && release.mark.at - copy.first.at > CLEAN_UP_WITHIN
+            });
+        let is_open = copy.has_attempt && copy.release.is_none();
+        let open_tries = if was_held { 0 } else { copy.open_tries.saturating_add(is_open.into()) };
+        let client = if is_open { copy.clients[0] } else { copy.open_try_client };
+        let was_denied = earlier.stored().count() < self.quorum
+            && mark.at - copy.first.at <= self.patience(copy.ttl);
+        let denials = match earlier.denials {
+            _ if !was_denied => (0, 0),
+            (0, _) => (1, copy.first.at),
+            (count, since) => (count.saturating_add(1), since),
+        };
+        self.key.has_had_waiter |= is_granted && denials.0 > 1;
+        self.leases.all[id].denials = denials;
+        let copy = self.copy(id);
+        copy.open_tries = open_tries;
+        copy.open_try_client = client;
+    }
+
+    /// A client that has not tried for this long has stopped waiting.
+    fn patience(&self, ttl: i64) -> i64 {
+        if ttl < NEVER { ttl.max(MAX_RETRY_DELAY) } else { MAX_RETRY_DELAY }
     }
 
     /// Whether a write that needs a free key succeeds, and how sure that is.
@@ -44,7 +96,7 @@ impl Place<'_> {
         let holder = self.slot().holders.first().copied();
         match (claim.outcome, holder) {
             (Outcome::Done, _) => return Some(Trust::Proved),
-            (Outcome::Refused, Some(_)) => {}
+            (Outcome::Refused, Some(_)) | (Outcome::Rejected, _) => {}
             (Outcome::Refused, None) => self.slot().trust = Trust::Guessed,
             (Outcome::Unknown, Some(holder)) => {
                 let holder = self.copy(holder);
@@ -53,7 +105,7 @@ impl Place<'_> {
                     self.slot().trust = Trust::Guessed;
                 }
             }
-            (Outcome::Unknown, None) if now < self.slot().occupied_until => {}
+            (Outcome::Unknown, None) if now < self.slot().occupied_until() => {}
             (Outcome::Unknown, None) => {
                 return Some(self.trust_in_free_key(claim.ttl.unwrap_or(NEVER)));
             }
@@ -64,7 +116,9 @@ impl Place<'_> {
     fn trust_in_free_key(&self, ttl: i64) -> Trust {
         let (slot, now) = (&self.key.slots[self.slot], self.mark.at);
         let last = || self.leases.all.get(slot.last?)?.at(slot.node);
-        if (now - slot.expired_at.max(slot.occupied_until)).abs() < TOLERANCE && now != 0 {
+        if (now - slot.expired_at.max(slot.occupied_until())).abs() < TOLERANCE && now != 0
+            || self.is_held_elsewhere()
+        {
             Trust::Guessed
         } else if slot.trust > Trust::Guessed {
             slot.trust
@@ -88,7 +142,13 @@ impl Place<'_> {
             let is_recent = lease.copies.iter().any(|it| {
                 self.mark.at - it.release.map_or(it.first, |release| release.mark).at < MAX_DELAY
             });
-            return if lease.is_open() || is_recent { id } else { self.new_lease(claim.token) };
+            // On another primary, the same short value is that of another client.
+            let is_same = lease.has_unique_token() || !self.is_one_of_several();
+            return if is_same && (lease.is_open() || is_recent) {
+                id
+            } else {
+                self.new_lease(claim.token)
+            };
         };
         if copy.is_stored() && !is_granted {
             // Another client with the same value, such as `1`. The token still stands for the holder.
@@ -100,7 +160,7 @@ impl Place<'_> {
         }
         let is_late = !copy.has_attempt
             && !copy.was_stored
-            && !lease.reuses_token
+            && !lease.reuses_token()
             && copy.release.is_some_and(|it| !self.node.has_gap_after(it.mark));
         self.excuse_renewal(id);
         let id = if is_late { id } else { self.new_lease(claim.token) };
@@ -114,12 +174,12 @@ impl Place<'_> {
         let is_recent = |it: &mut Attempt| self.mark.at - it.mark.at < ACQUIRE_WITHIN;
         let copy = self.leases.all[before].at_mut(self.mark);
         let is_first_use = !copy.has_attempt && self.quorum == 1;
-        let Some(mishaps) = copy.existing_mishaps() else { return };
-        self.key.renews_first |= is_first_use && mishaps.unexplained.take_if(is_recent).is_some();
-        if let Some(late) = mishaps.late_renewal.take_if(is_recent)
+        let Some(problems) = copy.existing_problems() else { return };
+        self.key.renews_first |= is_first_use && problems.unexplained.take_if(is_recent).is_some();
+        if let Some(late) = problems.late_renewal.take_if(is_recent)
             && !self.key.renews_first
         {
-            mishaps.late_renewal = Some(Attempt { is_proved: false, ..late });
+            problems.late_renewal = Some(Attempt { is_proved: false, ..late });
         }
     }
 
@@ -130,7 +190,7 @@ impl Place<'_> {
         }
         let is_unique = claim.token.len() >= crate::classify::MIN_UNIQUE_TOKEN;
         let token = if is_unique { fingerprint(claim.token) } else { client };
-        let patience = claim.ttl.filter(|&ttl| ttl < NEVER).unwrap_or(0).max(MAX_RETRY_DELAY);
+        let patience = self.patience(claim.ttl.unwrap_or(NEVER));
         let waiters = &mut self.slot().waiters;
         waiters.retain(|waiter| now - waiter.last <= patience);
         let index =

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use crate::cause::Cause;
+use crate::cause::{Cause, Clue};
 use crate::note::Note;
 use crate::report::{Mark, NodeStats};
 
@@ -16,7 +16,7 @@ const BURST: i64 = 20_000;
 
 /// Something that concerns all keys. Each key catches up when it is next used.
 #[derive(Clone, Debug)]
-pub(crate) enum Upheaval {
+pub(crate) enum NodeEvent {
     Gap(Gap),
     /// Of one database, or of all.
     Emptied {
@@ -42,11 +42,25 @@ pub(crate) struct Loss {
     pub(crate) is_own: bool,
     /// Whether the culprit has named the token, as after a hand-over.
     pub(crate) is_exchange: bool,
+    /// Whether it has turned out to be no release of the holder.
+    pub(crate) is_foreign: bool,
+    /// The culprit's connection, if it is known.
+    pub(crate) client: u64,
+    pub(crate) clue: Option<Clue>,
 }
 
 impl Loss {
     pub(crate) fn new(cause: Cause, mark: Mark) -> Loss {
-        Loss { cause, mark, culprit: None, is_own: false, is_exchange: false }
+        Loss {
+            cause,
+            mark,
+            culprit: None,
+            is_own: false,
+            is_exchange: false,
+            is_foreign: false,
+            client: 0,
+            clue: None,
+        }
     }
 }
 
@@ -56,8 +70,8 @@ pub(crate) struct Node {
     /// Since when no command is missing; `None` right after a gap.
     complete_since: Option<i64>,
     pub(crate) last_gap: Option<Gap>,
-    upheavals: VecDeque<Upheaval>,
-    pub(crate) upheaval_count: usize,
+    events: VecDeque<NodeEvent>,
+    pub(crate) event_count: usize,
     /// An unusual silence, and the client that ended it.
     silence: Option<(i64, i64, u64)>,
     /// Whether the log has notes. Then they tell the stalls.
@@ -97,12 +111,12 @@ impl Node {
         self.stats.last = last.max(at);
     }
 
-    pub(crate) fn note(&mut self, note: Note, at: i64) {
+    pub(crate) fn note(&mut self, note: &Note, at: i64) {
         if self.stats.requests == 0 && !self.has_notes {
             self.stats.first = at;
         }
         self.has_notes = true;
-        match note {
+        match *note {
             Note::Watching => {
                 self.complete_since.get_or_insert(at);
                 self.stats.last = self.stats.last.max(at);
@@ -120,19 +134,19 @@ impl Node {
         self.complete_since.is_some_and(|since| at - since > ttl)
     }
 
-    pub(crate) fn add(&mut self, upheaval: Upheaval) {
-        if let Upheaval::Gap(gap) = upheaval {
+    pub(crate) fn add(&mut self, event: NodeEvent) {
+        if let NodeEvent::Gap(gap) = event {
             self.stats.gaps += u64::from(self.complete_since.take().is_some());
             self.last_gap = Some(gap);
         }
-        remember(&mut self.upheavals, upheaval);
-        self.upheaval_count += 1;
+        remember(&mut self.events, event);
+        self.event_count += 1;
     }
 
     /// Those after the first `known`, and whether some of them are forgotten.
-    pub(crate) fn upheavals_after(&self, known: usize) -> (impl Iterator<Item = &Upheaval>, bool) {
-        let first = self.upheavals.len().checked_sub(self.upheaval_count - known);
-        (self.upheavals.range(first.unwrap_or(0)..), first.is_none())
+    pub(crate) fn events_after(&self, known: usize) -> (impl Iterator<Item = &NodeEvent>, bool) {
+        let first = self.events.len().checked_sub(self.event_count - known);
+        (self.events.range(first.unwrap_or(0)..), first.is_none())
     }
 
     pub(crate) fn has_gap_after(&self, mark: Mark) -> bool {

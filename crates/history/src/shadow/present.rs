@@ -1,15 +1,15 @@
 //! Renewals and releases: a client presents its token, and finds it or not.
 
 use super::slot::{Place, Source};
-use super::state::{Attempt, Failure, LeaseId, NodeLease, TOLERANCE, Trust};
+use super::state::{
+    Attempt, CLEAN_UP_WITHIN, Failure, LeaseId, NodeLease, ROUND, TOLERANCE, Trust,
+};
 use crate::NEVER;
 use crate::cause::Cause;
 use crate::classify::roles::{PLAIN, Role};
 use crate::classify::{Claim, Form, MIN_UNIQUE_TOKEN, Outcome};
 use crate::request::number;
 
-/// Clients clean up a denied attempt within this time. A later release comes from a holder.
-const CLEAN_UP_WITHIN: i64 = 250_000;
 /// A renewal that stores the key this long after its expiry cannot have found it.
 const SURELY_EXPIRED: i64 = 50_000;
 
@@ -18,16 +18,29 @@ impl Place<'_> {
         if claim.outcome != Outcome::Refused {
             self.credit_retry(claim.token);
         }
+        // A proxy cannot tell the order of requests that are on their way together. This one ran first.
+        let was_overtaken = |id: &LeaseId| {
+            let release = self.leases.all[*id].at(self.mark.node).and_then(|copy| copy.release);
+            release.is_some_and(|release| {
+                release.has_succeeded && self.mark.at - release.mark.at < ROUND
+            })
+        };
+        if claim.outcome == Outcome::Done
+            && source.is_from_proxy
+            && let Some(id) = self.current(claim.token).filter(was_overtaken)
+        {
+            return id;
+        }
         let (id, attempt) = self.present(claim, Role::Renew, source);
         let has_gap = self.copy(id).release.is_some_and(|it| self.node.has_gap_after(it.mark));
         let copy = self.copy(id);
         copy.renewals_sent += 1;
         if copy.release.is_some() {
-            let mishaps = copy.mishaps_mut();
-            mishaps.late_renewal.get_or_insert(Attempt { is_proved: !has_gap, ..attempt });
-            mishaps.late_renewals += 1;
+            let problems = copy.problems_mut();
+            problems.late_renewal.get_or_insert(Attempt { is_proved: !has_gap, ..attempt });
+            problems.late_renewals += 1;
         } else if !attempt.has_succeeded && !copy.was_stored {
-            copy.mishaps_mut().unexplained.get_or_insert(attempt);
+            copy.problems_mut().unexplained.get_or_insert(attempt);
         }
         id
     }
@@ -36,7 +49,7 @@ impl Place<'_> {
         let now = self.mark.at;
         let is_gone = |copy: &NodeLease| {
             let is_removed =
-                copy.mishaps().loss.as_ref().is_some_and(|it| it.cause != Cause::GoneEarly);
+                copy.problems().loss.as_ref().is_some_and(|it| it.cause != Cause::GoneEarly);
             let is_released = copy.release.is_some_and(|it| it.has_succeeded);
             let has_expired = !copy.is_shared && now > copy.expires + SURELY_EXPIRED;
             copy.gone_at.is_some()
@@ -44,6 +57,8 @@ impl Place<'_> {
                 && (is_removed || is_released || has_expired)
         };
         let known = self.current(claim.token);
+        self.key.renews_by_storing |=
+            known.is_some_and(|id| self.leases.all[id].acquired_by == Some(source.script));
         if !has_failed
             && !known.and_then(|id| self.leases.all[id].at(self.mark.node)).is_some_and(is_gone)
         {
@@ -53,19 +68,55 @@ impl Place<'_> {
         let outcome = if has_failed { Outcome::Refused } else { Outcome::Unknown };
         let id = self.renew(Claim { outcome, ..claim }, source);
         if let Some(trust) = self.grant(claim) {
-            self.copy(id).mishaps_mut().is_stored_again = true;
+            self.copy(id).problems_mut().is_stored_again = true;
             self.store(id, claim, trust, self.mark);
         }
     }
 
-    pub(super) fn release(&mut self, claim: Claim<'_>, source: Source<'_>) {
+    pub(super) fn release(&mut self, claim: Claim<'_>, source: Source<'_>) -> LeaseId {
         self.key.checks_token = true;
         self.key.has_release_script |= claim.outcome == Outcome::Done && source.script != PLAIN;
         let (id, attempt) = self.present(Claim { ttl: None, ..claim }, Role::Release, source);
+        if attempt.has_succeeded {
+            self.note_hold(id);
+        } else {
+            self.release_without_key(id, attempt);
+        }
         let copy = self.copy(id);
+        if copy.release.is_some() {
+            copy.open_tries = copy.open_tries.saturating_sub(1);
+        }
         copy.release.get_or_insert(attempt);
         let trust = copy.trust;
         self.remove(id, trust);
+        id
+    }
+
+    /// If an attempt was denied, this cleans up. But a former holder may have tried again with its token.
+    fn release_without_key(&mut self, id: LeaseId, attempt: Attempt) {
+        let now = self.mark.at;
+        let lease = &self.leases.all[id];
+        let is_denied =
+            |copy: &&NodeLease| copy.has_attempt && !copy.was_stored && copy.release.is_none();
+        let Some(copy) = lease.at(self.mark.node).filter(is_denied) else { return };
+        let is_prompt = copy.open_tries == 0 && now - copy.first.at < CLEAN_UP_WITHIN;
+        self.key.is_lock |= lease.denials.0 > 0;
+        let former = self.former_holder(|other, copy| {
+            other.token == lease.token && copy.may_come_back(now) && !self.key.cleans_up
+        });
+        if let Some(former) = former {
+            self.key.is_lock = true;
+            self.come_back(former, Role::Release, attempt.mark);
+            self.copy(id).problems_mut().is_stray = true;
+        } else {
+            self.key.cleans_up |= is_prompt;
+        }
+    }
+
+    /// A holder lets go.
+    pub(super) fn note_hold(&mut self, id: LeaseId) {
+        let since = self.copy(id).first.at;
+        self.key.longest_hold = self.key.longest_hold.max(self.mark.at - since);
     }
 
     /// Finds the lease and decides the outcome.
@@ -86,7 +137,7 @@ impl Place<'_> {
         let release = copy.filter(|it| !it.is_stored()).and_then(|it| it.release);
         let is_reused = release.is_some_and(|release| {
             let may_be_held = claim.outcome != Outcome::Refused
-                || known.is_some_and(|id| self.leases.all[id].reuses_token);
+                || known.is_some_and(|id| self.leases.all[id].reuses_token());
             claim.outcome == Outcome::Done && release.has_succeeded
                 || may_be_held && self.node.has_gap_after(release.mark)
         });
@@ -94,7 +145,7 @@ impl Place<'_> {
         let trust = match claim.outcome {
             Outcome::Done => Some(Trust::Proved),
             Outcome::Refused => None,
-            Outcome::Unknown => self.predict(id, role),
+            Outcome::Unknown | Outcome::Rejected => self.predict(id, role),
         };
         let copy = self.copy(id);
         copy.clients[1] = source.client;
@@ -127,7 +178,7 @@ impl Place<'_> {
             return Some(if is_sure { Trust::Proved } else { copy.trust.min(Trust::Likely) });
         }
         if copy.release.is_some() || copy.was_stored && !copy.is_doubted {
-            let may_be_renewed = copy.mishaps().gap.is_some() || now - copy.expires < TOLERANCE;
+            let may_be_renewed = copy.problems().gap.is_some() || now - copy.expires < TOLERANCE;
             let has_only_expired = copy.gone_at == Some(copy.expires) && copy.release.is_none();
             return (may_be_renewed && has_only_expired && !copy.has_failed())
                 .then_some(Trust::Guessed);
@@ -147,17 +198,25 @@ impl Place<'_> {
         if attempt.is_proved && !copy.is_acquired_late {
             copy.release.take_if(|release| !release.has_succeeded);
         }
+        copy.forget_question();
         let has_recovered = copy.has_failed();
         if has_recovered {
-            let mishaps = copy.mishaps_mut();
-            let failure = mishaps.failure.take().map(|failure| (failure, attempt));
-            mishaps.refusal = mishaps.refusal.take().or(failure);
+            let problems = copy.problems_mut();
+            let failure = problems.failure.take().map(|failure| (failure, attempt));
+            problems.refusal = problems.refusal.take().or(failure);
         }
         if attempt.role == Role::Renew && copy.release.is_none() {
             copy.note_renewal(mark.at);
         }
+        let is_from_before = !copy.has_attempt && !copy.was_stored;
         let is_expected = copy.was_stored && !copy.is_doubted;
         let since = if is_expected { mark } else { copy.first };
+        let client = copy.clients[1];
+        self.note_own_read(client);
+        self.key.has_had_holder = true;
+        if is_from_before {
+            self.note_earlier_holder();
+        }
         self.leases.all[id].is_lost &= !has_recovered;
         let form = if claim.form == Form::Shared { Form::Shared } else { Form::Exclusive };
         self.store(id, Claim { form, ..claim }, trust, since);
@@ -176,9 +235,12 @@ impl Place<'_> {
         let releases = self.leases.all[id].copies.iter().filter_map(|it| it.release);
         let released = releases.filter(|it| it.has_succeeded).map(|it| it.mark.at).min();
         let copy = self.copy(id);
+        if attempt.role != Role::Query {
+            copy.forget_question();
+        }
         // The holder had let go before this node lost the key: its release is slow, or missing in the log.
         let was_over = released.is_some_and(|at| {
-            let is_missing = copy.mishaps().gap.is_some() && now - at > CLEAN_UP_WITHIN;
+            let is_missing = copy.problems().gap.is_some() && now - at > CLEAN_UP_WITHIN;
             is_missing || copy.gone_at.is_some_and(|gone_at| at < gone_at)
         });
         if !copy.was_stored || copy.release.is_some() || copy.has_failed() || was_over {
@@ -188,21 +250,23 @@ impl Place<'_> {
             && copy.renewals_sent == 0
             && now - last_attempt.unwrap_or(copy.first.at) < CLEAN_UP_WITHIN.min(copy.ttl);
         if is_clean_up && copy.trust < Trust::Proved && (copy.is_stored() || copy.is_doubted) {
-            return self.doubt(id);
+            let ttl = copy.ttl;
+            self.doubt(id);
+            return self.blame_occupant(id, Some(ttl));
         }
         copy.is_doubted = false;
         let failure = Failure {
             attempt,
             last_write: copy.last_write,
             expires: copy.expires,
-            gap: copy.mishaps().gap,
-            loss: copy.mishaps().loss.clone(),
+            gap: copy.problems().gap,
+            loss: copy.problems().loss.clone(),
             trust: copy.trust,
             was_last,
             is_repaired: false,
         };
         // The failure that has cost the majority stays.
-        let known = &mut copy.mishaps_mut().failure;
+        let known = &mut copy.problems_mut().failure;
         *known = known.take().filter(|_| is_lost).or(Some(failure));
         self.remove(id, Trust::Guessed);
         self.leases.all[id].is_lost = is_lost || self.has_lost_majority(id);
@@ -215,7 +279,7 @@ impl Place<'_> {
             !copy.has_failed() && (copy.release.is_some() || now <= copy.expires)
         };
         // A renewal that stores the key again has repaired each node before the next one shows its loss.
-        let failures = || lease.stored().filter_map(|copy| copy.mishaps().failure.as_ref());
+        let failures = || lease.stored().filter_map(|copy| copy.problems().failure.as_ref());
         let lacked_majority = |failure: &Failure| {
             let lacking = failures().filter(|it| it.covers(failure.attempt.mark.at)).count();
             lease.stored().count() < self.quorum + lacking
@@ -225,8 +289,14 @@ impl Place<'_> {
 }
 
 impl NodeLease {
+    /// A renewal or release tells more than a question before it.
+    fn forget_question(&mut self) {
+        if let Some(problems) = self.existing_problems() {
+            problems.failure.take_if(|failure| failure.attempt.role == Role::Query);
+        }
+    }
     pub(super) fn note_renewal(&mut self, now: i64) {
-        if self.was_stored && self.expires < NEVER && self.mishaps().gap.is_none() {
+        if self.was_stored && self.expires < NEVER && self.problems().gap.is_none() {
             self.renewals.add(now - self.last_write.at);
             self.last_renewal = Some(now);
             let left = (self.expires - now).max(0);

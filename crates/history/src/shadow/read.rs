@@ -1,13 +1,13 @@
-//! Clients that compare the token themselves: `GET`, and then `PEXPIRE` or `DEL` if it is theirs. No command
-//! names the token, so the connection stands for it, and all of this is inferred.
+//! Clients that ask whether they still hold the lock. `HEXISTS` names the token. `GET` does not, so the
+//! connection stands for it, and all that follows from it is inferred.
 
-use super::slot::Place;
+use super::slot::{Place, Source};
 use super::state::{Attempt, LeaseId, NodeLease, TOLERANCE, Trust};
 use crate::NEVER;
 use crate::cause::Cause;
-use crate::classify::MIN_UNIQUE_TOKEN;
-use crate::classify::roles::{PLAIN, Role};
+use crate::classify::roles::Role;
 use crate::names::says_lock;
+use crate::reply::Reply;
 
 /// The write follows its read within this time.
 const WRITE_WITHIN: i64 = 100_000;
@@ -15,10 +15,9 @@ const WRITE_WITHIN: i64 = 100_000;
 impl Place<'_> {
     /// Notes and returns whether a write to a held key follows a read. A pool may use two connections.
     pub(super) fn follows_read(&mut self) -> bool {
-        let read = self.slot().last_read.take().filter(|at| self.mark.at - at < WRITE_WITHIN);
+        let read = self.slot().last_read.take().filter(|(at, _)| self.mark.at - at < WRITE_WITHIN);
         let Some(id) = read.and(self.slot().holders.first().copied()) else { return false };
-        let has_token = self.leases.all[id].token.reveal().len() >= MIN_UNIQUE_TOKEN;
-        if !has_token || self.copy(id).ttl >= NEVER {
+        if !self.leases.all[id].has_unique_token() || self.copy(id).ttl >= NEVER {
             return false;
         }
         self.key.is_read_first = true;
@@ -28,53 +27,76 @@ impl Place<'_> {
         true
     }
 
-    /// If the lease of this connection is gone, its client learns that now.
-    pub(super) fn read(&mut self, client: u64) {
+    /// Notes whether the holder has read the key before a command with its token.
+    pub(super) fn note_own_read(&mut self, client: u64) {
+        let read = self.slot().last_read.take();
+        self.key.is_read_first |=
+            read.is_some_and(|(at, reader)| reader == client && self.mark.at - at < WRITE_WITHIN);
+    }
+
+    pub(super) fn ask(&mut self, token: &[u8], source: Source<'_>) {
         let mark = self.mark;
-        self.slot().last_read = Some(mark.at);
-        let may_compare = || {
-            !self.key.checks_token
-                && self.key.deletions == 0
-                && self.key.slots[self.slot].expired.is_some()
-                && says_lock(&self.key.name)
-        };
-        if !self.key.is_read_first && !self.key.is_watched && !may_compare() {
-            return;
+        let Some(id) = self.current(token) else { return };
+        self.follow(id, true);
+        let lease = &self.leases.all[id];
+        let is_open =
+            |copy: &&NodeLease| copy.was_stored && !copy.is_doubted && !lease.is_released();
+        let Some(copy) = lease.at(mark.node).filter(is_open) else { return };
+        let is_lost = source.has_effect.map_or_else(
+            || !copy.is_stored() && self.is_taken_away(copy),
+            |has_token| !has_token && copy.first.at <= mark.at - self.leeway && !copy.is_shortened,
+        );
+        self.key.is_lock |=
+            copy.ttl < NEVER && lease.has_unique_token() && says_lock(&self.key.name);
+        if is_lost {
+            // The token proves whose question it is, and the TTL the answer.
+            self.fail(id, Attempt { is_proved: true, ..self.inferred(Role::Query, mark) });
+        }
+    }
+
+    /// If the lease of this connection is gone, its client learns that now.
+    pub(super) fn read(&mut self, client: u64, reply: Option<&Reply>) {
+        let mark = self.mark;
+        self.slot().last_read = Some((mark.at, client));
+        match reply {
+            Some(Reply::Nil) => self.vanish(|_| true),
+            Some(Reply::Value(value)) => {
+                self.vanish(|lease| memchr::memmem::find(value, lease.token.reveal()).is_none());
+            }
+            Some(_) | None => {}
         }
         let last = self.slot().last;
         let before = last.and_then(|id| self.leases.all.get(id)?.predecessor);
         let of_client = |id: LeaseId| {
-            let copy = self.leases.all.get(id)?.at(mark.node)?;
-            copy.clients.contains(&client).then_some((id, copy))
+            let lease = self.leases.all.get(id)?;
+            let copy = lease.at(mark.node)?;
+            copy.clients.contains(&client).then_some((id, lease, copy))
         };
-        let Some((id, copy)) = last.into_iter().chain(before).find_map(of_client) else { return };
+        let former = || self.former_holder(|_, copy| copy.is_at(client)).and_then(of_client);
+        let Some((id, lease, copy)) =
+            last.into_iter().chain(before).find_map(of_client).or_else(former)
+        else {
+            return;
+        };
+        let is_compared = self.key.is_read_first && !self.key.checks_token || self.key.is_watched;
         if copy.is_stored() {
-            self.copy(id).unknown_outcomes += 1;
-        } else if self.is_taken_away(copy) {
-            self.fail(
-                id,
-                Attempt {
-                    mark,
-                    script: PLAIN,
-                    role: Role::Renew,
-                    has_succeeded: false,
-                    is_proved: false,
-                },
-            );
+            self.copy(id).unknown_outcomes += u32::from(is_compared && reply.is_none());
+        } else if lease.has_unique_token() && !lease.is_released() && self.is_taken_away(copy) {
+            self.fail(id, self.inferred(Role::Query, mark));
         }
     }
 
     fn is_taken_away(&self, copy: &NodeLease) -> bool {
         let may_be_denied = copy.is_doubted
             || copy.trust == Trust::Guessed && !self.key.is_watched && copy.renewals.count == 0;
-        let is_gone = match &copy.mishaps().loss {
+        let is_gone = match &copy.problems().loss {
             Some(loss) if loss.cause == Cause::DeletedByThirdParty => {
                 let is_unusual = self.key.is_read_before_release && self.key.deletions == 1;
                 !loss.is_own && (self.key.checks_token || is_unusual)
             }
-            Some(_) => true,
+            Some(loss) => !loss.is_exchange && !(loss.cause == Cause::Flushed && loss.is_own),
             None => self.mark.at > copy.expires + TOLERANCE && !copy.is_shortened,
         };
-        is_gone && !may_be_denied && copy.mishaps().gap.is_none()
+        is_gone && !may_be_denied && copy.problems().gap.is_none()
     }
 }

@@ -30,7 +30,7 @@ impl History {
             let is_deleted = lease
                 .copies
                 .iter()
-                .any(|it| it.mishaps().loss.as_ref().is_some_and(|it| it.is_own));
+                .any(|it| it.problems().loss.as_ref().is_some_and(|it| it.is_own));
             // A long lease may just have been released, and its last renewal be on its way.
             let newer = self
                 .leases
@@ -84,14 +84,23 @@ impl History {
 
     fn retire(&mut self, id: LeaseId) {
         let key_id = self.leases.all[id].key;
-        let quorum = self.keys[key_id].quorum(self.nodes.len());
+        let quorum = self.keys[key_id].quorum(self.voters());
         for slot in 0..self.keys[key_id].slots.len() {
             let state = &self.keys[key_id].slots[slot];
             if state.holders.contains(&id) {
                 let mark = self.mark(state.node.into(), None, 0);
                 let (node, key) = (&self.nodes[usize::from(mark.node)], &mut self.keys[key_id]);
-                Place { id: key_id, key, slot, leases: &mut self.leases, node, quorum, mark }
-                    .catch_up();
+                Place {
+                    id: key_id,
+                    key,
+                    slot,
+                    leases: &mut self.leases,
+                    node,
+                    quorum,
+                    mark,
+                    leeway: 0,
+                }
+                .catch_up();
                 let state = &mut self.keys[key_id].slots[slot];
                 if let Some(index) = state.holders.iter().position(|holder| *holder == id) {
                     state.holders.remove(index);
@@ -100,11 +109,12 @@ impl History {
             }
         }
         let is_lock = self.is_lock(&self.keys[key_id]);
+        let voters = self.voters();
         let key = &mut self.keys[key_id];
         let lease = &self.leases.all[id];
         if is_lock || self.assume_locks && !key.is_data && lease.stored().count() > 0 {
             let row = self.tally.row(key);
-            let judge = Judge::new(lease, key, &self.leases, &self.nodes, &self.roles);
+            let judge = Judge::new(id, key, &self.leases, &self.nodes, &self.roles, voters);
             self.tally.lease(row, &judge, is_lock);
         } else if lease.acquired_by.is_some() && !key.is_data {
             self.tally.other_key(key);
@@ -112,7 +122,7 @@ impl History {
         self.leases.remove(id);
         key.leases -= 1;
         if key.leases == 0 {
-            self.tally.unclassified_of(key);
+            self.tally.unexplained_of(key);
             self.key_ids.remove(&key.fingerprint);
             self.keys.remove(key_id);
         }

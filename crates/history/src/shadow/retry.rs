@@ -23,9 +23,9 @@ impl NodeLease {
         stored.first = stored.last_write;
         stored.is_acquired_late = false;
         stored.renewals_sent = 0;
-        if let Some(mishaps) = stored.existing_mishaps() {
-            mishaps.late_renewal = None;
-            mishaps.late_renewals = 0;
+        if let Some(problems) = stored.existing_problems() {
+            problems.late_renewal = None;
+            problems.late_renewals = 0;
         }
         stored
     }

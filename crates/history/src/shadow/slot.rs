@@ -1,14 +1,15 @@
 //! Who is stored in one key at one node, and how that changes.
 
-use super::node::{Gap, Loss, Node, Upheaval};
+use super::node::{Gap, Loss, Node, NodeEvent};
 use super::state::{Key, KeyId, LeaseId, Leases, NodeLease, Slot, Trust};
 use crate::NEVER;
 use crate::cause::Cause;
 use crate::classify::roles::ScriptId;
-use crate::classify::{Claim, Form, KeyFacts, MIN_UNIQUE_TOKEN, TokenFacts};
+use crate::classify::{Claim, Form, KeyFacts, TokenFacts};
+use crate::names::deadline;
 use crate::report::{Mark, SecondHolder};
 
-/// A set with more members is no semaphore. Its oldest members count as expired.
+/// The expiry of further holders of a semaphore is not followed.
 const MAX_HOLDERS: usize = 256;
 
 /// One key at one node, at the time of a command.
@@ -21,14 +22,21 @@ pub(crate) struct Place<'a> {
     pub(crate) node: &'a Node,
     pub(crate) quorum: usize,
     pub(crate) mark: Mark,
+    /// See [`Request::leeway`](crate::Request::leeway).
+    pub(crate) leeway: i64,
 }
 
-/// Where a command comes from.
+/// Where a command comes from, and what is known about it apart from its operation.
 #[derive(Clone, Copy)]
 pub(crate) struct Source<'a> {
     pub(crate) address: &'a [u8],
     pub(crate) client: u64,
     pub(crate) script: ScriptId,
+    /// The argument of the script that looks like a TTL.
+    pub(crate) stated_ttl: Option<i64>,
+    /// Whether it has found or changed its key, if a reply or the server tells.
+    pub(crate) has_effect: Option<bool>,
+    pub(crate) is_from_proxy: bool,
 }
 
 impl KeyFacts for Option<Place<'_>> {
@@ -44,6 +52,8 @@ impl KeyFacts for Option<Place<'_>> {
                 (it.was_stored || lease.is_open()) && it.release.is_none() && !it.has_failed()
             }),
             is_proved: copy.is_some_and(|it| it.trust == Trust::Proved),
+            has_expired: copy
+                .is_some_and(|copy| copy.gone_at == Some(copy.expires) && !copy.is_doubted),
             ttl: copy.map_or(0, |it| it.ttl),
         })
     }
@@ -51,6 +61,12 @@ impl KeyFacts for Option<Place<'_>> {
     fn last_token(&self) -> Option<&[u8]> {
         let place = self.as_ref()?;
         Some(place.leases.all.get(place.key.slots[place.slot].last?)?.token.reveal())
+    }
+
+    fn is_deadline(&self, value: &[u8]) -> bool {
+        let is_time =
+            |value| self.as_ref().is_some_and(|place| deadline(value, place.mark.at).is_some());
+        is_time(value) && self.last_token().is_some_and(is_time)
     }
 
     fn has_release_script(&self) -> bool {
@@ -82,7 +98,7 @@ impl Place<'_> {
     pub(super) fn current(&self, token: &[u8]) -> Option<LeaseId> {
         let id = self.leases.latest(self.id, token)?;
         let lease = &self.leases.all[id];
-        if !lease.reuses_token || lease.at(self.mark.node).is_some() {
+        if !lease.reuses_token() || lease.at(self.mark.node).is_some() {
             return Some(id);
         }
         let mut holders = self.key.slots[self.slot].holders.iter().copied();
@@ -97,25 +113,25 @@ impl Place<'_> {
     /// Applies what has happened since the last command on the key.
     pub(crate) fn catch_up(&mut self) {
         let node = self.node;
-        let known = std::mem::replace(&mut self.slot().known_upheavals, node.upheaval_count);
-        if known < node.upheaval_count {
-            let (upheavals, is_incomplete) = node.upheavals_after(known);
+        let known = std::mem::replace(&mut self.slot().known_events, node.event_count);
+        if known < node.event_count {
+            let (events, is_incomplete) = node.events_after(known);
             if is_incomplete {
                 self.gap(Gap { mark: self.mark, may_be_restart: false });
             }
-            for upheaval in upheavals {
-                match upheaval {
-                    Upheaval::Gap(gap) => {
+            for event in events {
+                match event {
+                    NodeEvent::Gap(gap) => {
                         self.expire(gap.mark.at);
                         self.gap(*gap);
                     }
-                    Upheaval::Emptied { database, loss }
+                    NodeEvent::Emptied { database, loss }
                         if database.is_none_or(|it| it == self.key.database) =>
                     {
                         self.expire(loss.mark.at);
-                        self.empty(loss, 0);
+                        self.empty(loss);
                     }
-                    Upheaval::Emptied { .. } => {}
+                    NodeEvent::Emptied { .. } => {}
                 }
             }
         }
@@ -124,14 +140,16 @@ impl Place<'_> {
 
     pub(super) fn gap(&mut self, gap: Gap) {
         self.slot().trust = Trust::Guessed;
+        self.slot().occupant.iter_mut().for_each(|occupant| occupant.denials = 0);
         for id in self.slot().holders.clone() {
-            let known = &mut self.copy(id).mishaps_mut().gap;
+            let known = &mut self.copy(id).problems_mut().gap;
             *known = known.filter(|it| it.may_be_restart).or(Some(gap));
         }
     }
 
     fn expire(&mut self, now: i64) {
-        let Slot { holders, trust, expired, expired_at, .. } = &mut self.key.slots[self.slot];
+        let mut expired = None;
+        let Slot { holders, trust, expired_at, .. } = &mut self.key.slots[self.slot];
         holders.retain(|id| {
             let copy = self.leases.all[*id].at_mut(self.mark);
             if now <= copy.expires {
@@ -139,29 +157,33 @@ impl Place<'_> {
             }
             copy.gone_at = Some(copy.expires);
             *trust =
-                if copy.mishaps().gap.is_some() { Trust::Guessed } else { copy.trust.min(*trust) };
+                if copy.problems().gap.is_some() { Trust::Guessed } else { copy.trust.min(*trust) };
             if copy.has_denied {
                 // If the key was evicted, an attempt that seemed to be denied has it.
                 *trust = Trust::Likely.min(*trust);
             }
-            *expired = Some(*id);
+            expired = Some(*id);
             *expired_at = copy.expires;
             false
         });
+        expired.into_iter().for_each(|id| self.add_former_holder(id));
     }
 
-    /// The key is gone. `client` has removed it.
-    pub(crate) fn empty(&mut self, loss: &Loss, client: u64) {
+    /// The key is gone.
+    pub(crate) fn empty(&mut self, loss: &Loss) {
         for id in std::mem::take(&mut self.slot().holders) {
             let copy = self.copy(id);
             copy.gone_at = Some(loss.mark.at);
-            copy.mishaps_mut().loss = Some(Loss {
-                is_own: loss.is_own || copy.clients.contains(&client),
+            copy.problems_mut().loss = Some(Loss {
+                is_own: loss.is_own || copy.clients.contains(&loss.client),
                 ..loss.clone()
             });
+            if loss.cause != Cause::DeletedByThirdParty && !loss.is_exchange {
+                self.add_former_holder(id);
+            }
         }
         self.slot().trust = Trust::Proved;
-        self.slot().occupied_until = 0;
+        self.vacate();
     }
 
     /// The node does not store this lease any more.
@@ -195,11 +217,18 @@ impl Place<'_> {
     /// The node stores the token now, with the TTL of `claim` if it has one. It has done so `since`.
     pub(super) fn store(&mut self, id: LeaseId, claim: Claim<'_>, trust: Trust, since: Mark) {
         let mark = self.mark;
-        self.key.ttl = self.key.ttl.max(claim.ttl);
+        self.key.note_ttl(claim.ttl);
+        if trust == Trust::Proved {
+            self.vacate();
+        }
+        let leeway = self.leeway;
         let copy = self.copy(id);
         let is_new = !copy.is_stored();
         match claim.ttl {
-            Some(ttl) => copy.set_ttl(mark, ttl),
+            Some(ttl) => {
+                copy.set_ttl(mark, ttl);
+                copy.expires -= if ttl < NEVER { leeway } else { 0 };
+            }
             None if !copy.was_stored => {
                 copy.set_ttl(since, if copy.has_attempt { copy.ttl } else { NEVER })
             }
@@ -210,17 +239,16 @@ impl Place<'_> {
         copy.is_doubted = false;
         copy.is_shared |= claim.form == Form::Shared;
         copy.gone_at = None;
-        if let Some(mishaps) = copy.existing_mishaps() {
-            mishaps.loss = None;
-            mishaps.gap.take_if(|_| trust == Trust::Proved);
-            mishaps.failure.iter_mut().for_each(|failure| failure.is_repaired = true);
+        if let Some(problems) = copy.existing_problems() {
+            problems.loss = None;
+            problems.gap.take_if(|_| trust == Trust::Proved);
+            problems.failure.iter_mut().for_each(|failure| failure.is_repaired = true);
         }
         if is_new {
             if !copy.is_shared {
                 self.displace(claim.form, since);
             } else if self.slot().holders.len() == MAX_HOLDERS {
-                let oldest = self.slot().holders[0];
-                self.remove(oldest, Trust::Guessed);
+                self.slot().holders.remove(0);
             }
             self.slot().holders.push(id);
             self.slot().last = Some(id);
@@ -231,16 +259,16 @@ impl Place<'_> {
 
     /// Another token has been stored, so those that were expected are not.
     fn displace(&mut self, form: Form, mark: Mark) {
-        self.slot().occupied_until = 0;
         while let Some(&id) = self.slot().holders.first() {
             let cause = if form == Form::Unchecked { Cause::Overwritten } else { Cause::GoneEarly };
             self.key.is_data |= form == Form::Unchecked;
             let copy = self.copy(id);
-            copy.mishaps_mut().loss = Some(Loss::new(cause, mark));
+            copy.problems_mut().loss = Some(Loss::new(cause, mark));
             if copy.trust < Trust::Proved && copy.renewals_sent == 0 {
                 self.doubt(id);
             }
             self.remove(id, Trust::Guessed);
+            self.add_former_holder(id);
         }
     }
 
@@ -260,12 +288,22 @@ impl Place<'_> {
         if let Some([lease, before]) =
             before.and_then(|both| self.leases.all.get_disjoint_mut(both))
             && !before.is_released()
-            && (before.token != lease.token || lease.token.reveal().len() < MIN_UNIQUE_TOKEN)
+            && (before.token != lease.token || !lease.has_unique_token())
             && !before.copies.iter().filter(is_live).any(|copy| copy.is_shared)
         {
             let second = SecondHolder { token: lease.token.clone(), mark };
             before.successor.get_or_insert_with(|| Box::new((id, second)));
         }
+    }
+
+    /// Another lease has got the lock while this one seemed to be released.
+    pub(super) fn note_second_holder(&mut self, id: LeaseId, successor: LeaseId) {
+        let Some(lease) = self.leases.all.get(successor) else { return };
+        let Some(mark) = lease.stored().map(|copy| copy.first).max_by_key(|mark| mark.at) else {
+            return;
+        };
+        let second = SecondHolder { token: lease.token.clone(), mark };
+        self.leases.all[id].successor.get_or_insert_with(|| Box::new((successor, second)));
     }
 }
 
@@ -276,6 +314,7 @@ impl NodeLease {
             && self.ttl < NEVER
             && ttl < self.ttl - self.ttl / 10;
         self.last_write = mark;
+        self.full_ttl = if self.full_ttl < NEVER { self.full_ttl.max(ttl) } else { ttl };
         self.ttl = ttl;
         self.expires = (mark.at + ttl).min(NEVER);
     }

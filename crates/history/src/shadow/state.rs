@@ -8,9 +8,10 @@ use smallvec::SmallVec;
 
 use super::node::{Gap, Loss};
 use crate::Map;
+use crate::cause::{Cause, Clue};
 use crate::classify::roles::{Role, ScriptId};
 use crate::names::Token;
-use crate::report::{Mark, SecondHolder, Spread};
+use crate::report::{Mark, Meaning, Reason, SecondHolder, Spread};
 
 new_key_type! {
     pub(crate) struct KeyId;
@@ -21,6 +22,8 @@ new_key_type! {
 pub(crate) const TOLERANCE: i64 = 2_000;
 /// The commands of one round reach all nodes within this time.
 pub(crate) const ROUND: i64 = 20_000;
+/// Clients clean up a denied attempt within this time. A later release comes from a holder.
+pub(crate) const CLEAN_UP_WITHIN: i64 = 250_000;
 
 /// How sure it is that a node stores a token, or that a key is free.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -62,27 +65,57 @@ pub(crate) struct Key {
     pub(crate) is_pooled: bool,
     /// The longest that a holder has asked for.
     pub(crate) ttl: Option<i64>,
+    /// The same, without those that never end.
+    pub(crate) finite_ttl: Option<i64>,
+    /// The longest hold that has ended with a release.
+    pub(crate) longest_hold: i64,
+    /// Whether any client has renewed or released it.
+    pub(crate) has_had_holder: bool,
+    /// Whether a token has got it after several denials.
+    pub(crate) has_had_waiter: bool,
+    /// Whether clients release it after an attempt that was denied.
+    pub(crate) cleans_up: bool,
+    /// Whether a client has released it after another attempt with the same token was denied.
+    pub(crate) shares_token: bool,
+    /// Whether a command without a token has renewed or deleted it.
+    pub(crate) skips_token: bool,
+    /// Whether the script that acquires it also renews it, by storing it.
+    pub(crate) renews_by_storing: bool,
+    /// Whether the outcomes of its commands are known.
+    pub(crate) has_replies: bool,
     /// Whether clients try a renewal before they acquire it.
     pub(crate) renews_first: bool,
     /// Its entry in the tally.
     pub(crate) row: Option<usize>,
-    pub(crate) unclassified: BTreeMap<String, (u64, Mark)>,
+    /// Commands that belong to no lease.
+    pub(crate) unexplained: BTreeMap<(Reason, String), (u64, Mark)>,
 }
 
 impl Key {
-    /// The logs may also be those of shards, or the client may use only one of the servers.
-    pub(crate) fn quorum(&self, nodes: usize) -> usize {
-        if self.slots.len() > 1 { quorum(u8::try_from(nodes).unwrap_or(u8::MAX)).into() } else { 1 }
+    /// `voters` is the number of Redlock's nodes, or 1. A client may also use only one of them.
+    pub(crate) fn quorum(&self, voters: usize) -> usize {
+        if self.slots.len() > 1 {
+            quorum(u8::try_from(voters).unwrap_or(u8::MAX)).into()
+        } else {
+            1
+        }
     }
 
     pub(crate) fn slot(&self, node: u8) -> Option<usize> {
         self.slots.iter().position(|slot| slot.node == node)
     }
 
-    pub(crate) fn cannot_classify(&mut self, command: String, mark: Mark) {
-        let is_full = self.unclassified.len() >= 8 && !self.unclassified.contains_key(&command);
-        let command = if is_full { "other commands".to_owned() } else { command };
-        self.unclassified.entry(command).or_insert((0, mark)).0 += 1;
+    pub(crate) fn cannot_explain(&mut self, reason: Reason, command: String, mark: Mark) {
+        let mut id = (reason, command);
+        if self.unexplained.len() >= 8 && !self.unexplained.contains_key(&id) {
+            id.1 = "other commands".to_owned();
+        }
+        self.unexplained.entry(id).or_insert((0, mark)).0 += 1;
+    }
+
+    pub(crate) fn note_ttl(&mut self, ttl: Option<i64>) {
+        self.ttl = self.ttl.max(ttl);
+        self.finite_ttl = self.finite_ttl.max(ttl.filter(|ttl| *ttl < crate::NEVER));
     }
 }
 
@@ -93,16 +126,52 @@ pub(crate) struct Slot {
     pub(crate) holders: SmallVec<[LeaseId; 2]>,
     /// That it is free, if it has no holders.
     pub(crate) trust: Trust,
-    /// Until when it has a value that is no token.
-    pub(crate) occupied_until: i64,
-    /// When the last holder that was not released has expired, and which.
+    /// What denies attempts, if no holder does.
+    pub(crate) occupant: Option<Box<Occupant>>,
+    /// When the last holder that was not released has expired.
     pub(crate) expired_at: i64,
-    pub(crate) expired: Option<LeaseId>,
+    /// Leases that have lost the key, and whose clients may not know. The latest is last.
+    pub(crate) former: SmallVec<[LeaseId; 2]>,
+    pub(crate) last_try: Option<Try>,
+    /// How many attempts there were.
+    pub(crate) tries: u32,
     pub(crate) last: Option<LeaseId>,
-    /// When a client last sent `GET`, unless a write has followed.
-    pub(crate) last_read: Option<i64>,
-    pub(crate) known_upheavals: usize,
+    /// When and from which connection the last `GET` came, unless a write has followed.
+    pub(crate) last_read: Option<(i64, u64)>,
+    pub(crate) known_events: usize,
     pub(crate) waiters: Vec<Waiter>,
+}
+
+impl Slot {
+    /// Until when it has a value that is no token.
+    pub(crate) fn occupied_until(&self) -> i64 {
+        self.occupant.as_ref().map_or(0, |occupant| occupant.until)
+    }
+}
+
+/// A value in the key that belongs to no lease of the log.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Occupant {
+    /// The line that shows it: data is stored, a live capture asks, or an attempt is denied.
+    pub(crate) shown_by: (Mark, Meaning),
+    /// Until when it is known to be there.
+    pub(crate) until: i64,
+    pub(crate) denials: u32,
+    /// Until when it has denied attempts that seemed to be granted.
+    pub(crate) denied_all_until: i64,
+    /// When it has turned out to be a lease that began before the log.
+    pub(crate) released_at: i64,
+}
+
+/// The latest attempt on a key.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Try {
+    pub(crate) lease: LeaseId,
+    pub(crate) client: u64,
+    pub(crate) at: i64,
+    pub(crate) is_denied: bool,
+    /// Whether it has set no TTL, so that its client may send one next.
+    pub(crate) lacks_ttl: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -120,8 +189,8 @@ pub(crate) struct Lease {
     pub(crate) token: Token,
     pub(crate) acquired_by: Option<ScriptId>,
     pub(crate) copies: SmallVec<[NodeLease; 1]>,
-    /// Whether an earlier lease had the same token.
-    pub(crate) reuses_token: bool,
+    /// The last lease before it with the same token.
+    pub(crate) earlier: Option<LeaseId>,
     /// The holder before it.
     pub(crate) predecessor: Option<LeaseId>,
     pub(crate) successor: Option<Box<(LeaseId, SecondHolder)>>,
@@ -129,6 +198,8 @@ pub(crate) struct Lease {
     /// Whether its client came back when no majority had its token.
     pub(crate) is_lost: bool,
     pub(crate) waited: Option<i64>,
+    /// How many attempts with its token were denied just before it, and when the first of them was.
+    pub(crate) denials: (u32, i64),
 }
 
 impl Lease {
@@ -148,7 +219,16 @@ impl Lease {
     }
 
     pub(crate) fn stored(&self) -> impl Iterator<Item = &NodeLease> + Clone {
-        self.copies.iter().filter(|copy| copy.was_stored && !copy.is_doubted)
+        self.copies.iter().filter(|copy| copy.was_stored && !copy.is_doubted && !copy.has_moved)
+    }
+
+    pub(crate) fn reuses_token(&self) -> bool {
+        self.earlier.is_some()
+    }
+
+    /// Whether its token is too long to equal another by chance.
+    pub(crate) fn has_unique_token(&self) -> bool {
+        self.token.reveal().len() >= crate::classify::MIN_UNIQUE_TOKEN
     }
 
     pub(crate) fn is_released(&self) -> bool {
@@ -178,6 +258,16 @@ pub(crate) struct NodeLease {
     pub(crate) is_shortened: bool,
     /// Whether an attempt was denied only because of it.
     pub(crate) has_denied: bool,
+    /// Whether its connection has made another attempt since the key was lost.
+    pub(crate) has_retried: bool,
+    /// Whether the lease goes on at another server, after a failover or a move of its slot.
+    pub(crate) has_moved: bool,
+    /// How many earlier attempts with its token were not released, and the connection of the last.
+    pub(crate) open_tries: u16,
+    pub(crate) open_try_client: u64,
+    /// The longest TTL that it has had.
+    pub(crate) full_ttl: i64,
+    pub(crate) blocked: Option<Box<Blocked>>,
     pub(crate) trust: Trust,
     pub(crate) ttl: i64,
     pub(crate) expires: i64,
@@ -189,10 +279,21 @@ pub(crate) struct NodeLease {
     pub(crate) unknown_outcomes: u32,
     pub(crate) closest_to_expiry: Option<i64>,
     pub(crate) release: Option<Attempt>,
-    mishaps: Option<Box<Mishaps>>,
+    problems: Option<Box<Problems>>,
 }
 
-/// A renewal or a release.
+/// The attempts that a holder's key has denied.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Blocked {
+    pub(crate) count: u32,
+    pub(crate) last: Mark,
+    /// How many of them had its own token.
+    pub(crate) own: u32,
+    /// How many of them have set its TTL again.
+    pub(crate) renewals: u32,
+}
+
+/// A renewal, a release, or a question for the token.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Attempt {
     pub(crate) mark: Mark,
@@ -206,7 +307,7 @@ pub(crate) struct Attempt {
 
 /// What only few leases have.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Mishaps {
+pub(crate) struct Problems {
     /// Since the last write.
     pub(crate) gap: Option<Gap>,
     pub(crate) loss: Option<Loss>,
@@ -218,6 +319,41 @@ pub(crate) struct Mishaps {
     pub(crate) late_renewal: Option<Attempt>,
     pub(crate) late_renewals: u32,
     pub(crate) is_stored_again: bool,
+    /// A renewal or release that the server has not run.
+    pub(crate) rejection: Option<Attempt>,
+    /// The release that has removed the key, if another client may have sent it.
+    pub(crate) suspect: Option<Suspect>,
+    /// A command that was meant for this lease, and has missed it.
+    pub(crate) near_miss: Option<(Attempt, Clue)>,
+    /// Whether this is no lease, but a command that is explained with another one.
+    pub(crate) is_stray: bool,
+    /// Why its attempt was denied, if not by a holder, and the line that shows it.
+    pub(crate) denied_by: Option<(Cause, (Mark, Meaning))>,
+    /// Its renewal that has changed the TTL of the next holder.
+    pub(crate) renewed_another: Option<Mark>,
+    /// Its last release that has only counted down.
+    pub(crate) counted_down: Option<Mark>,
+}
+
+/// See [`Problems::suspect`].
+#[derive(Clone, Debug)]
+pub(crate) struct Suspect {
+    pub(crate) sender: Sender,
+    /// As it is if the suspicion is right.
+    pub(crate) loss: Loss,
+}
+
+/// Who may have sent a release that looks like the holder's.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Sender {
+    /// The client of this lease, which had lost the key.
+    FormerHolder(LeaseId),
+    /// A client that had just been denied.
+    DeniedClient,
+    /// The holder, before it got the lock.
+    EarlierTry,
+    /// Some connection other than the holder's.
+    Unknown,
 }
 
 /// The holder has come back and not found its token. The other fields are as they were then.
@@ -248,7 +384,7 @@ impl Failure {
     }
 }
 
-static NO_MISHAPS: Mishaps = Mishaps {
+static NO_PROBLEMS: Problems = Problems {
     gap: None,
     loss: None,
     failure: None,
@@ -257,6 +393,13 @@ static NO_MISHAPS: Mishaps = Mishaps {
     late_renewal: None,
     late_renewals: 0,
     is_stored_again: false,
+    rejection: None,
+    suspect: None,
+    near_miss: None,
+    is_stray: false,
+    denied_by: None,
+    renewed_another: None,
+    counted_down: None,
 };
 
 impl NodeLease {
@@ -265,20 +408,20 @@ impl NodeLease {
         NodeLease { first, ..NodeLease::default() }
     }
 
-    pub(crate) fn mishaps(&self) -> &Mishaps {
-        self.mishaps.as_deref().unwrap_or(&NO_MISHAPS)
+    pub(crate) fn problems(&self) -> &Problems {
+        self.problems.as_deref().unwrap_or(&NO_PROBLEMS)
     }
 
-    pub(crate) fn has_mishaps(&self) -> bool {
-        self.mishaps.is_some()
+    pub(crate) fn has_problems(&self) -> bool {
+        self.problems.is_some()
     }
 
-    pub(crate) fn mishaps_mut(&mut self) -> &mut Mishaps {
-        self.mishaps.get_or_insert_default()
+    pub(crate) fn problems_mut(&mut self) -> &mut Problems {
+        self.problems.get_or_insert_default()
     }
 
-    pub(crate) fn existing_mishaps(&mut self) -> Option<&mut Mishaps> {
-        self.mishaps.as_deref_mut()
+    pub(crate) fn existing_problems(&mut self) -> Option<&mut Problems> {
+        self.problems.as_deref_mut()
     }
 
     /// As of the last command on its key at its node.
@@ -292,11 +435,29 @@ impl NodeLease {
     }
 
     pub(crate) fn is_proved(&self) -> bool {
-        self.trust == Trust::Proved && self.mishaps().gap.is_none()
+        self.trust == Trust::Proved && self.problems().gap.is_none()
+    }
+
+    /// Whether it has lost the key, and its client has not released it yet.
+    pub(crate) fn is_former_holder(&self) -> bool {
+        let problems = self.problems();
+        let has_come_back = problems
+            .failure
+            .as_ref()
+            .is_some_and(|failure| !failure.is_repaired && failure.attempt.role == Role::Release);
+        self.was_stored
+            && !self.is_stored()
+            && !self.is_doubted
+            && self.release.is_none()
+            && !has_come_back
+            // A test suite cleans up after itself.
+            && !problems.loss.as_ref().is_some_and(|loss| loss.cause == Cause::Flushed && loss.is_own)
+            && problems.gap.is_none()
+            && (!self.is_shortened || self.ttl == 0)
     }
 
     pub(crate) fn has_failed(&self) -> bool {
-        self.mishaps().failure.as_ref().is_some_and(|failure| !failure.is_repaired)
+        self.problems().failure.as_ref().is_some_and(|failure| !failure.is_repaired)
     }
 }
 
@@ -319,7 +480,7 @@ impl Leases {
         let id = self.all.insert_with_key(|id| Lease {
             key,
             token: Token(SmallVec::from_slice(token)),
-            reuses_token: self.by_token.insert(crate::fingerprint((key, token)), id).is_some(),
+            earlier: self.by_token.insert(crate::fingerprint((key, token)), id),
             ..Lease::default()
         });
         self.recent.push_back(id);

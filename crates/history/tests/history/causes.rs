@@ -91,7 +91,7 @@ fn a_key_has_figures() {
 #[test]
 fn an_unknown_command_on_a_lock_is_reported_and_nothing_after_it_is_seen() {
     let report = report(&format!("{HEALTHY}; 100 a lock; 200 x RENAME other k; 1300 a renew!"));
-    assert_eq!(report.unclassified[0].command, "RENAME");
+    assert_eq!(report.unexplained[0].command, "RENAME");
     assert_eq!(found(&report), [(ExpiredNobodyHolds, 1, 0)]);
 }
 

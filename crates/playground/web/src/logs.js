@@ -59,6 +59,8 @@ function show(diagnosis) {
     showVerdict(verdict, "fails", `${counted(failures, "lock failure")}.`, coverage);
   } else if (locks === 0) {
     showVerdict(verdict, "not_checked", "No locks seen, so nothing was checked.", coverage);
+  } else if (diagnosis.doubt !== null) {
+    showVerdict(verdict, "incomplete", `${diagnosis.doubt}.`, coverage);
   } else if (warnings.length > 0) {
     showVerdict(verdict, "incomplete", "No lock failure found, but see the warnings.", coverage);
   } else {

@@ -77,6 +77,7 @@ export interface Choice {
 
 export interface Diagnosis {
   failures: number;
+  doubt: string | null;
   locks: number;
   coverage: string;
   findings: {

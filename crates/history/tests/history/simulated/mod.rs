@@ -67,10 +67,22 @@ fn is_true(run: &Run, lease: &Lease, incident: &Incident) -> bool {
         RenewalAfterOwnRelease => lease.has_late_renewal,
         LongHold => lease.last_renewal - lease.start > 3 * TTL,
         NeverReleased => lease.is_lost && !lease.has_noticed,
+        Contention => lease.majorities.is_empty(),
         DeletedByAnothersRelease
+        | DeletedByLateCleanup
+        | RenewsAnothersLock
+        | TwoPrimaries
         | Evicted
         | ClockJumped
         | ServerStalled
+        | ExpiresDespiteRenewals
+        | NoTtl
+        | RenewedByWaiters
+        | UnbalancedReentry
+        | KeyHoldsData
+        | BlockedByOlderKey
+        | BlockedByOwnKey
+        | ReleaseRefused
         | WriteRefused
         | AcquiredAfterOwnRelease => false,
     }

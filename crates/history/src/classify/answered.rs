@@ -1,0 +1,150 @@
+//! The operation of a script whose calls are not known, from its text, its arguments and its reply.
+
+use super::roles::{Role, Roles};
+use super::script::{Run, is_time, looks_like_token};
+use super::text::Text;
+use super::{Claim, Form, KeyFacts, Operation, Outcome, TokenFacts};
+use crate::names::deadline;
+use crate::reply::Reply;
+use crate::request::number;
+use crate::verb::Verb;
+
+/// Without the text of its script, a smaller TTL is one in seconds.
+const MIN_MILLISECONDS: i64 = 100;
+/// A later time is a deadline, and an earlier one the client's clock.
+const MIN_DEADLINE: i64 = 20_000;
+
+/// The argument of a script that is most likely its TTL: a time in the future, or else the largest number.
+pub(crate) fn ttl_argument<'a>(
+    arguments: impl Iterator<Item = &'a [u8]>,
+    now: i64,
+) -> Option<&'a [u8]> {
+    let is_ttl = |word: &&[u8]| match deadline(word, now) {
+        Some(at) => at > now + MIN_DEADLINE,
+        None => word.len() < 10 && !is_time(word) && number(word).is_some_and(|ttl| ttl > 0),
+    };
+    arguments.filter(is_ttl).max_by_key(|word| number(word))
+}
+
+impl<'a> Run<'a, '_> {
+    /// `now` is on the server's clock.
+    pub(crate) fn answered(
+        &self,
+        reply: &Reply,
+        now: i64,
+        facts: &impl KeyFacts,
+        roles: &mut Roles,
+    ) -> Option<Operation<'a>> {
+        let token = self.presented(facts, roles).unwrap_or_default();
+        let known = facts.token(token);
+        let text = roles.text(self.script).cloned();
+        let text = text.as_ref();
+        let ttl = self.stated_ttl(text, known, now);
+        let is_other_script =
+            known.and_then(|known| known.acquired_by).is_some_and(|by| by != self.script);
+        let role = match text {
+            Some(text) => text.likely_role(),
+            None if token.is_empty() => None,
+            None if ttl.is_some() && !is_other_script => {
+                roles.of(self.script, false).or(Some(Role::Acquire))
+            }
+            None if ttl.is_some() => Some(Role::Renew),
+            None if matches!(reply, Reply::Many | Reply::Value(_)) => Some(Role::Query),
+            None => roles.of(self.script, true).or(Some(Role::Release)),
+        };
+        let Some(role) = role else { return Some(Operation::Unknown(b"")) };
+        // Without the text, a second grant may be that of a semaphore.
+        let form = if text.is_none_or(Text::has_members) { Form::Shared } else { Form::Exclusive };
+        let outcome = match text.and_then(|text| text.has_written(reply)) {
+            _ if reply.is_rejection() => Outcome::Rejected,
+            _ if matches!(reply, Reply::Error(_)) => Outcome::Refused,
+            Some(has_written) => Outcome::of(has_written),
+            None if text.is_some() => Outcome::Unknown,
+            None => self.outcome_by_habit(role, reply, known, roles),
+        };
+        let claim = Claim { token, outcome, ttl, form };
+        let counts = text.is_some_and(|text| text.calls(&[Verb::HIncrBy]));
+        let reads_value = text.is_some_and(|text| text.calls(&[Verb::Get, Verb::GetRange]));
+        let is_renewal =
+            !counts && (is_other_script || reads_value && known.is_some_and(|known| known.is_open));
+        let (role, operation) = match role {
+            Role::Query => return known.map(|_| Operation::Ask(token)),
+            Role::Acquire if token.is_empty() => return Some(Operation::Unknown(b"")),
+            Role::Acquire if is_renewal => (Role::Renew, self.stored_again(claim, facts)),
+            Role::Acquire => (role, Operation::Acquire(claim)),
+            _ if token.is_empty() && !self.has_empty_argument() => {
+                return Some(Operation::Unknown(b""));
+            }
+            Role::Renew => (role, Operation::Renew(claim)),
+            Role::Release if counts && *reply == Reply::Zero => (
+                role,
+                Operation::Leave(Claim {
+                    outcome: Outcome::Done,
+                    ttl: known.map(|known| known.ttl),
+                    ..claim
+                }),
+            ),
+            Role::Release => (role, Operation::Release(claim)),
+        };
+        if outcome == Outcome::Done || text.is_some() && role != Role::Acquire {
+            roles.learn(self.script, role);
+        }
+        Some(operation)
+    }
+
+    fn stated_ttl(&self, text: Option<&Text>, known: Option<TokenFacts>, now: i64) -> Option<i64> {
+        let word = ttl_argument(self.words[..self.arguments].iter().copied(), now)?;
+        if let Some(at) = deadline(word, now) {
+            return Some(at - now);
+        }
+        let ttl = number(word)?;
+        let is_seconds =
+            ttl < MIN_MILLISECONDS || known.is_some_and(|known| known.ttl == ttl * 1_000_000);
+        let unit = text.map_or(if is_seconds { 1_000_000 } else { 1_000 }, Text::unit);
+        // Without the text, 1 may be a flag.
+        (text.is_some() || ttl > 1).then_some(ttl * unit)
+    }
+
+    /// A holder runs a script that stores: it renews, or it hands over to a new token.
+    fn stored_again(&self, claim: Claim<'a>, facts: &impl KeyFacts) -> Operation<'a> {
+        let is_new = |word: &&[u8]| {
+            looks_like_token(word) && !word.starts_with(claim.token) && facts.token(word).is_none()
+        };
+        match self.words[..self.arguments].iter().copied().find(is_new) {
+            _ if claim.outcome != Outcome::Done => Operation::Renew(claim),
+            Some(token) => Operation::Exchange(Claim { token, ..claim }),
+            None => Operation::Restore { claim, has_failed: false },
+        }
+    }
+
+    /// Most scripts answer 1 for a success, but some 0 or nil. Their replies to holders show which.
+    fn outcome_by_habit(
+        &self,
+        role: Role,
+        reply: &Reply,
+        known: Option<TokenFacts>,
+        roles: &mut Roles,
+    ) -> Outcome {
+        let balance = roles.habits(self.script).positive_replies;
+        let is_expected = if role == Role::Acquire {
+            *reply == Reply::One
+        } else {
+            known.is_some_and(|known| known.is_stored)
+        };
+        if is_expected && let Some(habits) = roles.learn(self.script, Role::Query) {
+            habits.positive_replies =
+                balance.saturating_add(if reply.is_positive() { 1 } else { -1 });
+        }
+        match reply {
+            Reply::One if balance > 0 || balance == 0 && is_expected => Outcome::Done,
+            Reply::Nil | Reply::Zero | Reply::Negative if balance > 0 => Outcome::Refused,
+            Reply::One
+            | Reply::Nil
+            | Reply::Zero
+            | Reply::Negative
+            | Reply::Many
+            | Reply::Value(_)
+            | Reply::Error(_) => Outcome::Unknown,
+        }
+    }
+}

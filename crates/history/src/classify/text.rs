@@ -1,0 +1,174 @@
+//! What the text of a script tells. It is searched, not run.
+
+use memchr::memmem::{find, find_iter, rfind};
+use smallvec::SmallVec;
+
+use super::roles::Role;
+use crate::reply::Reply;
+use crate::verb::Verb::{self, *};
+
+const OUTLINE: &str = "-- outline of ";
+const DELETES: &[Verb] = &[Del, Unlink];
+const REMOVES: &[Verb] = &[HDel, ZRem, SRem];
+const EXPIRES: &[Verb] = &[Expire, PExpire, ExpireAt, PExpireAt];
+const STORES: &[Verb] = &[Set, SetNx, SetEx, PSetEx, MSet, MSetNx, HSetNx];
+const ADDS: &[Verb] = &[HSet, HMSet, HIncrBy, ZAdd, SAdd];
+const READS: &[Verb] =
+    &[Get, MGet, HGet, HExists, ZScore, Exists, Ttl, PTtl, Publish, Type, Time, ZRemRangeByScore];
+
+/// What a script answers after it has written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Success {
+    /// The reply of a call, or some other value that is not known.
+    Positive,
+    One,
+    Zero,
+    Nil,
+    /// It answers the same if it has not.
+    Always,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Text {
+    /// Each once. [`Verb::Other`] also stands for a name that is computed.
+    calls: SmallVec<[Verb; 8]>,
+    counts_seconds: bool,
+    success: Success,
+}
+
+impl Text {
+    /// `None` if it has no calls, like the text that a log has hidden.
+    pub(crate) fn read(text: &[u8]) -> Option<Text> {
+        let mut calls = SmallVec::new();
+        let mut last_write = None;
+        for start in find_iter(text, b"call") {
+            let Some(arguments) = text[start + 4..].trim_ascii_start().strip_prefix(b"(") else {
+                continue;
+            };
+            let verb = match arguments.trim_ascii_start() {
+                [quote @ (b'"' | b'\''), rest @ ..] => {
+                    Verb::of(rest.split(|byte| byte == quote).next()?)
+                }
+                _ => Other,
+            };
+            if [DELETES, REMOVES, EXPIRES, STORES, ADDS].iter().any(|verbs| verbs.contains(&verb)) {
+                last_write = Some(start);
+            }
+            if !calls.contains(&verb) {
+                calls.push(verb);
+            }
+        }
+        let lower = text.to_ascii_lowercase();
+        let has = |option: &str| {
+            [format!("'{option}'"), format!("\"{option}\"")]
+                .iter()
+                .any(|quoted| find(&lower, quoted.as_bytes()).is_some())
+        };
+        (!calls.is_empty()).then(|| Text {
+            calls,
+            counts_seconds: ["ex", "expire", "setex"].into_iter().any(has)
+                && !["px", "pexpire", "psetex"].into_iter().any(has),
+            success: last_write.map_or(Success::Always, |write| success(text, write)),
+        })
+    }
+
+    pub(crate) fn calls(&self, verbs: &[Verb]) -> bool {
+        verbs.iter().any(|verb| self.calls.contains(verb))
+    }
+
+    /// Its role, if its calls allow only one.
+    pub(crate) fn only_role(&self) -> Option<Role> {
+        let only_calls = |verbs: &[&[Verb]]| {
+            self.calls
+                .iter()
+                .all(|call| READS.contains(call) || verbs.iter().any(|verbs| verbs.contains(call)))
+        };
+        let roles: [(&[&[Verb]], _); 3] =
+            [(&[], Role::Query), (&[DELETES, REMOVES], Role::Release), (&[EXPIRES], Role::Renew)];
+        roles.into_iter().find(|(verbs, _)| only_calls(verbs)).map(|(_, role)| role)
+    }
+
+    /// Its most likely role, unless it is no script of a lock. One that stores may also renew.
+    pub(crate) fn likely_role(&self) -> Option<Role> {
+        if self.calls(DELETES) {
+            Some(Role::Release)
+        } else if self.calls(STORES) || self.calls(ADDS) {
+            Some(Role::Acquire)
+        } else if self.calls(REMOVES) {
+            Some(Role::Release)
+        } else if self.calls(EXPIRES) {
+            Some(Role::Renew)
+        } else {
+            self.only_role()
+        }
+    }
+
+    /// Whether its key may have several holders.
+    pub(crate) fn has_members(&self) -> bool {
+        self.calls(ADDS) || self.calls(REMOVES) || self.calls(&[HExists, ZScore])
+    }
+
+    /// Microseconds in one unit of its TTL.
+    pub(crate) fn unit(&self) -> i64 {
+        if self.counts_seconds { 1_000_000 } else { 1_000 }
+    }
+
+    /// Whether a reply says that the script has written, if it tells.
+    pub(crate) fn has_written(&self, reply: &Reply) -> Option<bool> {
+        Some(match self.success {
+            Success::Positive => reply.is_positive(),
+            Success::One => *reply == Reply::One,
+            Success::Zero => *reply == Reply::Zero,
+            Success::Nil => *reply == Reply::Nil,
+            Success::Always => return None,
+        })
+    }
+}
+
+/// What a script returns after its last write, which begins at `write`.
+fn success(text: &[u8], write: usize) -> Success {
+    let (before, after) = text.split_at(write);
+    let starts = ["\n", ";", " then", " else", " end", " do"];
+    let statement = starts.iter().filter_map(|start| rfind(before, start.as_bytes())).max();
+    if find(&before[statement.unwrap_or(0)..], b"return").is_some() {
+        return Success::Positive;
+    }
+    let Some(end) = find(after, b"return") else { return Success::Always };
+    let is_word = |byte: &u8| byte.is_ascii_alphanumeric() || *byte == b'_';
+    let mut between = after[..end].split(|byte| !is_word(byte));
+    let is_shared = between.any(|word| word == b"end" || word == b"else");
+    let is_only = find_iter(text, b"return").count() == 1;
+    match after[end + 6..].trim_ascii_start().split(|byte| !is_word(byte)).next() {
+        Some(b"0" | b"nil" | b"false") if is_shared || is_only => Success::Always,
+        Some(b"1" | b"true") if is_only => Success::Always,
+        Some(b"0") => Success::Zero,
+        Some(b"nil" | b"false") => Success::Nil,
+        Some(b"1" | b"true") => Success::One,
+        Some(_) | None => Success::Positive,
+    }
+}
+
+/// Stands for a script whose text may contain secrets. It has the same digest, and tells the same.
+pub(crate) fn outline(text: &[u8]) -> String {
+    let mut outline = format!("{OUTLINE}{}", digest(text));
+    if let Some(text) = Text::read(text) {
+        text.calls.iter().for_each(|verb| outline += &format!(" call('{}')", verb.name()));
+        outline += if text.counts_seconds { " 'EX'" } else { " 'PX'" };
+        outline += match text.success {
+            Success::Positive => " return reply",
+            Success::One => " return 1 or return",
+            Success::Zero => " return 0 or return",
+            Success::Nil => " return nil or return",
+            Success::Always => "",
+        };
+    }
+    outline
+}
+
+/// The name by which `EVALSHA` calls it.
+pub(crate) fn digest(text: &[u8]) -> String {
+    match text.strip_prefix(OUTLINE.as_bytes()).and_then(|rest| rest.get(..40)) {
+        Some(digest) => String::from_utf8_lossy(digest).into_owned(),
+        None => sha1_smol::Sha1::from(text).digest().to_string(),
+    }
+}

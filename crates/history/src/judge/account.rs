@@ -1,0 +1,110 @@
+//! The rule that nothing is dropped. A lease without a finding must be healthy: each command of its holder has
+//! found its token, and only its release or its TTL has ended it. A denied attempt may be cleaned up, and a
+//! release repeated. Any other command is unexplained.
+
+use super::Judge;
+use crate::cause::Cause;
+use crate::classify::roles::Role;
+use crate::report::{BlindSpot, LeaseEnd, Mark, Reason};
+use crate::shadow::state::{CLEAN_UP_WITHIN, NodeLease, Trust};
+
+impl Judge<'_> {
+    /// For a lease without a finding. What a minority of the nodes shows has its own warnings.
+    pub(crate) fn unexplained(&self) -> Option<(Reason, Mark)> {
+        let mut odd = self.lease.copies.iter().filter_map(|copy| self.oddity(copy));
+        let Some(first) = odd.next() else {
+            return self.unconfirmed_attempt().map(|mark| (Reason::UnconfirmedAttempt, mark));
+        };
+        let nodes = 1 + odd.count();
+        let counts = if self.is_held { self.costs_majority(nodes) } else { nodes >= self.quorum };
+        (counts || first.0.is_unclassified()).then_some(first)
+    }
+
+    fn oddity(&self, copy: &NodeLease) -> Option<(Reason, Mark)> {
+        let problems = copy.problems();
+        if problems.is_stray || copy.has_moved {
+            return None;
+        }
+        let is_renewal = |attempt: &_| !self.is_held && self.role(attempt).0 == Role::Renew;
+        let refusal = problems.refusal.as_ref().map(|(failure, _)| failure.attempt);
+        let failure = problems.failure.as_ref().map(|failure| failure.attempt);
+        let removal = problems.loss.as_ref().filter(|loss| {
+            let has_ended = self.released_at(copy).is_some() || self.lease.is_released();
+            !has_ended
+                && copy.trust > Trust::Guessed
+                && problems.gap.is_none()
+                && loss.cause != Cause::TakenAfterExpiry
+        });
+        // An attempt just before the log may be cleaned up in it.
+        let release = copy.release.filter(|release| {
+            self.lease.acquired_by.is_none()
+                && self.lease.stored().count() == 0
+                && release.is_proved
+                && self.role(release).0 == Role::Release
+                && self.node(copy).covers(release.mark.at, CLEAN_UP_WITHIN)
+        });
+        let near_miss = problems.near_miss.as_ref().map(|(attempt, _)| *attempt);
+        let late_renewal = problems.late_renewal.filter(|_| self.lease.stored().count() == 0);
+        let found = [
+            (
+                Reason::OnlyRead,
+                refusal.filter(|attempt| !self.role(attempt).1).map(|attempt| attempt.mark),
+            ),
+            (
+                Reason::RenewalWithoutGrant,
+                problems
+                    .unexplained
+                    .or(late_renewal)
+                    .filter(is_renewal)
+                    .map(|attempt| attempt.mark),
+            ),
+            (Reason::ReleaseWithoutGrant, release.map(|attempt| attempt.mark)),
+            (
+                Reason::Failed,
+                failure.filter(|_| self.is_held).or(near_miss).map(|attempt| attempt.mark),
+            ),
+            (Reason::RemovedWhileHeld, removal.filter(|_| self.is_held).map(|loss| loss.mark)),
+        ];
+        found.into_iter().find_map(|(reason, mark)| Some((reason, mark?)))
+    }
+
+    /// The attempt seems to have got the lock and let it expire, but so would each one against an older key.
+    pub(super) fn unconfirmed_attempt(&self) -> Option<Mark> {
+        let is_doubtful = |copy: &&NodeLease| {
+            copy.trust < Trust::Proved && copy.has_denied && copy.renewals_sent == 0
+        };
+        let copy = self
+            .lease
+            .stored()
+            .find(is_doubtful)
+            .filter(|_| self.is_held && !self.key.has_had_holder)?;
+        (self.end().0 == LeaseEnd::Expired).then_some(copy.first)
+    }
+
+    /// Someone on the holder's connection has read the key after the lease was lost.
+    pub(super) fn unclear_question(&self) -> Option<Mark> {
+        self.lease.stored().find_map(|copy| {
+            let attempt = copy.problems().failure.as_ref()?.attempt;
+            (attempt.role == Role::Query).then_some(attempt.mark)
+        })
+    }
+
+    /// For a lease that was held: why its lock can fail without a trace.
+    pub(crate) fn blind_spot(&self) -> Option<BlindSpot> {
+        let key = self.key;
+        let has_unknown_outcomes = self.lease.stored().any(|copy| copy.unknown_outcomes > 0);
+        if key.shares_token {
+            Some(BlindSpot::SharedToken)
+        } else if key.renews_by_storing {
+            Some(BlindSpot::RenewalStoresKey)
+        } else if key.has_replies {
+            None
+        } else if !key.checks_token
+            && (key.skips_token || !key.has_had_holder && self.end().0 == LeaseEnd::Expired)
+        {
+            Some(BlindSpot::NoToken)
+        } else {
+            has_unknown_outcomes.then_some(BlindSpot::NoReplies)
+        }
+    }
+}

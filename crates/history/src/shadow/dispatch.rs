@@ -1,0 +1,381 @@
+//! Passes a request to the keys that it touches, as one operation for each.
+
+use smallvec::SmallVec;
+
+use super::History;
+use super::data::DataKeys;
+use super::node::{Gap, Loss, NodeEvent};
+use super::slot::{Place, Source};
+use super::state::Occupant;
+use crate::cause::Cause;
+use crate::classify::access::{Access, accesses, begins_with_key, is_any};
+use crate::classify::answered::ttl_argument;
+use crate::classify::roles::{PLAIN, Roles};
+use crate::classify::script::Run;
+use crate::classify::{Form, KeyFacts, Operation, Outcome, plain};
+use crate::names::{pattern, says_lock, text};
+use crate::note::Note;
+use crate::reply::Reply;
+use crate::report::{Mark, Meaning};
+use crate::request::{Command, Request, number};
+use crate::verb::Verb;
+use crate::{NEVER, fingerprint};
+
+/// Later arguments of a script are not searched for tokens.
+const MAX_ARGUMENTS: usize = 512;
+const MAX_PATTERNS: usize = 100_000;
+const MAX_QUESTIONS: usize = 256;
+
+/// What a request does to one key.
+struct Touch<'a> {
+    database: u32,
+    key: &'a [u8],
+    verb: Verb,
+    access: Access<'a>,
+}
+
+/// Whether a command outside a script has found or changed its key, if its reply tells.
+fn has_effect(command: Command<'_>, reply: &Reply) -> Option<bool> {
+    let returns_old_value =
+        command.verb == Verb::Set && command.words_from(3).any(|word| is_any(word, &["GET"]));
+    let has_keys = matches!(command.verb, Verb::Del | Verb::Unlink) && command.words().len() > 2;
+    match reply {
+        Reply::Error(_) => Some(false),
+        _ if returns_old_value && command.words_from(3).any(|word| is_any(word, &["NX"])) => {
+            Some(*reply == Reply::Nil)
+        }
+        _ if returns_old_value
+            || matches!(command.verb, Verb::GetSet | Verb::HSet | Verb::ZAdd | Verb::HIncrBy) =>
+        {
+            None
+        }
+        // Its rank may be 0.
+        _ if command.verb == Verb::ZRank => Some(*reply != Reply::Nil),
+        _ if has_keys && reply.is_positive() => None,
+        _ => Some(reply.is_positive()),
+    }
+}
+
+impl History {
+    /// A node has run a request. Returns whether it may concern a lock.
+    pub fn request(&mut self, node: usize, request: &Request) -> bool {
+        let Some(command) = request.commands().next() else { return false };
+        let mut mark = self.mark(node, Some(request.at), request.line);
+        if let Some(note) = Note::of(request) {
+            self.note(&note, mark);
+            return false;
+        }
+        mark.verbs[0] = Some(command.verb);
+        let reply = request.reply.as_ref();
+        let source = Source {
+            address: &request.client,
+            client: fingerprint(&request.client),
+            script: PLAIN,
+            stated_ttl: None,
+            has_effect: None,
+            is_from_proxy: reply.is_some() && request.commands().len() == 1,
+        };
+        self.has_found_holder = false;
+        self.nodes[node].request(mark.at, source.client);
+        if reply.is_some_and(Reply::is_redirection) {
+            return false;
+        }
+        let is_error = matches!(reply, Some(Reply::Error(_)));
+        let mut concerns_lock = !is_error && self.on_server(command, mark, source);
+        if command.verb.is_script() {
+            concerns_lock |= self.script(request, command, mark, source);
+        } else if matches!(command.verb, Verb::Get | Verb::Watch) {
+            if let (Some(mut place), _) =
+                self.place((command.database, command.word(1)), mark, false)
+            {
+                place.leeway = request.leeway;
+                if command.verb == Verb::Get {
+                    place.read(source.client, reply);
+                } else {
+                    place.key.is_watched = true;
+                }
+                concerns_lock = true;
+            }
+        } else {
+            let source =
+                Source { has_effect: reply.and_then(|reply| has_effect(command, reply)), ..source };
+            accesses(command, request.at, |key, access| {
+                if !matches!(access, Access::ReadValue | Access::ReadSize | Access::ReadTtl) {
+                    let name = (command.database, key);
+                    concerns_lock |=
+                        self.on_key(name, request, mark, source, |place, _| plain(access, place));
+                }
+            });
+        }
+        self.retire_old_leases();
+        concerns_lock
+    }
+
+    fn note(&mut self, note: &Note, mark: Mark) {
+        self.nodes[usize::from(mark.node)].note(note, mark.at);
+        if let Note::Found { database, key, ttl_ms: ttl_ms @ -1.. } = note
+            && let (Some(mut place), _) = self.place((*database, key), mark, false)
+        {
+            place.inspect(if *ttl_ms < 0 {
+                NEVER
+            } else {
+                ttl_ms.saturating_mul(1_000).min(NEVER)
+            });
+        }
+    }
+
+    /// Handles a command that concerns no single key. Returns whether it is one.
+    fn on_server(&mut self, command: Command<'_>, mark: Mark, source: Source<'_>) -> bool {
+        if command.verb == Verb::Script && command.word(1).eq_ignore_ascii_case(b"LOAD") {
+            self.roles.load(command.word(2));
+            return true;
+        }
+        if !matches!(command.verb, Verb::FlushAll | Verb::FlushDb | Verb::SwapDb) {
+            return false;
+        }
+        self.data = DataKeys::default();
+        let node = &mut self.nodes[usize::from(mark.node)];
+        let loss = Loss {
+            culprit: Some(text(source.address)),
+            client: source.client,
+            ..Loss::new(Cause::Flushed, mark)
+        };
+        if command.verb == Verb::SwapDb {
+            for database in
+                command.words_from(1).take(2).filter_map(|it| u32::try_from(number(it)?).ok())
+            {
+                node.add(NodeEvent::Emptied { database: Some(database), loss: loss.clone() });
+            }
+            node.add(NodeEvent::Gap(Gap { mark, may_be_restart: false }));
+        } else {
+            node.add(NodeEvent::Emptied {
+                database: (command.verb == Verb::FlushDb).then_some(command.database),
+                loss,
+            });
+        }
+        true
+    }
+
+    fn script(
+        &mut self,
+        request: &Request,
+        command: Command<'_>,
+        mark: Mark,
+        source: Source<'_>,
+    ) -> bool {
+        let script = self.roles.id(command);
+        let has_calls = request.commands().len() > 1;
+        let stats = &mut self.nodes[usize::from(mark.node)].stats;
+        stats.scripts += 1;
+        stats.scripts_with_calls += u64::from(has_calls || request.reply.is_some());
+        let keys = command.words_from(3).take(command.count(2).min(MAX_ARGUMENTS));
+        let mut words: SmallVec<[&[u8]; 16]> =
+            command.words_from(3 + command.count(2)).take(MAX_ARGUMENTS).collect();
+        let arguments = words.len();
+        words.extend(keys.clone().skip(1));
+        let run = Run { script, words: &words, arguments, accesses: &[], may_be_cut: false };
+        if let Some(reply) = request.reply.as_ref().filter(|_| !has_calls) {
+            return self.answered_script(request, reply, &run, mark, Source { script, ..source });
+        }
+        let source = Source { script: self.roles.variant(script, &words[..arguments]), ..source };
+        let mut concerns_lock = false;
+        let mut touches: SmallVec<[Touch<'_>; 8]> = SmallVec::new();
+        for call in request.commands().skip(1) {
+            concerns_lock |= self.on_server(call, mark, source);
+            accesses(call, request.at, |key, access| {
+                touches.push(Touch { database: call.database, key, verb: call.verb, access });
+            });
+        }
+        // Without calls, the server lacked the script, and the client sends it. Or the calls are missing.
+        if !has_calls && (request.may_be_cut || command.verb == Verb::Eval) {
+            let access = Access::Unknown(command.word(0));
+            touches.extend(keys.map(|key| Touch {
+                database: command.database,
+                key,
+                verb: Verb::Other,
+                access,
+            }));
+        }
+        touches.sort_by_key(|touch| (touch.database, touch.key));
+        for group in touches.chunk_by(|a, b| (a.database, a.key) == (b.database, b.key)) {
+            let mut mark = mark;
+            mark.verbs[1..]
+                .iter_mut()
+                .zip(group)
+                .for_each(|(verb, touch)| *verb = Some(touch.verb));
+            let accesses: SmallVec<[Access<'_>; 4]> =
+                group.iter().map(|touch| touch.access).collect();
+            let may_be_cut = request.may_be_cut && request.reply.is_none();
+            let run = Run { script: source.script, accesses: &accesses, may_be_cut, ..run };
+            let name = (group[0].database, group[0].key);
+            concerns_lock |= self
+                .on_key(name, request, mark, source, |place, roles| run.operation(place, roles));
+        }
+        concerns_lock
+    }
+
+    /// Its first key may be a lock. Others are if they have its token, and so is its first argument if it has
+    /// no keys.
+    fn answered_script(
+        &mut self,
+        request: &Request,
+        reply: &Reply,
+        run: &Run<'_, '_>,
+        mark: Mark,
+        source: Source<'_>,
+    ) -> bool {
+        let Some(command) = request.commands().next() else { return false };
+        let mut concerns_lock = false;
+        for (index, key) in
+            command.words_from(3).take(command.count(2).clamp(1, MAX_ARGUMENTS)).enumerate()
+        {
+            concerns_lock |=
+                self.on_key((command.database, key), request, mark, source, |place, roles| {
+                    let has_token = || run.words.iter().any(|word| place.token(word).is_some());
+                    let is_subject = index == 0 && command.count(2) > 0 || has_token();
+                    is_subject.then(|| run.answered(reply, request.at, place, roles))?
+                });
+        }
+        concerns_lock
+    }
+
+    /// Returns whether the key may be a lock.
+    fn on_key<'a>(
+        &mut self,
+        name: (u32, &[u8]),
+        request: &Request,
+        mark: Mark,
+        mut source: Source<'_>,
+        classify: impl FnOnce(&Option<Place<'_>>, &mut Roles) -> Option<Operation<'a>>,
+    ) -> bool {
+        if self.is_chosen(name.1) == Some(false) {
+            return false;
+        }
+        let is_named = !self.filter.is_empty();
+        let (place, roles) = self.place(name, mark, false);
+        let is_followed = place.is_some();
+        let Some(mut operation) = classify(&place, roles) else { return is_followed };
+        if !settle(&mut operation, &mut source, name.1, request, roles) {
+            return is_followed;
+        }
+        let has_token = operation
+            .claim_mut()
+            .is_some_and(|claim| !claim.token.is_empty() || claim.outcome != Outcome::Refused);
+        let is_key = matches!(operation, Operation::Unknown(command) if begins_with_key(command));
+        let mut place = match place {
+            Some(place) => place,
+            None => {
+                let id = fingerprint(name);
+                let is_elsewhere = || self.nodes.len() > 1 && self.key_ids.contains_key(&id);
+                let begins = has_token
+                    || is_named && (is_key || operation == Operation::Count)
+                    || operation == Operation::Arrive && is_elsewhere();
+                if let (Operation::Overwrite { ttl, always: true }, false) =
+                    (operation, is_elsewhere())
+                {
+                    self.data.insert(id, mark, (mark.at + ttl.unwrap_or(NEVER)).min(NEVER));
+                    return false;
+                }
+                let data = self.data.take(id).filter(|(stored, _)| stored.node == mark.node);
+                let Some(mut place) = self.place(name, mark, begins).0 else { return false };
+                if let Some((stored, until)) = data {
+                    place.occupy(Occupant::new((stored, Meaning::DataStored), until));
+                }
+                place
+            }
+        };
+        if place.is_one_of_several() && place.is_part_of_round(operation) {
+            self.become_redlock();
+            let Some(again) = self.place(name, mark, false).0 else { return true };
+            place = again;
+        }
+        let was_lock = place.key.is_lock;
+        place.leeway = request.leeway;
+        place.key.has_replies |= request.reply.is_some() || request.changed_keys.is_some();
+        if request.reply.as_ref().is_some_and(|reply| reply.is_error(&["WRONGTYPE"]))
+            && place.slot().occupied_until() <= mark.at
+        {
+            place.occupy(Occupant {
+                denials: 1,
+                ..Occupant::new((mark, Meaning::DataStored), NEVER)
+            });
+        }
+        if matches!(operation, Operation::Acquire(claim) if claim.ttl.is_none())
+            && place.key.finite_ttl.is_none()
+        {
+            source.stated_ttl = stated_ttl(request);
+        }
+        let stray = place.apply(operation, source);
+        if place.key.leases == 0 {
+            // A key is reported and forgotten with its last lease.
+            place.new_lease(b"");
+        }
+        let is_lock = place.key.is_lock;
+        let is_attempt =
+            matches!(operation, Operation::Acquire(_) | Operation::AcquireAndExpire(_));
+        if is_attempt
+            && place.is_in_question()
+            && (is_named || is_lock || says_lock(name.1))
+            && self.questions.len() < MAX_QUESTIONS
+        {
+            self.questions.push((mark.node.into(), name.0, name.1.to_vec()));
+        }
+        self.has_found_holder |= !is_attempt
+            && operation
+                .claim_mut()
+                .map_or(source.has_effect == Some(true), |claim| claim.outcome == Outcome::Done);
+        stray.into_iter().for_each(|(lease, attempt)| self.blame_other_key(lease, attempt));
+        if is_lock && !was_lock && self.lock_patterns.len() < MAX_PATTERNS {
+            let pattern = pattern(name.1);
+            if pattern.iter().any(u8::is_ascii_alphabetic) {
+                self.lock_patterns.insert(fingerprint((name.0, &pattern[..])), ());
+            }
+        }
+        true
+    }
+}
+
+/// The TTL among the arguments of a script. Small numbers are taken for seconds, which errs on the long side.
+fn stated_ttl(request: &Request) -> Option<i64> {
+    let command = request.commands().next()?;
+    let ttl = number(ttl_argument(command.words_from(3 + command.count(2)), request.at)?)?;
+    ttl.checked_mul(if ttl < 1_000 { 1_000_000 } else { 1_000 }).filter(|ttl| *ttl < NEVER)
+}
+
+/// Decides the outcome by the reply or by the keys that have changed. Returns false if nothing has happened.
+fn settle(
+    operation: &mut Operation<'_>,
+    source: &mut Source<'_>,
+    key: &[u8],
+    request: &Request,
+    roles: &Roles,
+) -> bool {
+    let changed =
+        request.changed_keys.as_ref().map(|keys| keys.iter().find(|changed| changed.key == key));
+    let is_question = matches!(operation, Operation::Ask(_));
+    if !is_question {
+        source.has_effect = source.has_effect.or(changed.map(|changed| changed.is_some()));
+    }
+    let is_error = matches!(request.reply, Some(Reply::Error(_)));
+    let is_attempt = matches!(operation, Operation::AcquireAndExpire(_));
+    let Some(claim) = operation.claim_mut() else {
+        let needs_key =
+            is_question || matches!(operation, Operation::Delete | Operation::Expire(_));
+        return !is_error && (needs_key || source.has_effect != Some(false));
+    };
+    let by_script = || roles.text(source.script)?.has_written(request.reply.as_ref()?);
+    let has_token =
+        changed.flatten().and_then(|changed| changed.value.as_deref()).filter(|_| is_attempt);
+    let is_done =
+        has_token.map(|value| value == claim.token).or(source.has_effect).or_else(by_script);
+    if request.reply.as_ref().is_some_and(Reply::is_rejection) {
+        claim.outcome = Outcome::Rejected;
+    } else if claim.outcome == Outcome::Unknown
+        && let Some(is_done) = is_done
+        // `SET XX` also changes the key of another holder.
+        && (claim.form != Form::Unchecked || !is_done)
+    {
+        claim.outcome = Outcome::of(is_done);
+    }
+    true
+}

@@ -1,0 +1,182 @@
+//! Former holders: leases that have lost their key, while their clients may still work.
+//!
+//! A release that removes the holder's key is taken for the holder's. If another client may have sent it, that
+//! is kept as a suspicion, which is confirmed when the holder comes back all the same.
+
+use super::node::Loss;
+use super::slot::{Place, Source};
+use super::state::{
+    Attempt, CLEAN_UP_WITHIN, Lease, LeaseId, NodeLease, ROUND, Sender, Suspect, Trust,
+};
+use crate::cause::{Cause, Clue};
+use crate::classify::roles::{PLAIN, Role};
+use crate::report::Mark;
+
+const MAX_FORMER_HOLDERS: usize = 4;
+/// A former holder that is only inferred comes back within so many TTLs.
+const COMES_BACK_WITHIN: i64 = 10;
+
+impl NodeLease {
+    /// Whether a command on this connection is likely to be its own.
+    pub(super) fn is_at(&self, client: u64) -> bool {
+        self.clients.contains(&client) && !self.has_retried
+    }
+
+    pub(super) fn may_come_back(&self, now: i64) -> bool {
+        self.gone_at.is_some_and(|gone_at| (now - gone_at) / COMES_BACK_WITHIN < self.full_ttl)
+    }
+}
+
+impl Place<'_> {
+    pub(super) fn add_former_holder(&mut self, id: LeaseId) {
+        let (leases, node) = (&self.leases.all, self.mark.node);
+        let former = &mut self.key.slots[self.slot].former;
+        if former.len() >= MAX_FORMER_HOLDERS {
+            // Most deletions are releases, so these go first.
+            let is_dispensable = |id: &LeaseId| {
+                let copy = leases.get(*id).and_then(|lease| lease.at(node));
+                copy.is_none_or(|copy| {
+                    !copy.is_former_holder() || copy.problems().suspect.is_some()
+                })
+            };
+            former.remove(former.iter().position(is_dispensable).unwrap_or(0));
+        }
+        former.push(id);
+    }
+
+    /// The latest that fits.
+    pub(super) fn former_holder(
+        &self,
+        fits: impl Fn(&Lease, &NodeLease) -> bool,
+    ) -> Option<LeaseId> {
+        self.key.slots[self.slot].former.iter().rev().copied().find(|id| {
+            let lease = self.leases.all.get(*id);
+            let both = lease.and_then(|lease| Some((lease, lease.at(self.mark.node)?)));
+            both.is_some_and(|(lease, copy)| copy.is_former_holder() && fits(lease, copy))
+        })
+    }
+
+    /// A client that tries again is not about to release its old lease.
+    pub(super) fn note_retry(&mut self, client: u64) {
+        while let Some(id) = self.former_holder(|_, copy| copy.is_at(client)) {
+            self.copy(id).has_retried = true;
+        }
+    }
+
+    /// A reply shows that these holders' keys are gone.
+    pub(super) fn vanish(&mut self, is_gone: impl Fn(&Lease) -> bool) {
+        let mark = self.mark;
+        for id in self.slot().holders.clone() {
+            if is_gone(&self.leases.all[id]) && self.copy(id).first.at <= mark.at - self.leeway {
+                self.copy(id).problems_mut().loss = Some(Loss::new(Cause::GoneEarly, mark));
+                self.remove(id, Trust::Guessed);
+                self.add_former_holder(id);
+            }
+        }
+    }
+
+    /// A command that is taken for that of a lease, and has not found its token.
+    pub(super) fn inferred(&self, role: Role, mark: Mark) -> Attempt {
+        Attempt { mark, script: PLAIN, role, has_succeeded: false, is_proved: false }
+    }
+
+    /// The client of a former holder has sent the command at `mark`.
+    pub(super) fn come_back(&mut self, id: LeaseId, role: Role, mark: Mark) {
+        let mut next = Some((id, role, mark));
+        while let Some((id, role, mark)) = next.filter(|(id, ..)| self.leases.all.contains_key(*id))
+        {
+            next = self.confirm_suspect(id).map(|(sender, mark)| (sender, Role::Release, mark));
+            let attempt = self.inferred(role, mark);
+            self.fail(id, attempt);
+            if role == Role::Release {
+                self.copy(id).release.get_or_insert(attempt);
+            }
+        }
+    }
+
+    /// What removed the key was not the holder's release. Returns the former holder who sent it, if one did.
+    fn confirm_suspect(&mut self, id: LeaseId) -> Option<(LeaseId, Mark)> {
+        let copy = self.copy(id);
+        let Suspect { sender, loss } = copy.existing_problems()?.suspect.take()?;
+        let (cause, clue) = match sender {
+            Sender::FormerHolder(_) => (Cause::DeletedByAnothersRelease, None),
+            Sender::DeniedClient => (loss.cause, Some(Clue::AfterDenial)),
+            Sender::EarlierTry => (Cause::DeletedByLateCleanup, None),
+            Sender::Unknown => (loss.cause, None),
+        };
+        let clue = loss.clue.clone().or(clue).filter(|_| sender != Sender::EarlierTry);
+        let mark = loss.mark;
+        copy.release = None;
+        copy.problems_mut().loss =
+            Some(Loss { cause, clue, is_own: false, is_foreign: true, ..loss });
+        if let Sender::FormerHolder(former) = sender { Some((former, mark)) } else { None }
+    }
+
+    /// Before a release with the holder's token: notes if someone else has that token too.
+    pub(super) fn suspect_release(&mut self, id: LeaseId, source: Source<'_>) {
+        let lease = &self.leases.all[id];
+        let Some(copy) =
+            lease.at(self.mark.node).filter(|copy| copy.is_stored() && !copy.is_shared)
+        else {
+            return;
+        };
+        let has_denied_own = copy.blocked.as_ref().is_some_and(|blocked| blocked.own > 0);
+        if !lease.reuses_token() && !has_denied_own {
+            return;
+        }
+        let is_holder = copy.clients.contains(&source.client);
+        let is_unique = lease.has_unique_token();
+        let former = self.former_holder(|other, copy| {
+            other.token == lease.token && copy.may_come_back(self.mark.at)
+        });
+        let is_clean_up = is_unique
+            && copy.open_tries > 0
+            && !is_holder
+            && (self.key.cleans_up || copy.open_try_client == source.client && former.is_none());
+        self.key.shares_token |=
+            !is_unique || has_denied_own && is_holder && copy.open_try_client != source.client;
+        let sender = match former {
+            _ if has_denied_own && self.follows_denial(Some(source.client)) => Sender::DeniedClient,
+            _ if is_clean_up => Sender::EarlierTry,
+            Some(former) => Sender::FormerHolder(former),
+            None => return,
+        };
+        let loss = Loss {
+            clue: Some(Clue::SharedToken),
+            ..self.loss(Cause::DeletedByAnothersRelease, source)
+        };
+        self.copy(id).problems_mut().suspect = Some(Suspect { sender, loss });
+    }
+
+    /// Before a renewal or release that finds no key: decides whether the holder has been robbed.
+    pub(super) fn judge_suspect(&mut self, id: LeaseId, role: Role, source: Source<'_>) {
+        let lease = &self.leases.all[id];
+        let Some(copy) = lease.at(self.mark.node).filter(|copy| copy.release.is_some()) else {
+            return;
+        };
+        let Some(Suspect { sender, loss }) = &copy.problems().suspect else { return };
+        let is_holder = copy.clients[0] == source.client;
+        // A renewal that races with the holder's own release follows it closely.
+        let patience = if self.key.cleans_up { ROUND } else { CLEAN_UP_WITHIN };
+        let is_robbed = match (role, sender) {
+            (Role::Renew, _) => {
+                self.mark.at - loss.mark.at > patience || self.key.shares_token && is_holder
+            }
+            (_, Sender::EarlierTry) => is_holder || loss.client == copy.open_try_client,
+            _ => {
+                is_holder && loss.client != source.client
+                    || !lease.has_unique_token()
+                    || self.key.shares_token
+            }
+        };
+        if is_robbed {
+            let successor = self.key.holder.filter(|holder| *holder != id);
+            if let Some((former, mark)) = self.confirm_suspect(id) {
+                self.key.shares_token = true;
+                self.note_second_holder(former, id);
+                self.come_back(former, Role::Release, mark);
+            }
+            successor.into_iter().for_each(|successor| self.note_second_holder(id, successor));
+        }
+    }
+}

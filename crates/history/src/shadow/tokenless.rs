@@ -1,0 +1,202 @@
+//! `DEL`, `PEXPIRE` and `GETSET`, which name no token. Whose they are is inferred from their connection, and
+//! from counting: a release that finds the key free shows that more clients believed they held it than did.
+
+use super::node::Loss;
+use super::slot::{Place, Source};
+use super::state::{CLEAN_UP_WITHIN, LeaseId, NodeLease, ROUND, Sender, Suspect, Trust};
+use crate::NEVER;
+use crate::cause::{Cause, Clue};
+use crate::classify::roles::Role;
+use crate::classify::{Claim, Outcome};
+use crate::names::{deadline, says_lock};
+use crate::report::Reason;
+use crate::verb::Verb;
+
+/// The `EXPIRE` that completes a `SETNX` follows within this time.
+const EXPIRE_WITHIN: i64 = 100_000;
+
+fn was_deleted(copy: &NodeLease) -> bool {
+    copy.problems().loss.as_ref().is_some_and(|loss| loss.cause == Cause::DeletedByThirdParty)
+}
+
+impl Place<'_> {
+    fn is_holder(&self, source: Source<'_>) -> bool {
+        self.holders().any(|copy| copy.clients.contains(&source.client))
+    }
+
+    /// The former holder that this connection stands for, unless the holder or a pool uses it.
+    fn late_sender(&self, source: Source<'_>) -> Option<LeaseId> {
+        let is_traceable = !self.is_holder(source) && !self.key.checks_token && !self.key.is_pooled;
+        self.former_holder(|_, copy| {
+            is_traceable && copy.is_at(source.client) && !was_deleted(copy)
+        })
+    }
+
+    pub(super) fn delete(&mut self, source: Source<'_>) {
+        if source.has_effect == Some(false) {
+            self.vanish(|_| true);
+        }
+        let Some(&holder) = self.slot().holders.first() else {
+            return self.delete_free_key(source);
+        };
+        self.key.is_lock |= self.key.has_had_waiter || says_lock(&self.key.name);
+        self.key.has_had_holder = true;
+        self.key.skips_token = true;
+        if let Some(late) = self.late_sender(source) {
+            self.come_back(late, Role::Release, self.mark);
+            return self.empty(&self.loss(Cause::DeletedByAnothersRelease, source));
+        }
+        let is_holder = self.is_holder(source);
+        let is_checked = self.follows_read() && !self.key.checks_token;
+        let sender = match self.former_holder(|_, copy| !is_holder && copy.is_at(source.client)) {
+            Some(former) => Some(Sender::FormerHolder(former)),
+            None if self.follows_denial(Some(source.client)) && !is_checked => {
+                Some(Sender::DeniedClient)
+            }
+            None => (!is_holder).then_some(Sender::Unknown),
+        };
+        self.key.is_read_before_release |= is_checked;
+        self.key.deletions += u32::from(!is_checked);
+        self.key.is_pooled |= sender == Some(Sender::Unknown) && self.copy(holder).is_proved();
+        self.note_hold(holder);
+        let loss = Loss { is_own: is_checked, ..self.loss(Cause::DeletedByThirdParty, source) };
+        self.empty(&loss);
+        if let Some(sender) = sender {
+            self.copy(holder).problems_mut().suspect = Some(Suspect { sender, loss });
+            self.add_former_holder(holder);
+        }
+    }
+
+    fn delete_free_key(&mut self, source: Source<'_>) {
+        let now = self.mark.at;
+        let was_occupied = source.has_effect.unwrap_or(now < self.slot().occupied_until());
+        if !was_occupied && !self.key.checks_token {
+            let is_pooled = self.key.is_pooled;
+            let is_late = |copy: &NodeLease| copy.is_at(source.client);
+            let is_recent = |copy: &NodeLease| copy.may_come_back(now);
+            let is_suspect = |copy: &NodeLease| {
+                copy.problems()
+                    .suspect
+                    .as_ref()
+                    .is_some_and(|suspect| suspect.sender != Sender::Unknown)
+            };
+            let sender = self
+                .former_holder(|_, copy| is_late(copy) && !was_deleted(copy))
+                .or_else(|| {
+                    self.former_holder(|lease, copy| {
+                        is_recent(copy)
+                            && !was_deleted(copy)
+                            && (is_pooled || lease.successor.is_some())
+                    })
+                })
+                .or_else(|| self.former_holder(|_, copy| is_recent(copy) && is_late(copy)))
+                .or_else(|| self.former_holder(|_, copy| is_recent(copy) && is_suspect(copy)));
+            if let Some(sender) = sender {
+                self.key.is_lock |= says_lock(&self.key.name);
+                self.key.skips_token = true;
+                self.come_back(sender, Role::Release, self.mark);
+            } else {
+                self.has_no_holder();
+            }
+        }
+        self.note_earlier_holder();
+        self.empty(&self.loss(Cause::DeletedByThirdParty, source));
+    }
+
+    /// A command for a holder has met none. It may be that of a lease that began before the log.
+    fn has_no_holder(&mut self) {
+        if self.slot().trust > Trust::Guessed {
+            self.key.cannot_explain(Reason::NoHolder, self.mark.command(), self.mark);
+        }
+    }
+
+    pub(super) fn set_ttl(&mut self, ttl: i64, source: Source<'_>) {
+        let mark = self.mark;
+        let is_holder = self.is_holder(source);
+        if ttl == 0 && (self.key.checks_token || !is_holder) {
+            return self.delete(source);
+        }
+        if source.has_effect == Some(false) {
+            self.vanish(|_| true);
+        }
+        if let Some(occupant) =
+            self.slot().occupant.as_mut().filter(|occupant| mark.at < occupant.until)
+        {
+            occupant.until = (mark.at + ttl).min(NEVER);
+            return;
+        }
+        let attempt =
+            self.slot().last_try.filter(|last| last.lacks_ttl && mark.at - last.at < EXPIRE_WITHIN);
+        if let Some(attempt) = attempt.filter(|last| last.client == source.client) {
+            self.slot().last_try.iter_mut().for_each(|last| last.lacks_ttl = false);
+            let is_unarmed = self.holders().any(|copy| copy.ttl >= NEVER);
+            if attempt.is_denied && (!is_holder || !is_unarmed && mark.at - attempt.at < ROUND) {
+                return self.renew_for_waiter(ttl);
+            }
+        }
+        self.follows_read();
+        let holders = self.slot().holders.clone();
+        if let Some(late) = self.late_sender(source).filter(|_| attempt.is_none()) {
+            self.key.is_lock |= says_lock(&self.key.name);
+            self.come_back(late, Role::Renew, mark);
+            if !holders.is_empty() {
+                self.copy(late).problems_mut().renewed_another.get_or_insert(mark);
+            }
+        } else if holders.is_empty() && attempt.is_none() {
+            self.renew_free_key(source);
+        } else if self.holders().any(|copy| copy.ttl < NEVER) && attempt.is_none() {
+            self.key.is_lock |= !self.key.is_data && says_lock(&self.key.name);
+            self.key.is_pooled |= !is_holder && self.holders().any(NodeLease::is_proved);
+            self.key.has_had_holder = true;
+            self.key.skips_token = true;
+        }
+        for id in holders {
+            self.key.note_ttl(Some(ttl));
+            let copy = self.copy(id);
+            copy.note_renewal(mark.at);
+            copy.set_ttl(mark, ttl);
+        }
+    }
+
+    /// The renewal of the last lease has come after its end.
+    fn renew_free_key(&mut self, source: Source<'_>) {
+        let mark = self.mark;
+        let is_its_own = |id: &LeaseId| {
+            let copy = self.leases.all.get(*id).and_then(|lease| lease.at(mark.node));
+            copy.is_some_and(|copy| {
+                (copy.is_former_holder() || was_deleted(copy))
+                    && !copy.is_doubted
+                    && copy.may_come_back(mark.at)
+            })
+        };
+        let last = self.key.slots[self.slot].last.filter(is_its_own);
+        match last.filter(|_| self.key.skips_token && !self.key.checks_token) {
+            _ if source.has_effect == Some(true) => self.slot().trust = Trust::Guessed,
+            Some(last) => self.fail(last, self.inferred(Role::Renew, mark)),
+            None => self.has_no_holder(),
+        }
+    }
+
+    /// The key holds a deadline, and clients replace one that has passed on their own clock.
+    pub(super) fn take_over(&mut self, claim: Claim<'_>, source: Source<'_>) {
+        let now = self.mark.at;
+        let holder = self.slot().holders.first().copied();
+        let Some(holder) = holder.filter(|_| self.follows_denial(None)) else {
+            return self.exchange(claim, source);
+        };
+        let first = self.copy(holder).first;
+        // Two waiters have seen the same old deadline. The second is told the new one, and goes on waiting.
+        if first.verbs[0] == Some(Verb::GetSet) && now - first.at < CLEAN_UP_WITHIN {
+            return;
+        }
+        let until = deadline(self.leases.all[holder].token.reveal(), now);
+        let loss = if until.is_some_and(|until| until > now + ROUND) {
+            self.loss(Cause::Overwritten, source)
+        } else {
+            Loss::new(Cause::TakenAfterExpiry, self.mark)
+        };
+        self.key.is_lock = true;
+        self.empty(&Loss { clue: Some(Clue::StoredDeadline), ..loss });
+        self.acquire(Claim { outcome: Outcome::Done, ..claim }, source);
+    }
+}
