@@ -18,6 +18,7 @@ ROOT = CARD.parents[1]
 BUILD = ROOT / "target/card"
 REPORT = ROOT / "reports/report_card.md"
 PLANS = ROOT / "reports/report_card"
+LOGS = BUILD / "logs"
 RESULTS = PLANS / "results.json"
 RUN = "tests/card/run"
 MODES = {"readme": "as the README uses it", "careful": "with care"}
@@ -165,13 +166,18 @@ def test_report(
     arguments: list[str],
     environment: dict[str, str] | None = None,
     varies: Callable[[str], bool] = lambda _: False,
+    logs: Path | None = None,
 ) -> dict[str, Any]:
     """Returns the JSON of `leasehold test`, and keeps all its output in `saved`.
 
-    Tests again while a hazard is inconclusive, unless it `varies`.
+    Tests again while a hazard is inconclusive, unless it `varies`. Keeps the logs of the last test
+    in `logs`.
     """
-    command = [str(program), "test", "--json", "--save", str(saved), *arguments]
+    keep = ["--keep-logs", str(logs)] if logs else []
+    command = [str(program), "test", "--json", "--save", str(saved), *keep, *arguments]
     for _ in range(TRIES):
+        if logs:
+            shutil.rmtree(logs, ignore_errors=True)
         shutil.rmtree(saved, ignore_errors=True)
         saved.mkdir(parents=True)
         run = subprocess.run(
@@ -191,10 +197,16 @@ def test_report(
     return report
 
 
-def run_test(program: Path, library: Library, mode: str) -> list[dict[str, Any]]:
+def run_test(program: Path, library: Library, mode: str, logs: bool) -> list[dict[str, Any]]:
     saved = BUILD / "runs" / library.name / mode
     arguments = ["--nodes", str(library.nodes), "--", RUN, library.name, mode]
-    report = test_report(program, saved, arguments, varies=lambda name: library.varies(mode, name))
+    report = test_report(
+        program,
+        saved,
+        arguments,
+        varies=lambda name: library.varies(mode, name),
+        logs=LOGS / library.name / mode if logs else None,
+    )
     return list(report["hazards"])
 
 
@@ -256,13 +268,13 @@ def store(results: Results, library: Library, runs: dict[str, list[dict[str, Any
     results["hazards"] = {name: results["hazards"][name] for name in used}
 
 
-def judge(program: Path, library: Library, results: Results, write: bool) -> list[str]:
+def judge(program: Path, library: Library, results: Results, write: bool, logs: bool) -> list[str]:
     """Tests both modes, and returns the problems. With `write`, stores a result that has none."""
     output_of(RUN, library.name, "--build")
     if problems := misplaced_notes(library):
         return problems
     stored = results["libraries"].get(library.name)
-    runs = {mode: run_test(program, library, mode) for mode in MODES}
+    runs = {mode: run_test(program, library, mode, logs) for mode in MODES}
     for mode, hazards in runs.items():
         verdicts = {hazard["name"]: hazard["verdict"] for hazard in hazards}
         problems += unexplained(library, mode, verdicts)
@@ -388,6 +400,7 @@ def main() -> int:
     parser.add_argument("program", metavar="PROGRAM", type=find_program, help="a `leasehold`")
     parser.add_argument("--write", action="store_true", help="store the results and the report")
     parser.add_argument("--no-tests", action="store_true", help="only check the report's text")
+    parser.add_argument("--logs", action="store_true", help="keep the logs for .ci/diagnose")
     parser.add_argument("names", metavar="LIBRARY", nargs="*", help="default: all")
     arguments = parser.parse_intermixed_args()
     if unknown := [name for name in arguments.names if name not in names]:
@@ -401,7 +414,7 @@ def main() -> int:
         if arguments.no_tests or arguments.names and library.name not in arguments.names:
             continue
         try:
-            problems = judge(arguments.program, library, results, arguments.write)
+            problems = judge(arguments.program, library, results, arguments.write, arguments.logs)
         except (CardError, subprocess.CalledProcessError) as error:
             problems = [str(error)]
         failed |= bool(problems)

@@ -12,6 +12,7 @@ mod command_line;
 mod conform;
 mod counterexamples;
 mod diagnose;
+mod diagnose_forms;
 #[cfg(feature = "servers")]
 mod diagnose_live;
 #[cfg(unix)]
@@ -55,6 +56,7 @@ mod status;
 mod test_command;
 #[cfg(all(feature = "servers", target_os = "linux"))]
 mod test_hazards;
+mod test_logs;
 mod validate;
 #[cfg(feature = "servers")]
 mod validate_nodes;

@@ -8,6 +8,8 @@
 //! 3. **Judge.** `judge` finds the symptoms in a trace, without knowing its plan. `evidence` names the
 //!    hazards that they prove, and [`test()`] repeats runs until each has a [`Verdict`].
 //!
+//! Apart from that, a [`KeptRun`] makes logs of a run, with what really happened, to measure `diagnose`.
+//!
 //! | term | meaning |
 //! |---|---|
 //! | lock | keys that differ only in their numbers, such as `orders:*` |
@@ -27,6 +29,7 @@ mod hazard;
 mod judge;
 mod learn;
 mod ledger;
+mod logs;
 mod plan;
 mod profile;
 mod runner;
@@ -36,18 +39,21 @@ mod symptoms;
 mod tally;
 mod timeline;
 mod trace;
+mod traffic;
 mod undisturbed;
 mod verdict;
 mod work;
 
 pub use campaign::{Options, Task, test};
 pub use hazard::Hazard;
+pub use logs::{KeptRun, ServerLogs, Truth};
 pub use plan::{Fault, Plan, PlanFile, Role, Step};
 pub use profile::{Lock, Profile};
 pub use runner::{Order, Play, Player, Progress};
 pub use stage::{Cue, MAX_EVENTS, Servers, Stage};
 pub use timeline::{Moment, MomentKind, Timeline};
 pub use trace::{Deployment, End, Micros, SECOND, Trace};
+pub use traffic::Traffic;
 pub use verdict::{Explored, Finding, Outcome, Refusal, Results, Verdict};
 pub use work::{Work, check_work_regex};
 

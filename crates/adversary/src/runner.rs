@@ -16,6 +16,8 @@ pub struct Order {
     pub play: Option<Play>,
     /// When the run is ended at the latest.
     pub timeout: Micros,
+    /// Whether the trace is to have the run's traffic.
+    pub keeps_traffic: bool,
 }
 
 /// A run with faults.
@@ -115,7 +117,7 @@ impl<'a, P: Player> Runner<'a, P> {
             return interrupted;
         }
         self.runs.fetch_add(1, Ordering::Relaxed);
-        let order = Order { play: play.cloned(), timeout: self.timeout };
+        let order = Order { play: play.cloned(), timeout: self.timeout, keeps_traffic: false };
         let trace = self.player.play(&order, &mut || starting = None).unwrap_or_else(|error| {
             locked(&self.error).get_or_insert(error);
             interrupted

@@ -1,6 +1,7 @@
 //! `leasehold test`: plays lock hazards against the user's program, on real servers.
 
 mod json;
+mod logs;
 mod page;
 mod player;
 mod server;
@@ -25,6 +26,8 @@ use crate::duration::positive_duration;
 use crate::exit::{ExitStatus, Failure, check_writable, print_warning, write};
 use crate::input::read_text;
 use crate::servers::command;
+use logs::Keeper;
+pub(crate) use logs::{LogsArgs, write_logs_again};
 use player::Workers;
 use summary::Summary;
 pub(crate) use worker::{RunArgs, play_one_run};
@@ -105,6 +108,9 @@ pub(crate) struct TestArgs {
     /// Write the results as JUnit XML, with a test for each hazard
     #[arg(long, value_name = "FILE", help_heading = "Output")]
     junit: Option<PathBuf>,
+    /// Keep the logs of each run, with what really happened, to measure `diagnose`
+    #[arg(long, value_name = "DIR", hide = true)]
+    keep_logs: Option<PathBuf>,
     /// Print JSON
     #[arg(long, help_heading = "Output")]
     json: bool,
@@ -163,10 +169,12 @@ pub(crate) fn run(args: &TestArgs) -> Result<ExitStatus, Failure> {
             port: args.port.unwrap_or(0),
         };
         let options = options(args, replay, &servers);
-        let workers = Workers::new(args, &servers, options.jobs);
+        let keeper = args.keep_logs.as_deref().map(Keeper::new).transpose()?;
+        let workers = Workers::new(args, &servers, options.jobs, keeper.as_ref());
         let results = leasehold_adversary::test(&workers, &options);
         drop(workers);
         let results = results?;
+        keeper.map(|keeper| keeper.finish(&results.profile)).transpose()?;
         if let (Some(Refusal::Failed(End::Exited(code))), []) =
             (&results.refusal, &results.profile.locks[..])
         {

@@ -8,10 +8,11 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
 use indicatif::ProgressBar;
-use leasehold_adversary::{End, Order, Player, Progress, Servers, Trace};
+use leasehold_adversary::{End, KeptRun, Order, Player, Progress, Servers, Trace};
 use leasehold_rig::RigError;
 
 use super::TestArgs;
+use super::logs::Keeper;
 use super::worker::{self, Message};
 use crate::exit::Failure;
 use crate::layout::bar;
@@ -23,18 +24,24 @@ const POLL: Duration = Duration::from_millis(50);
 pub(super) struct Workers<'a> {
     args: &'a TestArgs,
     servers: &'a Servers,
+    keeper: Option<&'a Keeper>,
     stop: Arc<AtomicBool>,
     progress: ProgressBar,
 }
 
 impl<'a> Workers<'a> {
-    pub(super) fn new(args: &'a TestArgs, servers: &'a Servers, jobs: usize) -> Self {
+    pub(super) fn new(
+        args: &'a TestArgs,
+        servers: &'a Servers,
+        jobs: usize,
+        keeper: Option<&'a Keeper>,
+    ) -> Self {
         let manner = if jobs == 1 { "one run at a time" } else { "also in parallel" };
         if !args.quiet {
             say(&format!("the command will run many times, {manner}, and be paused and killed"));
         }
         let progress = bar(0, "{bar:20} {pos}/{len} {msg}, {elapsed}", args.quiet);
-        Workers { args, servers, stop: stop_on_signal(), progress }
+        Workers { args, servers, keeper, stop: stop_on_signal(), progress }
     }
 
     fn start(&self) -> io::Result<Child> {
@@ -78,7 +85,8 @@ impl Player for Workers<'_> {
 
     fn play(&self, order: &Order, started: &mut dyn FnMut()) -> Result<Trace, Failure> {
         let system = |error| RigError::System { what: "starting a run", error };
-        let request = serde_json::to_string(&(self.servers, order)).map_err(Failure::Json)?;
+        let order = Order { keeps_traffic: self.keeper.is_some(), ..order.clone() };
+        let request = serde_json::to_string(&(self.servers, &order)).map_err(Failure::Json)?;
         let mut child = self.start().map_err(system)?;
         let last = self.follow(&mut child, &request, started);
         let status = child.wait().map_err(system)?;
@@ -86,7 +94,11 @@ impl Player for Workers<'_> {
             _ if self.stop.load(Ordering::Relaxed) => {
                 Ok(Trace { end: End::Interrupted, ..Trace::default() })
             }
-            Some(Message::Ended(trace)) => Ok(trace),
+            Some(Message::Ended(trace)) => {
+                let run = KeptRun { play: order.play, trace };
+                self.keeper.map(|keeper| keeper.keep(&run)).transpose()?;
+                Ok(Trace { traffic: None, ..run.trace })
+            }
             Some(Message::Failed(text)) => Err(Failure::Server(text)),
             Some(Message::Started) | None => {
                 Err(Failure::Server(format!("a run has ended without a result ({status})")))

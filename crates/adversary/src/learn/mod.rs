@@ -114,6 +114,7 @@ pub(crate) fn with_roles(profile: &Profile, trace: &Trace) -> Trace {
         end: trace.end,
         logged: trace.logged.clone(),
         scripts: Vec::new(),
+        traffic: None,
     }
 }
 

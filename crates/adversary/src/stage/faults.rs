@@ -20,6 +20,7 @@ use crate::{Fault, Role, Step};
 const LISTEN: Micros = 300 * MS;
 /// After so many denials, replies are slowed, so that a program that spins leaves the cores to others.
 const DENIALS: usize = 500;
+const BUSY: &[u8] = b"-BUSY Redis is busy running a script.\r\n";
 
 impl Run {
     pub(super) fn has_data(&self, node: usize) -> bool {
@@ -46,7 +47,8 @@ impl Link {
             if received.verb == "EXEC" {
                 self.upstream.ask(&[b"DISCARD"]).await?;
             }
-            self.reply(b"-BUSY Redis is busy running a script.\r\n");
+            run.tap.replied(run.tap.sends(self, received), BUSY, true);
+            self.reply(BUSY);
             self.flush().await;
             return Ok(());
         }
@@ -66,6 +68,7 @@ impl Link {
         if is_busy && run.state.borrow().ledger.has_rival(self.node, &request.key) {
             let mut admin = run.nodes[self.node].admin.lock().await;
             admin.ask_in(received.database, &[b"DEL", &subject.0]).await?;
+            run.tap.rival_left(self.node, &subject.0);
         }
         if fault == Some(Fault::Kill) {
             run.cue(Cue::Kill);
@@ -185,6 +188,7 @@ impl Link {
         let has_come =
             admin.ask_in(database, &[b"RESTORE", name, ttl, rival]).await? == Value::Okay;
         if has_come {
+            run.tap.rival_came(self.node, database, name, fault == Some(Fault::Busy));
             run.state.borrow_mut().ledger.add_rival(self.node, &request.key);
             run.record(Event::Rival { node: self.node, key: request.key.clone() });
         }

@@ -1,17 +1,20 @@
-//! Passes what the servers run to the shared lock history, as `diagnose` would read it.
+//! Passes what the servers run to the shared lock history, as `diagnose` would read it, and with the replies.
+
+use std::collections::VecDeque;
 
 use leasehold_history::monitor::{Item, Parser};
 use leasehold_history::words::key_name;
-use leasehold_history::{History, Note, Options, advice};
+use leasehold_history::{History, Note, Options, Reply, Request, advice};
+use leasehold_rig::proxy::resp;
+use redis::Value;
 
-use super::node::PROBE;
+use super::node::Probe;
+use super::request::{Received, Words};
 use crate::trace::{Logged, Micros};
 
 pub(super) struct Monitor {
     history: History,
-    /// For each server, with the connection that the last probe has announced. On a unix socket,
-    /// the server has one name for all.
-    parsers: Vec<(Parser, Vec<u8>)>,
+    feeds: Vec<Feed>,
     /// The start of the run, since 1970.
     epoch: Micros,
 }
@@ -23,26 +26,22 @@ impl Monitor {
         for node in 0..nodes {
             history.request(node, &Note::Watching.request(epoch));
         }
-        Monitor { history, parsers: vec![Default::default(); nodes], epoch }
+        Monitor { history, feeds: vec![Feed::default(); nodes], epoch }
     }
 
-    /// A line of `MONITOR`. A probe follows each request on a key, and so completes it.
+    /// A line of `MONITOR` that belongs to no probe.
     pub(super) fn line(&mut self, node: usize, line: &[u8]) {
-        let (parser, client) = &mut self.parsers[node];
-        parser.line(line, &mut |item| {
-            let Item::Request(request) = item else { return };
-            let words: Vec<&[u8]> =
-                request.commands().take(1).flat_map(|command| command.words()).collect();
-            if let [_, script, .., link, _, _] = words[..]
-                && script == PROBE.as_bytes()
-            {
-                *client = [b"connection ", link].concat();
-            } else {
-                let mut request = request.clone();
-                request.client.clone_from(client);
-                self.history.request(node, &request);
-            }
-        });
+        self.feeds[node].line(line, &mut |request| _ = self.history.request(node, request));
+    }
+
+    /// `MONITOR` has shown a probe.
+    pub(super) fn probe(&mut self, node: usize, probe: Probe) {
+        self.feeds[node].probe(probe, &mut |request| _ = self.history.request(node, request));
+    }
+
+    /// Call this between the two probes of a request.
+    pub(super) fn reply(&mut self, node: usize, link: u32, received: &Received, reply: &Value) {
+        self.feeds[node].reply(link, received, reply);
     }
 
     pub(super) fn finish(mut self, until: Micros) -> Vec<Logged> {
@@ -59,5 +58,111 @@ impl Monitor {
             })
         });
         logged.collect()
+    }
+}
+
+/// Joins the lines of one server with the replies that the proxy has seen.
+#[derive(Clone, Default)]
+struct Feed {
+    parser: Parser,
+    /// The connection of the latest request on a key. On a unix socket, the server has one name for all.
+    client: Vec<u8>,
+    /// What has run since a probe before a request. `None` after the probe that follows it.
+    held: Option<Vec<Request>>,
+    /// For each request whose second probe is still to be shown: its connection, and its commands.
+    replies: VecDeque<(u32, Vec<(Words, Reply)>)>,
+}
+
+impl Feed {
+    fn reply(&mut self, link: u32, received: &Received, reply: &Value) {
+        let replies = match (received.verb == "EXEC", reply) {
+            (true, Value::Array(replies)) => &replies[..],
+            (true, _) => &[],
+            (false, _) => std::slice::from_ref(reply),
+        };
+        let commands = received.commands.iter().cloned().zip(replies.iter().map(resp::reply));
+        self.replies.push_back((link, commands.collect()));
+    }
+
+    fn line(&mut self, line: &[u8], sink: &mut impl FnMut(&Request)) {
+        self.parser.line(line, &mut |item| pass_on(item, &self.client, &mut self.held, sink));
+    }
+
+    fn probe(&mut self, probe: Probe, sink: &mut impl FnMut(&Request)) {
+        self.parser.flush(&mut |item| pass_on(item, &self.client, &mut self.held, sink));
+        let held = std::mem::replace(&mut self.held, (probe == Probe::Before).then(Vec::new));
+        let mut replies = Vec::new().into_iter().peekable();
+        if probe == Probe::After
+            && let Some((link, commands)) = self.replies.pop_front()
+        {
+            self.client = format!("connection {link}").into_bytes();
+            replies = commands.into_iter().peekable();
+        }
+        // Requests without a key are not probed, so those of other connections may be among them.
+        for mut request in held.unwrap_or_default() {
+            let is_own = |(words, _): &(Words, Reply)| {
+                let first = request.commands().next();
+                first.is_some_and(|command| command.words().eq(words.iter().map(Vec::as_slice)))
+            };
+            request.reply = replies.next_if(is_own).map(|(_, reply)| reply);
+            request.client.clone_from(&self.client);
+            sink(&request);
+        }
+    }
+}
+
+fn pass_on(
+    item: Item<'_>,
+    client: &[u8],
+    held: &mut Option<Vec<Request>>,
+    sink: &mut impl FnMut(&Request),
+) {
+    let Item::Request(request) = item else { return };
+    let mut request = request.clone();
+    request.client = client.to_vec();
+    match held {
+        Some(held) => held.push(request),
+        None => sink(&request),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::request::Reader;
+    use super::*;
+
+    /// The reply and the client of each request, after a connection has sent `commands` and got `reply`.
+    fn joined(commands: &str, reply: &str, shown: &[&str]) -> Vec<(Option<Reply>, String)> {
+        let mut reader = Reader::default();
+        reader.push(commands.as_bytes());
+        let received = std::iter::from_fn(|| reader.next(0).unwrap()).last().unwrap();
+        let mut joined = Vec::new();
+        let mut sink = |request: &Request| {
+            joined.push((request.reply.clone(), request.client.escape_ascii().to_string()));
+        };
+        let mut feed = Feed::default();
+        feed.probe(Probe::Before, &mut sink);
+        for words in shown {
+            feed.line(format!("1.000000 [0 unix:s] {words}").as_bytes(), &mut sink);
+        }
+        feed.reply(7, &received, &redis::parse_redis_value(reply.as_bytes()).unwrap());
+        feed.probe(Probe::After, &mut sink);
+        joined
+    }
+
+    #[test]
+    fn a_reply_goes_to_its_request_and_not_to_one_that_ran_beside_it() {
+        let joined =
+            joined("SETNX k t\n", ":0\r\n", &[r#""PING""#, r#""SETNX" "k" "t""#, r#""PING""#]);
+        assert_eq!(joined[1], (Some(Reply::Zero), "connection 7".to_owned()));
+        assert_eq!((&joined[0].0, &joined[2].0), (&None, &None));
+    }
+
+    #[test]
+    fn each_command_of_a_transaction_gets_its_own_reply() {
+        let shown = [r#""GET" "k""#, r#""DEL" "k""#, r#""EXEC""#];
+        let joined = joined("MULTI\nGET k\nDEL k\nEXEC\n", "*2\r\n$1\r\nt\r\n:1\r\n", &shown);
+        let replies: Vec<_> = joined.into_iter().map(|(reply, _)| reply).collect();
+        assert_eq!(replies, [Some(Reply::Value(b"t".to_vec())), Some(Reply::One), None]);
     }
 }

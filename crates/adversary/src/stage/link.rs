@@ -13,7 +13,7 @@ use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::sync::Notify;
 
-use super::node::{Node, Outage, Upstream, error_code};
+use super::node::{Node, Outage, Probe, Upstream, error_code};
 use super::request::{Reader, Received, script_keys, script_signature, upper};
 use super::run::Run;
 use crate::trace::{Effect, Event, MS, Request, Stored};
@@ -127,6 +127,7 @@ impl Link {
         if received.verb.ends_with("SUBSCRIBE") {
             // Its replies are pushes.
             self.is_subscriber = true;
+            self.run.tap.sends(self, &received);
             return self.upstream.send(&received.bytes).await;
         }
         let mut subjects = self.subjects(&received).await?;
@@ -228,11 +229,13 @@ impl Link {
 
     /// Runs a request, and keeps its reply in the outbox.
     async fn execute(&mut self, received: &Received) -> io::Result<Message> {
+        let number = self.run.tap.sends(self, received);
         self.upstream.send(&received.bytes).await?;
         loop {
             let message = self.upstream.receive().await?;
             self.outbox.extend(&message.bytes);
             if !is_push(&message.value, self.is_subscriber) {
+                self.run.tap.replied(number, &message.bytes, false);
                 return Ok(message);
             }
         }
@@ -248,9 +251,13 @@ impl Link {
         let mut admin = node.admin.lock().await;
         let names: Vec<&[u8]> = subjects.iter().map(|(name, _)| name.as_slice()).collect();
         let dumps = self.run.play.is_none() && received.is_conditional;
-        let before = admin.probe(self.id, received.database, &names, false).await?;
-        let error = error_code(&self.execute(received).await?);
-        let after = admin.probe(self.id, received.database, &names, dumps).await?;
+        let before = admin.probe(Probe::Before, received.database, &names, false).await?;
+        let reply = self.execute(received).await?;
+        if let Some(monitor) = &mut *self.run.monitor.borrow_mut() {
+            monitor.reply(self.node, self.id, received, &reply.value);
+        }
+        let error = error_code(&reply);
+        let after = admin.probe(Probe::After, received.database, &names, dumps).await?;
         let now = self.run.now();
         let mut recorded = Vec::new();
         for (((_, mut request), before), after) in subjects.into_iter().zip(before).zip(after) {

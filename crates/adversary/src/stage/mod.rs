@@ -7,6 +7,7 @@ mod link;
 mod node;
 mod request;
 mod run;
+mod tap;
 mod tokens;
 
 use std::cell::{Cell, RefCell};
@@ -27,8 +28,9 @@ use crate::runner::Order;
 use crate::trace::{End, Event, MS, Micros, SECOND, Trace};
 use crate::work::Recogniser;
 use history::Monitor;
-use node::{Node, Upstream};
+use node::{Node, Probe, Upstream};
 use run::{Run, State};
+use tap::Tap;
 
 /// A run with more events is ended.
 pub const MAX_EVENTS: usize = 500_000;
@@ -68,7 +70,6 @@ pub struct Stage {
     run: Rc<Run>,
     addresses: Vec<SocketAddr>,
     cues: mpsc::UnboundedReceiver<Cue>,
-    monitor: Rc<RefCell<Option<Monitor>>>,
     partial_line: Vec<u8>,
 }
 
@@ -100,32 +101,33 @@ impl Stage {
             nodes.push(Node { server, admin: Mutex::new(admin), outage: Cell::new(None) });
         }
         let (sender, cues) = mpsc::unbounded_channel();
+        let began = leasehold_rig::now();
+        let epoch = wall_clock();
         let run = Rc::new(Run {
+            monitor: RefCell::new(order.play.is_none().then(|| Monitor::new(servers.count, epoch))),
             recogniser: order.play.as_ref().map(|play| Recogniser::new(&play.profile.work)),
             play: order.play,
             nodes,
             state: RefCell::new(state),
             cues: sender,
-            began: leasehold_rig::now(),
-            epoch: wall_clock(),
+            began,
+            epoch,
             is_over: Cell::new(false),
+            tap: if order.keeps_traffic { Tap::new(servers.count) } else { Tap::default() },
         });
-        let monitor = Rc::new(RefCell::new(
-            run.play.is_none().then(|| Monitor::new(servers.count, run.epoch)),
-        ));
         let mut addresses = Vec::new();
         for (node, listener) in listeners.into_iter().enumerate() {
             addresses.push(listener.local_addr().map_err(system)?);
-            if run.play.is_none() {
+            if run.play.is_none() || run.tap.is_on() {
                 let mut upstream =
                     Upstream::open(&run.nodes[node].server.socket()).await.map_err(system)?;
                 upstream.ask(&[b"MONITOR"]).await.map_err(system)?;
-                spawn_local(follow(Rc::clone(&monitor), node, upstream));
+                spawn_local(follow(Rc::clone(&run), node, upstream));
             }
             spawn_local(accept(Rc::clone(&run), node, listener));
         }
         spawn_local(watch(Rc::clone(&run), order.timeout));
-        Ok(Stage { run, addresses, cues, monitor, partial_line: Vec::new() })
+        Ok(Stage { run, addresses, cues, partial_line: Vec::new() })
     }
 
     /// Where the program connects.
@@ -160,14 +162,16 @@ impl Stage {
             self.run.is_over.set(true);
             tokio::time::sleep(Duration::from_millis(60)).await;
         }
+        let traffic = self.run.traffic().await.map(Box::new);
         let until = self.run.now();
         let state = &mut *self.run.state.borrow_mut();
         Trace {
             events: std::mem::take(&mut state.trace.events),
             until,
             end,
-            logged: self.monitor.take().map_or(Vec::new(), |monitor| monitor.finish(until)),
+            logged: self.run.monitor.take().map_or(Vec::new(), |monitor| monitor.finish(until)),
             scripts: state.scripts.values().cloned().collect(),
+            traffic,
         }
     }
 }
@@ -191,10 +195,21 @@ async fn accept(run: Rc<Run>, node: usize, listener: TcpListener) {
     }
 }
 
-async fn follow(monitor: Rc<RefCell<Option<Monitor>>>, node: usize, mut upstream: Upstream) {
+/// Reads the lines of `MONITOR`.
+async fn follow(run: Rc<Run>, node: usize, mut upstream: Upstream) {
+    let mut is_probing = false;
     while let Ok(message) = upstream.receive().await {
-        if let Some(monitor) = &mut *monitor.borrow_mut() {
-            monitor.line(node, &message.bytes[1..]);
+        let line = &message.bytes[1..];
+        let is_call = line.split(|byte| *byte == b' ').nth(2) == Some(b"lua]");
+        let probe = Probe::shown_in(line);
+        is_probing = probe.is_some() || is_probing && is_call;
+        if !is_probing {
+            run.tap.line(node, line);
+        }
+        match (&mut *run.monitor.borrow_mut(), probe) {
+            (Some(monitor), Some(probe)) => monitor.probe(node, probe),
+            (Some(monitor), None) if !is_probing => monitor.line(node, line),
+            _ => {}
         }
     }
 }

@@ -14,10 +14,9 @@ use tokio::sync::Mutex;
 use super::request::upper;
 
 /// What each key has: its expiry in milliseconds since 1970 or -1, whether that is exact, its dump, and
-/// its value or its fields. Arguments: the connection that sends the next request, the database, and
-/// whether to dump.
-pub(super) const PROBE: &str = "\
-redis.call('select', ARGV[2])
+/// its value or its fields. Arguments: the database, whether to dump, and the [`Probe`].
+const PROBE: &str = "\
+redis.call('select', ARGV[1])
 local states = {}
 for i, key in ipairs(KEYS) do
   local kind, values, exact = redis.call('type', key).ok, {}, 1
@@ -28,9 +27,34 @@ for i, key in ipairs(KEYS) do
   end
   if kind == 'string' and redis.call('strlen', key) <= 1024 then values = {redis.call('get', key)} end
   if kind == 'hash' and redis.call('hlen', key) <= 256 then values = redis.call('hgetall', key) end
-  states[i] = {expires, exact, ARGV[3] == '1' and #values > 0 and redis.call('dump', key) or '', values}
+  states[i] = {expires, exact, ARGV[2] == '1' and #values > 0 and redis.call('dump', key) or '', values}
 end
 return states";
+
+/// When the keys of a request are probed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Probe {
+    Before,
+    After,
+}
+
+impl Probe {
+    /// Its last argument.
+    fn word(self) -> &'static str {
+        match self {
+            Probe::Before => "leasehold-probe-before",
+            Probe::After => "leasehold-probe-after",
+        }
+    }
+
+    /// The probe that a line of `MONITOR` shows.
+    pub(super) fn shown_in(line: &[u8]) -> Option<Probe> {
+        let words = line.trim_ascii_end().strip_suffix(b"\"")?;
+        [Probe::Before, Probe::After]
+            .into_iter()
+            .find(|probe| words.ends_with(probe.word().as_bytes()))
+    }
+}
 
 /// A connection to a server.
 #[derive(Debug)]
@@ -70,16 +94,17 @@ impl Upstream {
     /// `None` for a key that does not exist.
     pub(super) async fn probe(
         &mut self,
-        link: u32,
+        probe: Probe,
         database: u32,
         keys: &[&[u8]],
         dumps: bool,
     ) -> io::Result<Vec<Option<Probed>>> {
-        let [count, link, database, dumps] =
-            [keys.len() as u32, link, database, dumps.into()].map(|number| number.to_string());
+        let [count, database, dumps] =
+            [keys.len() as u32, database, dumps.into()].map(|number| number.to_string());
         let head = [b"EVAL", PROBE.as_bytes(), count.as_bytes()];
         let words =
-            [&head, keys, &[link.as_bytes(), database.as_bytes(), dumps.as_bytes()]].concat();
+            [&head, keys, &[database.as_bytes(), dumps.as_bytes(), probe.word().as_bytes()]]
+                .concat();
         let states: Vec<(i64, bool, Vec<u8>, Vec<Vec<u8>>)> =
             redis::from_redis_value(self.ask(&words).await?).unwrap_or_default();
         let mut states = states.into_iter().map(|(expires, is_exact, dump, values)| {

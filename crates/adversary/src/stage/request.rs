@@ -64,9 +64,8 @@ impl Reader {
                     if end.is_none() {
                         return Ok(None);
                     }
-                    // An inline command.
-                    let words = line.split(u8::is_ascii_whitespace).filter(|word| !word.is_empty());
-                    (line.clone(), words.map(<[u8]>::to_vec).collect())
+                    let words = inline_words(&line);
+                    (line, words)
                 }
             };
             // A server does not answer an empty request.
@@ -119,6 +118,14 @@ impl Received {
         }
     }
 
+    /// Its own words, also inside a transaction.
+    pub(super) fn words(&self) -> Words {
+        match redis::parse_redis_value(&self.bytes) {
+            Ok(value) => resp::words(&value).into_iter().map(<[u8]>::to_vec).collect(),
+            Err(_) => inline_words(&self.bytes),
+        }
+    }
+
     pub(super) fn needs_cache(&self) -> bool {
         self.commands.iter().any(|words| upper(&words[0]).starts_with("EVALSHA"))
     }
@@ -156,6 +163,13 @@ impl Received {
             (false, false) => Hint::None,
         }
     }
+}
+
+fn inline_words(line: &[u8]) -> Words {
+    line.split(u8::is_ascii_whitespace)
+        .filter(|word| !word.is_empty())
+        .map(<[u8]>::to_vec)
+        .collect()
 }
 
 pub(super) fn upper(word: &[u8]) -> String {

@@ -11,7 +11,9 @@ use tokio::task::spawn_local;
 
 use super::Cue;
 use super::director::Director;
+use super::history::Monitor;
 use super::node::{Node, Probed, Verb};
+use super::tap::Tap;
 use super::tokens::Tokens;
 use crate::Fault;
 use crate::ledger::Ledger;
@@ -30,6 +32,9 @@ pub(super) struct Run {
     pub(super) recogniser: Option<Recogniser>,
     /// Whether the program has ended, so that nothing waits for it any more.
     pub(super) is_over: Cell<bool>,
+    /// Only while the program is learned.
+    pub(super) monitor: RefCell<Option<Monitor>>,
+    pub(super) tap: Tap,
 }
 
 #[derive(Default)]

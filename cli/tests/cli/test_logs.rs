@@ -1,0 +1,78 @@
+//! The logs that `leasehold test` keeps to measure `diagnose`.
+
+use std::fs;
+use std::path::Path;
+
+use leasehold_tests::command::leasehold;
+use serde_json::{Value, json};
+
+use crate::test_hazards::test_in;
+
+const PLAN: &str = r#"
+version = 1
+hazard = "renews_anothers_lock"
+nodes = 1
+lock = "orders:*"
+faults = ["steal renew#1"]
+"#;
+
+fn read(run: &Path, file: &str) -> String {
+    fs::read_to_string(run.join(file)).unwrap()
+}
+
+/// The client and the verb of each command of a client, and the name of each reply.
+fn outline(log: &str) -> Vec<String> {
+    let records = log.lines().filter_map(|line| line.split_once(" [0 ")?.1.split_once("] \""));
+    let outline = records.map(|(client, words)| {
+        format!("{} {}", client.split(':').next().unwrap(), words.split('"').next().unwrap())
+    });
+    outline.collect()
+}
+
+#[test]
+fn the_logs_of_a_stolen_lock_agree_with_each_other_and_with_the_truth() {
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("plan.toml"), PLAN).unwrap();
+    let options = ["--replay", "plan.toml", "--keep-logs", "logs"];
+    assert_eq!(test_in(&folder, &options, "steps=8").quiet().0, 0);
+    let runs = (0..).map(|run| folder.path().join(format!("logs/{run:03}")));
+    let runs: Vec<_> = runs.take_while(|run| run.exists()).collect();
+    let truth = |run: &Path| serde_json::from_str::<Value>(&read(run, "truth.json")).unwrap();
+    let causes = |run: &Path| {
+        let (_, json) = leasehold(run, &["diagnose", "--json", "monitor/node0.log"]).quiet();
+        let json: Value = serde_json::from_str(&json).unwrap();
+        let findings = json["findings"].as_array().unwrap().iter();
+        findings.map(|finding| finding["cause"].clone()).collect::<Value>()
+    };
+    assert_eq!((&truth(&runs[0])["leases"], &truth(&runs[0])["facts"]), (&json!(1), &json!([])));
+    assert_eq!(causes(&runs[0]), json!([]));
+
+    let stolen = runs.last().unwrap();
+    let facts = truth(stolen)["facts"].clone();
+    assert_eq!(facts.as_array().unwrap().len(), 1, "{facts:#}");
+    assert_eq!(
+        (&facts[0]["cause"], &facts[0]["loss"]["has_trace"]),
+        (&json!("gone_early"), &json!(true))
+    );
+    assert_eq!(causes(stolen), json!(["gone_early"]));
+
+    // The program acquires; the rival does; the renewal and the release are refused.
+    let monitor = read(stolen, "monitor/node0.log");
+    let shown =
+        "10.0.0.1 SET, 10.0.0.2 SET, 10.0.0.1 EVAL, lua get, 10.0.0.1 EVAL, lua get, 10.0.0.3 PING";
+    assert_eq!(outline(&monitor).join(", "), shown);
+    let raw = read(stolen, "raw/node0.log");
+    let answered = "10.0.0.1 SET, reply 1, 10.0.0.2 SET, reply 1, 10.0.0.1 EVAL, reply 0, 10.0.0.1 EVAL, reply 0";
+    assert_eq!(outline(&raw).join(", "), answered);
+    let token = raw.split('"').nth(5).unwrap();
+    let recording = read(stolen, "recording/node0.log");
+    assert!(monitor.contains(token) && !recording.contains(token), "{recording}");
+    assert!(
+        outline(&recording).join(", ").starts_with("10.0.0.1 SET, reply 1, 10.0.0.2 SET, reply 1"),
+        "{recording}"
+    );
+
+    fs::remove_dir_all(stolen.join("recording")).unwrap();
+    assert_eq!(leasehold(folder.path(), &["test-logs", "logs"]).quiet().0, 0);
+    assert_eq!(read(stolen, "recording/node0.log"), recording);
+}

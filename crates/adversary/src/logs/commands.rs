@@ -1,0 +1,125 @@
+//! The commands of the program, each with its reply and its lines of `MONITOR`.
+
+use std::collections::BTreeMap;
+
+use leasehold_history::Reply;
+use leasehold_history::monitor::{Item, Parser};
+use leasehold_rig::proxy::resp;
+use redis::Value;
+
+use crate::trace::Micros;
+use crate::traffic::{Exchange, Traffic};
+
+pub(super) type Words = Vec<Vec<u8>>;
+
+/// What the stage itself sends, apart from probes.
+const OWN_VERBS: [&str; 6] = ["COMMAND", "SELECT", "DEL", "RESTORE", "SCRIPT", "DISCARD"];
+
+/// One command. Those of a transaction have the times of its `EXEC`.
+#[derive(Clone, Debug)]
+pub(super) struct Command {
+    pub(super) node: usize,
+    /// The address of its connection.
+    pub(super) client: String,
+    pub(super) database: u32,
+    pub(super) words: Words,
+    /// That of its request in the trace.
+    pub(super) arrived: Micros,
+    pub(super) sent: Micros,
+    pub(super) reply: Option<(Micros, Reply)>,
+    /// When it ran, and what the server has printed for it and its calls. `None` if it has not run.
+    pub(super) shown: Option<(Micros, Vec<String>)>,
+}
+
+pub(super) fn is(word: &[u8], name: &str) -> bool {
+    word.eq_ignore_ascii_case(name.as_bytes())
+}
+
+pub(super) fn of(traffic: &Traffic) -> Result<Vec<Command>, String> {
+    let mut commands = Vec::new();
+    let mut transactions: BTreeMap<u32, Vec<Command>> = BTreeMap::new();
+    for exchange in &traffic.exchanges {
+        let value =
+            exchange.reply.as_ref().and_then(|(_, bytes)| redis::parse_redis_value(bytes).ok());
+        let command = command(exchange, value.as_ref());
+        if matches!(&value, Some(Value::SimpleString(status)) if status == "QUEUED") {
+            transactions.entry(exchange.link).or_default().push(command);
+            continue;
+        }
+        let queued = transactions.remove(&exchange.link).unwrap_or_default();
+        for (index, queued) in queued.into_iter().enumerate() {
+            let own = match &value {
+                Some(Value::Array(replies)) => replies.get(index),
+                Some(error @ Value::ServerError(_)) => Some(error),
+                // It was discarded, or a watched key has changed.
+                Some(_) => continue,
+                None => None,
+            };
+            commands.push(Command { words: queued.words, ..self::command(exchange, own) });
+        }
+        commands.push(command);
+    }
+    for (node, lines) in traffic.monitors.iter().enumerate() {
+        let mut open: Vec<_> = commands.iter_mut().filter(|command| command.node == node).collect();
+        for lines in lines.chunk_by(|_, next| source(next) == "lua") {
+            attribute(lines, &mut open)?;
+        }
+    }
+    Ok(commands)
+}
+
+fn command(exchange: &Exchange, reply: Option<&Value>) -> Command {
+    Command {
+        node: exchange.node,
+        client: format!("10.0.0.1:{}", 10_000 + exchange.link % 50_000),
+        database: exchange.database,
+        words: exchange.words.clone(),
+        arrived: exchange.arrived,
+        sent: exchange.sent,
+        reply: exchange.reply.as_ref().map(|(at, _)| *at).zip(reply.map(resp::reply)),
+        shown: None,
+    }
+}
+
+/// Gives lines to the command that has their words and was on its way at their time. On a unix socket, the
+/// server has one name for all clients.
+fn attribute(lines: &[String], open: &mut Vec<&mut Command>) -> Result<(), String> {
+    let unknown = || format!("nobody has sent this line of MONITOR: {:.200}", lines[0]);
+    let (at, words) = parse(&lines[0]).ok_or_else(unknown)?;
+    let is_same = |shown: (&Vec<u8>, &Vec<u8>)| shown.0 == shown.1 || shown.0 == b"(redacted)";
+    let sender = open.iter().take_while(|command| command.sent <= at).position(|command| {
+        command.reply.as_ref().is_none_or(|(replied, _)| at <= *replied)
+            && command.words.len() == words.len()
+            && words.iter().zip(&command.words).all(is_same)
+    });
+    let Some(sender) = sender else {
+        let is_own = OWN_VERBS.iter().any(|verb| words[0] == verb.as_bytes());
+        return if is_own { Ok(()) } else { Err(unknown()) };
+    };
+    let command = open.remove(sender);
+    let mut lines = lines.to_vec();
+    lines[0] = lines[0].replacen(source(&lines[0]), &command.client, 1);
+    command.shown = Some((at, lines));
+    Ok(())
+}
+
+/// The client of a line, or `lua`.
+fn source(line: &str) -> &str {
+    line.split(' ').nth(2).unwrap_or_default().trim_end_matches(']')
+}
+
+/// The time and the words of a line.
+pub(super) fn parse(line: &str) -> Option<(Micros, Words)> {
+    let mut parsed = None;
+    let mut sink = |item: Item<'_>| {
+        if let Item::Request(request) = item {
+            let words = request.commands().flat_map(|command| command.words().map(<[u8]>::to_vec));
+            parsed = Some((request.at, words.collect()));
+        }
+    };
+    let mut parser = Parser::default();
+    // Alone, the call of a script would be skipped.
+    parser.line(line.replacen(source(line), "client", 1).as_bytes(), &mut sink);
+    parser.flush(&mut sink);
+    parsed
+}

@@ -1,0 +1,133 @@
+//! What really happened in a run, in the words of `diagnose`. It follows from the trace and the ledger alone:
+//! nothing here may ask the lock history, which is what gets measured.
+
+mod losses;
+mod mistakes;
+mod servers;
+
+use std::collections::BTreeSet;
+
+use serde::Serialize;
+
+use crate::profile::Lock;
+use crate::trace::{End, Key, Micros, Trace};
+use crate::{Fault, Plan};
+use servers::{Owner, Servers, Stay};
+
+/// What really happened in a run. A finding is wrong if no fact has its key and its cause.
+#[derive(Clone, Debug, Serialize)]
+pub struct Truth {
+    plan: Vec<String>,
+    end: End,
+    /// How many the program had.
+    leases: usize,
+    facts: Vec<Fact>,
+}
+
+/// Something that `diagnose` may say.
+#[derive(Clone, Debug, Serialize)]
+struct Fact {
+    /// The name of a cause.
+    cause: &'static str,
+    /// Other causes that describe it truly, but less well.
+    vaguer: BTreeSet<&'static str>,
+    key: Key,
+    /// From the start of the run.
+    at_us: Micros,
+    /// Whether something went wrong. Other facts are true, but need no finding: they have happened on a
+    /// minority of the servers, or are usual.
+    is_failure: bool,
+    /// Only if a holder has lost its lease.
+    loss: Option<Loss>,
+}
+
+#[derive(Clone, Copy, Debug, Serialize)]
+struct Loss {
+    is_rivals: bool,
+    /// Whether the holder has sent a later request about the lease, or another got the lock within its TTL.
+    has_trace: bool,
+    /// Whether the holder's next renewal has stored the key again.
+    is_restored: bool,
+}
+
+impl Fact {
+    fn new(cause: &'static str, key: &str, at_us: Micros, is_failure: bool) -> Fact {
+        Fact { cause, vaguer: BTreeSet::new(), key: key.to_owned(), at_us, is_failure, loss: None }
+    }
+}
+
+/// One key of a run.
+struct Scene<'a> {
+    key: &'a str,
+    lock: &'a Lock,
+    trace: &'a Trace,
+    servers: &'a Servers<'a>,
+}
+
+/// `trace` has the roles of its requests.
+pub(super) fn of(locks: &[Lock], plan: &Plan, trace: &Trace) -> Truth {
+    let servers = Servers::replay(locks, trace);
+    let keys = trace.requests().filter_map(|(_, request)| Some((&request.key, request.part?.0)));
+    let mut facts = Vec::new();
+    for (key, lock) in keys.collect::<BTreeSet<_>>() {
+        let scene = Scene { key, lock: &locks[lock], trace, servers: &servers };
+        facts.extend(scene.losses());
+        facts.extend(scene.mistakes());
+    }
+    facts.sort_by_key(|fact| fact.at_us);
+    Truth {
+        plan: plan.steps.iter().map(ToString::to_string).collect(),
+        end: trace.end,
+        leases: servers.ledger.leases.len(),
+        facts,
+    }
+}
+
+impl Scene<'_> {
+    fn stays(&self) -> impl Iterator<Item = &Stay> + Clone {
+        self.servers.stays.iter().filter(|stay| stay.key == self.key)
+    }
+
+    fn stays_of(&self, owner: Owner) -> impl Iterator<Item = &Stay> + Clone {
+        self.stays().filter(move |stay| stay.owner == owner)
+    }
+
+    fn requests(&self) -> impl Iterator<Item = &servers::Ran<'_>> + Clone {
+        self.servers.requests.iter().filter(|ran| ran.request.key == self.key)
+    }
+
+    /// The leases, and the rival if it has had a majority.
+    fn holders(&self) -> Vec<Owner> {
+        let owners: BTreeSet<Owner> = self.stays().map(|stay| stay.owner).collect();
+        let is_holder = |owner: &Owner| match owner {
+            Owner::Lease(_) => true,
+            Owner::Rival => self.is_majority(self.stays_of(*owner).map(|stay| stay.node)),
+            Owner::Try => false,
+        };
+        owners.into_iter().filter(is_holder).collect()
+    }
+
+    fn is_majority(&self, nodes: impl Iterator<Item = usize>) -> bool {
+        nodes.collect::<BTreeSet<_>>().len() >= self.lock.quorum()
+    }
+
+    /// Whether the other servers are no majority.
+    fn costs_majority(&self, nodes: impl Iterator<Item = usize>) -> bool {
+        let nodes: BTreeSet<usize> = nodes.collect();
+        !self.is_majority(self.lock.nodes.difference(&nodes).copied())
+    }
+
+    /// Whether the program has got the reply to the request that stored a key.
+    fn is_heard(&self, stay: &Stay) -> bool {
+        let Some(grant) = stay.grant.map(|grant| &self.servers.requests[grant]) else {
+            return true;
+        };
+        let Some(replied) = grant.request.replied else { return false };
+        let has_given_up = || {
+            let mut later = self.requests().filter(|ran| ran.request.node == stay.node);
+            later.any(|ran| (grant.at..replied).contains(&ran.request.arrived))
+        };
+        let is_delayed = grant.request.fault == Some(Fault::ReplyDelay);
+        !(grant.request.is_abandoned || is_delayed && has_given_up())
+    }
+}
