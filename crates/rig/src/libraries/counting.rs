@@ -77,8 +77,8 @@ fn blind_spots(report: &Report, unreadable: u64) -> Vec<String> {
     if left_out > 0 {
         spots.push(format!("leases that were left out: {left_out}; choose a shorter --trial"));
     }
-    if let Some(first) = report.unclassified.first() {
-        let count: u64 = report.unclassified.iter().map(|it| it.count).sum();
+    if let Some(first) = report.unclassified().next() {
+        let count: u64 = report.unclassified().map(|it| it.count).sum();
         spots.push(format!(
             "commands whose effect is not known: {count}, such as {} on {}",
             first.command, first.key
