@@ -39,6 +39,7 @@ mod advice;
 mod cause;
 mod caveats;
 mod classify;
+mod client;
 mod judge;
 pub mod monitor;
 mod names;

@@ -72,6 +72,14 @@ pub(crate) fn core(value: &[u8]) -> Option<&[u8]> {
     parts.rev().max_by_key(|part| part.len()).filter(|part| part.len() >= MIN_UNIQUE_TOKEN)
 }
 
+/// Whether a value looks like a random token: one long word, with letters and digits.
+pub(crate) fn looks_random(value: &[u8]) -> bool {
+    (16..=64).contains(&value.len())
+        && core(value).is_some_and(|core| core.len() + 1 >= value.len())
+        && value.iter().any(u8::is_ascii_digit)
+        && value.iter().any(u8::is_ascii_alphabetic)
+}
+
 /// The process and the thread in a token such as Redisson's `UUID:17`.
 pub(crate) fn process_and_thread(token: &[u8]) -> Option<(&[u8], &[u8])> {
     let (process, thread) = token.split_at(memchr::memrchr(b':', token)?);

@@ -398,6 +398,8 @@ pub enum Reason {
     ReleaseWithoutGrant,
     /// A command of a holder has failed, and no cause fits.
     Failed,
+    /// What the reply of a script means is not known.
+    UnclearReply,
     /// It has changed a key that had no holder.
     NoHolder,
     /// It has removed a held lock, whose holder did not come back.
@@ -419,6 +421,9 @@ impl Reason {
                 "a failed release of a lease whose grant is not in the log"
             }
             Reason::Failed => "it did not find the holder's token",
+            Reason::UnclearReply => {
+                "its reply may mean either, unless the script's text tells: record after SCRIPT FLUSH"
+            }
             Reason::NoHolder => "the lock had no holder",
             Reason::RemovedWhileHeld => "it removed a held lock, whose holder did not come back",
             Reason::UnconfirmedAttempt => {

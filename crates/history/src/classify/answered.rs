@@ -48,8 +48,11 @@ impl<'a> Run<'a, '_> {
             None if ttl.is_some() && !is_other_script => {
                 roles.of(self.script, false).or(Some(Role::Acquire))
             }
-            None if ttl.is_some() => Some(Role::Renew),
-            None if matches!(reply, Reply::Many | Reply::Value(_)) => Some(Role::Query),
+            // A release may also have a time, for another key or for a minimum hold.
+            None if ttl.is_some_and(|ttl| !self.is_unlike_ttl(ttl, known)) => Some(Role::Renew),
+            None if ttl.is_none() && matches!(reply, Reply::Many | Reply::Value(_)) => {
+                Some(Role::Query)
+            }
             None => roles.of(self.script, true).or(Some(Role::Release)),
         };
         let Some(role) = role else { return Some(Operation::Unknown(b"")) };
@@ -60,11 +63,17 @@ impl<'a> Run<'a, '_> {
             _ if matches!(reply, Reply::Error(_)) => Outcome::Refused,
             Some(has_written) => Outcome::of(has_written),
             None if text.is_some() => Outcome::Unknown,
-            None => self.outcome_by_habit(role, reply, known, roles),
+            None => {
+                let is_last = facts.last_token() == Some(token);
+                self.outcome_by_habit(role, reply, known, is_last, roles)
+            }
         };
         let claim = Claim { token, outcome, ttl, form };
         let counts = text.is_some_and(|text| text.calls(&[Verb::HIncrBy]));
-        let reads_value = text.is_some_and(|text| text.calls(&[Verb::Get, Verb::GetRange]));
+        let reads_value = match text {
+            Some(text) => text.calls(&[Verb::Get, Verb::GetRange]),
+            None => outcome == Outcome::Done || facts.last_token() != Some(token),
+        };
         let is_renewal =
             !counts && (is_other_script || reads_value && known.is_some_and(|known| known.is_open));
         let (role, operation) = match role {
@@ -105,6 +114,13 @@ impl<'a> Run<'a, '_> {
         (text.is_some() || ttl > 1).then_some(ttl * unit)
     }
 
+    fn is_unlike_ttl(&self, ttl: i64, known: Option<TokenFacts>) -> bool {
+        let has_more_keys = self.words.len() > self.arguments;
+        known.is_some_and(|known| {
+            ttl < known.ttl / 3 || has_more_keys && (ttl - known.ttl).abs() > known.ttl / 10
+        })
+    }
+
     /// A holder runs a script that stores: it renews, or it hands over to a new token.
     fn stored_again(&self, claim: Claim<'a>, facts: &impl KeyFacts) -> Operation<'a> {
         let is_new = |word: &&[u8]| {
@@ -123,13 +139,14 @@ impl<'a> Run<'a, '_> {
         role: Role,
         reply: &Reply,
         known: Option<TokenFacts>,
+        is_last: bool,
         roles: &mut Roles,
     ) -> Outcome {
         let balance = roles.habits(self.script).positive_replies;
         let is_expected = if role == Role::Acquire {
             *reply == Reply::One
         } else {
-            known.is_some_and(|known| known.is_stored)
+            is_last && known.is_some_and(|known| known.is_stored)
         };
         if is_expected && let Some(habits) = roles.learn(self.script, Role::Query) {
             habits.positive_replies =
@@ -138,6 +155,10 @@ impl<'a> Run<'a, '_> {
         match reply {
             Reply::One if balance > 0 || balance == 0 && is_expected => Outcome::Done,
             Reply::Nil | Reply::Zero | Reply::Negative if balance > 0 => Outcome::Refused,
+            Reply::Zero if role == Role::Acquire || balance == 0 && !is_expected => {
+                Outcome::Refused
+            }
+            Reply::Nil | Reply::Negative if role != Role::Acquire => Outcome::Refused,
             Reply::One
             | Reply::Nil
             | Reply::Zero

@@ -116,6 +116,8 @@ pub(crate) struct TokenFacts {
     pub(crate) is_proved: bool,
     /// Whether it was stored until its TTL ended.
     pub(crate) has_expired: bool,
+    /// Whether that was less than a TTL ago, and the token had no earlier lease.
+    pub(crate) has_just_expired: bool,
     pub(crate) ttl: i64,
 }
 

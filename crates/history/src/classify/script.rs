@@ -287,7 +287,12 @@ impl<'a> Run<'a, '_> {
             .is_some_and(|it| it.is_open || it.acquired_by.is_some_and(|by| by != self.script));
         let is_stored = known.is_some_and(|it| it.is_stored);
         let role = roles.of(self.script, is_holder);
+        // A script that compares the token before it stores also renews.
+        let is_late = self.accesses == [Access::ReadValue]
+            && known
+                .is_some_and(|known| known.is_open && known.is_proved && known.has_just_expired);
         match role.unwrap_or_else(|| self.guess(claim.token, known)) {
+            Role::Acquire if is_late => Some(Operation::Renew(claim)),
             Role::Acquire => {
                 if is_stored && let Some(habits) = roles.learn(self.script, Role::Query) {
                     habits.only_reads = true;

@@ -106,12 +106,16 @@ impl Judge<'_> {
     }
 
     fn own_key(&self, copy: &NodeLease) -> Option<Incident> {
-        let is_abandoned = copy.gone_at == Some(copy.expires)
+        let blocked = copy.blocked.as_ref()?;
+        let has_waited =
+            copy.gone_at == Some(copy.expires) || copy.is_stored() && blocked.own >= MIN_DENIALS;
+        let is_abandoned = has_waited
             && copy.renewals_sent == 0
-            && !self.lease.is_released();
+            && !self.lease.is_released()
+            && copy.open_try_client.shares_host(copy.clients[0]);
         let is_own =
             self.lease.has_unique_token() && !self.key.shares_token && copy.trust > Trust::Guessed;
-        (copy.blocked.as_ref()?.own > 0 && is_abandoned && is_own)
+        (blocked.own > 0 && is_abandoned && is_own)
             .then(|| self.blocking(Cause::BlockedByOwnKey, copy, &[]))
     }
 

@@ -105,6 +105,7 @@ impl Judge<'_> {
                 && is_timed
                 && is_known_role
                 && role != Role::Query
+                && !self.may_lack_majority(copy)
                 && attempt.is_proved
                 && failure.trust == Trust::Proved
                 && gap.is_none(),
@@ -116,6 +117,13 @@ impl Judge<'_> {
             second_holder: second.map(|it| it.0.token.clone()),
             ..self.incident(cause, copy, &lines)
         })
+    }
+
+    /// Whether this may be a Redlock whose other nodes were down, so that the attempt never had the lock.
+    fn may_lack_majority(&self, copy: &NodeLease) -> bool {
+        self.nodes.len() > 1
+            && copy.renewals_sent == 0
+            && self.nodes.iter().filter(|node| node.has_keys).count() == 1
     }
 
     /// Whether a question for the key came from the holder. One without a token may come from anyone on its

@@ -104,6 +104,13 @@ impl<'a> Judge<'a> {
                 .and_then(|it| it.release)
                 .is_none_or(|it| it.mark.line >= attempt.mark.line);
         match self.roles.of(attempt.script, is_holder) {
+            Some(Role::Acquire)
+                if attempt.role == Role::Renew
+                    && is_holder
+                    && self.lease.acquired_by == Some(attempt.script) =>
+            {
+                (Role::Renew, false)
+            }
             // The script that has acquired the lock may be doing so again.
             Some(role) => (role, self.lease.acquired_by != Some(attempt.script)),
             None => (attempt.role, attempt.script == PLAIN),

@@ -2,7 +2,10 @@
 
 use super::slot::{Place, Source};
 use super::state::{Attempt, CLEAN_UP_WITHIN, LeaseId, TOLERANCE, Trust, Try, Waiter};
+use crate::classify::roles::PLAIN;
 use crate::classify::{Claim, Outcome};
+use crate::client::Client;
+
 use crate::{NEVER, fingerprint};
 
 /// An attempt belongs to a lease that other nodes have seen end at most this long ago.
@@ -19,7 +22,7 @@ impl Place<'_> {
         let mark = self.mark;
         self.reconsider(claim, source);
         let granted = self.grant(claim);
-        let id = self.lease_of_attempt(claim, granted.is_some());
+        let id = self.lease_of_attempt(claim, granted.is_some(), source);
         self.leases.all[id].acquired_by.get_or_insert(source.script);
         let copy = self.copy(id);
         let is_first = !copy.has_attempt && !copy.was_stored;
@@ -30,6 +33,7 @@ impl Place<'_> {
             self.count_tries(id, granted.is_some());
         }
         self.note_retry(source.client);
+        self.note_rivalry(source.client);
         match granted {
             Some(trust) => self.store(id, claim, trust, mark),
             None => self.deny(id, claim, source),
@@ -47,6 +51,11 @@ impl Place<'_> {
             lacks_ttl: claim.ttl == Some(NEVER),
         });
         granted.is_some()
+    }
+
+    /// Notes whether the last attempt came from another connection.
+    fn note_rivalry(&mut self, client: Client) {
+        self.key.has_rivals |= self.slot().last_try.is_some_and(|last| last.client != client);
     }
 
     /// Carries on what the try before, with the same token, has left.
@@ -133,7 +142,12 @@ impl Place<'_> {
     }
 
     /// Many clients use a token for all attempts of one call, and some for all their leases.
-    fn lease_of_attempt(&mut self, claim: Claim<'_>, is_granted: bool) -> LeaseId {
+    fn lease_of_attempt(
+        &mut self,
+        claim: Claim<'_>,
+        is_granted: bool,
+        source: Source<'_>,
+    ) -> LeaseId {
         let Some(id) = self.current(claim.token) else {
             return self.new_lease(claim.token);
         };
@@ -155,7 +169,8 @@ impl Place<'_> {
             return self.new_lease(b"");
         }
         let is_repair = self.quorum > 1 && lease.is_open() && copy.renewals_sent > 0;
-        if copy.is_stored() && copy.release.is_none() || is_repair {
+        // Only a script can grant a key that is not free.
+        if copy.is_stored() && copy.release.is_none() && source.script != PLAIN || is_repair {
             return id;
         }
         let is_late = !copy.has_attempt
@@ -183,18 +198,19 @@ impl Place<'_> {
         }
     }
 
-    fn note_wait(&mut self, id: LeaseId, claim: Claim<'_>, client: u64, is_granted: bool) {
+    fn note_wait(&mut self, id: LeaseId, claim: Claim<'_>, client: Client, is_granted: bool) {
         let now = self.mark.at;
         if is_granted && self.slot().waiters.is_empty() {
             return;
         }
         let is_unique = claim.token.len() >= crate::classify::MIN_UNIQUE_TOKEN;
-        let token = if is_unique { fingerprint(claim.token) } else { client };
+        let token = is_unique.then(|| fingerprint(claim.token));
         let patience = self.patience(claim.ttl.unwrap_or(NEVER));
         let waiters = &mut self.slot().waiters;
         waiters.retain(|waiter| now - waiter.last <= patience);
-        let index =
-            waiters.iter().position(|waiter| waiter.token == token || waiter.client == client);
+        let index = waiters
+            .iter()
+            .position(|waiter| token.is_some() && waiter.token == token || waiter.client == client);
         let since = index.map(|index| waiters.swap_remove(index).since);
         if is_granted {
             let waited = &mut self.leases.all[id].waited;

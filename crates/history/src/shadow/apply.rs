@@ -57,6 +57,13 @@ impl Place<'_> {
         None
     }
 
+    /// Whether it is a renewal or release of a holder whose outcome is not known.
+    pub(super) fn is_unclear(&self, operation: Operation<'_>) -> bool {
+        let (Operation::Renew(claim) | Operation::Release(claim)) = operation else { return false };
+        let copy = self.current(claim.token).and_then(|id| self.leases.all[id].at(self.mark.node));
+        claim.outcome == Outcome::Unknown && copy.is_some_and(|copy| copy.is_stored())
+    }
+
     /// Ends one lease and begins the next.
     pub(super) fn exchange(&mut self, claim: Claim<'_>, source: Source<'_>) {
         self.empty(&Loss { is_exchange: true, ..self.loss(Cause::Overwritten, source) });

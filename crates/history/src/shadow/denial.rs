@@ -6,6 +6,7 @@ use crate::NEVER;
 use crate::cause::Cause;
 use crate::classify::roles::Role;
 use crate::classify::{Claim, Outcome};
+use crate::client::Client;
 use crate::names::says_lock;
 use crate::report::{Mark, Meaning};
 
@@ -41,7 +42,7 @@ impl Occupant {
 
 impl Place<'_> {
     /// Whether this connection, or any, has just been denied.
-    pub(super) fn follows_denial(&self, client: Option<u64>) -> bool {
+    pub(super) fn follows_denial(&self, client: Option<Client>) -> bool {
         self.key.slots[self.slot].last_try.is_some_and(|last| {
             last.is_denied
                 && client.is_none_or(|client| client == last.client)

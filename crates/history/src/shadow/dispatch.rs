@@ -13,10 +13,11 @@ use crate::classify::answered::ttl_argument;
 use crate::classify::roles::{PLAIN, Roles};
 use crate::classify::script::Run;
 use crate::classify::{Form, KeyFacts, Operation, Outcome, plain};
+use crate::client::Client;
 use crate::names::{pattern, says_lock, text};
 use crate::note::Note;
 use crate::reply::Reply;
-use crate::report::{Mark, Meaning};
+use crate::report::{Mark, Meaning, Reason};
 use crate::request::{Command, Request, number};
 use crate::verb::Verb;
 use crate::{NEVER, fingerprint};
@@ -69,7 +70,7 @@ impl History {
         let reply = request.reply.as_ref();
         let source = Source {
             address: &request.client,
-            client: fingerprint(&request.client),
+            client: Client::of(&request.client),
             script: PLAIN,
             stated_ttl: None,
             has_effect: None,
@@ -77,7 +78,10 @@ impl History {
         };
         self.has_found_holder = false;
         self.nodes[node].request(mark.at, source.client);
-        if reply.is_some_and(Reply::is_redirection) {
+        // Clients try a command that the server may not know, and then send a script instead.
+        if reply.is_some_and(|reply| {
+            reply.is_redirection() || reply.is_error(&["ERR"]) && !command.verb.is_script()
+        }) {
             return false;
         }
         let is_error = matches!(reply, Some(Reply::Error(_)));
@@ -305,6 +309,9 @@ impl History {
         {
             source.stated_ttl = stated_ttl(request);
         }
+        if source.is_from_proxy && source.script != PLAIN && place.is_unclear(operation) {
+            place.key.cannot_explain(Reason::UnclearReply, mark.command(), mark);
+        }
         let stray = place.apply(operation, source);
         if place.key.leases == 0 {
             // A key is reported and forgotten with its last lease.
@@ -320,6 +327,7 @@ impl History {
         {
             self.questions.push((mark.node.into(), name.0, name.1.to_vec()));
         }
+        self.nodes[usize::from(mark.node)].has_keys = true;
         self.has_found_holder |= !is_attempt
             && operation
                 .claim_mut()

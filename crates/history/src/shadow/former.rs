@@ -10,6 +10,7 @@ use super::state::{
 };
 use crate::cause::{Cause, Clue};
 use crate::classify::roles::{PLAIN, Role};
+use crate::client::Client;
 use crate::report::Mark;
 
 const MAX_FORMER_HOLDERS: usize = 4;
@@ -18,7 +19,7 @@ const COMES_BACK_WITHIN: i64 = 10;
 
 impl NodeLease {
     /// Whether a command on this connection is likely to be its own.
-    pub(super) fn is_at(&self, client: u64) -> bool {
+    pub(super) fn is_at(&self, client: Client) -> bool {
         self.clients.contains(&client) && !self.has_retried
     }
 
@@ -56,8 +57,69 @@ impl Place<'_> {
         })
     }
 
+    /// Whether the command comes from another machine than the holder's, which has not been seen before.
+    fn is_from_elsewhere(&self, source: Source<'_>) -> bool {
+        let is_other =
+            |copy: &NodeLease| copy.has_attempt && !copy.clients[0].shares_host(source.client);
+        !self.key.crosses_hosts && self.holders().next().is_some_and(is_other)
+    }
+
+    /// Who has sent a command that looks like the holder's, if its machine shows that the holder has not.
+    /// With a `token`, the sender must have that one too.
+    pub(super) fn stranger(&self, token: Option<&[u8]>, source: Source<'_>) -> Option<Sender> {
+        if !self.is_from_elsewhere(source) {
+            return None;
+        }
+        let has_token = |lease: &Lease| token.is_none_or(|token| lease.token.reveal() == token);
+        let former = self.former_holder(|lease, copy| {
+            let is_own_deletion = copy.problems().suspect.is_some() && token.is_none();
+            has_token(lease)
+                && copy.clients[0].shares_host(source.client)
+                && copy.may_come_back(self.mark.at)
+                && !copy.has_retried
+                && !is_own_deletion
+        });
+        let last_try = self.key.slots[self.slot]
+            .last_try
+            .filter(|last| last.client.shares_host(source.client));
+        let is_held = self.holders().any(|copy| {
+            let has_denied_own = copy.blocked.as_ref().is_some_and(|blocked| blocked.own > 0);
+            copy.trust > Trust::Guessed && (token.is_none() || has_denied_own)
+        });
+        let is_denied = last_try.is_some() && self.follows_denial(None) && is_held;
+        former.map(Sender::FormerHolder).or(is_denied.then_some(Sender::DeniedClient))
+    }
+
+    /// Someone other than the holder has renewed or deleted its key.
+    pub(super) fn meddle(
+        &mut self,
+        sender: Sender,
+        role: Role,
+        clue: Option<Clue>,
+        source: Source<'_>,
+    ) {
+        let mark = self.mark;
+        if let Sender::FormerHolder(former) = sender {
+            self.come_back(former, role, mark);
+            if role == Role::Renew {
+                self.copy(former).problems_mut().renewed_another.get_or_insert(mark);
+            }
+        }
+        if role == Role::Release {
+            let clue = clue.or((sender == Sender::DeniedClient).then_some(Clue::AfterDenial));
+            self.empty(&Loss { clue, ..self.loss(Cause::DeletedByAnothersRelease, source) });
+        }
+    }
+
+    /// Notes whether holders of this key are served from other machines.
+    pub(super) fn note_host(&mut self, source: Source<'_>) {
+        self.key.crosses_hosts |= self.is_from_elsewhere(source)
+            && self.holders().any(NodeLease::is_proved)
+            && !self.follows_denial(None);
+    }
+
     /// A client that tries again is not about to release its old lease.
-    pub(super) fn note_retry(&mut self, client: u64) {
+    pub(super) fn note_retry(&mut self, client: Client) {
         while let Some(id) = self.former_holder(|_, copy| copy.is_at(client)) {
             self.copy(id).has_retried = true;
         }
@@ -100,7 +162,7 @@ impl Place<'_> {
         let Suspect { sender, loss } = copy.existing_problems()?.suspect.take()?;
         let (cause, clue) = match sender {
             Sender::FormerHolder(_) => (Cause::DeletedByAnothersRelease, None),
-            Sender::DeniedClient => (loss.cause, Some(Clue::AfterDenial)),
+            Sender::DeniedClient => (Cause::DeletedByAnothersRelease, Some(Clue::AfterDenial)),
             Sender::EarlierTry => (Cause::DeletedByLateCleanup, None),
             Sender::Unknown => (loss.cause, None),
         };

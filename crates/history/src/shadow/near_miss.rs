@@ -2,11 +2,11 @@
 
 use super::History;
 use super::slot::{Place, Source};
-use super::state::{Attempt, CLEAN_UP_WITHIN, LeaseId, NodeLease};
+use super::state::{Attempt, CLEAN_UP_WITHIN, LeaseId, NodeLease, Sender};
 use crate::cause::Clue;
 use crate::classify::roles::Role;
 use crate::classify::{Claim, Outcome};
-use crate::names::{near_miss, text};
+use crate::names::{looks_random, near_miss, text};
 use crate::report::Reason;
 
 /// The lease of a token that went to the wrong key is looked for among so many of the latest.
@@ -24,7 +24,7 @@ impl Place<'_> {
         let attempt =
             Attempt { mark, script: source.script, role, has_succeeded: false, is_proved: true };
         if claim.token.is_empty() {
-            if !self.blame_near_miss(claim.token, attempt) {
+            if !self.blame_near_miss(claim.token, attempt, source) {
                 self.key.cannot_explain(Reason::NoHolder, mark.command(), mark);
             }
             return None;
@@ -37,6 +37,19 @@ impl Place<'_> {
             copy.release.is_none() && (copy.was_stored || mark.at - copy.first.at < CLEAN_UP_WITHIN)
         });
         let is_stray = copy.is_none_or(|copy| copy.problems().is_stray);
+        let may_succeed = is_stored && matches!(claim.outcome, Outcome::Done | Outcome::Unknown);
+        let stranger = may_succeed.then(|| self.stranger(Some(claim.token), source)).flatten();
+        if let Some(sender) =
+            stranger.filter(|sender| role == Role::Release || *sender != Sender::DeniedClient)
+        {
+            self.key.is_lock = true;
+            self.key.shares_token = true;
+            self.meddle(sender, role, Some(Clue::SharedToken), source);
+            if let Some((id, ttl)) = known.zip(claim.ttl).filter(|_| role == Role::Renew) {
+                self.copy(id).set_ttl(mark, ttl);
+            }
+            return None;
+        }
         match known {
             Some(id) if claim.outcome == Outcome::Rejected && is_stored => {
                 self.copy(id).problems_mut().rejection = Some(attempt);
@@ -60,24 +73,33 @@ impl Place<'_> {
         if claim.outcome != Outcome::Refused || is_expected || role == Role::Renew && !is_stray {
             return None;
         }
-        let is_explained = self.blame_near_miss(claim.token, attempt)
+        let is_explained = self.blame_near_miss(claim.token, attempt, source)
             || is_foreign && role == Role::Release && self.blame_connection(attempt, source);
-        if is_foreign || is_explained {
-            self.copy(id).problems_mut().is_stray |= is_explained;
+        if is_explained && !self.copy(id).was_stored {
+            self.copy(id).problems_mut().is_stray = true;
         }
         (is_foreign && !is_explained).then_some((id, attempt))
     }
 
     /// Returns whether a holder has a token like this one.
-    fn blame_near_miss(&mut self, token: &[u8], attempt: Attempt) -> bool {
+    fn blame_near_miss(&mut self, token: &[u8], attempt: Attempt, source: Source<'_>) -> bool {
         let slot = &self.key.slots[self.slot];
-        let mut candidates = slot.holders.iter().chain(slot.former.iter().rev());
-        let found = candidates.find_map(|id| {
+        let candidates = slot.holders.iter().chain(slot.former.iter().rev());
+        let found = candidates.filter_map(|id| {
             let lease = self.leases.all.get(*id).filter(|lease| !lease.is_released())?;
-            Some((*id, near_miss(lease.token.reveal(), token)?))
+            let is_far = !lease.at(slot.node)?.clients[0].shares_host(source.client);
+            Some((is_far, *id, near_miss(lease.token.reveal(), token)?))
         });
-        let Some((id, clue)) = found else { return false };
-        self.key.is_lock |= clue != Clue::EmptyToken;
+        let Some((is_far, id, clue)) = found.min_by_key(|(is_far, ..)| *is_far) else {
+            return false;
+        };
+        let has_come_back =
+            !is_far && attempt.role == Role::Renew && self.copy(id).is_former_holder();
+        if has_come_back && self.copy(id).may_come_back(attempt.mark.at) {
+            self.fail(id, Attempt { is_proved: false, ..attempt });
+        }
+        self.key.is_lock |=
+            clue != Clue::EmptyToken || looks_random(self.leases.all[id].token.reveal());
         self.copy(id).note_near_miss(attempt, clue);
         true
     }

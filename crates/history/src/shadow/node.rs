@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use crate::cause::{Cause, Clue};
+use crate::client::Client;
 use crate::note::Note;
 use crate::report::{Mark, NodeStats};
 
@@ -10,6 +11,7 @@ use crate::report::{Mark, NodeStats};
 const MAX_EVENTS: usize = 256;
 /// A silence is unusual if it is this many times the mean time between commands.
 const STALL_FACTOR: i64 = 8;
+const MAX_CLIENTS: usize = 32;
 const MIN_STALL: i64 = 50_000;
 /// After a stall, the commands that have waited run within this time.
 const BURST: i64 = 20_000;
@@ -45,7 +47,7 @@ pub(crate) struct Loss {
     /// Whether it has turned out to be no release of the holder.
     pub(crate) is_foreign: bool,
     /// The culprit's connection, if it is known.
-    pub(crate) client: u64,
+    pub(crate) client: Client,
     pub(crate) clue: Option<Clue>,
 }
 
@@ -58,7 +60,7 @@ impl Loss {
             is_own: false,
             is_exchange: false,
             is_foreign: false,
-            client: 0,
+            client: Client::default(),
             clue: None,
         }
     }
@@ -72,8 +74,12 @@ pub(crate) struct Node {
     pub(crate) last_gap: Option<Gap>,
     events: VecDeque<NodeEvent>,
     pub(crate) event_count: usize,
-    /// An unusual silence, and the client that ended it.
-    silence: Option<(i64, i64, u64)>,
+    /// An unusual silence, and the first known client after it.
+    silence: Option<(i64, i64, Option<Client>)>,
+    /// The first clients, and after them any counts as known.
+    clients: Vec<Client>,
+    /// Whether a key has been used there in a way that locks are.
+    pub(crate) has_keys: bool,
     /// Whether the log has notes. Then they tell the stalls.
     has_notes: bool,
     stalls: VecDeque<(i64, i64)>,
@@ -88,7 +94,7 @@ fn remember<T>(events: &mut VecDeque<T>, event: T) {
 }
 
 impl Node {
-    pub(crate) fn request(&mut self, at: i64, client: u64) {
+    pub(crate) fn request(&mut self, at: i64, client: Client) {
         let NodeStats { first, last, requests, .. } = self.stats;
         if requests == 0 && !self.has_notes {
             self.stats.first = at;
@@ -98,9 +104,18 @@ impl Node {
                 && requests > 3
                 && at - last > STALL_FACTOR * ((last - first) / requests as i64)
         };
-        if at - last > MIN_STALL && self.complete_since.is_some() && is_unusual() {
-            self.silence = Some((last, at, client));
-        } else if let Some((from, until, _)) = self.silence.take_if(|it| it.2 != client)
+        let is_silence = at - last > MIN_STALL && self.complete_since.is_some() && is_unusual();
+        // Only a client that was there before can have waited for the server.
+        let is_known = self.clients.len() == MAX_CLIENTS || self.clients.contains(&client);
+        if !is_known {
+            self.clients.push(client);
+        }
+        if is_silence {
+            self.silence = Some((last, at, is_known.then_some(client)));
+        } else if let Some(silence @ (_, _, None)) = &mut self.silence {
+            silence.2 = is_known.then_some(client);
+        } else if let Some((from, until, _)) =
+            self.silence.take_if(|silence| is_known && silence.2 != Some(client))
             && at - until < BURST
         {
             // One client may have paused, but hardly two for the same time.

@@ -6,6 +6,7 @@ use super::state::{Attempt, LeaseId, NodeLease, TOLERANCE, Trust};
 use crate::NEVER;
 use crate::cause::Cause;
 use crate::classify::roles::Role;
+use crate::client::Client;
 use crate::names::says_lock;
 use crate::reply::Reply;
 
@@ -28,7 +29,7 @@ impl Place<'_> {
     }
 
     /// Notes whether the holder has read the key before a command with its token.
-    pub(super) fn note_own_read(&mut self, client: u64) {
+    pub(super) fn note_own_read(&mut self, client: Client) {
         let read = self.slot().last_read.take();
         self.key.is_read_first |=
             read.is_some_and(|(at, reader)| reader == client && self.mark.at - at < WRITE_WITHIN);
@@ -55,9 +56,10 @@ impl Place<'_> {
     }
 
     /// If the lease of this connection is gone, its client learns that now.
-    pub(super) fn read(&mut self, client: u64, reply: Option<&Reply>) {
+    pub(super) fn read(&mut self, client: Client, reply: Option<&Reply>) {
         let mark = self.mark;
         self.slot().last_read = Some((mark.at, client));
+        self.key.is_read = true;
         match reply {
             Some(Reply::Nil) => self.vanish(|_| true),
             Some(Reply::Value(value)) => {

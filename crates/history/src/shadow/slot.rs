@@ -1,11 +1,12 @@
 //! Who is stored in one key at one node, and how that changes.
 
 use super::node::{Gap, Loss, Node, NodeEvent};
-use super::state::{Key, KeyId, LeaseId, Leases, NodeLease, Slot, Trust};
+use super::state::{Key, KeyId, Lease, LeaseId, Leases, NodeLease, Slot, Trust};
 use crate::NEVER;
 use crate::cause::Cause;
 use crate::classify::roles::ScriptId;
 use crate::classify::{Claim, Form, KeyFacts, TokenFacts};
+use crate::client::Client;
 use crate::names::deadline;
 use crate::report::{Mark, SecondHolder};
 
@@ -30,7 +31,7 @@ pub(crate) struct Place<'a> {
 #[derive(Clone, Copy)]
 pub(crate) struct Source<'a> {
     pub(crate) address: &'a [u8],
-    pub(crate) client: u64,
+    pub(crate) client: Client,
     pub(crate) script: ScriptId,
     /// The argument of the script that looks like a TTL.
     pub(crate) stated_ttl: Option<i64>,
@@ -54,6 +55,10 @@ impl KeyFacts for Option<Place<'_>> {
             is_proved: copy.is_some_and(|it| it.trust == Trust::Proved),
             has_expired: copy
                 .is_some_and(|copy| copy.gone_at == Some(copy.expires) && !copy.is_doubted),
+            has_just_expired: !lease.reuses_token()
+                && copy.is_some_and(|copy| {
+                    copy.gone_at == Some(copy.expires) && place.mark.at - copy.expires < copy.ttl
+                }),
             ttl: copy.map_or(0, |it| it.ttl),
         })
     }
@@ -288,7 +293,9 @@ impl Place<'_> {
         if let Some([lease, before]) =
             before.and_then(|both| self.leases.all.get_disjoint_mut(both))
             && !before.is_released()
-            && (before.token != lease.token || !lease.has_unique_token())
+            && (before.token != lease.token
+                || !lease.has_unique_token()
+                || is_elsewhere(before, lease))
             && !before.copies.iter().filter(is_live).any(|copy| copy.is_shared)
         {
             let second = SecondHolder { token: lease.token.clone(), mark };
@@ -305,6 +312,14 @@ impl Place<'_> {
         let second = SecondHolder { token: lease.token.clone(), mark };
         self.leases.all[id].successor.get_or_insert_with(|| Box::new((successor, second)));
     }
+}
+
+/// Whether two leases were acquired from different machines.
+fn is_elsewhere(one: &Lease, other: &Lease) -> bool {
+    let client = |lease: &Lease| {
+        lease.copies.iter().find(|copy| copy.has_attempt).map(|copy| copy.clients[0])
+    };
+    client(one).zip(client(other)).is_some_and(|(one, other)| !one.shares_host(other))
 }
 
 impl NodeLease {

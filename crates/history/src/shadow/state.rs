@@ -10,6 +10,7 @@ use super::node::{Gap, Loss};
 use crate::Map;
 use crate::cause::{Cause, Clue};
 use crate::classify::roles::{Role, ScriptId};
+use crate::client::Client;
 use crate::names::Token;
 use crate::report::{Mark, Meaning, Reason, SecondHolder, Spread};
 
@@ -57,6 +58,8 @@ pub(crate) struct Key {
     pub(crate) is_read_first: bool,
     /// Whether a holder has released it in that way.
     pub(crate) is_read_before_release: bool,
+    /// Whether a client has sent `GET` for it.
+    pub(crate) is_read: bool,
     /// Whether a client has sent `WATCH` for it.
     pub(crate) is_watched: bool,
     /// How often a holder's key was deleted without a token.
@@ -71,6 +74,10 @@ pub(crate) struct Key {
     pub(crate) longest_hold: i64,
     /// Whether any client has renewed or released it.
     pub(crate) has_had_holder: bool,
+    /// Whether several connections have tried to acquire it.
+    pub(crate) has_rivals: bool,
+    /// Whether a holder has been served from another machine than the one that acquired.
+    pub(crate) crosses_hosts: bool,
     /// Whether a token has got it after several denials.
     pub(crate) has_had_waiter: bool,
     /// Whether clients release it after an attempt that was denied.
@@ -137,7 +144,7 @@ pub(crate) struct Slot {
     pub(crate) tries: u32,
     pub(crate) last: Option<LeaseId>,
     /// When and from which connection the last `GET` came, unless a write has followed.
-    pub(crate) last_read: Option<(i64, u64)>,
+    pub(crate) last_read: Option<(i64, Client)>,
     pub(crate) known_events: usize,
     pub(crate) waiters: Vec<Waiter>,
 }
@@ -167,7 +174,7 @@ pub(crate) struct Occupant {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Try {
     pub(crate) lease: LeaseId,
-    pub(crate) client: u64,
+    pub(crate) client: Client,
     pub(crate) at: i64,
     pub(crate) is_denied: bool,
     /// Whether it has set no TTL, so that its client may send one next.
@@ -176,8 +183,9 @@ pub(crate) struct Try {
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Waiter {
-    pub(crate) client: u64,
-    pub(crate) token: u64,
+    pub(crate) client: Client,
+    /// The fingerprint, if it is unique.
+    pub(crate) token: Option<u64>,
     pub(crate) since: i64,
     pub(crate) last: i64,
 }
@@ -247,7 +255,7 @@ pub(crate) struct NodeLease {
     pub(crate) first: Mark,
     pub(crate) last_write: Mark,
     /// Of its first and its last command.
-    pub(crate) clients: [u64; 2],
+    pub(crate) clients: [Client; 2],
     pub(crate) was_stored: bool,
     /// Whether it has turned out that the attempt was probably denied.
     pub(crate) is_doubted: bool,
@@ -264,7 +272,7 @@ pub(crate) struct NodeLease {
     pub(crate) has_moved: bool,
     /// How many earlier attempts with its token were not released, and the connection of the last.
     pub(crate) open_tries: u16,
-    pub(crate) open_try_client: u64,
+    pub(crate) open_try_client: Client,
     /// The longest TTL that it has had.
     pub(crate) full_ttl: i64,
     pub(crate) blocked: Option<Box<Blocked>>,

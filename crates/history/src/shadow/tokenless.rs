@@ -8,12 +8,15 @@ use crate::NEVER;
 use crate::cause::{Cause, Clue};
 use crate::classify::roles::Role;
 use crate::classify::{Claim, Outcome};
-use crate::names::{deadline, says_lock};
+use crate::names::{deadline, looks_random, says_lock};
 use crate::report::Reason;
 use crate::verb::Verb;
 
 /// The `EXPIRE` that completes a `SETNX` follows within this time.
 const EXPIRE_WITHIN: i64 = 100_000;
+
+/// Without a name that says so, a key with a longer TTL is not taken for a lock.
+const MAX_LEASE: i64 = 300_000_000;
 
 fn was_deleted(copy: &NodeLease) -> bool {
     copy.problems().loss.as_ref().is_some_and(|loss| loss.cause == Cause::DeletedByThirdParty)
@@ -24,12 +27,43 @@ impl Place<'_> {
         self.holders().any(|copy| copy.clients.contains(&source.client))
     }
 
-    /// The former holder that this connection stands for, unless the holder or a pool uses it.
-    fn late_sender(&self, source: Source<'_>) -> Option<LeaseId> {
+    /// Who has sent the command, if its connection or its machine shows that the holder has not.
+    fn other_sender(&self, source: Source<'_>) -> Option<Sender> {
         let is_traceable = !self.is_holder(source) && !self.key.checks_token && !self.key.is_pooled;
-        self.former_holder(|_, copy| {
+        let former = self.former_holder(|_, copy| {
             is_traceable && copy.is_at(source.client) && !was_deleted(copy)
-        })
+        });
+        former
+            .map(Sender::FormerHolder)
+            .or_else(|| self.stranger(None, source).filter(|_| !self.key.checks_token))
+    }
+
+    /// A command without a token has served a holder. Caches and keys that only mark a job as done are deleted
+    /// too, so that makes a lock only of one that has the name, or a waiter.
+    fn note_tokenless(&mut self) {
+        self.key.is_lock = self.key.is_lock || self.key.has_had_waiter || says_lock(&self.key.name);
+        self.key.has_had_holder = true;
+        self.key.skips_token = true;
+    }
+
+    /// Whether it has had a random value with a short TTL.
+    fn looks_like_lease(&self) -> bool {
+        let slot = &self.key.slots[self.slot];
+        let is_lease = |id: &LeaseId| {
+            let lease = self.leases.all.get(*id).filter(|lease| looks_random(lease.token.reveal()));
+            lease
+                .and_then(|lease| lease.at(slot.node))
+                .is_some_and(|copy| copy.full_ttl <= MAX_LEASE)
+        };
+        !self.key.is_data && slot.last.iter().chain(&slot.former).any(is_lease)
+    }
+
+    /// Sessions are prolonged too, but they are read.
+    fn note_tokenless_renewal(&mut self) {
+        if !self.key.is_data {
+            self.note_tokenless();
+            self.key.is_lock = self.key.is_lock || !self.key.is_read && self.looks_like_lease();
+        }
     }
 
     pub(super) fn delete(&mut self, source: Source<'_>) {
@@ -39,13 +73,12 @@ impl Place<'_> {
         let Some(&holder) = self.slot().holders.first() else {
             return self.delete_free_key(source);
         };
-        self.key.is_lock |= self.key.has_had_waiter || says_lock(&self.key.name);
-        self.key.has_had_holder = true;
-        self.key.skips_token = true;
-        if let Some(late) = self.late_sender(source) {
-            self.come_back(late, Role::Release, self.mark);
-            return self.empty(&self.loss(Cause::DeletedByAnothersRelease, source));
+        self.note_tokenless();
+        if let Some(sender) = self.other_sender(source) {
+            self.key.is_lock = self.key.is_lock || self.looks_like_lease();
+            return self.meddle(sender, Role::Release, None, source);
         }
+        self.note_host(source);
         let is_holder = self.is_holder(source);
         let is_checked = self.follows_read() && !self.key.checks_token;
         let sender = match self.former_holder(|_, copy| !is_holder && copy.is_at(source.client)) {
@@ -86,14 +119,20 @@ impl Place<'_> {
                     self.former_holder(|lease, copy| {
                         is_recent(copy)
                             && !was_deleted(copy)
-                            && (is_pooled || lease.successor.is_some())
+                            && (is_pooled
+                                || lease.successor.is_some()
+                                || self.key.has_replies
+                                || copy.has_failed())
                     })
                 })
                 .or_else(|| self.former_holder(|_, copy| is_recent(copy) && is_late(copy)))
                 .or_else(|| self.former_holder(|_, copy| is_recent(copy) && is_suspect(copy)));
             if let Some(sender) = sender {
-                self.key.is_lock |= says_lock(&self.key.name);
-                self.key.skips_token = true;
+                let is_contested = self.leases.all[sender].successor.is_some()
+                    || self.copy(sender).problems().suspect.is_some();
+                let has_rival = self.key.has_rivals && is_contested;
+                self.key.is_lock = self.key.is_lock || has_rival && self.looks_like_lease();
+                self.note_tokenless();
                 self.come_back(sender, Role::Release, self.mark);
             } else {
                 self.has_no_holder();
@@ -136,19 +175,23 @@ impl Place<'_> {
         }
         self.follows_read();
         let holders = self.slot().holders.clone();
-        if let Some(late) = self.late_sender(source).filter(|_| attempt.is_none()) {
-            self.key.is_lock |= says_lock(&self.key.name);
-            self.come_back(late, Role::Renew, mark);
-            if !holders.is_empty() {
-                self.copy(late).problems_mut().renewed_another.get_or_insert(mark);
+        match self.other_sender(source) {
+            _ if attempt.is_some() => {}
+            Some(Sender::FormerHolder(late)) if holders.is_empty() => {
+                self.note_tokenless_renewal();
+                self.come_back(late, Role::Renew, mark);
             }
-        } else if holders.is_empty() && attempt.is_none() {
-            self.renew_free_key(source);
-        } else if self.holders().any(|copy| copy.ttl < NEVER) && attempt.is_none() {
-            self.key.is_lock |= !self.key.is_data && says_lock(&self.key.name);
-            self.key.is_pooled |= !is_holder && self.holders().any(NodeLease::is_proved);
-            self.key.has_had_holder = true;
-            self.key.skips_token = true;
+            Some(sender @ Sender::FormerHolder(_)) => {
+                self.note_tokenless_renewal();
+                self.meddle(sender, Role::Renew, None, source);
+            }
+            _ if holders.is_empty() => self.renew_free_key(source),
+            _ if self.holders().any(|copy| copy.ttl < NEVER) => {
+                self.note_tokenless_renewal();
+                self.note_host(source);
+                self.key.is_pooled |= !is_holder && self.holders().any(NodeLease::is_proved);
+            }
+            Some(_) | None => {}
         }
         for id in holders {
             self.key.note_ttl(Some(ttl));
@@ -170,9 +213,14 @@ impl Place<'_> {
             })
         };
         let last = self.key.slots[self.slot].last.filter(is_its_own);
-        match last.filter(|_| self.key.skips_token && !self.key.checks_token) {
+        match last
+            .filter(|_| (self.key.skips_token || self.key.has_replies) && !self.key.checks_token)
+        {
             _ if source.has_effect == Some(true) => self.slot().trust = Trust::Guessed,
-            Some(last) => self.fail(last, self.inferred(Role::Renew, mark)),
+            Some(last) => {
+                self.note_tokenless_renewal();
+                self.fail(last, self.inferred(Role::Renew, mark));
+            }
             None => self.has_no_holder(),
         }
     }
