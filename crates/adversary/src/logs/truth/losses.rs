@@ -1,5 +1,7 @@
 //! Which leases ended before their release, and why.
 
+use leasehold_history::Cause;
+
 use super::servers::{Ending, Owner, Ran, Stay};
 use super::{Fact, Loss, Scene};
 use crate::trace::{Effect, Event, MS, Micros, NEVER};
@@ -27,7 +29,7 @@ impl Scene<'_> {
                 let other = self.why(holder, other);
                 fact.vaguer.extend(other.vaguer.into_iter().chain([other.cause]));
             }
-            fact.vaguer.remove(fact.cause);
+            fact.vaguer.remove(&fact.cause);
             if self.believes(holder, last) {
                 fact.loss = Some(self.loss(holder, last));
                 fact.is_failure = true;
@@ -122,28 +124,28 @@ impl Scene<'_> {
     fn why(&self, holder: Owner, stay: &Stay) -> Fact {
         let (cause, vaguer) = match stay.ending {
             Ending::Expiry | Ending::Left => self.why_expired(holder, stay),
-            Ending::Vanished => ("gone_early", vec!["evicted"]),
-            Ending::Flushed => ("flushed", vec!["gone_early"]),
+            Ending::Vanished => (Cause::GoneEarly, vec![Cause::Evicted]),
+            Ending::Flushed => (Cause::Flushed, vec![Cause::GoneEarly]),
             Ending::Removed(by) => {
                 let by = &self.servers.requests[by];
                 let cause = match by.role {
-                    _ if by.request.effect() == Effect::Replaced => "overwritten",
-                    Role::Cleanup if self.is_late(by, stay) => "deleted_by_late_cleanup",
-                    Role::Cleanup | Role::Release => "deleted_by_anothers_release",
+                    _ if by.request.effect() == Effect::Replaced => Cause::Overwritten,
+                    Role::Cleanup if self.is_late(by, stay) => Cause::DeletedByLateCleanup,
+                    Role::Cleanup | Role::Release => Cause::DeletedByAnothersRelease,
                     Role::Acquire
                     | Role::Arm
                     | Role::Renew
                     | Role::Check
                     | Role::Fixture
                     | Role::Other
-                    | Role::Work => "deleted_by_third_party",
+                    | Role::Work => Cause::DeletedByThirdParty,
                 };
-                let has_no_token = by.request.token.is_none() && cause != "overwritten";
+                let has_no_token = by.request.token.is_none() && cause != Cause::Overwritten;
                 (
                     cause,
-                    ["gone_early"]
+                    [Cause::GoneEarly]
                         .into_iter()
-                        .chain(has_no_token.then_some("deleted_by_third_party"))
+                        .chain(has_no_token.then_some(Cause::DeletedByThirdParty))
                         .collect(),
                 )
             }
@@ -154,7 +156,7 @@ impl Scene<'_> {
         }
     }
 
-    fn why_expired(&self, holder: Owner, stay: &Stay) -> (&'static str, Vec<&'static str>) {
+    fn why_expired(&self, holder: Owner, stay: &Stay) -> (Cause, Vec<Cause>) {
         let returns = self.returns(holder, stay.until);
         let back_at = |node: usize| {
             returns.clone().find(|ran| ran.request.node == node).map_or(NEVER, |ran| ran.at)
@@ -171,17 +173,17 @@ impl Scene<'_> {
         };
         let mut causes = Vec::new();
         let (is_futile, is_refused) = self.last_renewal(holder, stay);
-        causes.extend(is_futile.then_some("expires_despite_renewals"));
-        causes.extend(is_taken(&back_at).then_some("taken_after_expiry"));
+        causes.extend(is_futile.then_some(Cause::ExpiresDespiteRenewals));
+        causes.extend(is_taken(&back_at).then_some(Cause::TakenAfterExpiry));
         // The other may have been just ahead of the holder at each server, without a majority at its first.
         let is_free = !is_taken(&back_at) || self.lock.quorum() > 1 && !is_taken(&|_| first_back);
-        causes.extend(is_free.then_some("expired_nobody_holds"));
+        causes.extend(is_free.then_some(Cause::ExpiredNobodyHolds));
         // Or it may have come between the holder's first return and its last.
         let last_back = returns.clone().last().map_or(NEVER, |ran| ran.at);
-        causes.extend(is_taken(&|_| last_back).then_some("taken_after_expiry"));
-        causes.extend(is_refused.then_some("expires_despite_renewals"));
+        causes.extend(is_taken(&|_| last_back).then_some(Cause::TakenAfterExpiry));
+        causes.extend(is_refused.then_some(Cause::ExpiresDespiteRenewals));
         if self.trace.has_stalled(self.lock.tolerated_stall(), stay.from, stay.until) {
-            causes.push("server_stalled");
+            causes.push(Cause::ServerStalled);
         }
         (causes.remove(0), causes)
     }

@@ -3,6 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use leasehold_history::Cause;
+
 use super::servers::{Ending, Owner, Ran, Stay};
 use super::{Fact, Scene};
 use crate::Role;
@@ -18,18 +20,18 @@ impl Scene<'_> {
             matches!(ran.request.effect(), Effect::Renewed | Effect::Armed)
                 && self.met(ran).all(|stay| stay.owner != ran.sender && !self.is_own_try(ran, stay))
         };
-        facts.extend(self.each_lease("renewal_after_own_release", |ran| ran.is_stray));
-        facts.extend(self.each_lease("renews_anothers_lock", |ran| {
+        facts.extend(self.each_lease(Cause::RenewalAfterOwnRelease, |ran| ran.is_stray));
+        facts.extend(self.each_lease(Cause::RenewsAnothersLock, |ran| {
             ran.role != Role::Acquire && renews_another(ran)
         }));
-        facts.extend(self.each_lease("renewed_by_waiters", |ran| {
+        facts.extend(self.each_lease(Cause::RenewedByWaiters, |ran| {
             ran.role == Role::Acquire && renews_another(ran)
         }));
         facts.extend(
-            self.each_lease("acquired_after_own_release", |ran| self.follows_own_release(ran)),
+            self.each_lease(Cause::AcquiredAfterOwnRelease, |ran| self.follows_own_release(ran)),
         );
-        let blocked = self.each_lease("blocked_by_own_key", |ran| {
-            ran.request.is_denied() && self.met(ran).any(|stay| self.is_forgotten(stay, ran.at))
+        let blocked = self.each_lease(Cause::BlockedByOwnKey, |ran| {
+            ran.is_denied() && self.met(ran).any(|stay| self.is_forgotten(stay, ran.at))
         });
         // With several workers, the one that was denied may be another, who would have had to wait anyway.
         let is_alone = self.lock.contenders < 2;
@@ -38,27 +40,26 @@ impl Scene<'_> {
                 .into_iter()
                 .map(|fact| Fact { is_failure: fact.is_failure && is_alone, ..fact }),
         );
-        facts.extend(self.each_lease("write_refused", |ran| self.is_refused(ran)));
+        facts.extend(self.each_lease(Cause::WriteRefused, |ran| self.is_refused(ran)));
         facts.extend(self.faked_errors().next().map(|(at, _)| {
             let nodes = self.faked_errors().map(|(_, node)| node);
-            Fact::new("write_refused", self.key, at, self.costs_majority(nodes))
+            Fact::new(Cause::WriteRefused, self.key, at, self.costs_majority(nodes))
         }));
         facts.extend(self.holders().into_iter().flat_map(|holder| self.of_holder(holder)));
         facts.extend(self.without_ttl());
 
         let is_idle = |ran: &&Ran<'_>| ran.request.effect() == Effect::None;
         let refused = self.requests().filter(is_idle).find(|ran| ran.role == Role::Cleanup);
-        facts.extend(refused.map(|ran| Fact::new("release_refused", self.key, ran.at, false)));
+        facts.extend(refused.map(|ran| Fact::new(Cause::ReleaseRefused, self.key, ran.at, false)));
         let leases = self.servers.ledger.leases.iter().filter(|lease| lease.key == self.key);
         let last_grant = leases.map(|lease| lease.from).max();
-        let denied =
-            self.requests().find(|ran| ran.request.is_denied() && Some(ran.at) > last_grant);
-        facts.extend(denied.map(|ran| Fact::new("contention", self.key, ran.at, false)));
+        let denied = self.requests().find(|ran| ran.is_denied() && Some(ran.at) > last_grant);
+        facts.extend(denied.map(|ran| Fact::new(Cause::Contention, self.key, ran.at, false)));
         facts
     }
 
     /// A fact for each lease that has sent such requests.
-    fn each_lease(&self, cause: &'static str, is_such: impl Fn(&Ran<'_>) -> bool) -> Vec<Fact> {
+    fn each_lease(&self, cause: Cause, is_such: impl Fn(&Ran<'_>) -> bool) -> Vec<Fact> {
         let mut by_sender: BTreeMap<Owner, Vec<&Ran<'_>>> = BTreeMap::new();
         for ran in self.requests().filter(|ran| is_such(ran)) {
             by_sender.entry(ran.sender).or_default().push(ran);
@@ -136,7 +137,7 @@ impl Scene<'_> {
         if has_expired || is_left && self.is_majority(left.clone().map(|stay| stay.node)) {
             let at = left.map(|stay| stay.until).min().unwrap_or(0).min(self.trace.until);
             facts.push(Fact::new(
-                "never_released",
+                Cause::NeverReleased,
                 self.key,
                 at,
                 has_expired && holder != Owner::Rival,
@@ -148,7 +149,7 @@ impl Scene<'_> {
             facts.extend(
                 self.requests()
                     .any(is_counted)
-                    .then(|| Fact::new("unbalanced_reentry", self.key, at, false)),
+                    .then(|| Fact::new(Cause::UnbalancedReentry, self.key, at, false)),
             );
         }
         let is_long = |stay: &&Stay| {
@@ -159,7 +160,7 @@ impl Scene<'_> {
             stays
                 .clone()
                 .find(is_long)
-                .map(|stay| Fact::new("long_hold", self.key, stay.from, false)),
+                .map(|stay| Fact::new(Cause::LongHold, self.key, stay.from, false)),
         );
         facts
     }
@@ -173,7 +174,7 @@ impl Scene<'_> {
         let has_ended = matches!(self.trace.end, End::Exited(_));
         let left = left.filter(|stay| has_ended || !self.is_heard(stay));
         Some(Fact::new(
-            "no_ttl",
+            Cause::NoTtl,
             self.key,
             first.at,
             self.costs_majority(left.map(|stay| stay.node)),

@@ -7,6 +7,7 @@ mod servers;
 
 use std::collections::BTreeSet;
 
+use leasehold_history::Cause;
 use serde::Serialize;
 
 use crate::profile::Lock;
@@ -27,10 +28,9 @@ pub struct Truth {
 /// Something that `diagnose` may say.
 #[derive(Clone, Debug, Serialize)]
 struct Fact {
-    /// The name of a cause.
-    cause: &'static str,
+    cause: Cause,
     /// Other causes that describe it truly, but less well.
-    vaguer: BTreeSet<&'static str>,
+    vaguer: BTreeSet<Cause>,
     key: Key,
     /// From the start of the run.
     at_us: Micros,
@@ -51,7 +51,7 @@ struct Loss {
 }
 
 impl Fact {
-    fn new(cause: &'static str, key: &str, at_us: Micros, is_failure: bool) -> Fact {
+    fn new(cause: Cause, key: &str, at_us: Micros, is_failure: bool) -> Fact {
         Fact { cause, vaguer: BTreeSet::new(), key: key.to_owned(), at_us, is_failure, loss: None }
     }
 }

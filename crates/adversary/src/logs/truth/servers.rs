@@ -186,6 +186,16 @@ impl<'a> Servers<'a> {
     }
 }
 
+impl Ran<'_> {
+    /// Whether it is an attempt that has found the lock taken. Some scripts say so with an error.
+    pub(super) fn is_denied(&self) -> bool {
+        self.role == Role::Acquire
+            && self.request.effect() == Effect::None
+            && !self.met.is_empty()
+            && self.request.error.as_deref() != Some("NOSCRIPT")
+    }
+}
+
 impl Stay {
     fn of_rival(node: usize, key: &str, from: Micros) -> Stay {
         Stay {
