@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use leasehold::{Builder, Client, Endpoint};
 
-use tls::TlsArgs;
+pub(super) use tls::TlsArgs;
 
 use crate::duration::positive_duration;
 

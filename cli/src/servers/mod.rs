@@ -7,6 +7,7 @@ mod doctor;
 mod fake;
 mod proxy;
 mod run;
+pub(crate) mod saved_logs;
 mod soak;
 mod status;
 mod test;
@@ -32,7 +33,7 @@ pub(crate) enum Command {
     Doctor(doctor::DoctorArgs),
     /// Run simulated Redis servers for tests in any language, and report who held which lock
     Fake(Box<fake::FakeArgs>),
-    /// Run a fault-injecting proxy in front of a Redis server
+    /// Run a proxy in front of Redis servers that injects faults or records the lock traffic
     Proxy(Box<proxy::ProxyArgs>),
     /// Acquire a lock on Redis servers, run a command while renewing it, and release it
     Run(Box<run::RunArgs>),

@@ -2,9 +2,12 @@
 
 use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::TcpStream;
+use std::os::unix::fs::PermissionsExt;
 use std::process::{Child, ChildStderr, Command, Stdio};
 use std::thread;
 
+use leasehold_tests::command::leasehold;
+use leasehold_tests::tls::TlsServer;
 use leasehold_tests::{Server, binary, eventually, ms, signal};
 use serde_json::{Value, json};
 
@@ -21,11 +24,7 @@ impl Proxy {
         command.args(["proxy", "--to", to]).args(options).stdin(Stdio::null());
         let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         let mut stderr = BufReader::new(child.stderr.take().unwrap());
-        let mut first = String::new();
-        stderr.read_line(&mut first).unwrap();
-        let url = first.split(' ').find(|word| word.starts_with("redis://"));
-        let url = url.unwrap_or_else(|| panic!("{first}")).to_owned();
-        assert!(first.ends_with(&format!("{url} forwards to {to}, seed 7\n")), "{first}");
+        let url = next_url(&mut stderr, to);
         Proxy { child, stderr, url }
     }
 
@@ -44,6 +43,28 @@ impl Proxy {
         assert_eq!(self.child.wait().unwrap().code(), Some(0), "{stderr}");
         (stdout, stderr)
     }
+}
+
+/// Reads the line that names the proxy of the server `to`.
+fn next_url(stderr: &mut impl BufRead, to: &str) -> String {
+    let mut line = String::new();
+    stderr.read_line(&mut line).unwrap();
+    let url = line.split(' ').find(|word| word.starts_with("redis://"));
+    let url = url.unwrap_or_else(|| panic!("{line}")).to_owned();
+    let name = to.split('?').next().unwrap();
+    assert!(line.ends_with(&format!("{url} forwards to {name}, seed 7\n")), "{line}");
+    url
+}
+
+/// Runs a command on a new connection, and returns the first line of its reply.
+fn ask(url: &str, command: &str) -> String {
+    let mut client = TcpStream::connect(url.trim_start_matches("redis://")).unwrap();
+    let words: Vec<&str> = command.split(' ').collect();
+    // A proxy that cannot reach its server resets the connection, which leaves the reply empty.
+    let _ = client.write_all(&redis::cmd(words[0]).arg(&words[1..]).get_packed_command());
+    let mut reply = String::new();
+    let _ = BufReader::new(client).read_line(&mut reply);
+    reply
 }
 
 /// Returns the reply. Unlike the redis crate, `read_line` continues after the SIGCHLD of another test.
@@ -106,11 +127,89 @@ fn the_proxy_ends_after_the_given_time() {
 }
 
 #[test]
+fn the_servers_of_redlock_are_recorded_with_equal_hashes_and_without_secrets() {
+    let (first, second) = (Server::start(), TlsServer::start(false));
+    let folder = tempfile::tempdir().unwrap();
+    let logs = folder.path().join("logs");
+    let (to, authority) = (second.url(), second.authority_file());
+    let options = [
+        ["--seed", "7"],
+        ["--to", &to],
+        ["--tls-ca", authority.to_str().unwrap()],
+        ["--save", logs.to_str().unwrap()],
+        ["--key", "job:*"],
+    ];
+    let options = [options.as_flattened(), &["--json"]].concat();
+    let mut proxy = Proxy::start(&format!("{}?pass=secret", first.url()), &options);
+    for url in [proxy.url.clone(), next_url(&mut proxy.stderr, &to)] {
+        ask(&url, "AUTH default secret");
+        assert_eq!(ask(&url, "SET job:1 secret-token-0123456789 NX PX 60000"), "+OK\r\n");
+        assert_eq!(ask(&url, "GET job:1"), "$23\r\n");
+        assert_eq!(ask(&url, "SET lock:secret secret NX PX 60000"), "+OK\r\n");
+    }
+    let (stdout, stderr) = proxy.end("INT");
+    let report: Value = serde_json::from_str(&stdout).unwrap();
+    assert_eq!((&report["requests"], &report["servers"][1]["replies"]), (&json!(8), &json!(4)));
+    assert!(!(stdout + &stderr).contains("secret"));
+
+    let files = [0, 1].map(|node| report["servers"][node]["saved"]["file"].as_str().unwrap());
+    let hashes = files.map(|file| {
+        assert_eq!(std::fs::metadata(file).unwrap().permissions().mode() & 0o777, 0o600);
+        let text = std::fs::read_to_string(file).unwrap();
+        assert!(!text.contains("secret") && text.contains("reply]"), "{text}");
+        text.split("\"job:1\" ").nth(1).unwrap().split(' ').next().unwrap().to_owned()
+    });
+    assert_eq!(hashes[0], hashes[1]);
+    let diagnosed = leasehold(folder.path(), &["diagnose", "--key", "job:*", files[0], files[1]]);
+    assert!(diagnosed.code == 0 && diagnosed.stdout.contains("job:1"), "{diagnosed:?}");
+}
+
+#[test]
+fn a_recording_can_be_read_while_it_grows_and_after_sigkill() {
+    let server = Server::start();
+    let folder = tempfile::tempdir().unwrap();
+    let options = ["--seed", "7", "--save", folder.path().to_str().unwrap()];
+    let mut proxy = Proxy::start(&server.url(), &options);
+    ask(&proxy.url, "SET lock:1 token-0123456789 NX PX 60000");
+    let read = || std::fs::read_to_string(folder.path().join("node0.log")).unwrap();
+    assert!(eventually(|| read().contains("reply]")));
+    proxy.child.kill().unwrap();
+    proxy.child.wait().unwrap();
+    let diagnosed = leasehold(folder.path(), &["diagnose", "--key", "lock:*", "node0.log"]);
+    assert!(diagnosed.code == 0 && diagnosed.stdout.contains("lock:1"), "{diagnosed:?}");
+}
+
+#[test]
+fn a_server_with_an_untrusted_certificate_gets_no_traffic() {
+    let (server, other) = (TlsServer::start(false), TlsServer::start(false));
+    let authority = other.authority_file();
+    let options = ["--seed", "7", "--tls-ca", authority.to_str().unwrap()];
+    let proxy = Proxy::start(&server.url(), &options);
+    assert_eq!(ask(&proxy.url, "PING"), "");
+    let (_, stderr) = proxy.end("INT");
+    assert!(stderr.contains("TLS with the server failed: invalid peer certificate"), "{stderr}");
+}
+
+#[test]
+fn a_proxy_that_cannot_listen_leaves_no_recording() {
+    let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let taken = taken.local_addr().unwrap().to_string();
+    let (server, folder) = (Server::start(), tempfile::tempdir().unwrap());
+    let arguments = ["proxy", "--to", &server.url(), "--save", "logs", "--for", "1ms"];
+    assert_eq!(leasehold(folder.path(), &[&arguments[..], &["--listen", &taken]].concat()).code, 4);
+    let ended = leasehold(folder.path(), &arguments);
+    assert!(ended.code == 0 && ended.stdout.contains("leasehold diagnose logs/*.log"), "{ended:?}");
+}
+
+#[test]
 fn invalid_arguments_are_refused_in_one_line() {
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let taken = taken.local_addr().unwrap().to_string();
     for (arguments, code, says) in [
-        (["--to", "rediss://h", "--seed", "1"], 2, "--to: cannot forward to \"rediss://h:6379\""),
+        (["--to", "http://h", "--seed", "1"], 2, "--to: cannot forward to"),
+        (["--to", "redis://h", "--to", "redis://h:6379"], 2, "named twice"),
+        (["--to", "redis://h", "--tls-ca", "ca.pem"], 2, "no --to uses TLS"),
+        (["--to", "redis://h", "--save", env!("CARGO_MANIFEST_DIR")], 2, "not empty"),
         (["--to", "redis://h", "--fault", "slow SET"], 2, "\"slow\" is not a fault; choose one of"),
         (["--to", "redis://h", "--fault", "delay SET"], 2, "as in delay 50ms"),
         (["--to", "redis://h", "--listen", &taken], 4, "choose another address"),

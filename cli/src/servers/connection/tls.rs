@@ -11,7 +11,7 @@ use rustls::{ClientConfig, RootCertStore};
 
 // The options for `rediss://` nodes. A doc comment would become the help of the command.
 #[derive(clap::Args, Debug)]
-pub(super) struct TlsArgs {
+pub(crate) struct TlsArgs {
     /// Trust the certificate authorities in this PEM file instead of those of the system
     #[arg(long = "tls-ca", value_name = "FILE")]
     authorities: Option<PathBuf>,
@@ -24,7 +24,7 @@ pub(super) struct TlsArgs {
 }
 
 impl TlsArgs {
-    pub(super) fn is_given(&self) -> bool {
+    pub(crate) fn is_given(&self) -> bool {
         self.authorities.is_some() || self.certificate.is_some()
     }
 
@@ -36,18 +36,23 @@ impl TlsArgs {
         if !nodes.iter().any(|node| node.name().starts_with("rediss")) {
             return Err("TLS files are given, but no --node uses TLS; write rediss://".to_owned());
         }
+        self.read().map(Some)
+    }
+
+    /// Reads the files. Without any, the system's certificate authorities are trusted.
+    pub(crate) fn read(&self) -> Result<ClientConfig, String> {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let builder = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .map_err(|error| error.to_string())?
             .with_root_certificates(self.roots()?);
         let (Some(certificate), Some(key)) = (&self.certificate, &self.private_key) else {
-            return Ok(Some(builder.with_no_client_auth()));
+            return Ok(builder.with_no_client_auth());
         };
         let chain = certificates("--tls-cert", certificate)?;
         let private_key = PrivateKeyDer::from_pem_file(key)
             .map_err(|error| unreadable("--tls-key", key, "an unencrypted private key", &error))?;
-        builder.with_client_auth_cert(chain, private_key).map(Some).map_err(|error| {
+        builder.with_client_auth_cert(chain, private_key).map_err(|error| {
             let problem =
                 format!("{error}; pass an X.509 v3 certificate that belongs to --tls-key");
             invalid("--tls-cert", certificate, problem)

@@ -3,13 +3,23 @@
 //! It parses RESP, so that a fault can apply to certain commands only, and forwards the bytes
 //! unchanged. Data that is not RESP, or that follows the `PSYNC` of a replica, is forwarded too,
 //! but only faults of whole connections apply to it.
+//!
+//! For each connection, `relay` moves the bytes, and `pairing` tells which request a reply answers.
+//! With a [`Recording`], `transcript` follows databases and transactions, and hands each command with
+//! its reply to the `queue`, which another thread writes to a file.
 
+mod conversation;
 mod network;
+mod pairing;
+mod queue;
+mod recording;
 mod relay;
 pub mod resp;
 mod rule;
+mod transcript;
 
 pub use network::{Counts, FaultCount};
+pub use recording::{Recorded, Recording, Trouble};
 pub use rule::{Rule, RuleError, SYNTAX};
 
 use std::io;
@@ -26,9 +36,13 @@ use redis::ConnectionAddr;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::oneshot;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::ClientConfig;
+use tokio_rustls::rustls::pki_types::ServerName;
 
 use crate::{RigError, Server};
 use network::Network;
+use queue::Queue;
 
 /// A proxy in front of one server. Dropping it closes its connections and frees its port.
 #[derive(Debug)]
@@ -46,6 +60,14 @@ pub enum Upstream {
     Tcp(String, u16),
     /// The path of a unix socket.
     Unix(PathBuf),
+}
+
+/// How a proxy reaches its server, and where it records the traffic.
+#[derive(Debug)]
+pub struct Route {
+    upstream: Upstream,
+    tls: Option<(Arc<ClientConfig>, ServerName<'static>)>,
+    queue: Option<Arc<Queue>>,
 }
 
 impl Proxy {
@@ -68,18 +90,31 @@ impl Proxy {
         rules: Vec<Rule>,
         seed: u64,
     ) -> Result<Proxy, RigError> {
+        Proxy::listen_with_route(address, Route::new(to), rules, seed)
+    }
+
+    /// Like [`listen`](Self::listen), for a route with TLS or a recording.
+    ///
+    /// # Errors
+    /// If the address is in use or no thread can be started.
+    pub fn listen_with_route(
+        address: SocketAddr,
+        route: Route,
+        rules: Vec<Rule>,
+        seed: u64,
+    ) -> Result<Proxy, RigError> {
         let refused = |error| RigError::Listen { address, error };
         let listener = TcpListener::bind(address).map_err(refused)?;
         listener.set_nonblocking(true).map_err(refused)?;
         let address = listener.local_addr().map_err(refused)?;
         let runtime = crate::runtime()?;
-        let (network, upstream) = (Arc::new(Network::new(rules)), Arc::new(to.into()));
+        let network = Arc::new(Network::new(rules));
         let (stop, stopped) = oneshot::channel();
         let shared = Arc::clone(&network);
         let run = move || {
             runtime.block_on(async {
                 tokio::select! {
-                    () = serve(listener, upstream, shared, seed) => {}
+                    () = serve(listener, Arc::new(route), shared, seed) => {}
                     _ = stopped => {}
                 }
             });
@@ -165,16 +200,16 @@ impl Drop for Proxy {
     }
 }
 
-async fn serve(listener: TcpListener, upstream: Arc<Upstream>, network: Arc<Network>, seed: u64) {
+async fn serve(listener: TcpListener, route: Arc<Route>, network: Arc<Network>, seed: u64) {
     // This only fails outside a tokio runtime.
     let Ok(listener) = tokio::net::TcpListener::from_std(listener) else { return };
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     for connection in 0.. {
         rng.set_stream(connection);
         match listener.accept().await {
-            Ok((client, _)) => {
-                let (upstream, network) = (Arc::clone(&upstream), Arc::clone(&network));
-                tokio::spawn(relay::relay(client, upstream, network, rng.clone()));
+            Ok((client, address)) => {
+                let (route, network) = (Arc::clone(&route), Arc::clone(&network));
+                tokio::spawn(relay::relay(client, address, route, network, rng.clone()));
             }
             // No file descriptors are left; some may be freed soon.
             Err(_) => tokio::time::sleep(Duration::from_millis(10)).await,
@@ -202,7 +237,7 @@ impl Upstream {
         // The URL as given may contain a password.
         let refused = |url: &str| RigError::Upstream { url: url.to_owned(), why };
         let endpoint = Endpoint::parse(url).map_err(|bad| refused(&bad.url))?;
-        // TLS addresses are rejected: the proxy cannot read encrypted commands.
+        // TLS needs a configuration: see `Route::over_tls`.
         if let ConnectionAddr::Tcp(host, port) = endpoint.connection_info().addr() {
             Ok(Upstream::Tcp(host.clone(), *port))
         } else if let ConnectionAddr::Unix(path) = endpoint.connection_info().addr() {
@@ -222,4 +257,47 @@ impl Upstream {
             Upstream::Unix(path) => Box::new(UnixStream::connect(path).await?),
         })
     }
+}
+
+impl Route {
+    /// Without TLS or a recording.
+    pub fn new(to: impl Into<Upstream>) -> Route {
+        Route { upstream: to.into(), tls: None, queue: None }
+    }
+
+    /// To a server whose certificate must be valid for `host`. Clients still connect without TLS.
+    ///
+    /// # Errors
+    /// If no certificate can be valid for `host`.
+    pub fn over_tls(host: &str, port: u16, config: Arc<ClientConfig>) -> Result<Route, RigError> {
+        let name = ServerName::try_from(host.to_owned()).map_err(|_| RigError::Upstream {
+            url: host.to_owned(),
+            why: "TLS needs a DNS name or an IP address",
+        })?;
+        Ok(Route { tls: Some((config, name)), ..Route::new(Upstream::Tcp(host.to_owned(), port)) })
+    }
+
+    /// Passes the traffic to `recording`, as the server sees it.
+    #[must_use]
+    pub fn recorded(self, recording: &Recording) -> Route {
+        Route { queue: Some(Arc::clone(&recording.queue)), ..self }
+    }
+
+    async fn connect(&self) -> io::Result<Box<dyn Stream>> {
+        let stream = self.upstream.connect().await;
+        let is_down = stream.as_ref().is_err_and(|error| {
+            matches!(error.kind(), io::ErrorKind::ConnectionRefused | io::ErrorKind::NotFound)
+        });
+        if let Some(queue) = self.queue.as_ref().filter(|_| is_down || stream.is_ok()) {
+            queue.connected(!is_down);
+        }
+        let Some((config, name)) = self.tls.clone() else { return stream };
+        let stream = TlsConnector::from(config).connect(name, stream?).await;
+        Ok(Box::new(stream.inspect_err(log_tls_error)?))
+    }
+}
+
+/// The client only sees that its connection ends.
+fn log_tls_error(error: &io::Error) {
+    tracing::warn!("TLS with the server failed: {error}");
 }

@@ -1,7 +1,8 @@
 //! Relays one connection between a client and the server.
 
-use std::collections::VecDeque;
 use std::future::pending;
+use std::io::ErrorKind;
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -12,10 +13,13 @@ use tokio::net::TcpStream;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{sleep, sleep_until};
 
-use super::Upstream;
+use super::Route;
+use super::conversation::{Conversation, Question, ReplyFault};
 use super::network::{Connection, Network};
-use super::resp::{Buffer, Message, is_push, words};
+use super::pairing::Kind;
+use super::resp::{Buffer, Message, words};
 use super::rule::Fault;
+use super::transcript::Transcript;
 use crate::now;
 
 /// The maximum number of messages queued in one direction. Reading pauses while the queue is full.
@@ -25,34 +29,25 @@ const MAX_WAITING: usize = 1024;
 struct Delivery {
     bytes: Vec<u8>,
     due: Instant,
-    /// For a request that will be answered: the fault of its reply.
-    reply: Option<ReplyFault>,
-}
-
-#[derive(Clone, Copy, Default)]
-struct ReplyFault {
-    delay: Duration,
-    is_lost: bool,
-    /// How long after a lost reply the connection is reset, if at all.
-    reset_after: Option<Duration>,
+    /// For a request that could be parsed.
+    question: Option<Question>,
 }
 
 struct Relay<'a> {
     number: u64,
     state: watch::Sender<Connection>,
     network: &'a Network,
-    /// The faults of the replies that are due, in the order of the requests.
-    replies: Mutex<VecDeque<ReplyFault>>,
+    conversation: Mutex<Conversation>,
     /// Whether the connection carries other data than requests and replies. Then it is forwarded
     /// without parsing.
     is_raw: AtomicBool,
-    is_subscriber: AtomicBool,
 }
 
 /// Forwards data between `client` and the server until both sides are closed.
 pub(super) async fn relay(
     client: TcpStream,
-    upstream: Arc<Upstream>,
+    address: SocketAddr,
+    route: Arc<Route>,
     network: Arc<Network>,
     rng: ChaCha8Rng,
 ) {
@@ -60,17 +55,17 @@ pub(super) async fn relay(
         return reset(&client);
     }
     network.wait_for_heal().await;
-    let Ok(server) = upstream.connect().await else { return reset(&client) };
+    let Ok(server) = route.connect().await else { return reset(&client) };
     // This only fails if the client has disconnected.
     let _ = client.set_nodelay(true);
     let (number, state) = network.open();
+    let transcript = route.queue.clone().map(|queue| Transcript::new(queue, address));
     let relay = Relay {
         number,
         state,
         network: &network,
-        replies: Mutex::default(),
+        conversation: Mutex::new(Conversation::new(transcript)),
         is_raw: AtomicBool::new(false),
-        is_subscriber: AtomicBool::new(false),
     };
     let (to_server, from_client) = mpsc::channel(MAX_WAITING);
     let (to_client, from_server) = mpsc::channel(MAX_WAITING);
@@ -155,7 +150,7 @@ impl Relay<'_> {
                             continue;
                         }
                     },
-                    Err(bytes) => (Delivery { bytes, due: now(), reply: None }, false),
+                    Err(bytes) => (Delivery { bytes, due: now(), question: None }, false),
                 };
                 if to.send(delivery).await.is_err() {
                     return;
@@ -177,11 +172,11 @@ impl Relay<'_> {
             tracing::info!(connection = self.number, %command, "{}", decision.applied.join(", "));
         }
         let is = |name: &[u8]| words.first().is_some_and(|word| word.eq_ignore_ascii_case(name));
-        let subscribes =
-            words.first().is_some_and(|word| word.to_ascii_uppercase().ends_with(b"SUBSCRIBE"));
-        self.is_subscriber.fetch_or(subscribes, Ordering::SeqCst);
         // The server answers PSYNC with a replication stream, which is not RESP.
-        self.is_raw.fetch_or(is(b"PSYNC"), Ordering::SeqCst);
+        if is(b"PSYNC") {
+            self.is_raw.store(true, Ordering::SeqCst);
+            self.conversation().replicates();
+        }
 
         let mut reply = ReplyFault { delay: decision.reply_delay, ..ReplyFault::default() };
         let mut due = now() + decision.delay;
@@ -204,32 +199,36 @@ impl Relay<'_> {
             }
             Some((Fault::Delay(_) | Fault::DelayReply(_) | Fault::Partition { .. }, _)) | None => {}
         }
-        // A subscription is answered by a push message, which is not counted as a reply.
-        let reply = (!subscribes).then_some(reply);
-        Some((Delivery { bytes: message.bytes, due, reply }, half_open))
+        let kind = Kind::of(&message.value, &words);
+        let question = Some(Question { kind, request: message.value, reply_fault: reply });
+        Some((Delivery { bytes: message.bytes, due, question }, half_open))
     }
 
     async fn read_replies(&self, mut from: impl AsyncRead + Unpin, to: mpsc::Sender<Delivery>) {
         let mut buffer = Buffer::default();
         let mut is_lost = false;
         while let Some(messages) = self.read(&mut from, &mut buffer).await {
+            let at = now();
             for message in messages {
                 let (bytes, reply) = match message {
                     Ok(message) => {
-                        let is_push =
-                            is_push(&message.value, self.is_subscriber.load(Ordering::SeqCst));
-                        let reply =
-                            if is_push { ReplyFault::default() } else { self.next_reply_fault() };
-                        (message.bytes, reply)
+                        let fault = self.conversation().received(&message.value, at);
+                        if fault.is_some() {
+                            self.network.count_reply();
+                        }
+                        (message.bytes, fault.unwrap_or_default())
                     }
-                    Err(bytes) => (bytes, ReplyFault::default()),
+                    Err(bytes) => {
+                        self.conversation().lose_track();
+                        (bytes, ReplyFault::default())
+                    }
                 };
                 if reply.is_lost && !is_lost {
                     is_lost = true;
                     self.reset_after(reply.reset_after);
                 }
                 if !is_lost {
-                    let delivery = Delivery { bytes, due: now() + reply.delay, reply: None };
+                    let delivery = Delivery { bytes, due: now() + reply.delay, question: None };
                     // If the client has disconnected, the server's replies are still read and
                     // discarded.
                     let _ = to.send(delivery).await;
@@ -238,13 +237,8 @@ impl Relay<'_> {
         }
     }
 
-    fn replies(&self) -> MutexGuard<'_, VecDeque<ReplyFault>> {
-        self.replies.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn next_reply_fault(&self) -> ReplyFault {
-        self.network.count_reply();
-        self.replies().pop_front().unwrap_or_default()
+    fn conversation(&self) -> MutexGuard<'_, Conversation> {
+        self.conversation.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Reads the next data: parsed messages, or raw bytes (`Err`) if the data is not RESP. Returns
@@ -255,7 +249,13 @@ impl Relay<'_> {
         buffer: &mut Buffer,
     ) -> Option<Vec<Result<Message, Vec<u8>>>> {
         let mut chunk = vec![0; 16 << 10];
-        let length = from.read(&mut chunk).await.ok().filter(|length| *length > 0)?;
+        let length = from.read(&mut chunk).await.inspect_err(|error| {
+            // TLS 1.3 refuses a client certificate only after the handshake.
+            if error.kind() == ErrorKind::InvalidData {
+                super::log_tls_error(error);
+            }
+        });
+        let length = length.ok().filter(|length| *length > 0)?;
         buffer.push(&chunk[..length]);
         let mut messages = Vec::new();
         while !self.is_raw.load(Ordering::SeqCst) {
@@ -280,7 +280,10 @@ impl Relay<'_> {
         are_requests: bool,
     ) {
         while let Some(delivery) = from.recv().await {
-            sleep_until(delivery.due.into()).await;
+            // A timer fires with the next millisecond, even if its time has passed.
+            if delivery.due > now() {
+                sleep_until(delivery.due.into()).await;
+            }
             loop {
                 self.wait_until(|state| !(are_requests && state.is_held)).await;
                 // After waiting for a partition to end, requests may be held back again.
@@ -288,8 +291,13 @@ impl Relay<'_> {
                     break;
                 }
             }
-            self.replies().extend(delivery.reply);
-            if to.write_all(&delivery.bytes).await.is_err() {
+            match delivery.question {
+                Some(question) => self.conversation().sent(question),
+                None if are_requests => self.conversation().lose_track(),
+                None => {}
+            }
+            // TLS may keep bytes until it is flushed.
+            if to.write_all(&delivery.bytes).await.is_err() || to.flush().await.is_err() {
                 return;
             }
         }

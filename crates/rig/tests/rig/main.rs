@@ -2,4 +2,5 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "these are tests")]
 
 mod proxy;
+mod proxy_recording;
 mod servers;
