@@ -83,6 +83,11 @@ fn removed(key: &str, start: u64, words: &[&str]) -> String {
         + &lease.renew(900, false)
 }
 
+/// The same commands on the connections to another server.
+pub(crate) fn at_server(server: usize, log: &str) -> String {
+    log.replace(":1] ", &format!(":{}] ", server + 1))
+}
+
 /// A directory with the logs `0.log`, `1.log` and so on.
 pub(crate) struct Folder(pub(crate) TempDir);
 
@@ -93,6 +98,11 @@ impl Folder {
             fs::write(folder.path().join(format!("{node}.log")), log).unwrap();
         }
         Folder(folder)
+    }
+
+    pub(crate) fn of_servers(logs: &[impl AsRef<str>]) -> Folder {
+        let logs = logs.iter().enumerate().map(|(server, log)| at_server(server, log.as_ref()));
+        Folder::with(&logs.collect::<Vec<_>>())
     }
 
     pub(crate) fn read(&self, name: &str) -> String {
@@ -109,7 +119,7 @@ impl Folder {
     }
 
     #[track_caller]
-    fn expect(&self, arguments: &str, code: i32, parts: &[&str]) {
+    pub(crate) fn expect(&self, arguments: &str, code: i32, parts: &[&str]) {
         let output = self.run(arguments, code);
         let words = output.split_whitespace().collect::<Vec<_>>().join(" ");
         for part in parts {
@@ -117,7 +127,7 @@ impl Folder {
         }
     }
 
-    fn json(&self, arguments: &str, code: i32) -> Value {
+    pub(crate) fn json(&self, arguments: &str, code: i32) -> Value {
         serde_json::from_str(&self.run(&format!("{arguments} --json"), code)).unwrap()
     }
 }
@@ -212,15 +222,15 @@ fn every_limit_of_the_verdict_is_reported() {
         ("unclassified", &[&between(&["FROB", "a"])]),
         ("unknown_outcomes", &[&script_free]),
         ("no_records", &[&good, &"OK\n".to_owned()]),
-        ("source", &[&good, &good]),
-        ("no_overlap", &[&good, &healthy("a", 9_000)]),
+        ("form", &[&good, &healthy("a", 9_000)]),
+        ("no_overlap", &[&good, &good, &healthy("a", 9_000)]),
         ("single_node", &[&good, &healthy("b", 1)]),
         ("clock_offset", &[&good, &good.replace("1700000000.", "1700000005.")]),
         ("late_renewals_at_minority", &[&good, &good, &race("a", 0)]),
         ("losses_at_minority", &[&good, &good, &removed("a", 0, &["FLUSHALL"])]),
     ];
     for (kind, logs) in cases {
-        let folder = Folder::with(logs);
+        let folder = Folder::of_servers(logs);
         let files = ["0.log", "1.log", "2.log"][..logs.len()].join(" ");
         let json = folder.json(&files, 0);
         let caveat = json["caveats"].as_array().unwrap().iter().find(|it| it["kind"] == kind);
@@ -273,15 +283,12 @@ fn a_pipe_gets_its_verdict_after_ctrl_c() {
 
 #[test]
 fn wrong_files_are_refused_with_a_remedy() {
-    let logs = [EXAMPLE.as_bytes(), b"\x1f\x8b\x08", b"notes\n", b"OK\n", b"NOAUTH required\n"];
+    let logs = [EXAMPLE.as_bytes(), b"BZh91", b"notes\n", b"OK\n", b"NOAUTH required\n"];
     let folder = Folder::with(&logs);
     for (arguments, expected) in [
         ("", "--example"),
-        (".", "it is a directory"),
-        ("1.log", "gzip -dc"),
-        ("0.log ./0.log", "named twice"),
+        ("1.log", "bzip2 -dc"),
         ("- -", "named twice"),
-        (&"0.log ".repeat(65), "the limit is 64"),
         ("0.log 2.log", "leave this one out"),
         ("3.log", "3.log: no record"),
         ("4.log", "may run MONITOR"),
@@ -290,6 +297,7 @@ fn wrong_files_are_refused_with_a_remedy() {
         folder.expect(arguments, 2, &[expected]);
     }
     folder.expect("missing.log", 4, &["missing.log"]);
+    Folder::of_servers(&[&healthy("a", 0); 65]).expect(".", 2, &["the limit is 64"]);
 }
 
 #[test]
@@ -342,7 +350,7 @@ fn the_description_has_what_was_observed() {
     let checked = leasehold(folder.0.path(), &["check", "redis-py1"]);
     assert!(checked.code == 1 && checked.stdout.contains("[work exclusion]"), "{checked:?}");
 
-    let folder = Folder::with(&[&race("a", 0); 3]);
+    let folder = Folder::of_servers(&[&race("a", 0); 3]);
     let all = "0.log 1.log 2.log --description lock.toml";
     folder.expect(&format!("{all} --library redis-py"), 2, &["1 lock failure", "on one server"]);
     folder.expect(&format!("{all} --key b"), 2, &["no locks seen", "not written"]);

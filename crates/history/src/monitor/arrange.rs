@@ -3,10 +3,9 @@
 use super::file::File;
 use super::input::ReadError;
 use super::line::without_numbers;
-use super::merge::Cursor;
-use super::part::{Part, Seen};
+use super::part::Part;
 use super::rotation::{lacks_part_between, stem};
-use super::survey::{SMALL_STEP, Track, identity};
+use super::survey::{JITTER, SMALL_STEP, Track};
 use super::time::Origin;
 use crate::words::duration;
 
@@ -20,35 +19,6 @@ pub(super) struct Piece<'a> {
 
 /// The pieces of one server, by their first times.
 pub(super) type Server<'a> = Vec<Piece<'a>>;
-
-/// Finds the parts that have the first record of another.
-pub(super) fn find_repeats(files: &[File<'_>], tracks: &mut [Track]) -> Result<(), ReadError> {
-    let firsts: Vec<Seen> =
-        tracks.iter().flat_map(|track| &track.parts).filter_map(|part| part.first).collect();
-    for track in tracks {
-        for index in 0..track.parts.len() {
-            let part = &track.parts[index];
-            let Some(period) = &part.period else { continue };
-            let mut wanted = firsts.clone();
-            wanted.retain(|first| (period.start..=period.end).contains(&first.at));
-            if let Some(own) = wanted.iter().position(|first| Some(*first) == part.first) {
-                wanted.swap_remove(own);
-            }
-            let Some(latest) = wanted.iter().map(|first| first.at).max() else { continue };
-            let mut cursor = Cursor::open(Piece { file: &files[track.file], track, part })?;
-            let mut repeats = Vec::new();
-            while let Some(next) = cursor.next.as_ref().filter(|next| next.at <= latest) {
-                let is_next =
-                    |first: &&Seen| first.at == next.at && first.id == identity(&next.line);
-                repeats.extend(wanted.iter().find(is_next));
-                cursor.advance()?;
-            }
-            drop(cursor);
-            track.parts[index].repeats = repeats;
-        }
-    }
-    Ok(())
-}
 
 /// Joins the parts of a track between which only the clock has gone back. The server's keys expire by that
 /// clock, so their times stay as they are.
@@ -101,11 +71,23 @@ fn is_clock_step(last: &Part, next: &Part) -> bool {
 /// Whether the parts of a rotated log were joined so that one of these lies in a pause of the other.
 fn takes_turns(a: &Part, b: &Part) -> bool {
     let is_far = a.step_back.max(b.step_back) > SMALL_STEP;
-    let is_likely = |turns: usize| match turns {
-        ..=3 => is_far || a.requests.min(b.requests) >= 8,
-        _ => a.requests + b.requests >= turns as u64 * if is_far { 2 } else { 8 },
+    // After a step of the clock, single requests lie between others, too.
+    let is_likely = |turns: Vec<i64>| {
+        let are_long = turns.iter().skip(1).rev().skip(1).all(|&length| length > JITTER);
+        let are_many = a.requests.min(b.requests) >= 8;
+        if is_far { turns.len() <= 3 || are_long } else { are_long && are_many }
     };
     !(a.has_opening && b.has_opening) && !a.mirrors(b) && a.turns(b).is_some_and(is_likely)
+}
+
+fn is_of_one_server(parts: &[Part]) -> bool {
+    let fit = |a: &Part, b: &Part| {
+        a.shares_record(b) || takes_turns(a, b) || !a.overlaps(b) && !a.mirrors(b)
+    };
+    parts
+        .iter()
+        .enumerate()
+        .all(|(index, part)| parts[..index].iter().all(|other| fit(part, other)))
 }
 
 /// The servers, in the order of the inputs.
@@ -113,9 +95,7 @@ pub(super) fn servers<'a>(
     files: &'a [File<'a>],
     tracks: &'a [Track],
 ) -> Result<Vec<Server<'a>>, ReadError> {
-    let pieces = tracks.iter().flat_map(|track| {
-        track.parts.iter().map(move |part| Piece { file: &files[track.file], track, part })
-    });
+    let pieces = Piece::all(files, tracks).into_iter();
     let (mut timed, untimed): (Vec<_>, Vec<_>) =
         pieces.partition(|piece| piece.part.period.is_some());
     timed.sort_by_key(|piece| {
@@ -165,9 +145,11 @@ fn several_servers<'a>(pieces: &[Piece<'a>]) -> Result<Vec<Server<'a>>, ReadErro
             servers[index].push(piece);
             continue;
         }
-        if !ended.is_empty() && !piece.part.has_opening {
+        // It begins as another server's log does, so only its clock is late.
+        let is_beginning = servers.iter().any(|server| server[0].part.mirrors(piece.part));
+        if !ended.is_empty() && !piece.part.has_opening && !is_beginning {
             // One log may be that of a server that was idle for long.
-            if has_orphan || piece.track.parts.len() > 1 {
+            if has_orphan || !is_of_one_server(&piece.track.parts) {
                 return Err(piece.refusal(
                     "it begins after the log of another server has ended, and it is not clear which one it \
                      continues; give the parts as files with names like a.log.1, a.log, b.log.1, b.log",
@@ -180,7 +162,14 @@ fn several_servers<'a>(pieces: &[Piece<'a>]) -> Result<Vec<Server<'a>>, ReadErro
     Ok(servers)
 }
 
-impl Piece<'_> {
+impl<'a> Piece<'a> {
+    pub(super) fn all(files: &'a [File<'a>], tracks: &'a [Track]) -> Vec<Piece<'a>> {
+        let pieces = |track: &'a Track| {
+            track.parts.iter().map(move |part| Piece { file: &files[track.file], track, part })
+        };
+        tracks.iter().flat_map(pieces).collect()
+    }
+
     fn refusal(self, reason: &str) -> ReadError {
         self.file.refusal(self.part.first_line, reason)
     }
@@ -237,7 +226,7 @@ impl Piece<'_> {
     /// How much speaks for it to continue another piece.
     fn evidence(self, last: Piece<'_>) -> u8 {
         if self.is_in_track_of(last) {
-            return 0;
+            return if is_of_one_server(&self.track.parts) { u8::MAX } else { 0 };
         }
         let has_same_file =
             self.track.file != last.track.file && stem(self.file.name()) == stem(last.file.name());

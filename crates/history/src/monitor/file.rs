@@ -157,6 +157,11 @@ impl<'a> File<'a> {
                 sample.is_complete = true;
                 break;
             };
+            if reader.number == 1 && matches!(&*line.text, b"[" | b"{" | [b'[', b'{', ..]) {
+                let reason =
+                    "it is one JSON document; write an object per line, as with: jq -c '.[]'";
+                return Err(self.refusal(1, reason));
+            }
             sample.add(&line);
         }
         sample.is_unusual |= !reader.decoder.section.is_empty() || sample.is_dragonfly();

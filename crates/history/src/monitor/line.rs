@@ -102,8 +102,13 @@ impl Decoder {
     }
 
     fn of_table(&self, row: &[u8]) -> Option<Line<'static>> {
+        if row.starts_with(b"[{") {
+            return Some(Line::new(Kind::Unreadable, row, b""));
+        }
         if row.trim_ascii_start().starts_with(b"{") {
-            return of_fields(table::json(row)?, true);
+            // The names in a damaged object are no label.
+            let damaged = || Some(Line { label: String::new(), ..of_text(row) });
+            return table::json(row).map_or_else(damaged, |fields| of_fields(fields, true));
         }
         if let Some(header) = &self.header
             && let Some(fields) = header.row(row)
@@ -206,7 +211,7 @@ fn kind_of(text: &str) -> Option<Kind> {
     } else if begins(&COMMENTS) {
         Some(Kind::Comment)
     } else {
-        text.bytes().all(|byte| b" \t,;\"[]".contains(&byte)).then_some(Kind::Blank)
+        text.bytes().all(|byte| b" \t,;\"".contains(&byte)).then_some(Kind::Blank)
     }
 }
 

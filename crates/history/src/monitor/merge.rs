@@ -16,6 +16,7 @@ pub(super) struct Cursor<'a> {
     clock: Clock,
     has_begun: bool,
     pub(super) next: Option<Next>,
+    after_next: Option<Next>,
 }
 
 pub(super) struct Next {
@@ -23,6 +24,7 @@ pub(super) struct Next {
     /// Its time, or else that of the record before.
     pub(super) at: i64,
     has_time: bool,
+    number: u64,
 }
 
 impl<'a> Cursor<'a> {
@@ -30,13 +32,23 @@ impl<'a> Cursor<'a> {
         let last = piece.part.period.as_ref().map(|period| period.start);
         let clock = Clock { shift: piece.track.shift, last, ..piece.file.clock() };
         let reader = piece.file.open(&piece.part.start)?;
-        let mut cursor = Cursor { piece, reader, clock, has_begun: false, next: None };
+        let mut cursor =
+            Cursor { piece, reader, clock, has_begun: false, next: None, after_next: None };
+        cursor.after_next = cursor.read()?;
         cursor.advance()?;
         Ok(cursor)
     }
 
     pub(super) fn advance(&mut self) -> Result<Option<Next>, ReadError> {
-        let next = self.read()?;
+        let after_next = self.read()?;
+        let mut next = std::mem::replace(&mut self.after_next, after_next);
+        if let Some(next) = &mut next {
+            self.has_begun |= next.line.kind == Kind::Record;
+            // It opens what follows.
+            if let (Kind::Ok, Some(after_next)) = (next.line.kind, &self.after_next) {
+                next.at = after_next.at;
+            }
+        }
         Ok(std::mem::replace(&mut self.next, next))
     }
 
@@ -54,17 +66,22 @@ impl<'a> Cursor<'a> {
                 // It may be of any server.
                 line.kind = Kind::Unreadable;
             }
-            self.has_begun |= line.kind == Kind::Record;
             let stamp = line.stamp.filter(|_| line.kind == Kind::Record);
             let has_time = stamp.and_then(|stamp| self.clock.read(stamp)).is_some();
-            return Ok(Some(Next { line, at: self.clock.last.unwrap_or(0), has_time }));
+            return Ok(Some(Next {
+                line,
+                at: self.clock.last.unwrap_or(0),
+                has_time,
+                number: self.reader.number,
+            }));
         }
         Ok(None)
     }
 
-    /// The lowest is read first. Other lines stay with the record before them, or else with the first.
+    /// The lowest is read first. Other lines stay with the record before them, or else with the next.
     fn rank(&self) -> Option<(i64, bool)> {
-        self.next.as_ref().map(|next| (next.at, next.line.kind == Kind::Record || !self.has_begun))
+        let next = self.next.as_ref()?;
+        Some((next.at, matches!(next.line.kind, Kind::Record | Kind::Ok) || !self.has_begun))
     }
 }
 
@@ -151,12 +168,13 @@ impl Feed for Merge<'_> {
         sink: &mut impl FnMut(Item<'_>),
     ) -> Result<Option<usize>, ReadError> {
         self.open_due_pieces()?;
-        let Some(first) = (0..self.cursors.len()).min_by_key(|&index| self.cursors[index].1.rank())
-        else {
-            return Ok(None);
-        };
+        // Within one instant, the lines of a piece stay together.
+        let is_other = |piece: usize| self.last.is_none_or(|(last, _)| last != piece);
+        let order =
+            |&index: &usize| (self.cursors[index].1.rank(), is_other(self.cursors[index].0));
+        let Some(first) = (0..self.cursors.len()).min_by_key(order) else { return Ok(None) };
         let (index, cursor) = &mut self.cursors[first];
-        let (index, number) = (*index, cursor.reader.number);
+        let index = *index;
         let Some(next) = cursor.advance()? else { return Ok(None) };
         for (_, other) in self.cursors.iter_mut().filter(|(other, _)| *other != index) {
             let is_same = |other: &Next| {
@@ -168,7 +186,7 @@ impl Feed for Merge<'_> {
                 other.advance()?;
             }
         }
-        self.number_line(index, number, parser, sink);
+        self.number_line(index, next.number, parser, sink);
         parser.decoded(&next.line, next.has_time.then_some(next.at), sink);
         Ok(Some(next.line.text.len()))
     }

@@ -13,8 +13,8 @@
 //! - A *part* is a run of a track in which time goes forward. A *piece* is a part with its track and input.
 //!
 //! `file` takes the form of each input from its first lines, and `plain` reads ordinary ones in one pass.
-//! If anything surprises it, `survey` finds the parts, `calendar` puts them on one time line, `arrange`
-//! assigns them to servers, and `merge` reads those of each server by time.
+//! If anything surprises it, `survey` finds the parts, `calendar` puts them on one time line, `repeats`
+//! finds copies, `arrange` assigns them to servers, and `merge` reads those of each server by time.
 
 mod arrange;
 mod calendar;
@@ -29,6 +29,7 @@ mod part;
 mod plain;
 mod read;
 mod record;
+mod repeats;
 mod rotation;
 mod survey;
 mod table;
@@ -261,7 +262,11 @@ impl Parser {
     fn command<'a>(&mut self, head: &Head<'a>) -> Option<&'a [u8]> {
         let before = self.pending.commands().len();
         let mut repaired = Vec::new();
-        if head.words.starts_with(b"\\") {
+        if head.words.starts_with(b"\"\"") && head.words.get(2).is_some_and(u8::is_ascii_alphabetic)
+        {
+            // The doubled quotes of a table whose row could not be read.
+            return None;
+        } else if head.words.starts_with(b"\\") {
             // The whole line was escaped once more, as in a JSON string.
             record::unescape(&[head.words, b"\""].concat(), &mut repaired)?;
         } else {

@@ -40,8 +40,10 @@ pub(super) struct Part {
     pub(super) is_saved: bool,
     /// Its first record, other than a note.
     pub(super) first: Option<Seen>,
-    /// The first records of other parts that it has, too.
-    pub(super) repeats: Vec<Seen>,
+    /// Tells it from the parts of all inputs.
+    pub(super) number: usize,
+    /// The parts that begin inside it, and have the same records from there on.
+    pub(super) repeats: Vec<usize>,
     pub(super) requests: u64,
     /// When each of the first commands that may have a token ran; `None` if more than once.
     commands: Map<u64, Option<i64>>,
@@ -148,10 +150,7 @@ impl Part {
 
     /// Whether they have a record in common, and so are of one server.
     pub(super) fn shares_record(&self, other: &Part) -> bool {
-        let has = |part: &Part, other: &Part| {
-            other.first.is_some_and(|first| part.repeats.contains(&first))
-        };
-        has(self, other) || has(other, self)
+        self.repeats.contains(&other.number) || other.repeats.contains(&self.number)
     }
 
     /// Whether a connection of its end is also at the start of the next part.
@@ -172,12 +171,12 @@ impl Part {
         let is_at_once = median.abs() < NETWORK_DELAY;
         // One server also gets a command twice: a renewal, or another attempt.
         differences.len() >= 16 && self.overlaps(other)
-            || is_at_once && 2 * close > own.min(others)
+            || (is_at_once || close >= 4) && 2 * close > own.min(others)
             || close >= 2 && 2 * close > own.max(others)
     }
 
-    /// If each was written only in pauses of the other: how many turns they take.
-    pub(super) fn turns(&self, other: &Part) -> Option<usize> {
+    /// If each was written only in pauses of the other: how long each of their turns is.
+    pub(super) fn turns(&self, other: &Part) -> Option<Vec<i64>> {
         let mut blocks = Vec::new();
         for (index, part) in [self, other].into_iter().enumerate() {
             let period = part.period.as_ref()?;
@@ -186,8 +185,19 @@ impl Part {
             times.sort_unstable();
             blocks.extend(times.as_chunks().0.iter().map(|&[from, until]| (from, until, index)));
         }
+        // A script that was cut between two parts has one time in both.
+        let all = blocks.clone();
+        blocks.retain(|&(from, until, index)| {
+            from < until
+                || !all.iter().any(|other| other.2 != index && [other.0, other.1].contains(&from))
+        });
         blocks.sort_unstable();
         let are_apart = blocks.windows(2).all(|pair| pair[0].1 <= pair[1].0);
-        are_apart.then(|| blocks.chunk_by(|a, b| a.2 == b.2).count())
+        are_apart.then(|| {
+            blocks
+                .chunk_by(|a, b| a.2 == b.2)
+                .map(|turn| turn[turn.len() - 1].1 - turn[0].0)
+                .collect()
+        })
     }
 }

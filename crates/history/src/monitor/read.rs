@@ -11,7 +11,7 @@ use super::logs::Logs;
 use super::merge::{Merge, follows_missing_part};
 use super::plain::{Plain, Stop};
 use super::rotation::stem;
-use super::{LineCounts, calendar, survey};
+use super::{LineCounts, calendar, repeats, survey};
 use crate::words::{counted, list};
 use crate::{MAX_NODES, Options, Report};
 
@@ -140,7 +140,7 @@ impl Reading {
             tracks.extend(survey::survey(file, index)?);
         }
         calendar::align(files, &mut tracks, &mut self.layout, &mut self.warnings)?;
-        arrange::find_repeats(files, &mut tracks)?;
+        repeats::find(files, &mut tracks)?;
         for track in &mut tracks {
             arrange::undo_clock_steps(&files[track.file], track, &mut self.warnings);
         }

@@ -14,7 +14,7 @@ use crate::verb::Verb;
 use crate::{MAX_NODES, fingerprint};
 
 /// The threads of a server disagree by less than this.
-const JITTER: i64 = 1_000;
+pub(super) const JITTER: i64 = 1_000;
 /// A clock that is corrected goes back by up to this.
 pub(super) const SMALL_STEP: i64 = 1_000_000;
 /// After so many parts of a track, a small step back begins no further one.
@@ -93,6 +93,15 @@ pub(super) fn survey(file: &File<'_>, index: usize) -> Result<Vec<Track>, ReadEr
             );
             return Err(file.refusal(reader.number, &reason));
         }
+    }
+    // The first line of a pasted log may lack the start of its prefix.
+    if let [first, others @ ..] = &tracks[..]
+        && matches!(&first.parts[..], [part] if part.first_line == 1 && first.recent.len() == 1)
+        && others
+            .iter()
+            .any(|other| other.label != first.label && other.label.ends_with(&first.label))
+    {
+        tracks.remove(0);
     }
     // Beside the log of one server, an `OK` with another prefix is that of another program.
     if tracks.iter().filter(|track| track.has_records()).count() == 1 {

@@ -115,7 +115,7 @@ fn bare<'a>(text: &'a [u8], delimiter: u8, value: &mut Vec<u8>) -> &'a [u8] {
     rest
 }
 
-/// The strings and numbers of an object, named by their paths. It may be an item of an array.
+/// The strings and numbers of an object, named by their paths.
 pub(super) fn json(line: &[u8]) -> Option<Vec<Field>> {
     fn add(name: String, value: Value, fields: &mut Vec<Field>) {
         match value {
@@ -130,8 +130,7 @@ pub(super) fn json(line: &[u8]) -> Option<Vec<Field>> {
             Value::Null | Value::Bool(_) | Value::Array(_) => {}
         }
     }
-    let object = line.strip_suffix(b",").unwrap_or(line);
     let mut fields = Vec::new();
-    add(String::new(), serde_json::from_slice(object).ok()?, &mut fields);
+    add(String::new(), serde_json::from_slice(line).ok()?, &mut fields);
     Some(fields)
 }

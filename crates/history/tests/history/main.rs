@@ -3,6 +3,7 @@
 
 mod causes;
 mod doubts;
+mod forms;
 mod not_locks;
 mod parser;
 mod redacted;

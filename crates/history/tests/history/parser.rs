@@ -1,6 +1,6 @@
 //! Logs as people paste them, and as nobody should.
 
-use leasehold_history::monitor::{Item, Logs, Parser, write};
+use leasehold_history::monitor::{self, Input, Item, Logs, Parser, Text, write};
 use leasehold_history::{Options, Request};
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -105,6 +105,21 @@ proptest! {
         request.client = b"h:1".to_vec();
         request.push(0, &words);
         prop_assert_eq!(parse(&write(&request, |_, _, word| word.to_vec())), [(at, words)]);
+    }
+
+    #[test]
+    fn any_inputs_are_refused_or_give_real_places(logs in vec(damaged_log(), 1..4)) {
+        let texts = logs.iter().enumerate().map(|(index, bytes)| Text { name: index.to_string(), bytes });
+        let texts: Vec<Text<'_>> = texts.collect();
+        let inputs: Vec<&dyn Input> = texts.iter().map(|text| text as &dyn Input).collect();
+        let Ok(reading) = monitor::read(&inputs, Options::default()) else { return Ok(()) };
+        let examples = reading.report.findings.iter().flat_map(|finding| &finding.examples);
+        for evidence in examples.flat_map(|example| &example.evidence) {
+            let name = &reading.names[usize::from(evidence.mark.node)];
+            let (file, line) = reading.layout.locate(evidence.mark, name);
+            let lines = logs[file.parse::<usize>().unwrap()].split(|&byte| byte == b'\n').count();
+            prop_assert!((1..=lines as u64).contains(&line));
+        }
     }
 
     #[test]
