@@ -2,48 +2,23 @@
 //! text, as JSON and in diagrams.
 
 use leasehold_draw::{Annotations, space_time};
-use leasehold_sim::{Explanation, explain};
-use leasehold_world::{Property, Replay, ReplayError, Trace, replay};
+use leasehold_sim::{Explanation, explain, root_cause};
+use leasehold_world::{ReplayError, Trace, replay};
 use serde_json::json;
 
 use crate::layout::WIDTH;
 
-/// The first violation of the property that the trace names, or else the first violation of any.
-/// Steps are counted from 1.
-pub(crate) fn broken(trace: &Trace, replayed: &Replay) -> Option<(usize, Property)> {
-    let named = replayed.broken.iter().find(|(_, property)| trace.breaks == Some(*property));
-    named.or(replayed.broken.first()).copied()
-}
-
-/// The explanation of what the client reports in the step of the violation, or else in the last
-/// step of the trace. Without a violation, the last explanation.
-pub(crate) fn root_cause(
-    explained: &[Explanation],
-    trace: &Trace,
-    replayed: &Replay,
-) -> Option<Explanation> {
-    let Some((step, _)) = broken(trace, replayed) else { return explained.last().cloned() };
-    let explained_in = |step| explained.iter().rfind(|explained| explained.step == step).cloned();
-    explained_in(step).or_else(|| explained_in(trace.steps.len()))
-}
-
-pub(crate) fn sentence(explained: &Explanation) -> String {
-    format!("Root cause: {}: {}", explained.cause.name(), explained.explanation())
-}
-
 /// Draws `trace` as an SVG diagram with its root cause.
 pub(crate) fn diagram(trace: &Trace) -> Result<String, ReplayError> {
     let (replayed, explained) = (replay(trace)?, explain(trace)?);
-    space_time(trace, annotations(root_cause(&explained, trace, &replayed).as_ref()))
+    space_time(trace, annotations(root_cause(&explained, trace, &replayed)))
 }
 
 /// Marks the root cause and the steps that prove it in a diagram.
 pub(crate) fn annotations(root_cause: Option<&Explanation>) -> Annotations {
-    let reasons = root_cause.map(|explained| explained.chain.as_slice()).unwrap_or_default();
-    Annotations {
-        cause: root_cause.map(sentence),
-        reasons: reasons.iter().map(|reason| (reason.step, reason.sentence.clone())).collect(),
-    }
+    let annotate =
+        |root: &Explanation| Annotations { cause: Some(root.sentence()), reasons: root.reasons() };
+    root_cause.map(annotate).unwrap_or_default()
 }
 
 /// Every explanation with the steps that prove it.

@@ -65,8 +65,8 @@ pub(crate) fn run(args: &ReplayArgs) -> Result<ExitStatus, Failure> {
         crate::exit::write(save, &with_notes(&trace, &replayed).to_string())?;
     }
     if args.svg.is_some() || args.html.is_some() {
-        let root_cause = explain::root_cause(&explained, &trace, &replayed);
-        let diagram = space_time(&trace, explain::annotations(root_cause.as_ref()));
+        let root_cause = leasehold_sim::root_cause(&explained, &trace, &replayed);
+        let diagram = space_time(&trace, explain::annotations(root_cause));
         let diagram = diagram.map_err(failed)?;
         if let Some(svg) = &args.svg {
             crate::exit::write(svg, &diagram)?;

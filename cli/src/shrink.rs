@@ -126,7 +126,7 @@ fn print(args: &ShrinkArgs, shrunk: &Shrunk) {
     let Shrunk { trace, property, before, after, .. } = shrunk;
     print_line(wrapped(&format!("Still violated: {}: {}", property.name(), property.verdict()), 4));
     if let Some(explained) = &shrunk.explanation {
-        print_line(wrapped(&explain::sentence(explained), 4));
+        print_line(wrapped(&explained.sentence(), 4));
     }
     let time = |extent: &TraceSize| duration(extent.elapsed, &trace.unit);
     print_line(format!("{:>16} {:>12} {:>12}", "", "before", "after"));

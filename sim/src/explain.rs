@@ -2,7 +2,7 @@
 //! the steps that led to them.
 
 use leasehold_world::{
-    Effects, Observer, ReplayError, Scope, Step, Trace, World, WorldTime, observe,
+    Effects, Observer, Property, Replay, ReplayError, Scope, Step, Trace, World, WorldTime, observe,
 };
 
 use crate::cause::Cause;
@@ -31,6 +31,35 @@ impl Explanation {
     pub fn explanation(&self) -> &'static str {
         self.cause.explanation_of(self.reported)
     }
+
+    /// Names and explains it as the root cause of a trace.
+    pub fn sentence(&self) -> String {
+        format!("Root cause: {}: {}", self.cause.name(), self.explanation())
+    }
+
+    /// The steps that prove it, each with its sentence.
+    pub fn reasons(&self) -> Vec<(usize, String)> {
+        self.chain.iter().map(|reason| (reason.step, reason.sentence.clone())).collect()
+    }
+}
+
+/// The first violation of the property that the trace names, or else the first violation of any.
+/// Steps are counted from 1.
+pub fn violation(trace: &Trace, replayed: &Replay) -> Option<(usize, Property)> {
+    let named = replayed.broken.iter().find(|(_, property)| trace.breaks == Some(*property));
+    named.or(replayed.broken.first()).copied()
+}
+
+/// The explanation of what the client reports in the step of the violation, or else in the last
+/// step of the trace. Without a violation, the last explanation.
+pub fn root_cause<'a>(
+    explained: &'a [Explanation],
+    trace: &Trace,
+    replayed: &Replay,
+) -> Option<&'a Explanation> {
+    let Some((step, _)) = violation(trace, replayed) else { return explained.last() };
+    let explained_in = |step| explained.iter().rfind(|explained| explained.step == step);
+    explained_in(step).or_else(|| explained_in(trace.steps.len()))
 }
 
 /// A step that is part of an explanation.

@@ -40,7 +40,7 @@ pub use campaign::{
 pub use cause::Cause;
 pub use coverage::not_covered;
 pub use described::DescribedLock;
-pub use explain::{Explanation, Reason, cause_of, explain};
+pub use explain::{Explanation, Reason, cause_of, explain, root_cause, violation};
 pub use fault::{Fault, FaultPlan, FaultRate, Profile, UnknownProfile};
 pub use lease_stats::LeaseStats;
 pub use mutation::{Kill, MutantCampaign, mutant_campaigns};

@@ -1,10 +1,9 @@
 //! A replay as one page, without scripts or anything to load.
 
-use leasehold_sim::Explanation;
+use leasehold_sim::{Explanation, violation};
 use leasehold_world::{Replay, Trace};
 
 use crate::diagnose::html::{STYLE, element, escaped};
-use crate::explain;
 
 /// Changes to the style of `diagnose`. Diagrams are drawn for a white background.
 const OWN_STYLE: &str = "\
@@ -26,7 +25,7 @@ pub(super) fn page(
     explained: &[Explanation],
     diagram: &str,
 ) -> String {
-    let (level, verdict) = match explain::broken(trace, replayed) {
+    let (level, verdict) = match violation(trace, replayed) {
         Some((step, property)) => {
             ("error", format!("step {step} violates \"{}\"", property.name()))
         }

@@ -1,7 +1,7 @@
 //! Replays a trace for the page: its steps as sentences, and its diagram.
 
 use leasehold_draw::{Annotations, space_time_with_rows};
-use leasehold_sim::explain;
+use leasehold_sim::{Explanation, explain, root_cause, violation};
 use leasehold_world::{Trace, replay};
 use serde::Serialize;
 
@@ -51,20 +51,16 @@ pub(crate) fn parse(text: &str) -> Result<Trace, Error> {
 /// Replays `trace`. Its comments and the violation that it claims are not believed.
 pub(crate) fn view(mut trace: Trace) -> Result<View, Error> {
     let replayed = replay(&trace)?;
-    let named = replayed.broken.iter().find(|(_, property)| trace.breaks == Some(*property));
-    let violation = named.or(replayed.broken.first()).copied();
-    let last = trace.steps.len();
-    trace.breaks = violation.filter(|(step, _)| *step == last).map(|(_, property)| property);
-
     let explained = explain(&trace)?;
-    let explained_in = |step| explained.iter().rfind(|it| it.step == step);
-    let root = match violation {
-        Some((step, _)) => explained_in(step).or_else(|| explained_in(last)),
-        None => explained.last(),
-    };
-    let cause = root.map(|it| format!("Root cause: {}: {}", it.cause.name(), it.explanation()));
-    let reasons = root.iter().flat_map(|it| &it.chain).map(|it| (it.step, it.sentence.clone()));
-    let annotations = Annotations { cause: cause.clone(), reasons: reasons.collect() };
+    let root = root_cause(&explained, &trace, &replayed);
+    let last = trace.steps.len();
+    trace.breaks = violation(&trace, &replayed)
+        .filter(|(step, _)| *step == last)
+        .map(|(_, property)| property);
+
+    let cause = root.map(Explanation::sentence);
+    let reasons = root.map(Explanation::reasons).unwrap_or_default();
+    let annotations = Annotations { cause: cause.clone(), reasons };
     let diagram = space_time_with_rows(&trace, annotations)?;
 
     trace.steps.iter_mut().for_each(|line| line.note.clear());
