@@ -16,7 +16,12 @@ from card import BUILD, CARD, LOGS, MODES, ROOT, CardError, row, table
 
 REPORT = ROOT / "reports/diagnose.md"
 # The directory of a run that has the logs, and its name in the report.
-FORMS = {"monitor": "from `MONITOR`", "recording": "with replies"}
+FORMS = {
+    "monitor": "from `MONITOR`",
+    "recording": "with replies",
+    "monitor-cached": "from `MONITOR`, scripts cached",
+    "recording-cached": "with replies, scripts cached",
+}
 # Of the runs with a lost lease and a trace of it, so many per cent must get an error.
 TARGETS = {"monitor": 95, "recording": 100}
 GRADES = ["right", "cautious", "silent", "wrong", "no trace"]
@@ -37,7 +42,9 @@ MISTAKES = {
 
 
 class Loss(TypedDict):
-    has_trace: bool
+    has_sequel: bool
+    in_monitor: bool
+    in_recording: bool
 
 
 class Fact(TypedDict):
@@ -69,6 +76,8 @@ class Diagnosis:
     facts: list[Fact]
     findings: list[Finding]
     has_unexplained: bool
+    # Whether it says that a failure may be missing from its findings.
+    has_caveat: bool
 
     def support(self, finding: Finding) -> int:
         """The number of facts that the finding describes truly."""
@@ -99,12 +108,18 @@ class Diagnosis:
             return "cautious"
         if self.wrong():
             return "wrong"
-        if fact["loss"] and not fact["loss"]["has_trace"]:
+        if fact["loss"] and not self.has_trace(fact["loss"]):
             return "no trace"
         return "cautious" if self.has_unexplained else "silent"
 
+    def has_trace(self, loss: Loss) -> bool:
+        return loss["in_monitor"] if self.form.startswith("monitor") else loss["in_recording"]
+
+    def losses(self) -> list[Loss]:
+        return [fact["loss"] for fact in self.facts if fact["loss"]]
+
     def has_traced_loss(self) -> bool:
-        return any(fact["loss"] and fact["loss"]["has_trace"] for fact in self.facts)
+        return any(map(self.has_trace, self.losses()))
 
     def has_error(self) -> bool:
         return any(finding.is_error for finding in self.findings)
@@ -115,7 +130,9 @@ class Diagnosis:
     def misses(self) -> list[str]:
         """Those in capitals count against a target."""
         labels = [f"SEEN BUT WRONG {finding.cause}" for finding in self.wrongly_seen()]
-        labels += ["NO ERROR"] * (self.has_traced_loss() and not self.has_error())
+        labels += ["NO ERROR"] * (
+            self.form in TARGETS and self.has_traced_loss() and not self.has_error()
+        )
         labels += [f"false {finding.cause}" for finding in self.wrong()]
         return labels + [
             f"{self.grade(fact)} on {fact['cause']}"
@@ -172,7 +189,10 @@ def diagnose(program: Path, run: Path, form: str) -> Diagnosis:
     ]
     truth = json.loads((run / "truth.json").read_text())
     has_unexplained = bool(report.get("unexplained"))
-    return Diagnosis(run, form, truth["plan"], truth["facts"], findings, has_unexplained)
+    kinds = {caveat["kind"] for caveat in report.get("caveats", [])}
+    has_caveat = not kinds.isdisjoint(["no_trace", "unexplained"])
+    plan, facts = truth["plan"], truth["facts"]
+    return Diagnosis(run, form, plan, facts, findings, has_unexplained, has_caveat)
 
 
 def diagnose_test(program: Path, test: Path) -> list[Diagnosis]:
@@ -198,10 +218,18 @@ def errors_for_losses(diagnoses: list[Diagnosis]) -> tuple[int, int]:
 
 def figures(diagnoses: list[Diagnosis]) -> dict[str, str]:
     findings = [finding for diagnosis in diagnoses for finding in diagnosis.findings]
+    wider = [d for d in diagnoses if any(loss["has_sequel"] for loss in d.losses())]
+    missed = [diagnosis for diagnosis in wider if not diagnosis.has_error()]
     healthy = [diagnosis for diagnosis in diagnoses if not diagnosis.failures()]
     return {
         "runs with a lost lease and a trace of it that get an error": share(
             *errors_for_losses(diagnoses)
+        ),
+        "runs with a lost lease whose holder came back at all that get an error": share(
+            len(wider) - len(missed), len(wider)
+        ),
+        "the rest of those that get the caveat `no_trace` or `unexplained`": share(
+            sum(diagnosis.has_caveat for diagnosis in missed), len(missed)
         ),
         "findings marked as seen that are wrong": share(
             sum(len(diagnosis.wrongly_seen()) for diagnosis in diagnoses),
@@ -239,10 +267,10 @@ def causes(diagnoses: list[Diagnosis]) -> str:
 def programs(by_form: dict[str, list[Diagnosis]], names: list[str]) -> str:
     rows = []
     for name in names:
-        own = [[d for d in every if d.run.parents[1].name == name] for every in by_form.values()]
+        own = [[d for d in by_form[form] if d.run.parents[1].name == name] for form in TARGETS]
         errors = [share(*errors_for_losses(diagnoses)) for diagnoses in own]
         rows.append(row(name, len(own[0]), *errors))
-    return table(["program", "runs", *FORMS.values()], rows)
+    return table(["program", "runs", *(FORMS[form] for form in TARGETS)], rows)
 
 
 def render(by_form: dict[str, list[Diagnosis]], names: list[str]) -> str:
@@ -255,7 +283,7 @@ def render(by_form: dict[str, list[Diagnosis]], names: list[str]) -> str:
             mistakes=len(MISTAKES),
             summary=summary(by_form),
             programs=programs(by_form, names),
-            **{form: causes(diagnoses) for form, diagnoses in by_form.items()},
+            **{form: causes(by_form[form]) for form in TARGETS},
         )
     )
 
@@ -266,7 +294,7 @@ def missed_targets(by_form: dict[str, list[Diagnosis]]) -> list[str]:
         errors, lost = errors_for_losses(diagnoses)
         if not lost:
             problems.append(f"{form}: no run has lost a lease, so nothing was judged")
-        if 100 * errors < TARGETS[form] * lost:
+        if 100 * errors < TARGETS.get(form, 0) * lost:
             problems.append(f"{form}: {share(errors, lost)} get an error, not {TARGETS[form]} %")
         if wrong := sum(len(diagnosis.wrongly_seen()) for diagnosis in diagnoses):
             problems.append(f"{form}: {wrong} of the findings that are marked as seen are wrong")
@@ -329,8 +357,8 @@ def main() -> int:
     for diagnosis in diagnoses:
         if arguments.misses and diagnosis.misses():
             print(describe(diagnosis))
-    for form, title in FORMS.items():
-        print(f"\n{title}:\n{causes(by_form[form])}")
+    for form in TARGETS:
+        print(f"\n{FORMS[form]}:\n{causes(by_form[form])}")
     print(f"\n{summary(by_form)}")
     if arguments.write:
         REPORT.write_text(render(by_form, names))

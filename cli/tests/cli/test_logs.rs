@@ -50,27 +50,26 @@ fn the_logs_of_a_stolen_lock_agree_with_each_other_and_with_the_truth() {
     let stolen = runs.last().unwrap();
     let facts = truth(stolen)["facts"].clone();
     assert_eq!(facts.as_array().unwrap().len(), 1, "{facts:#}");
-    assert_eq!(
-        (&facts[0]["cause"], &facts[0]["loss"]["has_trace"]),
-        (&json!("gone_early"), &json!(true))
-    );
+    assert_eq!(facts[0]["cause"], "gone_early");
+    let loss =
+        json!({"is_rivals": false, "has_sequel": true, "in_monitor": true, "in_recording": true});
+    assert_eq!(facts[0]["loss"], loss);
     assert_eq!(causes(stolen), json!(["gone_early"]));
 
     // The program acquires; the rival does; the renewal and the release are refused.
-    let monitor = read(stolen, "monitor/node0.log");
+    let monitor = read(stolen, "monitor-cached/node0.log");
     let shown =
         "10.0.0.1 SET, 10.0.0.2 SET, 10.0.0.1 EVAL, lua get, 10.0.0.1 EVAL, lua get, 10.0.0.3 PING";
     assert_eq!(outline(&monitor).join(", "), shown);
+    let with_texts = outline(&read(stolen, "monitor/node0.log")).join(", ");
+    assert_eq!(with_texts, format!("10.0.0.3 SCRIPT, 10.0.0.3 SCRIPT, {shown}"));
     let raw = read(stolen, "raw/node0.log");
     let answered = "10.0.0.1 SET, reply 1, 10.0.0.2 SET, reply 1, 10.0.0.1 EVAL, reply 0, 10.0.0.1 EVAL, reply 0";
-    assert_eq!(outline(&raw).join(", "), answered);
-    let token = raw.split('"').nth(5).unwrap();
+    assert_eq!(outline(&raw)[4..].join(", "), answered);
+    let token = monitor.split('"').nth(5).unwrap();
     let recording = read(stolen, "recording/node0.log");
     assert!(monitor.contains(token) && !recording.contains(token), "{recording}");
-    assert!(
-        outline(&recording).join(", ").starts_with("10.0.0.1 SET, reply 1, 10.0.0.2 SET, reply 1"),
-        "{recording}"
-    );
+    assert!(outline(&recording).join(", ").contains(answered), "{recording}");
 
     fs::remove_dir_all(stolen.join("recording")).unwrap();
     assert_eq!(leasehold(folder.path(), &["test-logs", "logs"]).quiet().0, 0);

@@ -8,7 +8,7 @@
 //! 3. **Judge.** `judge` finds the symptoms in a trace, without knowing its plan. `evidence` names the
 //!    hazards that they prove, and [`test()`] repeats runs until each has a [`Verdict`].
 //!
-//! Apart from that, a [`KeptRun`] makes logs of a run, with what really happened, to measure `diagnose`.
+//! Apart from that, [`logs()`] makes logs of the runs, with what really happened, to measure `diagnose`.
 //!
 //! | term | meaning |
 //! |---|---|
@@ -46,7 +46,7 @@ mod work;
 
 pub use campaign::{Options, Task, test};
 pub use hazard::Hazard;
-pub use logs::{KeptRun, ServerLogs, Truth};
+pub use logs::{KeptRun, RunLogs, Truth, logs};
 pub use plan::{Fault, Plan, PlanFile, Role, Step};
 pub use profile::{Lock, Profile};
 pub use runner::{Order, Play, Player, Progress};

@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use leasehold_adversary::{KeptRun, Profile};
+use leasehold_adversary::{KeptRun, Profile, logs};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -67,17 +67,11 @@ fn write_logs(test: &Path) -> Result<(), Failure> {
     let folders: Vec<PathBuf> = folders.collect();
     let runs = folders.iter().map(|folder| read_json(&folder.join(RUN)));
     let runs: Vec<KeptRun> = runs.collect::<Result<_, _>>()?;
-    for (folder, run) in folders.iter().zip(&runs) {
-        let logs = run.logs(&runs);
-        let logs = logs.map_err(|reason| Failure::Input { path: folder.join(RUN), reason })?;
-        for (node, logs) in logs.iter().enumerate() {
-            let forms =
-                [("monitor", &logs.monitor), ("raw", &logs.raw), ("recording", &logs.recording)];
-            for (form, text) in forms {
-                write(&folder.join(form).join(format!("node{node}.log")), text)?;
-            }
-        }
-        write_json(&folder.join("truth.json"), &run.truth(&profile))?;
+    let made =
+        logs(&profile, &runs).map_err(|reason| Failure::Input { path: test.to_owned(), reason })?;
+    for (folder, run) in folders.iter().zip(made) {
+        run.files.iter().try_for_each(|(path, text)| write(&folder.join(path), text))?;
+        write_json(&folder.join("truth.json"), &run.truth)?;
     }
     Ok(())
 }

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use leasehold_history::Reply;
-use leasehold_history::monitor::{Item, Parser};
+use leasehold_history::monitor::{Item, Parser, write};
+use leasehold_history::{Reply, Request};
 use leasehold_rig::proxy::resp;
 use redis::Value;
 
-use crate::trace::Micros;
+use crate::trace::{self, Micros};
 use crate::traffic::{Exchange, Traffic};
 
 pub(super) type Words = Vec<Vec<u8>>;
@@ -29,6 +29,41 @@ pub(super) struct Command {
     pub(super) reply: Option<(Micros, Reply)>,
     /// When it ran, and what the server has printed for it and its calls. `None` if it has not run.
     pub(super) shown: Option<(Micros, Vec<String>)>,
+}
+
+impl Command {
+    /// The words of its script's calls.
+    pub(super) fn calls(&self) -> impl Iterator<Item = Words> {
+        let lines = self.shown.iter().flat_map(|(_, lines)| &lines[1..]);
+        lines.filter_map(|line| Some(parse(line)?.1))
+    }
+}
+
+/// The key of a request, as the server names it.
+pub(super) fn key_of(request: &trace::Request) -> &[u8] {
+    request.key.split(" (db ").next().unwrap_or_default().as_bytes()
+}
+
+/// The commands of a request in the trace that name its key. A transaction may have several.
+pub(super) fn sent_for<'a>(
+    request: &trace::Request,
+    all: &'a [Command],
+) -> impl Iterator<Item = &'a Command> {
+    all.iter().filter(|command| {
+        (command.node, command.arrived) == (request.node, request.arrived)
+            && command.words.iter().any(|word| word == key_of(request))
+    })
+}
+
+/// What `MONITOR` prints for a command and its calls.
+pub(super) fn lines(at: Micros, client: &str, database: u32, commands: &[Words]) -> Vec<String> {
+    let mut request = Request::default();
+    request.at = at;
+    request.client.extend(client.bytes());
+    commands.iter().for_each(|words| request.push(database, words));
+    // A server does not escape apostrophes.
+    let text = write(&request, |_, _, word| word.to_vec()).replace("\\'", "'");
+    text.lines().map(str::to_owned).collect()
 }
 
 pub(super) fn is(word: &[u8], name: &str) -> bool {
@@ -109,7 +144,7 @@ fn source(line: &str) -> &str {
 }
 
 /// The time and the words of a line.
-pub(super) fn parse(line: &str) -> Option<(Micros, Words)> {
+fn parse(line: &str) -> Option<(Micros, Words)> {
     let mut parsed = None;
     let mut sink = |item: Item<'_>| {
         if let Item::Request(request) = item {

@@ -1,19 +1,21 @@
 //! Logs of runs, each with what really happened, to measure `diagnose` against. No I/O.
 //!
 //! `commands` joins the program's commands with the lines of `MONITOR`, `rival` adds those of the rival,
-//! and `write` makes logs of them. `truth` reads none of that, but only the trace.
+//! and `write` makes logs of them. `truth` tells what happened, and whether a log can show it.
 
 mod commands;
 mod rival;
 mod truth;
 mod write;
 
+use std::borrow::Cow;
+
 use serde::{Deserialize, Serialize};
 
 use crate::learn::with_roles;
 use crate::{Play, Profile, Trace};
+use commands::Command;
 pub use truth::Truth;
-pub use write::ServerLogs;
 
 /// All that is kept of one run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -24,32 +26,50 @@ pub struct KeptRun {
     pub trace: Trace,
 }
 
-impl KeptRun {
-    /// What really happened. `learned` is the profile that the test has ended with.
-    pub fn truth(&self, learned: &Profile) -> Truth {
-        match &self.play {
-            Some(play) => truth::of(&play.profile.locks, &play.plan, &self.trace),
-            None => {
-                truth::of(&learned.locks, &Default::default(), &with_roles(learned, &self.trace))
-            }
-        }
-    }
+/// What is made of a [`KeptRun`].
+#[derive(Clone, Debug)]
+pub struct RunLogs {
+    /// The path of each log in the run's folder, and its text.
+    pub files: Vec<(String, String)>,
+    /// What really happened.
+    pub truth: Truth,
+}
 
-    /// The logs of each server. `all` are the runs of the test: one of them has the rival's requests.
-    ///
-    /// # Errors
-    /// What keeps the logs from being complete.
-    pub fn logs(&self, all: &[KeptRun]) -> Result<Vec<ServerLogs>, String> {
-        let traffic = self.trace.traffic.as_ref().ok_or("the run has no traffic")?;
-        let mut commands = commands::of(traffic)?;
-        if let Some(play) = self.play.as_ref().filter(|_| !traffic.rivals.is_empty()) {
-            let instance = rival::Instance::find(&play.profile.locks[play.lock], all)?;
+/// A run with the roles of its requests, and with its commands.
+struct Run<'a> {
+    play: Cow<'a, Play>,
+    trace: Cow<'a, Trace>,
+    commands: Vec<Command>,
+}
+
+/// The logs of all runs of a test, which has ended with the profile `learned`.
+///
+/// # Errors
+/// What keeps the logs from being complete.
+pub fn logs(learned: &Profile, kept: &[KeptRun]) -> Result<Vec<RunLogs>, String> {
+    let runs = kept.iter().map(|KeptRun { play, trace }| {
+        let commands = commands::of(trace.traffic.as_ref().ok_or("a run has no traffic")?)?;
+        Ok(match play {
+            Some(play) => Run { play: Cow::Borrowed(play), trace: Cow::Borrowed(trace), commands },
+            None => Run {
+                play: Cow::Owned(Play::undisturbed(learned)),
+                trace: Cow::Owned(with_roles(learned, trace)),
+                commands,
+            },
+        })
+    });
+    let runs: Vec<Run<'_>> = runs.collect::<Result<_, String>>()?;
+    let traffics = kept.iter().filter_map(|run| run.trace.traffic.as_deref());
+    let logs = runs.iter().zip(traffics).zip(truth::of(&runs)).map(|((run, traffic), truth)| {
+        let mut commands = run.commands.clone();
+        if !traffic.rivals.is_empty() {
+            let instance = rival::Instance::find(&run.play.profile.locks[run.play.lock], &runs)?;
             commands.extend(traffic.rivals.iter().flat_map(|rival| instance.commands(rival)));
         }
-        let at_node = |node| {
-            let own: Vec<_> = commands.iter().filter(|command| command.node == node).collect();
-            write::logs(&own, traffic.until)
-        };
-        Ok((0..traffic.monitors.len()).map(at_node).collect())
-    }
+        // A run from which the program is learned begins without scripts.
+        let has_scripts = matches!(run.play, Cow::Borrowed(_));
+        let loaded: Vec<_> = run.play.profile.scripts.iter().filter(|_| has_scripts).collect();
+        Ok(RunLogs { files: write::files(traffic, &loaded, &commands), truth })
+    });
+    logs.collect()
 }

@@ -1,10 +1,7 @@
 //! The commands by which another instance of the program would have done what the stage does with `RESTORE`.
 
-use leasehold_history::Request;
-use leasehold_history::monitor::write;
-
-use super::KeptRun;
-use super::commands::{self, Command, Words, is, parse};
+use super::Run;
+use super::commands::{Command, Words, is, key_of, lines, sent_for};
 use crate::profile::Lock;
 use crate::trace::{self, Effect, MS, Micros, SECOND};
 use crate::traffic::Rival;
@@ -28,24 +25,19 @@ pub(super) struct Instance {
 }
 
 impl Instance {
-    pub(super) fn find(lock: &Lock, runs: &[KeptRun]) -> Result<Instance, String> {
+    pub(super) fn find(lock: &Lock, runs: &[Run<'_>]) -> Result<Instance, String> {
         let has_dump = |(_, request): &(Micros, &trace::Request)| request.dump == lock.rival;
         let found = runs.iter().find_map(|run| {
             let mut requests = run.trace.requests();
-            Some((run.trace.traffic.as_ref()?, requests.find(has_dump)?.1, requests))
+            Some((&run.commands, requests.find(has_dump)?.1, requests))
         });
-        let (traffic, first, later) = found.ok_or("no undisturbed run has the rival's key")?;
+        let (all, first, later) = found.ok_or("no undisturbed run has the rival's key")?;
         let later = later.map(|(_, request)| request);
         let later =
             later.filter(|request| (request.node, &request.key) == (first.node, &first.key));
-        let all = commands::of(traffic)?;
-        let key = first.key.split(" (db ").next().unwrap_or_default().as_bytes().to_vec();
-        let sent = |request: &trace::Request| {
-            let own = all.iter().filter(|command| {
-                (command.node, command.arrived) == (request.node, request.arrived)
-                    && command.words.contains(&key)
-            });
-            own.map(|command| as_if_cached(command, &all)).collect::<Vec<_>>()
+        let key = key_of(first).to_vec();
+        let sent = |request| {
+            sent_for(request, all).map(|command| as_if_cached(command, all)).collect::<Vec<_>>()
         };
         let mut effects = later.filter(|request| request.effect() != Effect::None).peekable();
         let arming = effects.next_if(|request| request.effect() == Effect::Armed);
@@ -116,11 +108,7 @@ fn as_if_cached(command: &Command, all: &[Command]) -> Command {
 }
 
 fn with_calls(command: &Command) -> Vec<Words> {
-    let calls = command.shown.iter().flat_map(|(_, lines)| &lines[1..]);
-    [command.words.clone()]
-        .into_iter()
-        .chain(calls.filter_map(|line| Some(parse(line)?.1)))
-        .collect()
+    [command.words.clone()].into_iter().chain(command.calls()).collect()
 }
 
 /// The command as the rival sends it `at` a time, with some words replaced.
@@ -136,12 +124,7 @@ fn moved(command: &Command, rival: &Rival, at: Micros, changes: &[(Vec<u8>, Vec<
         }
     }
     let client = format!("10.0.0.2:{}", 10_000 + rival.node);
-    let mut request = Request::default();
-    request.at = at;
-    request.client.extend(client.bytes());
-    all.iter().for_each(|words| request.push(rival.database, words));
-    // A server does not escape apostrophes.
-    let text = write(&request, |_, _, word| word.to_vec()).replace("\\'", "'");
+    let shown = lines(at, &client, rival.database, &all);
     Command {
         node: rival.node,
         client,
@@ -150,6 +133,6 @@ fn moved(command: &Command, rival: &Rival, at: Micros, changes: &[(Vec<u8>, Vec<
         arrived: 0,
         sent: at,
         reply: command.reply.clone().map(|(_, reply)| (at, reply)),
-        shown: Some((at, text.lines().map(str::to_owned).collect())),
+        shown: Some((at, shown)),
     }
 }

@@ -1,50 +1,91 @@
-//! The logs of one server.
+//! The logs of one run, in all forms.
 
 use leasehold_history::monitor::write;
-use leasehold_history::{Recorder, Request};
+use leasehold_history::{Recorder, Reply, Request};
 
-use super::commands::Command;
-use crate::trace::{Micros, SECOND};
+use super::commands::{Command, lines};
+use crate::trace::Micros;
+use crate::traffic::Traffic;
 
 /// The tokens of a test are no secret, and equal ones must have equal hashes on all servers.
 const SALT: u128 = 0;
+/// The address of what the stage sends.
+const STAGE: &str = "10.0.0.3:10000";
 
-/// The traffic of one server, in three forms.
-#[derive(Clone, Debug)]
-pub struct ServerLogs {
-    /// As `redis-cli monitor` prints it.
-    pub monitor: String,
-    /// All commands with their replies, and nothing hashed.
-    pub raw: String,
-    /// As `proxy --save` records it.
-    pub recording: String,
+/// The path and the text of each log. `loaded` are the scripts that the servers had from the start.
+pub(super) fn files(
+    traffic: &Traffic,
+    loaded: &[&Vec<u8>],
+    commands: &[Command],
+) -> Vec<(String, String)> {
+    let mut files = Vec::new();
+    for node in 0..traffic.monitors.len() {
+        let loads: Vec<_> = loaded.iter().map(|script| load(node, traffic.epoch, script)).collect();
+        let own =
+            commands.iter().filter(|command| command.node == node && command.sent <= traffic.until);
+        let all: Vec<_> = loads.iter().chain(own).collect();
+        let cached = &all[loads.len()..];
+        let raw = requests(&all, traffic)
+            .into_iter()
+            .map(|request| write(&request, |_, _, word| word.to_vec()));
+        let forms = [
+            ("monitor", monitor(&all, traffic)),
+            ("recording", recording(&all, traffic)),
+            ("monitor-cached", monitor(cached, traffic)),
+            ("recording-cached", recording(cached, traffic)),
+            ("raw", raw.collect()),
+        ];
+        files.extend(forms.map(|(form, text)| (format!("{form}/node{node}.log"), text)));
+    }
+    files
 }
 
-/// The run has ended at `until`.
-pub(super) fn logs(commands: &[&Command], until: Micros) -> ServerLogs {
+fn load(node: usize, at: Micros, script: &[u8]) -> Command {
+    let words = vec![b"SCRIPT".to_vec(), b"LOAD".to_vec(), script.to_vec()];
+    let digest = sha1_smol::Sha1::from(script).digest().to_string();
+    Command {
+        node,
+        client: STAGE.to_owned(),
+        database: 0,
+        arrived: 0,
+        sent: at,
+        reply: Some((at, Reply::Value(digest.into_bytes()))),
+        shown: Some((at, lines(at, STAGE, 0, std::slice::from_ref(&words)))),
+        words,
+    }
+}
+
+/// As `redis-cli monitor` prints them.
+fn monitor(commands: &[&Command], traffic: &Traffic) -> String {
     let mut shown: Vec<_> = commands.iter().filter_map(|command| command.shown.as_ref()).collect();
-    shown.retain(|(at, _)| *at <= until);
+    shown.retain(|(at, _)| *at <= traffic.until);
     shown.sort_by_key(|(at, _)| *at);
-    let mut monitor = "OK\n".to_owned();
-    monitor.extend(shown.iter().flat_map(|(_, lines)| lines).flat_map(|line| [line, "\n"]));
-    monitor += &format!("{}.{:06} [0 10.0.0.3:10000] \"PING\"\n", until / SECOND, until % SECOND);
-
-    let sent = commands.iter().filter(|command| command.sent <= until);
-    let mut requests: Vec<Request> = sent.map(|command| request(command, until)).collect();
-    requests.sort_by_key(|request| request.at);
-    let raw = requests.iter().map(|request| write(request, |_, _, word| word.to_vec())).collect();
-    let mut recorder = Recorder::new(SALT, Vec::new());
-    requests.into_iter().for_each(|request| recorder.request(request));
-    ServerLogs { monitor, raw, recording: Recorder::header() + &recorder.finish(until) }
+    let end = lines(traffic.until, STAGE, 0, &[vec![b"PING".to_vec()]]);
+    let all = shown.iter().flat_map(|(_, lines)| lines).chain(&end);
+    ["OK"].into_iter().chain(all.map(String::as_str)).flat_map(|line| [line, "\n"]).collect()
 }
 
-fn request(command: &Command, until: Micros) -> Request {
-    let mut request = Request::default();
-    let reply = command.reply.clone().filter(|(at, _)| *at <= until);
-    request.at = reply.as_ref().map_or(until, |(at, _)| *at);
-    request.leeway = request.at - command.sent;
-    request.reply = reply.map(|(_, reply)| reply);
-    request.client.extend(command.client.bytes());
-    request.push(command.database, &command.words);
-    request
+/// As `proxy --save` records them.
+fn recording(commands: &[&Command], traffic: &Traffic) -> String {
+    let mut recorder = Recorder::new(SALT, Vec::new());
+    recorder.start(traffic.epoch);
+    requests(commands, traffic).into_iter().for_each(|request| recorder.request(request));
+    Recorder::header() + &recorder.finish(traffic.until)
+}
+
+/// In the order of their replies.
+fn requests(commands: &[&Command], traffic: &Traffic) -> Vec<Request> {
+    let request = |command: &&Command| {
+        let mut request = Request::default();
+        let reply = command.reply.clone().filter(|(at, _)| *at <= traffic.until);
+        request.at = reply.as_ref().map_or(traffic.until, |(at, _)| *at);
+        request.leeway = request.at - command.sent;
+        request.reply = reply.map(|(_, reply)| reply);
+        request.client.extend(command.client.bytes());
+        request.push(command.database, &command.words);
+        request
+    };
+    let mut requests: Vec<Request> = commands.iter().map(request).collect();
+    requests.sort_by_key(|request| request.at);
+    requests
 }

@@ -3,7 +3,7 @@
 use leasehold_history::Cause;
 
 use super::servers::{Ending, Owner, Ran, Stay};
-use super::{Fact, Loss, Scene};
+use super::{Fact, Scene};
 use crate::trace::{Effect, Event, MS, Micros, NEVER};
 use crate::{Fault, Role};
 
@@ -99,25 +99,12 @@ impl Scene<'_> {
     }
 
     /// What a holder has sent about its lease from a time on.
-    fn returns(&self, holder: Owner, from: Micros) -> impl Iterator<Item = &Ran<'_>> + Clone {
+    pub(super) fn returns(
+        &self,
+        holder: Owner,
+        from: Micros,
+    ) -> impl Iterator<Item = &Ran<'_>> + Clone {
         self.requests().filter(move |ran| ran.sender == holder && ran.at >= from)
-    }
-
-    fn loss(&self, holder: Owner, last: &Stay) -> Loss {
-        let mut returns = self.returns(holder, last.until);
-        let is_taken = self.holders().into_iter().filter(|other| *other != holder).any(|other| {
-            let early = self
-                .stays_of(other)
-                .filter(|stay| stay.from < last.expires && stay.until > last.until);
-            self.is_majority(early.map(|stay| stay.node))
-        });
-        Loss {
-            is_rivals: holder == Owner::Rival,
-            has_trace: is_taken || returns.clone().next().is_some(),
-            is_restored: returns
-                .find(|ran| ran.request.node == last.node)
-                .is_some_and(|ran| ran.request.effect() == Effect::Added),
-        }
     }
 
     /// Why one key has ended.

@@ -1,19 +1,23 @@
-//! What really happened in a run, in the words of `diagnose`. It follows from the trace and the ledger alone:
-//! nothing here may ask the lock history, which is what gets measured.
+//! What really happened in a run, in the words of `diagnose`. It follows from the trace and the ledger alone;
+//! only `traces` also compares commands. Nothing here may ask the lock history, which is what gets measured.
 
 mod losses;
 mod mistakes;
 mod servers;
+mod traces;
 
 use std::collections::BTreeSet;
 
 use leasehold_history::Cause;
 use serde::Serialize;
 
+use super::Run;
+use super::commands::Command;
+use crate::Fault;
 use crate::profile::Lock;
 use crate::trace::{End, Key, Micros, Trace};
-use crate::{Fault, Plan};
 use servers::{Owner, Servers, Stay};
+use traces::{Looks, Loss};
 
 /// What really happened in a run. A finding is wrong if no fact has its key and its cause.
 #[derive(Clone, Debug, Serialize)]
@@ -41,15 +45,6 @@ struct Fact {
     loss: Option<Loss>,
 }
 
-#[derive(Clone, Copy, Debug, Serialize)]
-struct Loss {
-    is_rivals: bool,
-    /// Whether the holder has sent a later request about the lease, or another got the lock within its TTL.
-    has_trace: bool,
-    /// Whether the holder's next renewal has stored the key again.
-    is_restored: bool,
-}
-
 impl Fact {
     fn new(cause: Cause, key: &str, at_us: Micros, is_failure: bool) -> Fact {
         Fact { cause, vaguer: BTreeSet::new(), key: key.to_owned(), at_us, is_failure, loss: None }
@@ -62,21 +57,33 @@ struct Scene<'a> {
     lock: &'a Lock,
     trace: &'a Trace,
     servers: &'a Servers<'a>,
+    commands: &'a [Command],
+    looks: &'a Looks,
 }
 
-/// `trace` has the roles of its requests.
-pub(super) fn of(locks: &[Lock], plan: &Plan, trace: &Trace) -> Truth {
-    let servers = Servers::replay(locks, trace);
+/// The truth of each run of a test.
+pub(super) fn of(runs: &[Run<'_>]) -> Vec<Truth> {
+    let replayed: Vec<_> =
+        runs.iter().map(|run| Servers::replay(&run.play.profile.locks, &run.trace)).collect();
+    let mut looks = Looks::default();
+    for (run, servers) in runs.iter().zip(&replayed) {
+        looks.add(servers, &run.commands);
+    }
+    runs.iter().zip(&replayed).map(|(run, servers)| of_run(run, servers, &looks)).collect()
+}
+
+fn of_run(run: &Run<'_>, servers: &Servers<'_>, looks: &Looks) -> Truth {
+    let Run { play, trace, commands } = run;
     let keys = trace.requests().filter_map(|(_, request)| Some((&request.key, request.part?.0)));
     let mut facts = Vec::new();
     for (key, lock) in keys.collect::<BTreeSet<_>>() {
-        let scene = Scene { key, lock: &locks[lock], trace, servers: &servers };
+        let scene = Scene { key, lock: &play.profile.locks[lock], trace, servers, commands, looks };
         facts.extend(scene.losses());
         facts.extend(scene.mistakes());
     }
     facts.sort_by_key(|fact| fact.at_us);
     Truth {
-        plan: plan.steps.iter().map(ToString::to_string).collect(),
+        plan: play.plan.steps.iter().map(ToString::to_string).collect(),
         end: trace.end,
         leases: servers.ledger.leases.len(),
         facts,
