@@ -13,7 +13,7 @@ use crate::net::{handshake, resp, scripts};
 use crate::prefix::Prefix;
 use crate::protocol::{Answer, Command, Extend};
 use crate::token::Token;
-pub use link::{Link, Locator, Target};
+pub use link::{Link, Locator, Sentinel, Target};
 
 /// Encodes the commands of one lease.
 #[derive(Clone, Debug)]

@@ -77,6 +77,20 @@ impl Locator {
         })
     }
 
+    /// The Sentinels in the URL, if it has any. None is connected yet.
+    pub fn sentinels(&self) -> Vec<Sentinel> {
+        let Discovery::Sentinel { sentinels, primary } = &self.endpoint.discovery else {
+            return Vec::new();
+        };
+        let sentinel = |address: &ConnectionAddr| Sentinel {
+            node: self.clone(),
+            address: address.clone(),
+            primary: primary.clone(),
+            link: None,
+        };
+        sentinels.iter().map(sentinel).collect()
+    }
+
     fn find(&self, attempt: usize) -> Result<Target, NodeError> {
         let address = runtime()?.block_on(async {
             let login = self.endpoint.login().await?;
@@ -87,6 +101,39 @@ impl Locator {
                 .map_err(|_| discovery::no_answer(&self.endpoint, None, self.open_timeout))?
         })?;
         Ok(Target { node: self.clone(), address, slot: None })
+    }
+}
+
+/// One Sentinel of a node.
+pub struct Sentinel {
+    node: Locator,
+    address: ConnectionAddr,
+    /// The name under which it knows the primary.
+    primary: String,
+    link: Option<Link>,
+}
+
+impl Sentinel {
+    /// The server that it names now, which is sent no command. The connection is kept until it fails.
+    ///
+    /// # Errors
+    /// If the Sentinel does not answer in time, or names no server.
+    pub fn primary(&mut self) -> Result<Target, NodeError> {
+        let mut link = self.link.take().map_or_else(|| self.open(), Ok)?;
+        let reply = link.ask(&discovery::primary_question(&self.primary))?;
+        let address =
+            discovery::primary_address(&self.node.endpoint, &self.address, &self.primary, &reply)?;
+        self.link = Some(link);
+        Ok(Target { node: self.node.clone(), address, slot: None })
+    }
+
+    fn open(&self) -> Result<Link, NodeError> {
+        let Locator { endpoint, open_timeout, reply_timeout } = &self.node;
+        let runtime = runtime()?;
+        let opening =
+            discovery::open_sentinel(endpoint, &self.address, &self.primary, *open_timeout);
+        let stream = runtime.block_on(opening)?;
+        Ok(Link { stream, runtime, prefix: endpoint.prefix.clone(), timeout: *reply_timeout })
     }
 }
 

@@ -100,7 +100,7 @@ async fn login(endpoint: &Endpoint) -> Result<RedisConnectionInfo, NodeError> {
 }
 
 /// Opens a connection on which a Sentinel answers questions about `primary`.
-pub(super) async fn open_sentinel(
+pub(crate) async fn open_sentinel(
     endpoint: &Endpoint,
     sentinel: &ConnectionAddr,
     primary: &str,
@@ -117,14 +117,14 @@ pub(super) async fn open_sentinel(
     Ok(stream)
 }
 
-pub(super) fn primary_question(primary: &str) -> redis::Cmd {
+pub(crate) fn primary_question(primary: &str) -> redis::Cmd {
     let mut question = redis::cmd("SENTINEL");
     question.arg("GET-MASTER-ADDR-BY-NAME").arg(primary);
     question
 }
 
 /// Reads the reply to [`primary_question`].
-pub(super) fn primary_address(
+pub(crate) fn primary_address(
     endpoint: &Endpoint,
     sentinel: &ConnectionAddr,
     primary: &str,

@@ -1,5 +1,7 @@
 //! `diagnose --node` on real servers.
 
+mod topology;
+
 use std::io::{Read, Write};
 use std::net::Shutdown;
 use std::os::unix::net::{UnixListener, UnixStream};
@@ -260,8 +262,7 @@ fn a_server_that_stays_away_truncates_the_capture() {
 fn a_stall_is_told_from_a_quiet_time() {
     let server = Server::start();
     let capture = Capture::of(&server);
-    hold(&server, "job");
-    renew(&server, "job", "300");
+    run(&server, &format!("SET job {TOKEN} NX PX 300"));
     thread::sleep(ms(400));
     await_polls(&server);
     renew(&server, "job", "300");

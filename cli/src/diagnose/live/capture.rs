@@ -1,6 +1,7 @@
 //! One capture, from the statement of its cost to its observation.
 
 use std::io::Write;
+use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
@@ -11,52 +12,70 @@ use leasehold_history::{History, Options};
 use leasehold_world::counted;
 
 use super::control::Control;
+use super::deployment::Deployment;
+use super::guard::Guard;
 use super::queue::Queue;
 use super::recorder::Recorder;
+use super::roster::Roster;
 use super::save::Saver;
-use super::server::{self, Server};
-use super::watcher::{Coverage, watch};
+use super::server::Server;
+use super::watcher::{Coverage, Shared, watch};
 use super::{Captured, LiveArgs};
 use crate::diagnose::Observation;
 use crate::diagnose::TRUNCATED;
 use crate::exit::Failure;
-use crate::layout::{bar, printable, shell_word};
+use crate::layout::{bar, printable};
+use crate::servers::saved_logs;
 
 const DEFAULT_DURATION: Duration = Duration::from_secs(60);
 
 pub(super) fn run(args: &LiveArgs, options: Options) -> Result<Captured, Failure> {
-    args.save.as_deref().map(Saver::check).transpose()?;
-    let servers = server::all(args)?;
+    args.save.as_deref().map(saved_logs::check).transpose()?;
+    let guard = Guard { risks_eviction: args.risk_eviction };
+    let Deployment { servers, sentinels, cluster, statement, caveats: mut first_caveats } =
+        Deployment::find(args, guard)?;
     let duration = args.duration.unwrap_or(DEFAULT_DURATION);
+    statement.iter().for_each(|statement| say(statement));
     state_cost(&servers, duration);
 
     let names: Vec<String> = servers.iter().map(|server| server.name.clone()).collect();
-    let offsets: Vec<i64> =
-        servers.iter().map(|it| it.sample.clock_offset(&servers[0].sample)).collect();
     let mut history = History::new(servers.len(), options);
-    offsets.iter().enumerate().for_each(|(node, offset)| history.set_clock_offset(node, *offset));
+    for (node, server) in servers.iter().enumerate() {
+        history.set_clock_offset(node, server.sample.clock_offset(&servers[0].sample));
+    }
     let saver = args.save.as_deref().map(|folder| Saver::create(folder, &names, args.save_values));
     let mut recorder = Recorder::new(history, servers.len(), saver.transpose()?);
     let control = Control::start(duration)
         .map_err(|error| Failure::Server(format!("cannot handle signals: {error}")))?;
-    let coverage = record(servers, offsets, &control, &mut recorder, duration);
+    let (control, roster) = (Arc::new(control), Arc::new(Roster::new(&servers, guard)));
+    // The verdict does not wait for these threads, which may be waiting for a server that is gone.
+    for sentinel in sentinels {
+        let (control, roster) = (Arc::clone(&control), Arc::clone(&roster));
+        thread::spawn(move || sentinel.follow(&roster, &control));
+    }
+    if let Some(cluster) = cluster {
+        let (control, roster) = (Arc::clone(&control), Arc::clone(&roster));
+        thread::spawn(move || cluster.follow(&roster, &control));
+    }
+    let shared = Shared { control: &control, roster: &roster, first_nodes: servers.len() };
+    let (names, coverage) = record(servers, shared, &mut recorder, duration);
     let (report, counts, saver) = recorder.finish();
 
     if let Some(refusal) = coverage.iter().find_map(|it| it.refusal.clone()) {
         saver.into_iter().for_each(Saver::discard);
         return Err(Failure::Server(refusal));
     }
-    let reasons =
-        control.reason().into_iter().chain(coverage.iter().filter_map(|it| it.absence.clone()));
+    let absences = coverage.iter().filter_map(|coverage| coverage.absence.clone());
+    let reasons = control.reason().into_iter().chain(absences).chain(roster.absences());
     let mut caveats: Vec<_> = reasons.map(|reason| format!("{TRUNCATED}{reason}")).collect();
+    caveats.append(&mut first_caveats);
+    caveats.extend(roster.caveats());
     caveats.extend(coverage.iter().zip(&names).flat_map(|(it, name)| it.caveats(name)));
     let names = saver.as_ref().map_or(names, Saver::file_names);
     let saved = saver.map_or(Ok(()), |saver| saver.finish(&caveats));
     if let (Some(folder), Ok(())) = (&args.save, &saved) {
-        say(&format!(
-            "Saved the lock traffic. To read it again: leasehold diagnose {}/*.log",
-            shell_word(folder)
-        ));
+        let command = saved_logs::diagnose_command(folder);
+        say(&format!("Saved the lock traffic. To read it again: {command}"));
     }
     Ok(Captured {
         observation: Observation { report, counts, names, caveats, layout: Layout::default() },
@@ -64,26 +83,50 @@ pub(super) fn run(args: &LiveArgs, options: Options) -> Result<Captured, Failure
     })
 }
 
+/// Returns the name and the coverage of each server, also of those that were added.
 fn record(
     servers: Vec<Server>,
-    offsets: Vec<i64>,
-    control: &Control,
+    shared: Shared<'_>,
     recorder: &mut Recorder,
     duration: Duration,
-) -> Vec<Coverage> {
-    let (mut queue, senders) = Queue::new(offsets);
+) -> (Vec<String>, Vec<Coverage>) {
+    let Shared { control, roster, first_nodes } = shared;
+    let first = servers[0].sample.clone();
+    let mut queue = Queue::new();
     let progress = bar(duration.as_secs(), "capturing {wide_bar} {pos} of {len} s", false);
     thread::scope(|scope| {
-        let start = |(server, sender)| scope.spawn(move || watch(server, &sender, control));
-        let watchers: Vec<_> = servers.into_iter().zip(senders).map(start).collect();
-        while queue.deliver(|node, message| recorder.handle(node, message)) {
+        let mut watchers = Vec::new();
+        let mut newcomers = servers;
+        loop {
+            for server in newcomers {
+                let (node, offset) = (watchers.len(), server.sample.clock_offset(&first));
+                let Some(sender) = queue.add_node(offset) else { break };
+                if node >= first_nodes {
+                    recorder.add_node(&server.name, offset);
+                    progress.suspend(|| {
+                        say(&format!("Also capturing the new primary {}.", server.name))
+                    });
+                }
+                watchers.push((
+                    server.name.clone(),
+                    scope.spawn(move || watch(node, server, &sender, shared)),
+                ));
+            }
+            if control.has_ended() {
+                queue.close();
+            }
+            if !queue.deliver(|node, message| recorder.handle(node, message)) {
+                break;
+            }
+            recorder.take_questions().for_each(|(node, question)| roster.ask(node, question));
             progress.set_position(progress.elapsed().as_secs());
+            newcomers = roster.take_newcomers();
         }
         progress.finish_and_clear();
-        watchers
-            .into_iter()
-            .map(|it| it.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
-            .collect()
+        let join = |watcher: thread::ScopedJoinHandle<'_, Coverage>| {
+            watcher.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        };
+        watchers.into_iter().map(|(name, watcher)| (name, join(watcher))).unzip()
     })
 }
 

@@ -6,12 +6,14 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
-use leasehold_history::Event;
+use leasehold_history::{Event, Note};
 
 use super::guard::POLL_INTERVAL;
 use crate::progress::now;
 
 pub(super) const MAX_QUEUED_MIB: usize = 64;
+/// How long every message waits, because what a watcher learns may concern lines that are already here.
+const MIN_WAIT: Duration = Duration::from_millis(200);
 /// How long a message waits for earlier ones from a server that is silent.
 const MAX_WAIT: Duration = Duration::from_secs(1);
 
@@ -27,8 +29,19 @@ pub(super) enum Message {
     },
     /// A poll has waited for this time.
     Delayed(Range<i64>),
+    /// The answer to a question. It is delivered before the lines from this time on.
+    Answer {
+        at: i64,
+        note: Note,
+    },
     Event(Event),
+    /// The server has become a replica. Its last lines may be those that its primary has sent.
+    Demoted {
+        primary_port: u16,
+    },
     Disconnected,
+    /// The server is no longer watched, so the messages of others need not wait for it.
+    Retired,
 }
 
 impl Message {
@@ -67,21 +80,35 @@ impl Sender {
 
 pub(super) struct Queue {
     channel: mpsc::Receiver<(usize, Message)>,
+    /// For further servers; `None` when there will be none.
+    sender: Option<mpsc::Sender<(usize, Message)>>,
     bytes: Arc<AtomicUsize>,
-    /// For each server, with the time of arrival.
-    waiting: Vec<VecDeque<(Instant, Message)>>,
-    clock_offsets: Vec<i64>,
+    nodes: Vec<Node>,
+}
+
+struct Node {
+    /// With the time of arrival.
+    waiting: VecDeque<(Instant, Message)>,
+    clock_offset: i64,
+    is_retired: bool,
 }
 
 impl Queue {
-    pub(super) fn new(clock_offsets: Vec<i64>) -> (Queue, Vec<Sender>) {
+    pub(super) fn new() -> Queue {
         let (sender, channel) = mpsc::channel();
-        let bytes = Arc::default();
-        let ends = |node| {
-            (VecDeque::new(), Sender { node, channel: sender.clone(), bytes: Arc::clone(&bytes) })
-        };
-        let (waiting, senders) = (0..clock_offsets.len()).map(ends).unzip();
-        (Queue { channel, bytes, waiting, clock_offsets }, senders)
+        Queue { channel, sender: Some(sender), bytes: Arc::default(), nodes: Vec::new() }
+    }
+
+    /// Adds the next node. `None` after [`close`](Self::close).
+    pub(super) fn add_node(&mut self, clock_offset: i64) -> Option<Sender> {
+        let channel = self.sender.clone()?;
+        self.nodes.push(Node { waiting: VecDeque::new(), clock_offset, is_retired: false });
+        Some(Sender { node: self.nodes.len() - 1, channel, bytes: Arc::clone(&self.bytes) })
+    }
+
+    /// From now on, the queue ends with its last sender.
+    pub(super) fn close(&mut self) {
+        self.sender = None;
     }
 
     /// Waits briefly, and passes on the messages whose turn it is. Returns false after the last.
@@ -91,15 +118,16 @@ impl Queue {
         let now = now();
         let is_open = loop {
             match self.channel.try_recv() {
-                Ok((node, message)) => self.waiting[node].push_back((now, message)),
+                Ok((node, message)) => self.receive(node, message, now),
                 Err(error) => break error == mpsc::TryRecvError::Empty,
             }
         };
         while let Some((node, arrived)) = self.earliest()
             && (!is_open
                 || now - arrived > MAX_WAIT
-                || !self.waiting.iter().any(VecDeque::is_empty))
-            && let Some((_, message)) = self.waiting[node].pop_front()
+                || now - arrived >= MIN_WAIT
+                    && self.nodes.iter().all(|node| node.is_retired || !node.waiting.is_empty()))
+            && let Some((_, message)) = self.nodes[node].waiting.pop_front()
         {
             self.bytes.fetch_sub(message.size(), Relaxed);
             handle(node, message);
@@ -107,12 +135,38 @@ impl Queue {
         is_open
     }
 
+    fn receive(&mut self, node: usize, message: Message, now: Instant) {
+        let Node { waiting, is_retired, .. } = &mut self.nodes[node];
+        *is_retired = matches!(message, Message::Retired);
+        let mut position = waiting.len();
+        if let Message::Answer { at, .. } = message {
+            let is_earlier =
+                |(_, other): &(Instant, Message)| other.time().is_some_and(|time| time < at);
+            position = waiting.iter().rposition(is_earlier).map_or(0, |earlier| earlier + 1);
+        }
+        waiting.insert(position, (now, message));
+        if let Some(&(_, Message::Demoted { primary_port })) = waiting.back() {
+            // Otherwise the tokens of the new primary would seem to be sent to both servers, as in Redlock.
+            let client_end = format!(":{primary_port}] ");
+            waiting.retain(|(_, message)| {
+                let Message::Line { line, .. } = message else { return true };
+                let is_replicated =
+                    line.split('"').next().is_some_and(|head| head.ends_with(&client_end));
+                self.bytes.fetch_sub(if is_replicated { message.size() } else { 0 }, Relaxed);
+                !is_replicated
+            });
+        }
+    }
+
     fn earliest(&self) -> Option<(usize, Instant)> {
-        let first =
-            self.waiting.iter().enumerate().filter_map(|(node, it)| Some((node, it.front()?)));
+        let first = self
+            .nodes
+            .iter()
+            .enumerate()
+            .filter_map(|(index, node)| Some((index, node.waiting.front()?)));
         first
             .min_by_key(|(node, (_, message))| {
-                message.time().map(|at| at - self.clock_offsets[*node])
+                message.time().map(|at| at - self.nodes[*node].clock_offset)
             })
             .map(|(node, (arrived, _))| (node, *arrived))
     }
@@ -124,7 +178,9 @@ mod tests {
 
     #[test]
     fn a_full_queue_blocks_nobody_and_delivers_by_corrected_time() {
-        let (mut queue, senders) = Queue::new(vec![0, 100]);
+        let mut queue = Queue::new();
+        let senders = [0, 100].map(|offset| queue.add_node(offset).unwrap());
+        queue.close();
         senders[0].send(Message::Watching { at: 1 });
         assert!(!senders[1].is_full());
         senders[0].send(Message::Line { at: 3, line: " ".repeat(MAX_QUEUED_MIB << 20) });
@@ -135,6 +191,26 @@ mod tests {
         drop(senders);
         assert!(!queue.deliver(|_, message| times.extend(message.time())));
         assert_eq!(times, [1, 102, 3]);
+        assert_eq!(queue.bytes.load(Relaxed), 0);
+    }
+
+    #[test]
+    fn answers_take_their_place_and_replicated_lines_are_dropped() {
+        let mut queue = Queue::new();
+        let sender = queue.add_node(0).unwrap();
+        queue.close();
+        for (at, port) in [(1, 50_000), (3, 50_000), (4, 6_380)] {
+            sender.send(Message::Line {
+                at,
+                line: format!("0.{at} [0 10.0.0.1:{port}] \"DEL\" \"k\""),
+            });
+        }
+        sender.send(Message::Answer { at: 2, note: Note::Watching });
+        sender.send(Message::Demoted { primary_port: 6_380 });
+        drop(sender);
+        let mut times = Vec::new();
+        assert!(!queue.deliver(|_, message| times.push(message.time())));
+        assert_eq!(times, [Some(1), None, Some(3), None]);
         assert_eq!(queue.bytes.load(Relaxed), 0);
     }
 }

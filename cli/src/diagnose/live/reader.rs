@@ -8,7 +8,7 @@ use redis::Value;
 
 use super::control::Control;
 use super::queue::{MAX_QUEUED_MIB, Message, Sender};
-use super::server::{CLIENT, INFO};
+use super::server::OWN_COMMANDS;
 
 /// What the reading thread shares with the watcher.
 #[derive(Default)]
@@ -63,5 +63,5 @@ fn time(line: &str) -> Option<i64> {
 }
 
 fn is_poll(line: &str) -> bool {
-    matches!(line.split('"').nth(1), Some(INFO | CLIENT))
+    line.split('"').nth(1).is_some_and(|command| OWN_COMMANDS.contains(&command))
 }

@@ -6,6 +6,7 @@ use std::ops::Range;
 use leasehold_history::monitor::{Item, LineCounts, Parser};
 use leasehold_history::{History, Note, Report, Request};
 
+use super::questions::Question;
 use super::queue::Message;
 use super::save::Saver;
 
@@ -33,6 +34,8 @@ struct Log {
     silences: VecDeque<Range<i64>>,
     /// Times for which a poll has waited. Only its connection may have been slow.
     delays: VecDeque<Range<i64>>,
+    /// Answers with their times. They wait for the line of their poll, which is never amid a script.
+    answers: Vec<(i64, Note)>,
 }
 
 impl Recorder {
@@ -41,6 +44,24 @@ impl Recorder {
             output: Output { history, saver },
             logs: (0..nodes).map(|_| Log::default()).collect(),
         }
+    }
+
+    /// Adds a server that has become a primary.
+    pub(super) fn add_node(&mut self, name: &str, clock_offset: i64) {
+        // The roster admits no more servers than a history takes.
+        let Some(node) = self.output.history.add_node() else { return };
+        self.output.history.set_clock_offset(node, clock_offset);
+        self.logs.push(Log::default());
+        if let Some(saver) = &mut self.output.saver {
+            saver.add(name);
+        }
+    }
+
+    /// What the history wants to know, and of which node.
+    pub(super) fn take_questions(&mut self) -> impl Iterator<Item = (usize, Question)> {
+        let questions = self.output.history.take_questions().into_iter();
+        questions
+            .map(|(node, database, key)| (node, Question { database, key, is_redirected: false }))
     }
 
     pub(super) fn handle(&mut self, node: usize, message: Message) {
@@ -54,7 +75,12 @@ impl Recorder {
             Message::Watching { at } => {
                 log.parser.flush(&mut sink);
                 log.advance(at, &mut sink);
+                for (at, note) in log.answers.extract_if(.., |(answered, _)| *answered <= at) {
+                    sink(Item::Request(&note.request(at)));
+                }
             }
+            Message::Answer { at, note } => log.answers.push((at, note)),
+            Message::Demoted { .. } | Message::Retired => {}
             Message::Delayed(delay) => {
                 log.delays.push_front(delay);
                 log.find_stalls(&mut sink);
@@ -66,6 +92,7 @@ impl Recorder {
                     sink(Item::Request(&Note::Watching.request(at)));
                 }
                 log.parser.end(&mut sink);
+                log.answers.clear();
             }
         }
     }

@@ -1,18 +1,21 @@
 //! Writes the lock traffic of each server to a log.
 
 use std::fs::{self, File};
-use std::hash::{BuildHasher, RandomState};
 use std::io::{self, BufWriter, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use leasehold_history::monitor::eviction_line;
 use leasehold_history::{Event, Note, Redactor, Request, SAVED_CAVEAT, monitor};
 
-use crate::exit::{Failure, check_writable};
+use crate::exit::Failure;
 use crate::layout::printable;
+use crate::servers::saved_logs;
 
 pub(super) struct Saver {
+    folder: PathBuf,
+    /// The number of servers at the start, which decides the form of all names.
+    first_nodes: usize,
+    keeps_values: bool,
     redactor: Redactor,
     logs: Vec<Log>,
 }
@@ -25,37 +28,36 @@ struct Log {
 }
 
 impl Saver {
-    /// Another file in the folder would count as a server in `diagnose DIR/*`.
-    pub(super) fn check(folder: &Path) -> Result<(), Failure> {
-        if folder.read_dir().is_ok_and(|mut entries| entries.next().is_some()) {
-            return Err(Failure::Argument(format!(
-                "--save {}: it is not empty; name a new directory",
-                folder.display()
-            )));
-        }
-        check_writable(folder)
-    }
-
     pub(super) fn create(
         folder: &Path,
         names: &[String],
         keeps_values: bool,
     ) -> Result<Saver, Failure> {
-        // So that a shell lists the files in the order of the nodes.
-        let digits = if names.len() > 10 { 2 } else { 1 };
-        let create = |(node, name): (usize, &String)| {
-            let path = folder.join(format!("node{node:0digits$}.log"));
-            let file = fs::create_dir_all(folder)
-                .and_then(|()| File::options().write(true).create_new(true).mode(0o600).open(&path))
-                .map_err(|error| Failure::Write { path: path.clone(), error })?;
-            let mut log = Log { path, file: Ok(BufWriter::new(file)), lines: 0 };
-            let values = if keeps_values { "as they are" } else { "hashed" };
-            log.comment(&format!("leasehold 1: lock traffic of {name}, with values {values}"));
-            Ok(log)
+        let mut saver = Saver {
+            folder: folder.to_owned(),
+            first_nodes: names.len(),
+            keeps_values,
+            redactor: Redactor::new(saved_logs::salt(), keeps_values),
+            logs: Vec::new(),
         };
-        let logs = names.iter().enumerate().map(create).collect::<Result<_, Failure>>()?;
-        let random = || u128::from(RandomState::new().hash_one(0));
-        Ok(Saver { redactor: Redactor::new((random() << 64) | random(), keeps_values), logs })
+        for name in names {
+            saver.add(name);
+            if let Some(Log { path, file: Err(error), .. }) =
+                saver.logs.pop_if(|log| log.file.is_err())
+            {
+                return Err(Failure::Write { path, error });
+            }
+        }
+        Ok(saver)
+    }
+
+    /// Begins the log of the next server. An error is kept for [`finish`](Self::finish).
+    pub(super) fn add(&mut self, name: &str) {
+        let path = saved_logs::path(&self.folder, self.logs.len(), self.first_nodes);
+        let mut log = Log { file: saved_logs::create(&path).map(BufWriter::new), path, lines: 0 };
+        let values = if self.keeps_values { "as they are" } else { "hashed" };
+        log.comment(&format!("leasehold 1: lock traffic of {name}, with values {values}"));
+        self.logs.push(log);
     }
 
     pub(super) fn file_names(&self) -> Vec<String> {
@@ -68,10 +70,10 @@ impl Saver {
 
     pub(super) fn request(&mut self, node: usize, request: &Request, concerns_lock: bool) {
         let log = &mut self.logs[node];
-        if concerns_lock {
-            log.write(&self.redactor.write(request));
-        } else if Note::of(request).is_some() {
+        if Note::of(request).is_some() {
             log.write(&monitor::write(request, |_, _, word| word.to_vec()));
+        } else if concerns_lock {
+            log.write(&self.redactor.write(request));
         } else if let Some(load) = self.redactor.new_script(request) {
             log.write(&self.redactor.write(&load));
         }

@@ -1,31 +1,29 @@
-//! Finds the servers of the nodes, and asks them for their state.
+//! Connects to a server, and asks it for its state.
 
 use std::time::{Duration, Instant};
 
 use leasehold::NodeError;
-use leasehold::conformance::{Link, Locator, Target};
-use leasehold_history::MAX_NODES;
+use leasehold::conformance::{Link, Target};
 use redis::{InfoDict, Value, cmd, from_redis_value};
 
-use super::LiveArgs;
 use super::guard::Guard;
-use crate::exit::Failure;
 use crate::progress::now;
-use crate::servers::connection::with_shell_remedy;
-use crate::servers::endpoints;
 
 /// `MONITOR` keeps the spelling, which tells our commands from those of others. The address would not: all
 /// clients of a Unix socket have the same.
+pub(super) const OWN_COMMANDS: [&str; 6] = [INFO, CLIENT, CLUSTER, SELECT, ASKING, PTTL];
 pub(super) const INFO: &str = "iNfO";
 pub(super) const CLIENT: &str = "cLiEnT";
+pub(super) const CLUSTER: &str = "cLuStEr";
+pub(super) const SELECT: &str = "sElEcT";
+pub(super) const ASKING: &str = "aSkInG";
+pub(super) const PTTL: &str = "pTtL";
 
-/// A reader that gets no lines takes this long to notice that it must close.
-const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 /// Smaller differences between clocks are not corrected, as between files.
 const MIN_CLOCK_OFFSET: i64 = 20_000;
 
-const WITHOUT_MONITOR: &str = "If a provider forbids MONITOR, run your program against a server of your own, or with \
-     `leasehold fake -- COMMAND`.";
+const WITHOUT_MONITOR: &str = "If a provider forbids MONITOR, record with `leasehold proxy --save`, run your program against a server of your own, or \
+     use `leasehold fake -- COMMAND`.";
 
 /// A server that stores locks.
 pub(super) struct Server {
@@ -34,8 +32,32 @@ pub(super) struct Server {
     pub(super) guard: Guard,
     /// The latest.
     pub(super) sample: Sample,
-    locator: Locator,
-    target: Target,
+    pub(super) target: Target,
+    /// Whether Sentinels or a cluster tell of its successor.
+    pub(super) is_followed: bool,
+}
+
+/// Why a server is not watched.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Problem {
+    #[error("it is a replica, which sees no failed commands; name its primary")]
+    Replica { primary_port: u16, is_in_cluster: bool },
+    /// It may be gone.
+    #[error("{0}")]
+    Connection(String),
+    /// It is there, but does not allow a monitor or cannot bear one.
+    #[error("{0}")]
+    Refusal(String),
+}
+
+impl From<NodeError> for Problem {
+    fn from(error: NodeError) -> Problem {
+        if let NodeError::Refused { .. } = error {
+            Problem::Refusal(describe(error))
+        } else {
+            Problem::Connection(describe(error))
+        }
+    }
 }
 
 /// An answer to `INFO`.
@@ -46,6 +68,7 @@ pub(super) struct Sample {
     /// Microseconds on the server's clock.
     pub(super) at: i64,
     pub(super) run_id: String,
+    pub(super) is_in_cluster: bool,
     pub(super) evicted_keys: u64,
     /// Bytes until `maxmemory`, if there is one.
     pub(super) headroom: Option<u64>,
@@ -63,46 +86,11 @@ pub(super) struct Links {
     pub(super) sample: Sample,
 }
 
-/// The servers of all nodes, if each of them can bear a monitor.
-pub(super) fn all(args: &LiveArgs) -> Result<Vec<Server>, Failure> {
-    let endpoints = endpoints(&args.nodes).map_err(|error| Failure::Argument(error.to_string()))?;
-    let builder = args.connection.builder(&endpoints).map_err(Failure::Argument)?;
-    let locators = Locator::all(&builder, args.connection.node_timeout.unwrap_or(REPLY_TIMEOUT))
-        .map_err(|error| Failure::Argument(with_shell_remedy(&error)))?;
-    let guard = Guard { risks_eviction: args.risk_eviction };
-    let failed =
-        |name: &str, error| Failure::Server(with_shell_remedy(&format!("{name}: {error}")));
-    let mut servers: Vec<Server> = Vec::new();
-    for locator in &locators {
-        let targets = locator.locate().map_err(|error| failed(locator.name(), describe(error)))?;
-        let shards = targets.len();
-        if shards > 1 && locators.len() > 1 || !(1..=MAX_NODES).contains(&shards) {
-            return Err(Failure::Argument(format!(
-                "{} has {shards} shards, but a cluster must be the only --node and have 1 to {MAX_NODES}; name the \
-                 primaries that store your lock with redis://",
-                locator.name()
-            )));
-        }
-        for target in targets {
-            let name = if shards > 1 { target.address() } else { locator.name().to_owned() };
-            let (_, sample) = open(&target, guard).map_err(|error| failed(&name, error))?;
-            if let Some(same) = servers.iter().find(|it| it.sample.run_id == sample.run_id) {
-                return Err(Failure::Argument(format!(
-                    "{} and {name} are the same server; name it once, which covers all databases",
-                    same.name
-                )));
-            }
-            servers.push(Server { name, guard, sample, locator: locator.clone(), target });
-        }
-    }
-    Ok(servers)
-}
-
-fn open(target: &Target, guard: Guard) -> Result<(Link, Sample), String> {
-    let mut link = target.open().map_err(describe)?;
+fn open(target: &Target, guard: Guard) -> Result<(Link, Sample), Problem> {
+    let mut link = target.open()?;
     let asked = now();
-    let sample = Sample::read(link.ask(&cmd(INFO)).map_err(describe)?, asked)?;
-    guard.admit(sample.headroom, sample.bytes_per_second)?;
+    let sample = Sample::read(link.ask(&cmd(INFO))?, asked)?;
+    guard.admit(sample.headroom, sample.bytes_per_second).map_err(Problem::Refusal)?;
     Ok((link, sample))
 }
 
@@ -115,39 +103,35 @@ pub(super) fn describe(error: NodeError) -> String {
 }
 
 impl Server {
-    /// Follows a failover. If nobody knows of one, the old address is the best guess.
-    pub(super) fn locate_again(&mut self) {
-        // The key stands for the first slot of a shard.
-        let key = self.target.key("");
-        if let Some(target) =
-            self.locator.locate().into_iter().flatten().find(|it| it.key("") == key)
-        {
-            self.target = target;
-        }
+    /// Fails unless the server is a primary that can bear a monitor.
+    pub(super) fn open(name: String, target: Target, guard: Guard) -> Result<Server, Problem> {
+        let (_, sample) = open(&target, guard)?;
+        Ok(Server { name, guard, sample, target, is_followed: false })
     }
 
-    pub(super) fn start_monitor(&self) -> Result<Links, String> {
+    pub(super) fn start_monitor(&self) -> Result<Links, Problem> {
         let (polls, first) = open(&self.target, self.guard)?;
         let (mut monitor, sample) = open(&self.target, self.guard)?;
         if first.run_id != sample.run_id {
-            return Err(
-                "two connections led to different servers; name a server, not a load balancer"
-                    .to_owned(),
-            );
+            let text =
+                "two connections led to different servers; name a server, not a load balancer";
+            return Err(Problem::Refusal(text.to_owned()));
         }
-        let id = from_redis_value(monitor.ask(cmd(CLIENT).arg("ID")).map_err(describe)?).ok();
-        let reply = monitor
-            .ask(&cmd("MONITOR"))
-            .map_err(|error| format!("MONITOR failed: {}.\n{WITHOUT_MONITOR}", describe(error)))?;
+        let id = from_redis_value(monitor.ask(cmd(CLIENT).arg("ID"))?).ok();
+        let reply = monitor.ask(&cmd("MONITOR")).map_err(|error| {
+            Problem::Connection(format!("MONITOR failed: {}.\n{WITHOUT_MONITOR}", describe(error)))
+        })?;
         if let Value::ServerError(error) = reply {
             let remedy = if error.code() == "NOPERM" {
-                "Permit it: ACL SETUSER name +monitor +info +client|id +client|list +client|kill"
+                "Permit it: ACL SETUSER name +monitor +info +client|id +client|list +client|kill +pttl +select ~*"
             } else {
                 "It is disabled or renamed. If you know its new name, save its output in bash: \
                  (echo NAME >&0; timeout 60 cat) <>/dev/tcp/HOST/PORT > node0.log"
             };
             let reply = format!("{} {}", error.code(), error.details().unwrap_or_default());
-            return Err(format!("MONITOR was refused: {reply}\n{remedy}\n{WITHOUT_MONITOR}"));
+            return Err(Problem::Refusal(format!(
+                "MONITOR was refused: {reply}\n{remedy}\n{WITHOUT_MONITOR}"
+            )));
         }
         Ok(Links { monitor, polls, id, sample })
     }
@@ -155,8 +139,9 @@ impl Server {
 
 impl Sample {
     /// Fails unless the server is a primary that tells all that the guard needs.
-    pub(super) fn read(reply: Value, asked: Instant) -> Result<Sample, String> {
+    pub(super) fn read(reply: Value, asked: Instant) -> Result<Sample, Problem> {
         let round_trip = asked.elapsed();
+        let refusal = |text: &str| Problem::Refusal(text.to_owned());
         if let Value::ServerError(error) = &reply {
             let remedy = if error.code() == "NOAUTH" {
                 ""
@@ -164,21 +149,21 @@ impl Sample {
                 "; a monitor is not safe without it, so capture as a user with +info +monitor, or run your program \
                  with `leasehold fake -- COMMAND`"
             };
-            return Err(format!("INFO was refused with {}{remedy}", error.code()));
+            return Err(refusal(&format!("INFO was refused with {}{remedy}", error.code())));
         }
-        let info: InfoDict = from_redis_value(reply).map_err(|_| "INFO has no text")?;
+        let info: InfoDict = from_redis_value(reply).map_err(|_| refusal("INFO has no text"))?;
         if info.contains_key(&"sentinel_masters") {
-            return Err("it is a Sentinel; write redis+sentinel://HOST:PORT/NAME".to_owned());
+            return Err(refusal("it is a Sentinel; write redis+sentinel://HOST:PORT/NAME"));
         }
+        let is_in_cluster = info.get("cluster_enabled") == Some(1);
         if info.contains_key(&"master_host") {
-            return Err(
-                "it is a replica, which sees no failed commands; name its primary".to_owned()
-            );
+            let primary_port = info.get("master_port").unwrap_or(0);
+            return Err(Problem::Replica { primary_port, is_in_cluster });
         }
         let lacks = |name| {
-            format!(
+            refusal(&format!(
                 "INFO lacks {name}, without which a monitor is not safe; use Redis 6.2 or later, or name a file from `redis-cli monitor`"
-            )
+            ))
         };
         let number = |name| info.get::<u64>(name).ok_or_else(|| lacks(name));
         let used = number("used_memory")?
@@ -188,6 +173,7 @@ impl Sample {
             round_trip,
             at: number("server_time_usec")? as i64,
             run_id: info.get("run_id").ok_or_else(|| lacks("run_id"))?,
+            is_in_cluster,
             evicted_keys: number("evicted_keys")?,
             headroom: Some(number("maxmemory")?)
                 .filter(|&limit| limit > 0)

@@ -12,16 +12,17 @@ use redis::{Cmd, Value, cmd, from_redis_value};
 
 use super::control::Control;
 use super::guard::POLL_INTERVAL;
+use super::questions::Questioner;
 use super::queue::{Message, Sender};
 use super::reader::Reader;
 use super::recorder::MIN_STALL;
-use super::server::{CLIENT, INFO, Links, Sample, Server, describe};
+use super::roster::Roster;
+use super::server::{CLIENT, INFO, Links, Problem, Sample, Server};
 use crate::progress::now;
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// A server that is silent for longer counts as gone rather than stalled.
 const MAX_STALL: Duration = Duration::from_secs(30);
-const SUSPENDED: &str = "the capture was suspended";
 
 /// How well a server was watched, and what happened to it.
 #[derive(Default)]
@@ -35,6 +36,12 @@ pub(super) struct Coverage {
     gaps: u64,
     evicted_keys: u64,
     is_backlog_unknown: bool,
+    /// It became a replica, and nobody named the new primary.
+    was_demoted: bool,
+    /// Its log has moved to a server with another time.
+    has_other_clock: bool,
+    /// The command with which a question has failed, and the error.
+    refused_question: Option<String>,
 }
 
 impl Coverage {
@@ -53,6 +60,18 @@ impl Coverage {
                 self.is_backlog_unknown,
                 "refused CLIENT ID or LIST, so only lag and free memory were guarded".to_owned(),
             ),
+            (
+                self.was_demoted,
+                "became a replica, as in a failover, and its new primary was not captured; name its Sentinels with redis+sentinel://".to_owned(),
+            ),
+            (self.has_other_clock, "has a new primary whose clock differs, so times after the failover are off".to_owned()),
+            (
+                self.refused_question.is_some(),
+                format!(
+                    "refused {}, so it is not known whether keys that were only denied have a TTL; permit +pttl +select and the keys",
+                    self.refused_question.as_deref().unwrap_or_default()
+                ),
+            ),
         ];
         caveats
             .into_iter()
@@ -62,59 +81,99 @@ impl Coverage {
     }
 }
 
+/// What all watchers share.
+#[derive(Clone, Copy)]
+pub(super) struct Shared<'a> {
+    pub(super) control: &'a Control,
+    pub(super) roster: &'a Roster,
+    /// How many servers there are at the start. If one of those refuses a monitor, nothing is captured.
+    pub(super) first_nodes: usize,
+}
+
 struct Watcher<'a> {
+    node: usize,
     server: Server,
     sender: &'a Sender,
     control: &'a Control,
+    roster: &'a Roster,
     coverage: Coverage,
 }
 
-/// Captures a server until the end.
-pub(super) fn watch(server: Server, sender: &Sender, control: &Control) -> Coverage {
+/// Captures the server of a node until the end, or for as long as it is a primary after a failover.
+pub(super) fn watch(node: usize, server: Server, sender: &Sender, shared: Shared<'_>) -> Coverage {
+    let Shared { control, roster, first_nodes } = shared;
     let name = server.name.clone();
-    let mut watcher = Watcher { server, sender, control, coverage: Coverage::default() };
-    let mut has_begun = false;
+    let mut watcher =
+        Watcher { node, server, sender, control, roster, coverage: Coverage::default() };
+    // The address of the last monitor.
+    let mut watched = None;
     loop {
+        watcher.server.target = roster.target(node);
         let monitoring = control.delay_suspension();
-        let result = watcher.server.start_monitor().and_then(|links| {
-            if std::mem::replace(&mut has_begun, true) {
-                watcher.resume(&links.sample);
+        let links = watcher.server.start_monitor();
+        let has_connected = links.is_ok();
+        let result = links.and_then(|links| {
+            let address = watcher.server.target.address();
+            if let Some(before) = watched.replace(address.clone()) {
+                watcher.resume(&links.sample, before != address);
             }
             watcher.monitor(links)
         });
         drop(monitoring);
-        let Err(error) = result else { return watcher.coverage };
-        if !has_begun {
+        let Err(problem) = result else { return watcher.coverage };
+        let error = problem.to_string();
+        if watched.is_none() && node < first_nodes {
             control.end_early(&error);
             return Coverage { refusal: Some(format!("{name}: {error}")), ..watcher.coverage };
         }
-        thread::sleep(RETRY_INTERVAL);
+        watcher.coverage.was_demoted |=
+            matches!(problem, Problem::Replica { .. }) && !watcher.server.is_followed;
+        if !watcher.has_moved() {
+            thread::sleep(RETRY_INTERVAL);
+        }
         while control.is_suspending() {
             thread::sleep(POLL_INTERVAL);
         }
-        if control.has_ended() {
+        let may_be_done = || !matches!(problem, Problem::Refusal(_)) && roster.is_superseded(node);
+        // A monitor that was only disconnected gets another try.
+        if !has_connected && may_be_done() {
+            sender.send(Message::Retired);
+            while may_be_done() && !control.has_ended() {
+                thread::sleep(POLL_INTERVAL);
+            }
+        }
+        if control.has_ended() && may_be_done() {
+            return watcher.coverage;
+        } else if control.has_ended() {
             sender.send(Message::Event(Event::Gap));
             let error = error.lines().next().unwrap_or_default();
             let absence = Some(format!("{name} was not watched until the end: {error}"));
             return Coverage { absence, ..watcher.coverage };
         }
-        watcher.server.locate_again();
     }
 }
 
 impl Watcher<'_> {
-    fn resume(&mut self, sample: &Sample) {
+    /// Whether the log of the node is to go on at another server.
+    fn has_moved(&self) -> bool {
+        self.roster.has_moved(self.node, &self.server.target)
+    }
+
+    fn resume(&mut self, sample: &Sample, has_moved: bool) {
         if sample.run_id == self.server.sample.run_id {
             self.coverage.gaps += 1;
-            self.sender.send(Message::Event(Event::Gap));
+            return self.sender.send(Message::Event(Event::Gap));
+        }
+        if has_moved {
+            self.coverage.has_other_clock |= sample.clock_offset(&self.server.sample) != 0;
         } else {
             self.coverage.restarts += 1;
-            self.sender.send(Message::Event(Event::Reconnected));
         }
+        self.sender.send(Message::Event(Event::Reconnected));
     }
 
     /// Fails if the monitor is disconnected before the capture has ended.
-    fn monitor(&mut self, links: Links) -> Result<(), String> {
+    fn monitor(&mut self, links: Links) -> Result<(), Problem> {
         let Links { monitor, mut polls, id, sample } = links;
         self.note(sample);
         let Watcher { sender, control, .. } = *self;
@@ -131,6 +190,9 @@ impl Watcher<'_> {
             let _ = polls.ask(&cmd(INFO));
             result
         });
+        if let Err(Problem::Replica { primary_port, .. }) = result {
+            sender.send(Message::Demoted { primary_port });
+        }
         sender.send(Message::Disconnected);
         result
     }
@@ -140,23 +202,38 @@ impl Watcher<'_> {
         link: &mut Link,
         mut id: Option<u64>,
         reader: &Reader,
-    ) -> Result<(), String> {
+    ) -> Result<(), Problem> {
+        let Server { target, sample, .. } = &self.server;
+        let mut questioner =
+            Questioner::new(self.roster, self.node, target.clone(), sample.is_in_cluster);
+        let disconnected = |why: &str| Err(Problem::Connection(why.to_owned()));
         // The times of the polls that the monitor has not shown yet.
         let mut unread = VecDeque::new();
         let mut end = None;
         while end.is_none_or(|end| reader.read_until() < end) {
             if self.control.is_suspending() {
-                return Err(SUSPENDED.to_owned());
+                return Err(Problem::Refusal("the capture was suspended".to_owned()));
             }
             if reader.is_closed() {
-                return Err("the monitor was disconnected".to_owned());
+                return disconnected("the monitor was disconnected");
+            }
+            if self.has_moved() {
+                return disconnected("it failed over");
             }
             let has_ended = self.control.has_ended();
             let asked = now();
-            // In one write, so that a stall delays `INFO`, which tells when it ran.
+            // In one write, so that a stall delays `INFO`, which tells when it and the questions ran.
+            questioner.ask(link);
             link.queue(&cmd(INFO).get_packed_command());
             link.queue(&id.map(list).as_ref().map(Cmd::get_packed_command).unwrap_or_default());
+            let answers = questioner.answers(|| self.reply(link, reader))?;
             self.note(Sample::read(self.reply(link, reader)?, asked)?);
+            for note in answers {
+                self.sender.send(Message::Answer { at: self.server.sample.at, note });
+            }
+            if let Some(refusal) = questioner.refusal.take() {
+                self.coverage.refused_question = Some(refusal);
+            }
             let backlog = if id.is_some() { backlog(self.reply(link, reader)?) } else { None };
             if backlog.is_none() {
                 self.coverage.is_backlog_unknown = true;
@@ -177,16 +254,17 @@ impl Watcher<'_> {
     }
 
     /// Waits through a stall, during which the server adds nothing to its buffer.
-    fn reply(&self, link: &mut Link, reader: &Reader) -> Result<Value, String> {
+    fn reply(&self, link: &mut Link, reader: &Reader) -> Result<Value, Problem> {
         let started = now();
         let mut read_until = None;
         loop {
             let reply = link.reply();
             let is_stalled = matches!(reply, Err(NodeError::Silent(_)))
                 && *read_until.get_or_insert(reader.read_until()) == reader.read_until()
-                && started.elapsed() < MAX_STALL;
+                && started.elapsed() < MAX_STALL
+                && !self.has_moved();
             if !is_stalled || self.control.is_suspending() || self.control.has_ended() {
-                return reply.map_err(describe);
+                return Ok(reply?);
             }
         }
     }
