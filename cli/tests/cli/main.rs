@@ -12,6 +12,7 @@ mod command_line;
 mod conform;
 mod counterexamples;
 mod diagnose;
+mod diagnose_forms;
 #[cfg(feature = "servers")]
 mod diagnose_live;
 #[cfg(unix)]

@@ -77,7 +77,8 @@ fn takes_turns(a: &Part, b: &Part) -> bool {
         let are_many = a.requests.min(b.requests) >= 8;
         if is_far { turns.len() <= 3 || are_long } else { are_long && are_many }
     };
-    !(a.has_opening && b.has_opening) && !a.mirrors(b) && a.turns(b).is_some_and(is_likely)
+    let are_two_captures = a.has_opening && b.has_opening;
+    !are_two_captures && !a.mirrors(b) && a.turns(b).is_some_and(is_likely)
 }
 
 fn is_of_one_server(parts: &[Part]) -> bool {

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use memchr::{memchr, memmem};
+use memchr::memchr;
 
 use super::record;
 use super::table::{self, DELIMITERS, Field, Header};
@@ -179,7 +179,8 @@ fn of_record(text: &[u8]) -> Option<Line<'static>> {
 fn of_other(text: &[u8]) -> Line<'static> {
     let text = String::from_utf8_lossy(text);
     let text = text.trim_start_matches(['>', '+', ' ']).trim();
-    let split = |kind, start| Line::new(kind, text[start..].as_bytes(), text[..start].as_bytes());
+    let bytes = text.as_bytes();
+    let split = |kind, start| Line::new(kind, &bytes[start..], &bytes[..start]);
     if let Some(kind) = kind_of(text) {
         return split(kind, 0);
     }
@@ -190,12 +191,11 @@ fn of_other(text: &[u8]) -> Line<'static> {
         return split(kind_of(&text[start..]).unwrap_or(Kind::Unreadable), start);
     }
     // Any text may follow the prefix of `docker compose` or `kubectl`.
-    let end =
-        if text.starts_with('[') { text.find("] ") } else { memmem::find(text.as_bytes(), b" |") };
+    let end = if text.starts_with('[') { text.find("] ") } else { text.find(" |") };
     let prefix = end.map_or(0, |end| end + 2);
     let prefix =
         if text[..prefix].trim_end_matches([' ', '|']).contains([' ', '"']) { 0 } else { prefix };
-    let rest = time::split(text[prefix..].as_bytes()).0;
+    let rest = time::split(&bytes[prefix..]).0;
     let kind = kind_of(String::from_utf8_lossy(&rest).trim()).filter(|_| prefix > 0);
     split(kind.unwrap_or(Kind::Unreadable), prefix)
 }

@@ -69,7 +69,7 @@ impl Part {
             self.pauses.insert(rank, pause);
             self.pauses.truncate(MAX_PAUSES);
         }
-        if head.client.starts_with(b"leasehold-") {
+        if head.is_note() {
             return;
         }
         self.first.get_or_insert(seen);

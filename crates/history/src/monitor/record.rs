@@ -29,6 +29,11 @@ impl Head<'_> {
     pub(super) fn is_request(&self) -> bool {
         self.client != b"lua" && self.client != REPLY.as_bytes()
     }
+
+    /// Whether it stands for a [`Note`](crate::Note) of a capture.
+    pub(super) fn is_note(&self) -> bool {
+        self.client.starts_with(b"leasehold-")
+    }
 }
 
 /// The time and the rest of a line that is just as Redis has written it.

@@ -43,6 +43,8 @@ pub(super) struct Track {
     /// See [`Clock::shift`].
     pub(super) shift: i64,
     clock: Clock,
+    /// The time of the last record, other than a note.
+    last: Option<i64>,
     /// The first `OK` or title since the last record, and whether there was a title.
     opening: Option<(Position, bool)>,
     recent: VecDeque<Seen>,
@@ -142,12 +144,14 @@ impl Track {
 
     fn record(&mut self, line: &Line<'_>, number: u64, position: impl FnOnce() -> Position) {
         let Some(head) = record::head(&line.text) else { return };
-        let last = self.clock.last;
         let at = line.stamp.and_then(|stamp| self.clock.read(stamp));
         let seen = at.map(|at| Seen { at, id: identity(line) });
         let opening = self.opening.take();
         let is_saved = opening.as_ref().is_some_and(|(_, has_title)| *has_title);
-        let step_back = last.zip(at).map_or(0, |(last, at)| last - at);
+        // A capture writes a note when it learns of something, which may be late.
+        let own_time = at.filter(|_| !head.is_note());
+        let step_back = self.last.zip(own_time).map_or(0, |(last, at)| last - at);
+        self.last = own_time.or(self.last.filter(|_| !is_saved));
         let is_new_part = step_back > 0
             && (opening.is_some() || seen.is_some_and(|seen| self.breaks(seen, step_back)));
         let has_opening = opening.is_some();

@@ -398,6 +398,14 @@ fn servers_that_share_some_records_stay_apart() {
 }
 
 #[test]
+fn a_late_note_of_a_capture_is_no_step_back() {
+    let text = log("0 a lock; 900 a renew; 1800 a renew; 100 leasehold-1 WATCHING; 1900 a unlock");
+    let reading = read(&text);
+    assert_eq!((reading.warnings, reading.layout.notes), (vec![], vec![]));
+    assert_eq!(essence(&reading.report), essence(&clean(&[text])));
+}
+
+#[test]
 fn a_missing_part_is_a_gap() {
     let part = |steps| log(steps).replace("OK\n", "");
     let reading =
