@@ -60,13 +60,7 @@ impl Redactor {
             self.learn(command, &mut keys);
         }
         self.learn_deadline(request);
-        // Without calls, only the script's own words name its keys and its TTL.
-        let script = commands.first().filter(|command| {
-            command.verb.is_script() && commands.len() == 1 && request.reply.is_some()
-        });
-        let first_argument = script.map_or(usize::MAX, |script| 3 + script.count(2));
-        let ttl =
-            script.and_then(|script| ttl_argument(script.words_from(first_argument), request.at));
+        let ttl = self.stated_ttl(&commands, request.at);
         keys.sort_unstable();
         write(request, |index, position, word| {
             let Some(&command) = commands.get(index) else { return self.hash(word) };
@@ -74,7 +68,7 @@ impl Redactor {
                 if is_migrated_key(command, position) { word } else { b"(redacted)" }.to_vec()
             } else if self.keeps_values
                 || is_syntax(command, position)
-                || position >= first_argument && Some(word) == ttl
+                || index == 0 && Some(word) == ttl
                 || keys.binary_search(&word).is_ok()
             {
                 word.to_vec()
@@ -83,11 +77,6 @@ impl Redactor {
                 (Verb::Eval | Verb::EvalRo, 1) | (Verb::Script, 2)
             ) {
                 outline(word).into_bytes()
-            } else if position >= first_argument
-                && number(word).is_some()
-                && !looks_like_token(word)
-            {
-                b"0".to_vec()
             } else if let Some(token) =
                 command.verb.is_script().then(|| self.token_in(word)).flatten()
             {
@@ -139,6 +128,20 @@ impl Redactor {
         });
     }
 
+    /// The TTL of a script that has a token, unless its calls show one.
+    fn stated_ttl<'a>(&self, commands: &[Command<'a>], now: i64) -> Option<&'a [u8]> {
+        let (script, calls) =
+            commands.split_first().filter(|(script, _)| script.verb.is_script())?;
+        let arguments = || script.words_from(3 + script.count(2));
+        let has_ttl =
+            |call: &Command<'_>| (0..call.words().len()).any(|position| is_ttl(*call, position));
+        let is_token = |word: &[u8]| self.tokens.contains_key(&fingerprint(word));
+        let has_token =
+            arguments().any(|word| looks_like_token(word) || is_token(word) || word.is_empty());
+        ttl_argument(arguments().filter(|word| !is_token(word)), now)
+            .filter(|_| has_token && !calls.iter().any(has_ttl))
+    }
+
     fn learn_deadline(&mut self, request: &Request) {
         let Some(command) = request.commands().next() else { return };
         accesses(command, 0, |_, access| {
@@ -151,8 +154,10 @@ impl Redactor {
     }
 
     fn learn_token(&mut self, token: &[u8]) {
-        if (MIN_UNIQUE_TOKEN..=MAX_TOKEN).contains(&token.len()) {
+        if token.len() <= MAX_TOKEN {
             self.tokens.insert(fingerprint(token), ());
+        }
+        if (MIN_UNIQUE_TOKEN..=MAX_TOKEN).contains(&token.len()) {
             self.token_lengths.insert(fingerprint(&token[..MIN_UNIQUE_TOKEN]), token.len());
         }
     }

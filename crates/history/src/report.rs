@@ -400,6 +400,8 @@ pub enum Reason {
     Failed,
     /// What the reply of a script means is not known.
     UnclearReply,
+    /// It has changed the TTL of a lock whose holders name their token.
+    WithoutToken,
     /// It has changed a key that had no holder.
     NoHolder,
     /// It has removed a held lock, whose holder did not come back.
@@ -424,6 +426,7 @@ impl Reason {
             Reason::UnclearReply => {
                 "its reply may mean either, unless the script's text tells: record after SCRIPT FLUSH"
             }
+            Reason::WithoutToken => "it changed the TTL of a held lock without its token",
             Reason::NoHolder => "the lock had no holder",
             Reason::RemovedWhileHeld => "it removed a held lock, whose holder did not come back",
             Reason::UnconfirmedAttempt => {

@@ -11,6 +11,8 @@ use crate::verb::Verb;
 
 /// Without the text of its script, a smaller TTL is one in seconds.
 const MIN_MILLISECONDS: i64 = 100;
+/// What a saved log has in place of a short number.
+const HASHED: std::ops::Range<i64> = 9_000_000..10_000_000;
 /// A later time is a deadline, and an earlier one the client's clock.
 const MIN_DEADLINE: i64 = 20_000;
 
@@ -21,7 +23,11 @@ pub(crate) fn ttl_argument<'a>(
 ) -> Option<&'a [u8]> {
     let is_ttl = |word: &&[u8]| match deadline(word, now) {
         Some(at) => at > now + MIN_DEADLINE,
-        None => word.len() < 10 && !is_time(word) && number(word).is_some_and(|ttl| ttl > 0),
+        None => {
+            word.len() < 10
+                && !is_time(word)
+                && number(word).is_some_and(|ttl| ttl > 0 && !HASHED.contains(&ttl))
+        }
     };
     arguments.filter(is_ttl).max_by_key(|word| number(word))
 }
@@ -71,7 +77,7 @@ impl<'a> Run<'a, '_> {
         let claim = Claim { token, outcome, ttl, form };
         let counts = text.is_some_and(|text| text.calls(&[Verb::HIncrBy]));
         let reads_value = match text {
-            Some(text) => text.calls(&[Verb::Get, Verb::GetRange]),
+            Some(text) => text.compares_first(),
             None => outcome == Outcome::Done || facts.last_token() != Some(token),
         };
         let is_renewal =
@@ -79,7 +85,10 @@ impl<'a> Run<'a, '_> {
         let (role, operation) = match role {
             Role::Query => return known.map(|_| Operation::Ask(token)),
             Role::Acquire if token.is_empty() => return Some(Operation::Unknown(b"")),
-            Role::Acquire if is_renewal => (Role::Renew, self.stored_again(claim, facts)),
+            Role::Acquire if is_renewal => {
+                let has_failed = text.is_some_and(|text| text.has_created(reply));
+                (Role::Renew, self.stored_again(claim, has_failed, facts))
+            }
             Role::Acquire => (role, Operation::Acquire(claim)),
             _ if token.is_empty() && !self.has_empty_argument() => {
                 return Some(Operation::Unknown(b""));
@@ -122,14 +131,19 @@ impl<'a> Run<'a, '_> {
     }
 
     /// A holder runs a script that stores: it renews, or it hands over to a new token.
-    fn stored_again(&self, claim: Claim<'a>, facts: &impl KeyFacts) -> Operation<'a> {
+    fn stored_again(
+        &self,
+        claim: Claim<'a>,
+        has_failed: bool,
+        facts: &impl KeyFacts,
+    ) -> Operation<'a> {
         let is_new = |word: &&[u8]| {
             looks_like_token(word) && !word.starts_with(claim.token) && facts.token(word).is_none()
         };
         match self.words[..self.arguments].iter().copied().find(is_new) {
             _ if claim.outcome != Outcome::Done => Operation::Renew(claim),
             Some(token) => Operation::Exchange(Claim { token, ..claim }),
-            None => Operation::Restore { claim, has_failed: false },
+            None => Operation::Restore { claim, has_failed },
         }
     }
 
@@ -153,6 +167,7 @@ impl<'a> Run<'a, '_> {
                 balance.saturating_add(if reply.is_positive() { 1 } else { -1 });
         }
         match reply {
+            Reply::Value(_) if balance > 0 => Outcome::Done,
             Reply::One if balance > 0 || balance == 0 && is_expected => Outcome::Done,
             Reply::Nil | Reply::Zero | Reply::Negative if balance > 0 => Outcome::Refused,
             Reply::Zero if role == Role::Acquire || balance == 0 && !is_expected => {

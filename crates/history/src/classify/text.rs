@@ -33,6 +33,8 @@ pub(crate) struct Text {
     /// Each once. [`Verb::Other`] also stands for a name that is computed.
     calls: SmallVec<[Verb; 8]>,
     counts_seconds: bool,
+    /// Whether it answers a string after one write, and the server's own reply after a later one with `NX`.
+    has_two_answers: bool,
     success: Success,
 }
 
@@ -68,6 +70,14 @@ impl Text {
             calls,
             counts_seconds: ["ex", "expire", "setex"].into_iter().any(has)
                 && !["px", "pexpire", "psetex"].into_iter().any(has),
+            has_two_answers: has("nx")
+                && last_write.is_some_and(|write| {
+                    let returns_text = |quote: &[u8]| {
+                        find(&text[..write], &[b"return ", quote].concat()).is_some()
+                    };
+                    success(text, write) == Success::Positive
+                        && (returns_text(b"'") || returns_text(b"\""))
+                }),
             success: last_write.map_or(Success::Always, |write| success(text, write)),
         })
     }
@@ -101,6 +111,17 @@ impl Text {
         } else {
             self.only_role()
         }
+    }
+
+    /// Whether it reads the value before it stores one, and so can tell a holder.
+    pub(crate) fn compares_first(&self) -> bool {
+        let mut before = self.calls.iter().take_while(|call| !STORES.contains(call));
+        before.any(|call| matches!(call, Get | GetRange))
+    }
+
+    /// Whether this reply to a holder shows that its key was missing, and has been stored again.
+    pub(crate) fn has_created(&self, reply: &Reply) -> bool {
+        self.has_two_answers && *reply == Reply::One
     }
 
     /// Whether its key may have several holders.
@@ -152,6 +173,9 @@ fn success(text: &[u8], write: usize) -> Success {
 pub(crate) fn outline(text: &[u8]) -> String {
     let mut outline = format!("{OUTLINE}{}", digest(text));
     if let Some(text) = Text::read(text) {
+        if text.has_two_answers {
+            outline += " 'NX' return '';";
+        }
         text.calls.iter().for_each(|verb| outline += &format!(" call('{}')", verb.name()));
         outline += if text.counts_seconds { " 'EX'" } else { " 'PX'" };
         outline += match text.success {

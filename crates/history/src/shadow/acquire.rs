@@ -24,6 +24,7 @@ impl Place<'_> {
         let granted = self.grant(claim);
         let id = self.lease_of_attempt(claim, granted.is_some(), source);
         self.leases.all[id].acquired_by.get_or_insert(source.script);
+        self.leases.all[id].nodes_tried |= 1 << mark.node;
         let copy = self.copy(id);
         let is_first = !copy.has_attempt && !copy.was_stored;
         if is_first {

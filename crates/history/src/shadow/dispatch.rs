@@ -78,10 +78,7 @@ impl History {
         };
         self.has_found_holder = false;
         self.nodes[node].request(mark.at, source.client);
-        // Clients try a command that the server may not know, and then send a script instead.
-        if reply.is_some_and(|reply| {
-            reply.is_redirection() || reply.is_error(&["ERR"]) && !command.verb.is_script()
-        }) {
+        if reply.is_some_and(Reply::is_redirection) {
             return false;
         }
         let is_error = matches!(reply, Some(Reply::Error(_)));
@@ -360,6 +357,17 @@ fn settle(
 ) -> bool {
     let changed =
         request.changed_keys.as_ref().map(|keys| keys.iter().find(|changed| changed.key == key));
+    // Clients try a command that the server may not know, and then send a script instead.
+    if source.script == PLAIN
+        && request.reply.as_ref().is_some_and(|reply| reply.is_error(&["ERR"]))
+    {
+        let (Operation::Renew(claim) | Operation::Release(claim)) = *operation else {
+            return false;
+        };
+        *operation = Operation::Ask(claim.token);
+        source.has_effect = None;
+        return true;
+    }
     let is_question = matches!(operation, Operation::Ask(_));
     if !is_question {
         source.has_effect = source.has_effect.or(changed.map(|changed| changed.is_some()));

@@ -52,6 +52,7 @@ impl Place<'_> {
         }
         match known {
             Some(id) if claim.outcome == Outcome::Rejected && is_stored => {
+                self.key.is_lock = true;
                 self.copy(id).problems_mut().rejection = Some(attempt);
                 return None;
             }

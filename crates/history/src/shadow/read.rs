@@ -50,6 +50,7 @@ impl Place<'_> {
         self.key.is_lock |=
             copy.ttl < NEVER && lease.has_unique_token() && says_lock(&self.key.name);
         if is_lost {
+            self.key.is_lock |= self.leases.all[id].has_unique_token();
             // The token proves whose question it is, and the TTL the answer.
             self.fail(id, Attempt { is_proved: true, ..self.inferred(Role::Query, mark) });
         }

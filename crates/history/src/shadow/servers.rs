@@ -1,5 +1,5 @@
 //! What several servers are to each other. They are the nodes of a Redlock if a token is sent to two of them in
-//! one round. Otherwise each decides alone, and a lease may move: in a failover, or with its slot.
+//! one round, or to three. Otherwise each decides alone, and a lease may move: in a failover, or with its slot.
 
 use super::History;
 use super::node::Gap;
@@ -20,6 +20,10 @@ impl Place<'_> {
             return false;
         };
         let lease = &self.leases.all[id];
+        // Clocks may differ by more than a round, but a failover has only two servers.
+        if lease.has_unique_token() && (lease.nodes_tried | 1 << self.mark.node).count_ones() > 2 {
+            return true;
+        }
         let window = if lease.has_unique_token() { SAME_ROUND } else { ROUND };
         let own_attempt =
             lease.at(self.mark.node).filter(|copy| copy.has_attempt).map(|copy| copy.first.at);
@@ -71,6 +75,7 @@ impl Place<'_> {
         old.has_moved = true;
         new.first = crate::Mark { at: old.first.at, ..mark };
         new.has_attempt = false;
+        new.is_inherited = true;
         new.gone_at = Some(old.gone_at.unwrap_or(old.expires));
         if may_be_lost {
             new.problems_mut().gap = Some(Gap { mark, may_be_restart: true });
@@ -112,7 +117,15 @@ impl History {
         };
         let ids: Vec<LeaseId> = self.leases.all.keys().collect();
         for lease in self.leases.all.values_mut() {
-            lease.copies.iter_mut().for_each(|copy| copy.has_moved = false);
+            for copy in &mut lease.copies {
+                copy.has_moved = false;
+                if copy.is_inherited && !copy.is_stored() {
+                    let release = copy.release;
+                    *copy = NodeLease::new(copy.first);
+                    copy.release = release;
+                    lease.is_lost = false;
+                }
+            }
         }
         let lacks_majority = |history: &History, id: LeaseId| {
             history

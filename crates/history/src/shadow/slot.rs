@@ -7,7 +7,7 @@ use crate::cause::Cause;
 use crate::classify::roles::ScriptId;
 use crate::classify::{Claim, Form, KeyFacts, TokenFacts};
 use crate::client::Client;
-use crate::names::deadline;
+use crate::names::{deadline, says_lock};
 use crate::report::{Mark, SecondHolder};
 
 /// The expiry of further holders of a semaphore is not followed.
@@ -242,6 +242,7 @@ impl Place<'_> {
         copy.trust = trust;
         copy.was_stored = true;
         copy.is_doubted = false;
+        copy.is_inherited &= trust < Trust::Proved;
         copy.is_shared |= claim.form == Form::Shared;
         copy.gone_at = None;
         if let Some(problems) = copy.existing_problems() {
@@ -267,6 +268,7 @@ impl Place<'_> {
         while let Some(&id) = self.slot().holders.first() {
             let cause = if form == Form::Unchecked { Cause::Overwritten } else { Cause::GoneEarly };
             self.key.is_data |= form == Form::Unchecked;
+            self.key.is_lock |= form == Form::Exclusive && says_lock(&self.key.name);
             let copy = self.copy(id);
             copy.problems_mut().loss = Some(Loss::new(cause, mark));
             if copy.trust < Trust::Proved && copy.renewals_sent == 0 {

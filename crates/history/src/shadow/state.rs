@@ -199,6 +199,8 @@ pub(crate) struct Lease {
     pub(crate) copies: SmallVec<[NodeLease; 1]>,
     /// The last lease before it with the same token.
     pub(crate) earlier: Option<LeaseId>,
+    /// A bit for each node at which its token has made an attempt, also in earlier leases.
+    pub(crate) nodes_tried: u64,
     /// The holder before it.
     pub(crate) predecessor: Option<LeaseId>,
     pub(crate) successor: Option<Box<(LeaseId, SecondHolder)>>,
@@ -270,6 +272,8 @@ pub(crate) struct NodeLease {
     pub(crate) has_retried: bool,
     /// Whether the lease goes on at another server, after a failover or a move of its slot.
     pub(crate) has_moved: bool,
+    /// Whether it is only taken to be stored because it was at that other server.
+    pub(crate) is_inherited: bool,
     /// How many earlier attempts with its token were not released, and the connection of the last.
     pub(crate) open_tries: u16,
     pub(crate) open_try_client: Client,
@@ -491,6 +495,8 @@ impl Leases {
             earlier: self.by_token.insert(crate::fingerprint((key, token)), id),
             ..Lease::default()
         });
+        let earlier = self.all[id].earlier.and_then(|earlier| self.all.get(earlier));
+        self.all[id].nodes_tried = earlier.map_or(0, |earlier| earlier.nodes_tried);
         self.recent.push_back(id);
         id
     }

@@ -175,6 +175,10 @@ impl Place<'_> {
         }
         self.follows_read();
         let holders = self.slot().holders.clone();
+        let is_foreign = |copy: &NodeLease| {
+            !copy.clients[0].shares_host(source.client)
+                || copy.ttl < NEVER && !(copy.ttl / 2..2 * copy.ttl).contains(&ttl)
+        };
         match self.other_sender(source) {
             _ if attempt.is_some() => {}
             Some(Sender::FormerHolder(late)) if holders.is_empty() => {
@@ -186,6 +190,9 @@ impl Place<'_> {
                 self.meddle(sender, Role::Renew, None, source);
             }
             _ if holders.is_empty() => self.renew_free_key(source),
+            _ if self.key.checks_token && !is_holder && self.holders().any(is_foreign) => {
+                self.key.cannot_explain(Reason::WithoutToken, mark.command(), mark);
+            }
             _ if self.holders().any(|copy| copy.ttl < NEVER) => {
                 self.note_tokenless_renewal();
                 self.note_host(source);
@@ -219,6 +226,13 @@ impl Place<'_> {
             _ if source.has_effect == Some(true) => self.slot().trust = Trust::Guessed,
             Some(last) => {
                 self.note_tokenless_renewal();
+                let copy = self.copy(last);
+                let holder = copy.clients[0];
+                // A renewal that races with a deletion from the same machine: both are the holder's.
+                if let Some(loss) = &mut copy.problems_mut().loss {
+                    loss.is_own |=
+                        loss.client.shares_host(holder) && mark.at - loss.mark.at < CLEAN_UP_WITHIN;
+                }
                 self.fail(last, self.inferred(Role::Renew, mark));
             }
             None => self.has_no_holder(),

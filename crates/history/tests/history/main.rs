@@ -1,22 +1,27 @@
 //! Tests of the lock history, from the text of logs to the report.
 #![allow(clippy::unwrap_used, clippy::panic, reason = "these are tests")]
 
+mod accounting;
+mod blocked;
 mod causes;
 mod doubts;
 mod forms;
 mod not_locks;
 mod parser;
+mod primaries;
 mod redacted;
+mod replies;
 mod several_nodes;
 mod simulated;
 mod styles;
+mod tokenless;
 
 use leasehold_history::monitor::Logs;
 use leasehold_history::{Cause, Options, Report};
 
 /// Writes a log. A step is `MILLISECONDS CLIENT COMMAND | CALL | CALL`, or else a line as it is. The token of
 /// client `a` is `token-of-a`, and these commands use it on the key `k` with a TTL of one second: `lock`,
-/// `renew`, `unlock`, and `renew!` and `unlock!`, which fail.
+/// `renew`, `unlock`, and `renew!` and `unlock!`, which fail. `=> REPLY` may end a step.
 fn log(steps: &str) -> String {
     let mut text = String::from("OK\n");
     let mut last = 0;
@@ -25,6 +30,8 @@ fn log(steps: &str) -> String {
             text += &format!("{step}\n");
             continue;
         };
+        let (commands, reply) =
+            commands.split_once(" => ").map_or((commands, None), |(ran, reply)| (ran, Some(reply)));
         let commands = match commands {
             "lock" => "SET k $ NX PX 1000",
             "renew" => "EVALSHA r 1 k $ 1000 | GET k | PEXPIRE k 1000",
@@ -38,6 +45,10 @@ fn log(steps: &str) -> String {
             commands.replace('$', &format!("token-of-{client}")).split(" | ").enumerate()
         {
             text += &record(last, if index == 0 { client } else { "lua" }, command);
+        }
+        if let Some(reply) = reply {
+            let (name, value) = reply.split_once(' ').unwrap_or((reply, ""));
+            text += &record(last, "reply", &format!("{name} {value} 0"));
         }
     }
     // Shows that the last script is complete.
@@ -65,6 +76,23 @@ fn report(steps: &str) -> Report {
 /// Each cause, how often it was found, and how often seen.
 fn found(report: &Report) -> Vec<(Cause, u64, u64)> {
     report.findings.iter().map(|it| (it.cause, it.count, it.seen)).collect()
+}
+
+/// Checks that each log, after `start`, has just these causes, and that nothing in it is unexplained.
+#[track_caller]
+fn expect(start: &str, cases: &[(&str, &[Cause])]) {
+    for (steps, causes) in cases {
+        let report = report(&format!("{start}; {steps}"));
+        let found: Vec<Cause> = report.findings.iter().map(|finding| finding.cause).collect();
+        assert_eq!(found, *causes, "{steps}");
+        assert!(report.unexplained.is_empty(), "{steps}: {:?}", report.unexplained);
+        assert_eq!(report.keys.len(), 1, "{steps}");
+    }
+}
+
+/// The clue of the first finding.
+fn clue(steps: &str) -> Option<leasehold_history::Clue> {
+    report(steps).findings[0].examples[0].clue.clone()
 }
 
 /// A lease that shows what the scripts do, and leaves the key free.

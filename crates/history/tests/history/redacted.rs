@@ -73,7 +73,8 @@ fn passwords_go_even_if_values_stay() {
 #[test]
 fn notes_replace_the_guess_that_a_server_has_stalled() {
     let start = 1_700_000_000_000_000;
-    let steps = log(&format!("{HEALTHY}; 30 a lock; 40 a renew; 3000 a renew!; 3001 b PING"));
+    let steps =
+        log(&format!("{HEALTHY}; 30 a lock; 40 a renew; 41 b PING; 3000 a renew!; 3001 b PING"));
     let cause =
         |notes: String| found(&read(&[steps.replace("OK\n", &notes)], Options::default()))[0].0;
     assert_eq!(cause(String::new()), Cause::ServerStalled);

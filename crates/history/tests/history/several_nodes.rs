@@ -68,7 +68,7 @@ fn a_renewal_without_a_script_is_no_grant_at_a_node_that_was_taken() {
         log(&steps.replace("renew", "SET k $ IFEQ $ PX 1000").replace("unlock", "DELEX k IFEQ $"))
     });
     let report = read(&logs, Options::default());
-    assert_eq!((report.keys[0].holds.count, report.unclassified.len()), (3, 0));
+    assert_eq!((report.keys[0].holds.count, report.unexplained.len()), (3, 0));
 }
 
 /// The first try is given up, and the second, with the same token, gets the lock.
@@ -91,7 +91,7 @@ fn a_renewal_belongs_to_the_try_that_succeeded() {
             log(&format!("{HEALTHY}; {first}; 200 a lock; 400 a renew; 600 a renew; 700 a unlock"))
         });
         let report = read(&logs, Options { leases: 100, ..Options::default() });
-        assert_eq!((found(&report), report.unclassified.len()), (vec![], 0), "{tries:?}");
+        assert_eq!((found(&report), report.unexplained.len()), (vec![], 0), "{tries:?}");
         let mut nodes = report.leases.iter().flat_map(|lease| &lease.nodes);
         assert!(nodes.all(|node| node.late_renewals == 0), "{tries:?}");
         let last = report.leases.iter().rfind(|lease| lease.held_from.is_some()).unwrap();

@@ -43,6 +43,25 @@ fn one_script_acquires_and_renews_with_the_same_arguments() {
     check(&names, "0 a hold; 100 a hold", &cases);
 }
 
+#[test]
+fn a_script_that_acquires_or_renews_shows_an_overrun_with_or_without_its_text() {
+    let text = "call('get')call('set')";
+    for first in [format!("EVAL {text}"), "EVAL hidden".to_owned(), "EVALSHA s".to_owned()] {
+        let digest = if first.contains(text) {
+            sha1_smol::Sha1::from(text).digest().to_string()
+        } else {
+            "s".to_owned()
+        };
+        let attempt = |script: &str| format!("{script} 1 k $ 1000 | GET k | SET k $ NX PX 1000");
+        let again = attempt(&format!("EVALSHA {digest}"));
+        let steps = format!(
+            "0 a {}; 1200 b {again}; 1300 a {again}; 1301 a unlock!; 1400 b unlock",
+            attempt(&first)
+        );
+        assert_eq!(found(&report(&steps)), [(TakenAfterExpiry, 1, 0)], "{first}");
+    }
+}
+
 const RESTORE: &str = "EVALSHA r 1 k $ 1000 | GET k | SET k $ PX 1000";
 
 #[test]

@@ -3,6 +3,7 @@
 
 mod node;
 mod run;
+mod texts;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -104,7 +105,7 @@ fn runs_without_faults_have_no_findings() {
     for seed in seeds() {
         let run = Run::simulate(seed, false);
         assert!(run.leases.iter().any(|it| !it.majorities.is_empty()), "seed {seed}");
-        let alarms = incidents(&run).into_iter().filter(|it| it.cause != LongHold);
+        let alarms = incidents(&run).into_iter().filter(|it| it.cause.severity() != Severity::Note);
         wrong.extend(alarms.map(|it| describe(seed, &run, it.cause, it.token.reveal())));
     }
     assert!(wrong.is_empty(), "{} false alarms: {wrong:#?}", wrong.len());

@@ -1,0 +1,168 @@
+//! Replies as evidence, and the recordings of a proxy.
+
+use leasehold_history::Cause::{self, *};
+use leasehold_history::monitor::{Item, Parser};
+use leasehold_history::{Options, Reason, Recorder, Reply, Report, Request};
+
+use crate::{expect, found, log, read, report};
+
+const START: i64 = 1_700_000_000_000_000;
+
+/// A request that was sent and answered at these microseconds.
+fn exchange(times: (i64, i64), client: &str, words: &[&str], reply: Reply) -> Request {
+    let mut request = Request::default();
+    request.at = START + times.1;
+    request.leeway = times.1 - times.0;
+    request.client = client.into();
+    request.push(0, words);
+    request.reply = Some(reply);
+    request
+}
+
+fn record(requests: impl IntoIterator<Item = Request>) -> (String, Report) {
+    let mut recorder = Recorder::new(7, Vec::new());
+    requests.into_iter().for_each(|request| recorder.request(request));
+    let text = Recorder::header() + &recorder.finish(START + 5_000_000);
+    let report = read(std::slice::from_ref(&text), Options::default());
+    (text, report)
+}
+
+fn causes(report: &Report) -> Vec<Cause> {
+    report.findings.iter().map(|finding| finding.cause).collect()
+}
+
+#[test]
+fn replies_show_what_monitor_hides() {
+    expect(
+        "100 a SET lock $ NX PX 1000 => 1",
+        &[
+            ("200 a PEXPIRE lock 1000 => 1; 300 a DEL lock => 1", &[]),
+            ("200 a DEL lock => 0", &[GoneEarly]),
+            ("200 a PEXPIRE lock 1000 => 0", &[GoneEarly]),
+            ("200 b SET lock $ NX PX 1000 => 1", &[GoneEarly]),
+            ("200 a SET lock $ IFEQ $ PX 1000 => nil", &[GoneEarly]),
+            ("200 a DELEX lock IFEQ $ => error OOM", &[WriteRefused]),
+            ("200 a DELEX lock IFEQ $ => error ERR; 201 a DEL lock => 1", &[]),
+            ("200 x FLUSHALL => error NOPERM; 300 a DEL lock => 1", &[]),
+        ],
+    );
+    expect(
+        "0 z PING",
+        &[(
+            "100 a SET lock $ NX PX 1000 => nil; 101 a DELEX lock IFEQ $ => error WRONGTYPE; 200 a SET lock $ NX PX 1000 => error WRONGTYPE",
+            &[KeyHoldsData],
+        )],
+    );
+}
+
+#[test]
+fn the_text_of_a_script_tells_what_its_reply_means() {
+    let get = "redis.call('get', KEYS[1])";
+    let del = "redis.call('del', KEYS[1])";
+    for (text, done, refused) in [
+        (
+            format!("if {get} == ARGV[1] then return {del} else return 0 end"),
+            Reply::One,
+            Reply::Zero,
+        ),
+        (
+            format!("if {get} ~= ARGV[1] then return 1 else {del} return 0 end"),
+            Reply::Zero,
+            Reply::One,
+        ),
+        (
+            format!("if {get} == ARGV[1] then {del}; return nil end; return -1"),
+            Reply::Nil,
+            Reply::Negative,
+        ),
+        (
+            format!("local n = 0 if {get} == ARGV[1] then n = {del} end return n"),
+            Reply::One,
+            Reply::Zero,
+        ),
+    ] {
+        for (reply, expected) in [(done, vec![]), (refused, vec![GoneEarly])] {
+            let (recording, report) = record([
+                exchange(
+                    (0, 100),
+                    "a",
+                    &["SET", "k", "secret-token", "NX", "PX", "1000"],
+                    Reply::One,
+                ),
+                exchange(
+                    (500_000, 500_100),
+                    "a",
+                    &["EVAL", &text, "1", "k", "secret-token"],
+                    reply,
+                ),
+            ]);
+            assert_eq!(
+                (causes(&report), report.unexplained.len()),
+                (expected, 0),
+                "{text}\n{recording}"
+            );
+            assert_eq!(report.keys[0].unknown_outcomes, 0);
+            assert!(!recording.contains("secret") && !recording.contains("KEYS"), "{recording}");
+        }
+    }
+}
+
+#[test]
+fn without_the_text_a_first_reply_of_0_may_mean_either() {
+    let lease = |at: u64, client: &str, reply: &str| {
+        format!(
+            "{at} {client} SET k $ NX PX 1000 => 1; {} {client} EVALSHA u 1 k $ => {reply}",
+            at + 10
+        )
+    };
+    let unclear = report(&lease(100, "a", "0"));
+    assert_eq!((found(&unclear), unclear.unexplained[0].reason), (vec![], Reason::UnclearReply));
+    expect(
+        &lease(0, "h", "1"),
+        &[(&lease(100, "a", "1"), &[]), (&lease(100, "a", "0"), &[GoneEarly])],
+    );
+}
+
+#[test]
+fn a_release_is_recorded_before_the_grant_that_it_made_possible() {
+    let set = |token| ["SET", "lock", token, "NX", "PX", "1000"];
+    let (recording, report) = record([
+        exchange((0, 100), "a", &set("token-of-a"), Reply::One),
+        exchange((9_000, 9_200), "b", &set("token-of-b"), Reply::One),
+        exchange((9_050, 9_300), "a", &["DEL", "lock"], Reply::One),
+        exchange((20_000, 20_100), "b", &["DEL", "lock"], Reply::One),
+    ]);
+    assert_eq!((report.verdict(&[]).0, report.keys[0].holds.count), (None, 2), "{recording}");
+}
+
+#[test]
+fn a_slow_reply_does_not_make_an_expiry_look_early() {
+    let set = |token| ["SET", "lock", token, "NX", "PX", "1000"];
+    let (_, report) = record([
+        exchange((0, 400_000), "a", &set("token-of-a"), Reply::One),
+        exchange((1_100_000, 1_100_100), "b", &set("token-of-b"), Reply::One),
+        exchange((1_200_000, 1_200_100), "b", &["DEL", "lock"], Reply::One),
+    ]);
+    assert_eq!(causes(&report), [NeverReleased]);
+}
+
+#[test]
+fn a_recording_keeps_near_misses_and_deadlines_but_no_values() {
+    let steps = "100 a SET k 's:16:0f8fad5bd9cb469f' NX PX 1000 => 1; 200 a EVALSHA u 1 k 0f8fad5bd9cb469f => nil
+        300 x SET customer secret => 1; 301 x GET customer => value secret; 302 x GET k => value 's:16:0f8fad5bd9cb469f'
+        400 c SETNX job 1700000003111 => 1; 500 d SETNX job 1700000004111 => 0; 501 d GETSET job 1700000004111 => value 1700000003111";
+    let mut requests = Vec::new();
+    let mut parser = Parser::default();
+    for line in log(steps).lines() {
+        parser.line(line.as_bytes(), &mut |item| {
+            if let Item::Request(request) = item {
+                requests.push(request.clone());
+            }
+        });
+    }
+    let (recording, report) = record(requests);
+    assert_eq!(causes(&report), [Overwritten, ReleaseRefused], "{recording}");
+    for secret in ["0f8fad5b", "secret", "customer", "3111", "4111"] {
+        assert!(!recording.contains(secret), "{secret} in {recording}");
+    }
+}
