@@ -180,6 +180,24 @@ fn a_recording_can_be_read_while_it_grows_and_after_sigkill() {
 }
 
 #[test]
+fn traffic_goes_on_when_the_recording_cannot_be_written() {
+    let (server, folder) = (Server::start(), tempfile::tempdir().unwrap());
+    let mut command = Command::new("sh");
+    command.args(["-c", "ulimit -f 0; exec \"$@\"", "sh"]).arg(binary());
+    command.args(["proxy", "--seed", "7", "--to", &server.url(), "--save"]).arg(folder.path());
+    let mut child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+    // The warning and the address come from different threads.
+    let mut stderr = BufReader::new(child.stderr.take().unwrap()).lines().map(Result::unwrap);
+    let mut lines: Vec<String> = stderr.by_ref().take(2).collect();
+    lines.sort();
+    assert!(lines[1].contains("node0.log ends here, but traffic goes on"), "{lines:?}");
+    assert_eq!(ask(lines[0].split(' ').nth(2).unwrap(), "SET lock:1 token NX"), "+OK\r\n");
+    signal(child.id(), "INT");
+    assert!(stderr.any(|line| line.contains("cannot write")));
+    assert_eq!(child.wait().unwrap().code(), Some(4));
+}
+
+#[test]
 fn a_server_with_an_untrusted_certificate_gets_no_traffic() {
     let (server, other) = (TlsServer::start(false), TlsServer::start(false));
     let authority = other.authority_file();

@@ -1,6 +1,7 @@
 //! `proxy --save`: the recordings of all servers.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use leasehold_history::Recorder;
 use leasehold_rig::proxy::{Recorded, Recording, Trouble};
@@ -30,6 +31,9 @@ pub(super) struct Saved {
 
 /// Starts a recording for each server. They share a salt, so that a token has one hash in all.
 pub(super) fn start(folder: &Path, servers: usize, keys: &[String]) -> Result<Vec<Log>, Failure> {
+    // At a limit on the size of files, the write must fail rather than end the proxy.
+    signal_hook::flag::register(signal_hook::consts::SIGXFSZ, Arc::default())
+        .map_err(|error| Failure::Server(format!("cannot handle signals: {error}")))?;
     let salt = saved_logs::salt();
     let start = |node| {
         let path = saved_logs::path(folder, node, servers);

@@ -120,6 +120,7 @@ fn pipelined_commands_get_their_replies_and_databases() {
 fn a_transaction_is_recorded_as_it_ran() {
     assert_recorded("MULTI; +a; +a; SELECT 2; +a; EXEC; +a", "a@0=1 a@0=nil a@2=1 a@2=nil");
     assert_recorded("MULTI; +a; MULTI; +b; EXEC; MULTI; EXEC; EXEC; +a", "a@0=1 b@0=1 a@0=nil");
+    // What has not run is left out.
     for aborted in [
         "MULTI; +a; SELECT 2; DISCARD",
         "MULTI; +a; RESET",
@@ -127,9 +128,9 @@ fn a_transaction_is_recorded_as_it_ran() {
         "WATCH w; INCR w; MULTI; +a; EXEC",
         "HELLO 3; WATCH w; INCR w; MULTI; +a; EXEC",
     ] {
-        assert_recorded(&format!("+a; {aborted}; +a"), "a@0=1 a@0=EXECABORT a@0=nil");
+        assert_recorded(&format!("{aborted}; +a"), "a@0=1");
     }
-    assert_recorded("+a; MULTI; +a", "a@0=1 a@0=EXECABORT");
+    assert_recorded("+a; MULTI; +b", "a@0=1");
 }
 
 #[test]
@@ -211,9 +212,9 @@ fn a_request_may_have_run_from_its_sending_to_its_reply() {
 #[test]
 fn requests_without_a_reply_are_recorded_when_their_connection_ends() {
     let rig = Rig::start(&[]);
-    let _client = rig.send("+a; BLPOP list 0; +b; MULTI; +c; EXEC; MULTI; +a");
+    let _client = rig.send("+a; BLPOP list 0; +b; MULTI; +c; EXEC; MULTI; +d");
     assert!(eventually(|| rig.proxy.counts().replies == 1));
-    assert_eq!(rig.attempts(), "a@0=1 b@0 c@0 a@0=EXECABORT");
+    assert_eq!(rig.attempts(), "a@0=1 b@0 c@0");
 }
 
 #[test]
