@@ -396,9 +396,9 @@ fn tls_and_sentinel_nodes_are_joined() {
     assert_ends(&["--node", &sentinel.url()], 4, "redis+sentinel://");
 }
 
-#[test]
-fn every_shard_of_a_cluster_is_captured() {
-    let [(first, port), (second, _)] = ["0 8000", "8001 16383"].map(|slots| {
+/// A cluster, with the ports of its servers.
+fn two_shards() -> [(Server, u16); 2] {
+    let [(first, port), (second, second_port)] = ["0 8000", "8001 16383"].map(|slots| {
         let (server, port) = on_port(&["--cluster-enabled", "yes"]);
         run(&server, &format!("CLUSTER ADDSLOTSRANGE {slots}"));
         (server, port)
@@ -407,6 +407,12 @@ fn every_shard_of_a_cluster_is_captured() {
     for server in [&first, &second] {
         assert!(eventually(|| server.query::<String>(&["CLUSTER", "INFO"]).contains("state:ok")));
     }
+    [(first, port), (second, second_port)]
+}
+
+#[test]
+fn every_shard_of_a_cluster_is_captured() {
+    let [(first, port), (second, _)] = two_shards();
     let capture =
         Capture::start(&[&format!("redis+cluster://127.0.0.1:{port}")], &[&first, &second]);
     renew_after_release(&first, "b");

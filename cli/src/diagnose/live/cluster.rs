@@ -150,3 +150,34 @@ impl Change {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failover_is_told_from_moved_slots() {
+        // A letter for the owner of each slot.
+        let owners = |text: &str| {
+            text.chars().map(|owner| (owner != '-').then(|| owner.to_string().into())).collect()
+        };
+        for (before, after, failovers, moved_slots) in [
+            ("aabb", "aabb", "", &[][..]),
+            ("aa--", "aabb", "", &[]),
+            ("aabb", "ccdd", "ac bd", &[]),
+            ("aabb", "abbb", "", &[1]),
+            ("aabb", "acbb", "", &[1]),
+            ("aabb", "bbbb", "", &[0, 1]),
+            ("aabb", "cdbb", "", &[0, 1]),
+        ] {
+            let change = Change::between(&owners(before), &owners(after));
+            let pairs: Vec<_> =
+                change.failovers.iter().map(|(old, new)| format!("{old}{new}")).collect();
+            assert_eq!(
+                (&pairs.join(" ")[..], &change.moved_slots[..]),
+                (failovers, moved_slots),
+                "{before} {after}"
+            );
+        }
+    }
+}

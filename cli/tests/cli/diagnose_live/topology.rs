@@ -2,7 +2,7 @@
 
 use leasehold_tests::{Server, eventually};
 
-use super::{Capture, RELEASE, await_polls, is_monitored, renew_after_release, run};
+use super::{Capture, RELEASE, await_polls, is_monitored, renew_after_release, run, two_shards};
 use crate::validate_nodes::on_port;
 
 const QUICK_SYNC: [&str; 4] = ["--repl-diskless-sync-delay", "0", "--hz", "100"];
@@ -227,4 +227,27 @@ fn a_key_that_is_only_denied_is_asked_about_in_its_database() {
             verdict.saved
         );
     }
+}
+
+#[test]
+fn a_question_follows_its_key_to_another_shard() {
+    let [(first, port), (second, second_port)] = two_shards();
+    let id = |server: &Server| server.query::<String>(&["CLUSTER", "MYID"]);
+    run(&first, "SET lock:d token-of-a-dead-client");
+    let slot: u16 = first.query(&["CLUSTER", "KEYSLOT", "lock:d"]);
+    run(&second, &format!("CLUSTER SETSLOT {slot} IMPORTING {}", id(&first)));
+    run(&first, &format!("CLUSTER SETSLOT {slot} MIGRATING {}", id(&second)));
+    let url = format!("redis+cluster://127.0.0.1:{port}");
+    let capture = Capture::start(&[&url], &[&first, &second]);
+    // In one write, so that the key has left before the capture can ask.
+    let mut commands = redis::pipe();
+    for token in ["token-of-client-a", "token-of-client-b"] {
+        commands.cmd("SET").arg(&["lock:d", token, "NX", "PX", "1000"]);
+    }
+    commands.cmd("MIGRATE").arg("127.0.0.1").arg(second_port).arg(&["lock:d", "0", "10000"]);
+    commands.exec(&mut redis::Client::open(first.url()).unwrap()).unwrap();
+    await_text(&second, "INFO commandstats", "cmdstat_pttl");
+    await_polls(&second);
+    let saved = capture.interrupt().saved;
+    assert!(saved.contains(r#""FOUND" "lock:d" "-1""#), "{saved}");
 }
