@@ -30,9 +30,9 @@ const AFTER_HELP: &str = "\
 Capture each server with: redis-cli -h HOST monitor > node0.log
 
 Exit codes:
-  0  no lock failure, apart from those allowed; also if no locks were seen
+  0  no lock failure, apart from those allowed; also for warnings, and if no locks were seen
   1  a lease was lost, had a second holder, or was renewed after its release
-  2  invalid input, or no record could be read
+  2  invalid input, or no command could be read
   3  no lock failure, but a live capture was cut short
   4  a file could not be read or written, or a server could not be captured";
 
@@ -40,7 +40,7 @@ Exit codes:
 #[derive(clap::Args, Debug)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct DiagnoseArgs {
-    /// The output of `redis-cli monitor`, as files or a directory; - for standard input
+    /// The output of `redis-cli monitor` or `proxy --save`, as files or a directory; - for standard input
     #[arg(value_name = "FILE")]
     files: Vec<PathBuf>,
     /// Read a built-in log of go-redsync, whose renewals race with its releases

@@ -122,7 +122,13 @@ impl<'a> Summary<'a> {
     pub(super) fn caption(&self, finding: &Finding, incident: &Incident) -> String {
         let basis = if incident.is_seen { "seen" } else { "inferred" };
         let key = key_name(&finding.key, finding.database);
-        let mut parts = vec![format!("{basis}: lease {} of {key}", self.token(&incident.token))];
+        let has = |meaning| incident.evidence.iter().any(|line| line.meaning == meaning);
+        let noun = if has(Meaning::Denied) && !has(Meaning::Acquired) && !has(Meaning::Renewed) {
+            "attempt"
+        } else {
+            "lease"
+        };
+        let mut parts = vec![format!("{basis}: {noun} {} of {key}", self.token(&incident.token))];
         parts.extend(incident.ttl.map(|ttl| format!("TTL {}", duration(ttl))));
         if let nodes @ 2.. = self.observation.names.len() {
             parts.push(format!("on {} of {nodes} servers", incident.nodes.len()));

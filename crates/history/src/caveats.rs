@@ -1,5 +1,7 @@
 //! Everything that limits the verdict.
 
+use std::collections::BTreeSet;
+
 use serde::Serialize;
 use wildmatch::WildMatch;
 
@@ -250,24 +252,27 @@ impl Caveats<'_> {
             (Note, "clean_ups", text),
             |key| if key.is_redlock { 0 } else { key.clean_ups },
         );
-        let names = |is_listed: fn(&KeyStats) -> bool| {
-            input
-                .keys
-                .iter()
-                .filter(move |it| is_listed(it))
-                .map(|it| input.key_name(&it.key, it.database))
+        let names = |is_listed: &dyn Fn(&KeyStats) -> bool| {
+            let keys = input.keys.iter().filter(|key| is_listed(key));
+            keys.map(|key| input.key_name(&key.key, key.database)).collect::<Vec<_>>().into_iter()
         };
+        let failing: BTreeSet<_> =
+            report.findings.iter().map(|finding| (&finding.key, finding.database)).collect();
+        let has_finding = |key: &KeyStats| failing.contains(&(&key.key, key.database));
         let text = "renewals create a missing key, so the client does not notice a loss";
-        self.add_list((Note, "renewal_creates_key", text), names(|it| it.renewal_creates_key));
+        self.add_list((Note, "renewal_creates_key", text), names(&|key| key.renewal_creates_key));
         let text = "no lease was seen to hold these locks; capture all their servers for longer";
-        self.add_list((Note, "no_holds", text), names(|it| it.holds.count == 0));
+        self.add_list(
+            (Note, "no_holds", text),
+            names(&|key| key.holds.count == 0 && !has_finding(key)),
+        );
         if report.nodes.len() > 1 {
             let text = "seen on one server only, and judged without a majority";
-            self.add_list((Note, "single_node", text), names(|it| it.nodes == 1));
+            self.add_list((Note, "single_node", text), names(&|key| key.nodes == 1));
             let text = "no token went to several servers at once, so each was judged alone";
             self.add_list(
                 (Note, "not_redlock", text),
-                names(|key| key.nodes > 1 && !key.is_redlock),
+                names(&|key| key.nodes > 1 && !key.is_redlock),
             );
         }
     }

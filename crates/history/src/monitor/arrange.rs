@@ -153,7 +153,8 @@ fn several_servers<'a>(pieces: &[Piece<'a>]) -> Result<Vec<Server<'a>>, ReadErro
             if has_orphan || !is_of_one_server(&piece.track.parts) {
                 return Err(piece.refusal(
                     "it begins after the log of another server has ended, and it is not clear which one it \
-                     continues; give the parts as files with names like a.log.1, a.log, b.log.1, b.log",
+                     continues; give the parts as files with names like a.log.1, a.log, b.log.1, b.log, \
+                     or, if it is a server of its own, begin it with a line `OK` as redis-cli does",
                 ));
             }
             has_orphan = true;
