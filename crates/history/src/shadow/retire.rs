@@ -12,6 +12,8 @@ use crate::report::Report;
 const MAX_RECENT: usize = 16_384;
 /// So many leases that were not released are kept for longer, divided by the number of nodes.
 const MAX_OPEN: usize = 50_000;
+/// More than one request begins, and more than a short log has.
+const SLACK: usize = 4_000;
 
 impl History {
     /// Judges all leases.
@@ -23,6 +25,12 @@ impl History {
     }
 
     pub(super) fn retire_old_leases(&mut self) {
+        // Growing step by step would end at twice the limit, and keep the earlier steps in memory too.
+        let most = MAX_RECENT + MAX_OPEN + SLACK;
+        if self.leases.all.len() > SLACK && self.leases.all.capacity() < most {
+            self.leases.all.reserve(most - self.leases.all.len());
+            self.keys.reserve(most.saturating_sub(self.keys.len()));
+        }
         while self.leases.recent.len() > MAX_RECENT {
             let Some(id) = self.leases.recent.pop_front() else { return };
             let lease = &self.leases.all[id];
