@@ -55,6 +55,10 @@ pub(crate) fn shell_argument(text: &str) -> String {
 }
 
 fn escaped(text: &str, kept: &[char]) -> String {
+    let is_plain = |byte: u8| matches!(byte, b' '..=b'~') || byte == b'\n' && kept.contains(&'\n');
+    if text.bytes().all(is_plain) {
+        return text.to_owned();
+    }
     let mut escaped = String::with_capacity(text.len());
     for character in text.chars() {
         let reorders = matches!(character, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');

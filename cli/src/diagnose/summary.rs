@@ -138,7 +138,13 @@ impl<'a> Summary<'a> {
             parts.push(format!("released as {}", key_name(key, *database)));
         }
         let second = incident.second_holder.iter();
-        parts.extend(second.map(|token| format!("second holder {}", self.token(token))));
+        parts.extend(second.map(|token| {
+            if *token == incident.token {
+                "second holder with the same token".to_owned()
+            } else {
+                format!("second holder {}", self.token(token))
+            }
+        }));
         parts.join(", ")
     }
 

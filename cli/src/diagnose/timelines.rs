@@ -110,6 +110,7 @@ pub(super) fn of_incident(summary: &Summary<'_>, finding: &Finding, incident: &I
             | Meaning::Asked
             | Meaning::CountedDown
             | Meaning::RenewedAnother
+            | Meaning::DeletedAnother
             | Meaning::DataStored
             | Meaning::StoredAgain => "point error",
         };

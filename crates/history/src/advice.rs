@@ -128,8 +128,8 @@ pub fn remedy(cause: Cause) -> &'static str {
             "Let the time service slew the server's clock instead of stepping it."
         }
         Cause::GoneEarly => {
-            "Look at evicted_keys, uptime_in_seconds and errorstats in INFO: MONITOR shows no \
-             evictions, restarts or refused writes. `leasehold doctor` checks the servers."
+            "Look at evicted_keys, uptime_in_seconds and errorstats in INFO: no log shows \
+             evictions or restarts, and MONITOR no refused writes. `leasehold doctor` checks the servers."
         }
         Cause::ServerStalled => {
             "Find the stall with SLOWLOG GET and LATENCY DOCTOR: a slow command, a \

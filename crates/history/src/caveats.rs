@@ -189,9 +189,13 @@ impl Caveats<'_> {
     }
 
     fn of_nodes(&mut self) {
+        let keys = self.input.keys;
+        let are_alone = !keys.is_empty() && keys.iter().all(|key| !key.is_redlock);
         let text = "a log without a record counts as a server that got no command";
         self.add_logs((Warning, "no_records", text), |counts, stats| {
-            (stats.requests == 0).then(|| counted(counts.lines, "line"))
+            // A live capture has watched an idle shard.
+            (stats.requests == 0 && (stats.last == 0 || !are_alone))
+                .then(|| counted(counts.lines, "line"))
         });
         let nodes = self.input.report.nodes.iter().filter(|it| it.requests > 1);
         // One primary may follow another.

@@ -9,7 +9,7 @@ pub(crate) struct Client(u64);
 impl Client {
     /// An address without a port, such as that of a unix socket, counts as one host with all others like it.
     pub(crate) fn of(address: &[u8]) -> Client {
-        let host = &address[..memchr::memrchr(b':', address).unwrap_or(0)];
+        let host = &address[..address.iter().rposition(|byte| *byte == b':').unwrap_or(0)];
         Client(fingerprint(host) << 40 | fingerprint(address) >> 24)
     }
 

@@ -16,7 +16,7 @@ use crate::verb::Verb;
 use crate::{Map, fingerprint};
 
 const TTL_OPTIONS: [&str; 4] = ["PX", "EX", "PXAT", "EXAT"];
-const OTHER_OPTIONS: [&str; 9] = ["NX", "XX", "GET", "IFEQ", "KEEPTTL", "", "0", "1", "-1"];
+const OTHER_OPTIONS: [&str; 10] = ["OK", "NX", "XX", "GET", "IFEQ", "KEEPTTL", "", "0", "1", "-1"];
 /// Their arguments may be passwords.
 const WITH_PASSWORDS: [&str; 6] = ["AUTH", "HELLO", "ACL", "CONFIG", "MIGRATE", "SENTINEL"];
 /// How many TTLs, tokens and scripts are remembered.
@@ -30,6 +30,8 @@ pub struct Redactor {
     ttls: Map<u64, ()>,
     /// Fingerprints of values that were stored.
     tokens: Map<u64, ()>,
+    /// Fingerprints of keys that were written. A script may get them as arguments.
+    keys: Map<u64, ()>,
     /// Those that are deadlines, with their times.
     deadlines: Map<u64, i64>,
     /// The lengths of these values, by the fingerprint of their start.
@@ -46,6 +48,7 @@ impl Redactor {
             keeps_values,
             ttls: Map::default(),
             tokens: Map::default(),
+            keys: Map::default(),
             deadlines: Map::default(),
             token_lengths: Map::default(),
             scripts: Map::default(),
@@ -70,6 +73,7 @@ impl Redactor {
                 || is_syntax(command, position)
                 || index == 0 && Some(word) == ttl
                 || keys.binary_search(&word).is_ok()
+                || command.verb.is_script() && self.keys.contains_key(&fingerprint(word))
             {
                 word.to_vec()
             } else if matches!(
@@ -112,14 +116,19 @@ impl Redactor {
                 self.ttls.insert(fingerprint(word), ());
             }
         }
-        if self.tokens.len() >= MAX_REMEMBERED {
+        if self.tokens.len().max(self.keys.len()) >= MAX_REMEMBERED {
             self.tokens.clear();
+            self.keys.clear();
             self.deadlines.clear();
             self.token_lengths.clear();
+        }
+        if command.verb.is_script() && command.count(2) > 0 {
+            self.keys.insert(fingerprint(command.word(3)), ());
         }
         accesses(command, 0, |key, access| {
             keys.push(key);
             if let Access::Store { value, .. } | Access::AddMember { value, .. } = access {
+                self.keys.insert(fingerprint(key), ());
                 self.learn_token(value);
             }
             if let Access::AddMember { member, .. } | Access::ReadMember(member) = access {
@@ -128,18 +137,28 @@ impl Redactor {
         });
     }
 
-    /// The TTL of a script that has a token, unless its calls show one.
-    fn stated_ttl<'a>(&self, commands: &[Command<'a>], now: i64) -> Option<&'a [u8]> {
+    /// The TTL of a script whose calls show none, if it is an attempt with a new token or names a deadline.
+    /// The numbers of other scripts may be data.
+    fn stated_ttl<'a>(&mut self, commands: &[Command<'a>], now: i64) -> Option<&'a [u8]> {
         let (script, calls) =
             commands.split_first().filter(|(script, _)| script.verb.is_script())?;
         let arguments = || script.words_from(3 + script.count(2));
         let has_ttl =
             |call: &Command<'_>| (0..call.words().len()).any(|position| is_ttl(*call, position));
-        let is_token = |word: &[u8]| self.tokens.contains_key(&fingerprint(word));
-        let has_token =
-            arguments().any(|word| looks_like_token(word) || is_token(word) || word.is_empty());
-        ttl_argument(arguments().filter(|word| !is_token(word)), now)
-            .filter(|_| has_token && !calls.iter().any(has_ttl))
+        let is_known = |word: &[u8]| self.tokens.contains_key(&fingerprint(word));
+        let ttl = ttl_argument(arguments().filter(|word| !is_known(word)), now)
+            .filter(|_| !calls.iter().any(has_ttl))?;
+        if deadline(ttl, now).is_some() {
+            return Some(ttl);
+        }
+        let token = arguments()
+            .find(|word| looks_like_token(word))
+            .filter(|_| !arguments().any(is_known))?;
+        self.tokens.insert(fingerprint(token), ());
+        if self.ttls.len() < MAX_REMEMBERED {
+            self.ttls.insert(fingerprint(ttl), ());
+        }
+        Some(ttl)
     }
 
     fn learn_deadline(&mut self, request: &Request) {
@@ -243,6 +262,7 @@ fn is_ttl(command: Command<'_>, position: usize) -> bool {
     use Verb::*;
     let is_its_place = match (command.verb, position) {
         (SetEx | PSetEx | Expire | PExpire | ExpireAt | PExpireAt, 2) => true,
+        (ZRemRangeByScore, 3) => true,
         (Set | MSetEx, 4..) => is_any(command.word(position - 1), &TTL_OPTIONS),
         _ => false,
     };

@@ -64,6 +64,10 @@ impl Reply {
         matches!(self, Reply::One | Reply::Many | Reply::Value(_))
     }
 
+    pub(crate) fn is_ok(&self) -> bool {
+        matches!(self, Reply::Value(value) if value == b"OK")
+    }
+
     /// Whether the server has not run the command.
     pub(crate) fn is_rejection(&self) -> bool {
         self.is_error(&REJECTIONS)

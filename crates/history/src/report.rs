@@ -169,6 +169,8 @@ pub enum Meaning {
     CountedDown,
     /// A command changes the TTL of another holder.
     RenewedAnother,
+    /// A late release deletes the key of another holder.
+    DeletedAnother,
     /// A command stores data in the key.
     DataStored,
     /// A live capture has asked for the TTL of the key.
@@ -193,6 +195,7 @@ impl Meaning {
             Meaning::Denied => "an attempt is denied",
             Meaning::CountedDown => "a release only counts down",
             Meaning::RenewedAnother => "it sets the TTL of another holder",
+            Meaning::DeletedAnother => "the holder's late release deletes their lock",
             Meaning::DataStored => "data is stored in the key",
             Meaning::Inspected => "the capture asks for its TTL",
         }

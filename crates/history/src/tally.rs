@@ -24,6 +24,8 @@ pub(crate) struct Tally {
     row_numbers: Map<u64, usize>,
     findings: BTreeMap<(Cause, u32, String), Finding>,
     unexplained: BTreeMap<(usize, Reason, String), (u64, Mark)>,
+    /// Those whose findings depend on what the replies of scripts mean.
+    guessed_rows: BTreeSet<usize>,
     other_keys: BTreeMap<Vec<u8>, u64>,
     /// Without and with incidents.
     leases: [Vec<LeaseSummary>; 2],
@@ -84,6 +86,7 @@ impl Tally {
     pub(crate) fn lease(&mut self, row: usize, judge: &Judge<'_>, is_lock: bool) {
         let incidents = judge.incidents(is_lock);
         self.rows[row].is_confirmed |= is_lock;
+        self.guessed_rows.extend(judge.key.has_unseen_scripts.then_some(row));
         add_stats(&mut self.rows[row], judge, &incidents);
         incidents.iter().for_each(|incident| self.incident(row, judge.key, incident));
         if incidents.is_empty()
@@ -128,11 +131,35 @@ impl Tally {
         }
     }
 
+    /// Keys seldom vanish. If many seem to, the replies of their scripts have been misread.
+    fn doubt_frequent_losses(&mut self) {
+        for row in std::mem::take(&mut self.guessed_rows) {
+            let stats = self.rows[row].clone();
+            let id = (Cause::GoneEarly, stats.database, stats.key);
+            let is_frequent =
+                |finding: &&Finding| finding.count > 1 && finding.count > stats.holds.count / 5;
+            let Some(finding) = self.findings.get(&id).filter(is_frequent) else { continue };
+            let count = finding.count;
+            if let Some(line) =
+                finding.examples.first().and_then(|example| example.evidence.last()).copied()
+            {
+                self.findings.remove(&id);
+                self.unexplained(row, Reason::UnclearReply, line.mark.command(), count, line.mark);
+            }
+        }
+    }
+
     pub(crate) fn into_report(mut self, nodes: Vec<NodeStats>) -> Report {
-        // Waiters give up because of any other finding on their key.
+        self.doubt_frequent_losses();
+        // Waiters give up because of any other finding on their key, or only seem to.
         let others = self.findings.keys().filter(|id| id.0 < Cause::LongHold);
-        let failing: BTreeSet<_> =
+        let mut failing: BTreeSet<_> =
             others.map(|(_, database, key)| (*database, key.clone())).collect();
+        failing.extend(
+            self.unexplained
+                .keys()
+                .map(|(row, ..)| (self.rows[*row].database, self.rows[*row].key.clone())),
+        );
         self.findings.retain(|(cause, database, key), _| {
             *cause != Cause::Contention || !failing.contains(&(*database, key.clone()))
         });

@@ -13,6 +13,8 @@ use crate::verb::Verb;
 const MIN_MILLISECONDS: i64 = 100;
 /// What a saved log has in place of a short number.
 const HASHED: std::ops::Range<i64> = 9_000_000..10_000_000;
+/// No script of a lock on one key has more keys.
+const MAX_KEYS: usize = 3;
 /// A later time is a deadline, and an earlier one the client's clock.
 const MIN_DEADLINE: i64 = 20_000;
 
@@ -49,7 +51,16 @@ impl<'a> Run<'a, '_> {
         let is_other_script =
             known.and_then(|known| known.acquired_by).is_some_and(|by| by != self.script);
         let role = match text {
-            Some(text) => text.likely_role(),
+            // A script of a job queue has many keys, and its first is no lock.
+            _ if known.is_none()
+                && self.words.len() - self.arguments >= MAX_KEYS
+                && text.is_none_or(|text| text.calls(&[Verb::Other])) =>
+            {
+                None
+            }
+            Some(text) => {
+                text.likely_role().filter(|role| *role != Role::Acquire || text.may_acquire())
+            }
             None if token.is_empty() => None,
             None if ttl.is_some() && !is_other_script => {
                 roles.of(self.script, false).or(Some(Role::Acquire))
@@ -85,6 +96,14 @@ impl<'a> Run<'a, '_> {
         let (role, operation) = match role {
             Role::Query => return known.map(|_| Operation::Ask(token)),
             Role::Acquire if token.is_empty() => return Some(Operation::Unknown(b"")),
+            // It guards a write to another key.
+            Role::Acquire
+                if is_renewal
+                    && self.words.len() > self.arguments
+                    && !self.has_only_ttl(ttl, known) =>
+            {
+                return Some(Operation::Ask(token));
+            }
             Role::Acquire if is_renewal => {
                 let has_failed = text.is_some_and(|text| text.has_created(reply));
                 (Role::Renew, self.stored_again(claim, has_failed, facts))
@@ -104,23 +123,37 @@ impl<'a> Run<'a, '_> {
             ),
             Role::Release => (role, Operation::Release(claim)),
         };
-        if outcome == Outcome::Done || text.is_some() && role != Role::Acquire {
-            roles.learn(self.script, role);
+        if (outcome == Outcome::Done || text.is_some() && role != Role::Acquire)
+            && let Some(habits) = roles.learn(self.script, role)
+        {
+            habits.has_served_holder |= outcome == Outcome::Done && role != Role::Acquire;
         }
         Some(operation)
     }
 
     fn stated_ttl(&self, text: Option<&Text>, known: Option<TokenFacts>, now: i64) -> Option<i64> {
-        let word = ttl_argument(self.words[..self.arguments].iter().copied(), now)?;
+        if let Some((ttl, unit)) = text.and_then(|text| text.fixed_ttl.zip(text.unit)) {
+            return Some(ttl.clamp(0, crate::NEVER / unit) * unit);
+        }
+        let arguments = || self.words[..self.arguments].iter().copied();
+        let Some(word) = ttl_argument(arguments(), now) else {
+            let is_hashed = |word| number(word).is_some_and(|number| HASHED.contains(&number));
+            return known.map(|known| known.ttl).filter(|_| arguments().any(is_hashed));
+        };
         if let Some(at) = deadline(word, now) {
             return Some(at - now);
         }
         let ttl = number(word)?;
         let is_seconds =
             ttl < MIN_MILLISECONDS || known.is_some_and(|known| known.ttl == ttl * 1_000_000);
-        let unit = text.map_or(if is_seconds { 1_000_000 } else { 1_000 }, Text::unit);
+        let unit =
+            text.and_then(|text| text.unit).unwrap_or(if is_seconds { 1_000_000 } else { 1_000 });
         // Without the text, 1 may be a flag.
         (text.is_some() || ttl > 1).then_some(ttl * unit)
+    }
+
+    fn has_only_ttl(&self, ttl: Option<i64>, known: Option<TokenFacts>) -> bool {
+        ttl.is_some_and(|ttl| !self.is_unlike_ttl(ttl, known))
     }
 
     fn is_unlike_ttl(&self, ttl: i64, known: Option<TokenFacts>) -> bool {
@@ -167,13 +200,14 @@ impl<'a> Run<'a, '_> {
                 balance.saturating_add(if reply.is_positive() { 1 } else { -1 });
         }
         match reply {
-            Reply::Value(_) if balance > 0 => Outcome::Done,
+            _ if reply.is_ok() => Outcome::Done,
             Reply::One if balance > 0 || balance == 0 && is_expected => Outcome::Done,
             Reply::Nil | Reply::Zero | Reply::Negative if balance > 0 => Outcome::Refused,
-            Reply::Zero if role == Role::Acquire || balance == 0 && !is_expected => {
+            Reply::Zero if role == Role::Acquire => Outcome::Refused,
+            Reply::Zero | Reply::Nil if role != Role::Acquire && balance == 0 && !is_expected => {
                 Outcome::Refused
             }
-            Reply::Nil | Reply::Negative if role != Role::Acquire => Outcome::Refused,
+            Reply::Negative if role != Role::Acquire => Outcome::Refused,
             Reply::One
             | Reply::Nil
             | Reply::Zero

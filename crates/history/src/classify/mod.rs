@@ -68,8 +68,10 @@ pub(crate) enum Operation<'a> {
     Exchange(Claim<'a>),
     /// A deadline replaces the one in the key, as with `GETSET`.
     TakeOver(Claim<'a>),
-    /// A client asks whether the key has this token.
+    /// A client asks whether the key has this token. If it is empty, the client compares by itself.
     Ask(&'a [u8]),
+    /// A client looks whether the key is free.
+    Check,
     /// The key arrives from another server.
     Arrive,
     Delete,
@@ -96,7 +98,14 @@ impl<'a> Operation<'a> {
             | Exchange(claim)
             | Release(claim)
             | Leave(claim) => Some(claim),
-            Ask(_) | Arrive | Delete | Expire(_) | Overwrite { .. } | Count | Unknown(_) => None,
+            Ask(_)
+            | Check
+            | Arrive
+            | Delete
+            | Expire(_)
+            | Overwrite { .. }
+            | Count
+            | Unknown(_) => None,
         }
     }
 }
@@ -128,6 +137,10 @@ pub(crate) trait KeyFacts {
     fn last_token(&self) -> Option<&[u8]>;
     /// Whether the log proves which token it has.
     fn is_known(&self) -> bool;
+    /// Whether the value of a holder contains this word.
+    fn is_part_of_token(&self, word: &[u8]) -> bool;
+    /// Whether a client has just looked whether it is free.
+    fn was_checked(&self) -> bool;
     /// Whether a value is a time, and the key has had one like it.
     fn is_deadline(&self, value: &[u8]) -> bool;
     /// Whether a script has released it.
@@ -146,6 +159,19 @@ pub(crate) fn plain<'a>(access: Access<'a>, facts: &impl KeyFacts) -> Option<Ope
             }
             Condition::Equals(_) => Operation::Unknown(b"SET"),
             Condition::Always if facts.is_deadline(value) => Operation::TakeOver(claim(value, ttl)),
+            Condition::Always
+                if facts.was_checked()
+                    && value.len() <= MAX_TOKEN
+                    && facts
+                        .token(value)
+                        .is_none_or(|known| !known.is_stored || value.len() < MIN_UNIQUE_TOKEN) =>
+            {
+                Operation::Acquire(Claim {
+                    outcome: Outcome::Done,
+                    form: Form::Unchecked,
+                    ..claim(value, ttl)
+                })
+            }
             Condition::Exists | Condition::Always => match facts.token(value) {
                 Some(_) if condition == Condition::Exists && value.len() >= MIN_UNIQUE_TOKEN => {
                     Operation::Renew(Claim { form: Form::Unchecked, ..claim(value, ttl) })
@@ -168,6 +194,11 @@ pub(crate) fn plain<'a>(access: Access<'a>, facts: &impl KeyFacts) -> Option<Ope
         Access::Expire(ttl) => Operation::Expire(ttl),
         Access::Count => Operation::Count,
         Access::Unknown(name) => Operation::Unknown(name),
+        Access::AddMember { value, condition: Condition::Missing, .. }
+            if script::looks_like_token(value) =>
+        {
+            Operation::Acquire(claim(value, Some(crate::NEVER)))
+        }
         Access::AddMember { .. } | Access::Decrement(_) => Operation::Unknown(b""),
         Access::Arrive => Operation::Arrive,
         Access::ReadMember(member) => facts.token(member).map(|_| Operation::Ask(member))?,

@@ -28,6 +28,8 @@ pub(crate) struct Habits {
     pub(crate) only_sets_ttl: bool,
     /// Likewise.
     pub(crate) only_reads: bool,
+    /// Whether it has ever renewed or released.
+    pub(crate) has_served_holder: bool,
     /// After a `SETNX` that has failed.
     pub(crate) sets_no_ttl: bool,
     /// How often its reply was positive when the key had its token, less how often it was not.
@@ -116,11 +118,6 @@ impl Roles {
 
     pub(crate) fn text(&self, script: ScriptId) -> Option<&Text> {
         self.known.get(&script)?.text.as_ref()
-    }
-
-    /// Whether the script has been seen to renew or to release.
-    pub(crate) fn has_served_holder(&self, script: ScriptId) -> bool {
-        self.known.get(&script).is_some_and(|known| known.renews || known.releases)
     }
 
     /// The role of a script, if it is known. One that has another role too acquires unless `is_holder`.

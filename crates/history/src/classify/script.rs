@@ -10,6 +10,9 @@ use crate::request::number;
 /// A token that is part of an argument is searched for in so many bytes of it.
 const MAX_SEARCH: usize = 2 * MAX_TOKEN;
 
+/// A script that removes younger members takes their scores for deadlines.
+const MIN_TRIM: i64 = 100_000;
+
 /// One run of a script, as one of its keys sees it.
 pub(crate) struct Run<'a, 'b> {
     pub(crate) script: ScriptId,
@@ -19,6 +22,10 @@ pub(crate) struct Run<'a, 'b> {
     pub(crate) arguments: usize,
     pub(crate) accesses: &'b [Access<'a>],
     pub(crate) may_be_cut: bool,
+    /// Whether it has written to any key.
+    pub(crate) has_written: bool,
+    /// The age at which it removes the members of a semaphore.
+    pub(crate) trimmed_after: Option<i64>,
 }
 
 pub(crate) fn looks_like_token(word: &[u8]) -> bool {
@@ -71,10 +78,20 @@ impl<'a> Run<'a, '_> {
         };
         // A token that the key cannot have is some other argument.
         let is_possible = |token: &&[u8]| {
-            form == Form::Shared || !facts.is_known() || facts.token(token).is_some()
+            form == Form::Shared
+                || !facts.is_known()
+                || facts.token(token).is_some()
+                || facts.is_part_of_token(token)
         };
         let Some(token) = token.filter(|_| self.reads_token_first()).filter(is_possible) else {
-            return plain(write, facts);
+            // Its TTL is that of members that are no arguments.
+            let adds =
+                self.accesses.iter().any(|access| matches!(access, Access::AddMember { .. }));
+            return if adds && matches!(write, Access::Expire(_)) {
+                Some(Operation::Unknown(b""))
+            } else {
+                plain(write, facts)
+            };
         };
         let claim = Claim { token, outcome: Outcome::Done, ttl, form };
         let (role, operation) = if matches!(write, Access::Delete(_))
@@ -90,6 +107,7 @@ impl<'a> Run<'a, '_> {
         };
         if let Some(habits) = roles.learn(self.script, role) {
             habits.only_sets_ttl |= role == Role::Renew;
+            habits.has_served_holder = true;
         }
         Some(operation)
     }
@@ -101,13 +119,17 @@ impl<'a> Run<'a, '_> {
     }
 
     fn ttl(&self) -> Option<i64> {
-        self.accesses.iter().rev().find_map(|access| {
-            if let Access::Expire(ttl) | Access::Store { ttl: Some(ttl), .. } = *access {
-                Some(ttl)
-            } else {
-                None
-            }
-        })
+        self.accesses
+            .iter()
+            .rev()
+            .find_map(|access| {
+                if let Access::Expire(ttl) | Access::Store { ttl: Some(ttl), .. } = *access {
+                    Some(ttl)
+                } else {
+                    None
+                }
+            })
+            .or(self.trimmed_after.filter(|age| *age > MIN_TRIM))
     }
 
     /// Whether the client has chosen this value. It may be a part of an argument.
@@ -250,7 +272,7 @@ impl<'a> Run<'a, '_> {
     /// The token of a script that may have failed. An argument that only contains the stored token stands for
     /// it if the script has worked before. Otherwise that difference may be why it has failed.
     pub(super) fn presented(&self, facts: &impl KeyFacts, roles: &Roles) -> Option<&'a [u8]> {
-        self.compared(facts, roles.has_served_holder(self.script))
+        self.compared(facts, roles.habits(self.script).has_served_holder)
     }
 
     pub(super) fn has_empty_argument(&self) -> bool {
@@ -299,12 +321,21 @@ impl<'a> Run<'a, '_> {
                 }
                 Some(Operation::Acquire(claim))
             }
+            // It guards a write to another key.
+            Role::Renew | Role::Release
+                if self.has_written && !roles.habits(self.script).has_served_holder =>
+            {
+                known.map(|_| Operation::Ask(claim.token))
+            }
             // Another script releases this key, so this one may only ask whether the lock is held.
             Role::Release if role.is_none() && is_stored && facts.has_release_script() => {
                 Some(Operation::Unknown(b""))
             }
             Role::Query => known.map(|_| Operation::Ask(claim.token)),
-            _ if claim.token.is_empty() && !self.has_empty_argument() => None,
+            // The token may be in its text.
+            _ if claim.token.is_empty() && !self.has_empty_argument() => {
+                (self.accesses == [Access::ReadValue]).then_some(Operation::Ask(b""))
+            }
             Role::Renew => Some(Operation::Renew(claim)),
             Role::Release => Some(Operation::Release(claim)),
         }
@@ -332,7 +363,7 @@ impl<'a> Run<'a, '_> {
 }
 
 /// How much a call says about its script; 0 for a read.
-fn weight(access: Access<'_>) -> u8 {
+pub(crate) fn weight(access: Access<'_>) -> u8 {
     match access {
         Access::ReadValue | Access::ReadMember(_) | Access::ReadSize | Access::ReadTtl => 0,
         Access::AddMember { .. } => 1,

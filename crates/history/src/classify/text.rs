@@ -32,7 +32,14 @@ enum Success {
 pub(crate) struct Text {
     /// Each once. [`Verb::Other`] also stands for a name that is computed.
     calls: SmallVec<[Verb; 8]>,
-    counts_seconds: bool,
+    /// Microseconds in one unit of its TTL, if it sets one.
+    pub(crate) unit: Option<i64>,
+    /// Its TTL, if that is no argument.
+    pub(crate) fixed_ttl: Option<i64>,
+    /// Whether it stores only in a free key.
+    is_conditional: bool,
+    /// Whether it may return a string of its own. Then any other than `OK` is no success.
+    answers_in_words: bool,
     /// Whether it answers a string after one write, and the server's own reply after a later one with `NX`.
     has_two_answers: bool,
     success: Success,
@@ -49,7 +56,7 @@ impl Text {
             };
             let verb = match arguments.trim_ascii_start() {
                 [quote @ (b'"' | b'\''), rest @ ..] => {
-                    Verb::of(rest.split(|byte| byte == quote).next()?)
+                    Verb::of(rest.split(|byte| byte == quote).next()?.trim_ascii_end())
                 }
                 _ => Other,
             };
@@ -60,25 +67,30 @@ impl Text {
                 calls.push(verb);
             }
         }
-        let lower = text.to_ascii_lowercase();
-        let has = |option: &str| {
-            [format!("'{option}'"), format!("\"{option}\"")]
-                .iter()
-                .any(|quoted| find(&lower, quoted.as_bytes()).is_some())
+        let lower = text
+            .to_ascii_lowercase()
+            .iter()
+            .map(|&byte| if byte == b'"' { b'\'' } else { byte })
+            .collect::<Vec<u8>>();
+        let option = |names: &[&str]| {
+            names.iter().find_map(|name| find(&lower, format!("'{name}'").as_bytes()))
         };
+        let in_milliseconds = option(&["px", "pexpire", "psetex", "pxat", "pexpireat"]);
+        let in_seconds = option(&["ex", "expire", "setex", "exat", "expireat"]);
+        let first_word = find(&lower, b"return '");
+        let success = last_write.map_or(Success::Always, |write| success(text, write));
         (!calls.is_empty()).then(|| Text {
             calls,
-            counts_seconds: ["ex", "expire", "setex"].into_iter().any(has)
-                && !["px", "pexpire", "psetex"].into_iter().any(has),
-            has_two_answers: has("nx")
-                && last_write.is_some_and(|write| {
-                    let returns_text = |quote: &[u8]| {
-                        find(&text[..write], &[b"return ", quote].concat()).is_some()
-                    };
-                    success(text, write) == Success::Positive
-                        && (returns_text(b"'") || returns_text(b"\""))
-                }),
-            success: last_write.map_or(Success::Always, |write| success(text, write)),
+            unit: in_milliseconds.map(|_| 1_000).or(in_seconds.map(|_| 1_000_000)),
+            fixed_ttl: in_milliseconds
+                .or(in_seconds)
+                .and_then(|start| last_argument(&lower[start..])),
+            is_conditional: option(&["nx", "setnx", "msetnx", "hsetnx"]).is_some(),
+            answers_in_words: first_word.is_some(),
+            has_two_answers: option(&["nx"]).is_some()
+                && success == Success::Positive
+                && first_word.zip(last_write).is_some_and(|(word, write)| word < write),
+            success,
         })
     }
 
@@ -129,14 +141,17 @@ impl Text {
         self.calls(ADDS) || self.calls(REMOVES) || self.calls(&[HExists, ZScore])
     }
 
-    /// Microseconds in one unit of its TTL.
-    pub(crate) fn unit(&self) -> i64 {
-        if self.counts_seconds { 1_000_000 } else { 1_000 }
+    /// Whether what it stores may be a lock: it expires, or the key must be free.
+    pub(crate) fn may_acquire(&self) -> bool {
+        self.unit.is_some() || self.is_conditional
     }
 
     /// Whether a reply says that the script has written, if it tells.
     pub(crate) fn has_written(&self, reply: &Reply) -> Option<bool> {
         Some(match self.success {
+            Success::Positive if self.answers_in_words && matches!(reply, Reply::Value(_)) => {
+                reply.is_ok()
+            }
             Success::Positive => reply.is_positive(),
             Success::One => *reply == Reply::One,
             Success::Zero => *reply == Reply::Zero,
@@ -144,6 +159,15 @@ impl Text {
             Success::Always => return None,
         })
     }
+}
+
+/// The last argument of a call, if it is a number.
+fn last_argument(call: &[u8]) -> Option<i64> {
+    let arguments = &call[..memchr::memchr(b')', call)?];
+    arguments
+        .split(|byte| *byte == b',')
+        .rev()
+        .find_map(|argument| crate::request::number(argument.trim_ascii()))
 }
 
 /// What a script returns after its last write, which begins at `write`.
@@ -159,7 +183,11 @@ fn success(text: &[u8], write: usize) -> Success {
     let mut between = after[..end].split(|byte| !is_word(byte));
     let is_shared = between.any(|word| word == b"end" || word == b"else");
     let is_only = find_iter(text, b"return").count() == 1;
-    match after[end + 6..].trim_ascii_start().split(|byte| !is_word(byte)).next() {
+    let value = after[end + 6..].trim_ascii_start();
+    match value.split(|byte| !is_word(byte)).next() {
+        _ if matches!(value, [b'"' | b'\'', rest @ ..] if !rest.starts_with(b"OK")) => {
+            Success::Always
+        }
         Some(b"0" | b"nil" | b"false") if is_shared || is_only => Success::Always,
         Some(b"1" | b"true") if is_only => Success::Always,
         Some(b"0") => Success::Zero,
@@ -174,10 +202,17 @@ pub(crate) fn outline(text: &[u8]) -> String {
     let mut outline = format!("{OUTLINE}{}", digest(text));
     if let Some(text) = Text::read(text) {
         if text.has_two_answers {
-            outline += " 'NX' return '';";
+            outline += " return '';";
         }
-        text.calls.iter().for_each(|verb| outline += &format!(" call('{}')", verb.name()));
-        outline += if text.counts_seconds { " 'EX'" } else { " 'PX'" };
+        // The spaces keep a name from counting as an option.
+        text.calls.iter().for_each(|verb| outline += &format!(" call('{} ')", verb.name()));
+        if text.is_conditional {
+            outline += if text.has_two_answers { " 'NX'" } else { " 'SETNX'" };
+        }
+        if let Some(unit) = text.unit {
+            outline += if unit == 1_000 { " ('PX'" } else { " ('EX'" };
+            outline += &text.fixed_ttl.map_or(")".to_owned(), |ttl| format!(",{ttl})"));
+        }
         outline += match text.success {
             Success::Positive => " return reply",
             Success::One => " return 1 or return",
@@ -185,6 +220,9 @@ pub(crate) fn outline(text: &[u8]) -> String {
             Success::Nil => " return nil or return",
             Success::Always => "",
         };
+        if text.answers_in_words && text.success != Success::Always {
+            outline += " or return ''";
+        }
     }
     outline
 }

@@ -25,9 +25,15 @@ impl Judge<'_> {
         if problems.is_stray || copy.has_moved {
             return None;
         }
-        let is_renewal = |attempt: &_| !self.is_held && self.role(attempt).0 == Role::Renew;
+        let is_renewal = |attempt: &_| {
+            !self.is_held && !self.key.renews_first && self.role(attempt).0 == Role::Renew
+        };
         let refusal = problems.refusal.as_ref().map(|(failure, _)| failure.attempt);
-        let failure = problems.failure.as_ref().map(|failure| failure.attempt);
+        let failure = problems
+            .failure
+            .as_ref()
+            .map(|failure| failure.attempt)
+            .filter(|_| !problems.is_read_elsewhere);
         let removal = problems.loss.as_ref().filter(|loss| {
             let has_ended = self.released_at(copy).is_some() || self.lease.is_released();
             !has_ended
@@ -78,14 +84,15 @@ impl Judge<'_> {
             .stored()
             .find(is_doubtful)
             .filter(|_| self.is_held && !self.key.has_had_holder)?;
-        (self.end().0 == LeaseEnd::Expired).then_some(copy.first)
+        (self.end().0 == LeaseEnd::Expired || copy.may_be_waiter()).then_some(copy.first)
     }
 
     /// Someone on the holder's connection has read the key after the lease was lost.
     pub(super) fn unclear_question(&self) -> Option<Mark> {
         self.lease.stored().find_map(|copy| {
             let attempt = copy.problems().failure.as_ref()?.attempt;
-            (attempt.role == Role::Query).then_some(attempt.mark)
+            (attempt.role == Role::Query && !copy.problems().is_read_elsewhere)
+                .then_some(attempt.mark)
         })
     }
 

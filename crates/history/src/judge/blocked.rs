@@ -72,8 +72,11 @@ impl Judge<'_> {
             deadline(self.lease.token.reveal(), copy.first.at).map(|at| at - copy.first.at);
         let stated = stated.filter(|left| *left > CLEAN_UP_WITHIN);
         let is_stuck = match stated.map(|left| 2 * left).or(self.key.finite_ttl) {
-            _ if self.lease.is_released() => false,
-            Some(usual) => age > usual,
+            _ if self.lease.is_released() || copy.may_be_waiter() => false,
+            // An attempt that was denied is not followed by its `EXPIRE` either.
+            Some(usual) => {
+                age > usual && (copy.trust > Trust::Guessed || copy.last_write != copy.first)
+            }
             None => {
                 copy.is_stored()
                     && blocked.count >= MIN_DENIALS
@@ -169,7 +172,10 @@ impl Judge<'_> {
     fn contention(&self) -> Option<Incident> {
         let (earlier, since) = self.lease.denials;
         let copy = self.lease.copies.iter().find(|copy| copy.has_attempt)?;
-        if earlier + 1 < MIN_DENIALS
+        // Clients that store the time have the same value by chance.
+        let is_time = deadline(self.lease.token.reveal(), copy.first.at).is_some();
+        if is_time
+            || earlier + 1 < MIN_DENIALS
             || self.leases.latest(self.lease.key, self.lease.token.reveal()) != Some(self.id)
         {
             return None;

@@ -39,10 +39,12 @@ impl Judge<'_> {
 
     /// Whether a deletion without a token was the holder's release.
     pub(super) fn is_release(&self, loss: &Loss) -> bool {
-        loss.cause == Cause::DeletedByThirdParty
+        // A client that was just denied also releases the lock of another, if any machine does.
+        let is_handed_over = loss.clue == Some(Clue::AfterDenial) && self.key.crosses_hosts;
+        (loss.cause == Cause::DeletedByThirdParty || is_handed_over)
             && !self.key.checks_token
             && !loss.is_foreign
-            && (loss.is_own || self.key.deletions >= USUAL_DELETIONS)
+            && (is_handed_over || loss.is_own || self.key.deletions >= USUAL_DELETIONS)
     }
 
     fn failure(&self, copy: &NodeLease, failure: &Failure) -> Option<Incident> {
@@ -51,6 +53,7 @@ impl Judge<'_> {
         let failed = match role {
             Role::Renew if copy.problems().is_stored_again => Meaning::StoredAgain,
             Role::Renew => Meaning::RenewalFailed,
+            Role::Release if copy.problems().has_deleted_another => Meaning::DeletedAnother,
             Role::Release => Meaning::ReleaseFailed,
             Role::Query
                 if attempt.role == Role::Query && self.is_holders_question(copy, &attempt) =>
@@ -132,6 +135,11 @@ impl Judge<'_> {
         let is_habit = self.key.is_read_first || self.key.is_watched;
         let may_compare = !self.key.checks_token && self.key.deletions == 0;
         let is_taken = self.second_holder(question.mark.at).is_some();
+        if copy.problems().is_read_elsewhere {
+            // If nearly every read is followed by a release, one that is not has found another value.
+            return self.key.is_read_before_release
+                && (1..=self.key.reads / 10).contains(&self.key.idle_reads);
+        }
         question.is_proved || is_habit || !copy.has_retried && (may_compare || is_taken)
     }
 
@@ -226,7 +234,7 @@ impl Judge<'_> {
             .problems()
             .loss
             .as_ref()
-            .filter(|loss| !loss.is_exchange)
+            .filter(|loss| !loss.is_exchange && !self.is_release(loss))
             .filter(|_| copy.release.is_none() || copy.has_failed())?;
         let second = self.second_holder(self.promised_until() - TOLERANCE);
         // The value that was written over it is the token of the next holder.
@@ -264,7 +272,8 @@ impl Judge<'_> {
 
     /// The attempt seemed to be denied, but only a holder renews, and that has failed.
     fn loss_after_hidden_grant(&self) -> Option<Incident> {
-        if self.lease.acquired_by != Some(PLAIN) || self.lease.reuses_token() {
+        let was_denied = self.key.has_replies || self.lease.was_denied;
+        if self.lease.acquired_by != Some(PLAIN) || self.lease.reuses_token() || was_denied {
             return None;
         }
         let at_node = |copy: &NodeLease| {

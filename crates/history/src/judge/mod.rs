@@ -278,7 +278,8 @@ impl<'a> Judge<'a> {
                 copy.gone_at.is_none_or(|at| at >= copy.expires) && copy.renewals_sent == 0;
             let release = copy
                 .release
-                .filter(|_| copy.is_acquired_late && has_stayed && copy.trust > Trust::Guessed)?;
+                .filter(|_| copy.is_acquired_late && has_stayed && copy.trust > Trust::Guessed)
+                .filter(|release| self.role(release).0 == Role::Release)?;
             let mut incident = self.incident(Cause::AcquiredAfterOwnRelease, copy, &[]);
             let lines = [(release.mark, Meaning::Released), (copy.last_write, Meaning::Acquired)];
             incident.evidence = lines.map(|(mark, meaning)| Evidence { mark, meaning }).into();

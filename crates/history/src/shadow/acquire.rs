@@ -6,6 +6,7 @@ use crate::classify::roles::PLAIN;
 use crate::classify::{Claim, Outcome};
 use crate::client::Client;
 
+use crate::names::looks_random;
 use crate::{NEVER, fingerprint};
 
 /// An attempt belongs to a lease that other nodes have seen end at most this long ago.
@@ -89,6 +90,11 @@ impl Place<'_> {
             (count, since) => (count.saturating_add(1), since),
         };
         self.key.has_had_waiter |= is_granted && denials.0 > 1;
+        self.key.skips_clean_up |= open_tries > 1;
+        // Only a lock is asked for again and again, with a random value that it does not have.
+        let is_polling = denials.0 > 1 && (mark.at - denials.1) / i64::from(denials.0) <= MAX_DELAY;
+        self.key.is_lock = self.key.is_lock
+            || is_polling && self.key.reads == 0 && looks_random(lease.token.reveal());
         self.leases.all[id].denials = denials;
         let copy = self.copy(id);
         copy.open_tries = open_tries;

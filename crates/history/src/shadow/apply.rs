@@ -7,7 +7,7 @@ use crate::NEVER;
 use crate::cause::Cause;
 use crate::classify::roles::Role;
 use crate::classify::{Claim, Operation, Outcome};
-use crate::names::text;
+use crate::names::{says_lock, text};
 use crate::report::{Meaning, Reason};
 
 impl Place<'_> {
@@ -43,6 +43,8 @@ impl Place<'_> {
                 self.exchange(claim, source);
             }
             Operation::TakeOver(claim) => self.take_over(claim, source),
+            Operation::Check => self.slot().checked_at = self.mark.at,
+            Operation::Ask([]) => self.read(source.client, None),
             Operation::Ask(token) => self.ask(token, source),
             Operation::Arrive => self.arrive(),
             Operation::Delete => self.delete(source),
@@ -50,6 +52,7 @@ impl Place<'_> {
             Operation::Overwrite { ttl, always } => self.overwrite(ttl, always, source),
             Operation::Count => {
                 self.key.is_data = true;
+                self.key.is_counter = true;
                 self.unknown(b"");
             }
             Operation::Unknown(name) => self.unknown(name),
@@ -89,6 +92,19 @@ impl Place<'_> {
     fn overwrite(&mut self, ttl: Option<i64>, always: bool, source: Source<'_>) {
         let now = self.mark.at;
         self.key.is_data = true;
+        // Without a token, a holder may keep its status in the value.
+        if !self.key.checks_token
+            && !self.key.is_pooled
+            && self.is_holder(source)
+            && says_lock(&self.key.name)
+        {
+            for id in self.slot().holders.clone() {
+                let mark = self.mark;
+                ttl.into_iter().for_each(|ttl| self.copy(id).set_ttl(mark, ttl));
+            }
+            self.key.is_lock = true;
+            return;
+        }
         let occupied = Some(self.slot().occupied_until()).filter(|&until| now < until);
         let expires = self.holders().map(|copy| copy.expires).max().or(occupied);
         if always || expires.is_some() {

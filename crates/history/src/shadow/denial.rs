@@ -7,7 +7,7 @@ use crate::cause::Cause;
 use crate::classify::roles::Role;
 use crate::classify::{Claim, Outcome};
 use crate::client::Client;
-use crate::names::says_lock;
+use crate::names::{looks_random, says_lock};
 use crate::report::{Mark, Meaning};
 
 /// What a live capture is told about a TTL is no more exact than this.
@@ -56,6 +56,12 @@ impl Place<'_> {
             return self.blame_occupant(id, claim.ttl.or(source.stated_ttl));
         };
         let is_own = self.leases.all[holder].token.reveal() == claim.token;
+        self.key.is_lock = self.key.is_lock
+            || !is_own
+                && looks_random(claim.token)
+                && !self.key.is_data
+                && says_lock(&self.key.name);
+
         let copy = self.copy(holder);
         let blocked = copy.blocked.get_or_insert_default();
         blocked.count += 1;

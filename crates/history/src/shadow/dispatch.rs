@@ -11,10 +11,10 @@ use crate::cause::Cause;
 use crate::classify::access::{Access, accesses, begins_with_key, is_any};
 use crate::classify::answered::ttl_argument;
 use crate::classify::roles::{PLAIN, Roles};
-use crate::classify::script::Run;
+use crate::classify::script::{Run, weight};
 use crate::classify::{Form, KeyFacts, Operation, Outcome, plain};
 use crate::client::Client;
-use crate::names::{pattern, says_lock, text};
+use crate::names::{deadline, pattern, says_lock, text};
 use crate::note::Note;
 use crate::reply::Reply;
 use crate::report::{Mark, Meaning, Reason};
@@ -83,6 +83,11 @@ impl History {
         }
         let is_error = matches!(reply, Some(Reply::Error(_)));
         let mut concerns_lock = !is_error && self.on_server(command, mark, source);
+        if matches!(command.verb, Verb::Exists | Verb::Watch) && says_lock(command.word(1)) {
+            let name = (command.database, command.word(1));
+            concerns_lock |=
+                self.on_key(name, request, mark, source, |_, _| Some(Operation::Check));
+        }
         if command.verb.is_script() {
             concerns_lock |= self.script(request, command, mark, source);
         } else if matches!(command.verb, Verb::Get | Verb::Watch) {
@@ -174,7 +179,15 @@ impl History {
             command.words_from(3 + command.count(2)).take(MAX_ARGUMENTS).collect();
         let arguments = words.len();
         words.extend(keys.clone().skip(1));
-        let run = Run { script, words: &words, arguments, accesses: &[], may_be_cut: false };
+        let run = Run {
+            script,
+            words: &words,
+            arguments,
+            accesses: &[],
+            may_be_cut: false,
+            has_written: false,
+            trimmed_after: None,
+        };
         if let Some(reply) = request.reply.as_ref().filter(|_| !has_calls) {
             return self.answered_script(request, reply, &run, mark, Source { script, ..source });
         }
@@ -198,6 +211,12 @@ impl History {
             }));
         }
         touches.sort_by_key(|touch| (touch.database, touch.key));
+        let trim = request.commands().find(|call| call.verb == Verb::ZRemRangeByScore);
+        let trimmed_after = trim
+            .and_then(|trim| deadline(trim.word(3), request.at))
+            .map(|cutoff| request.at - cutoff);
+        let is_write = |access| weight(access) > 0 && !matches!(access, Access::Unknown(_));
+        let has_written = touches.iter().any(|touch| is_write(touch.access));
         for group in touches.chunk_by(|a, b| (a.database, a.key) == (b.database, b.key)) {
             let mut mark = mark;
             mark.verbs[1..]
@@ -207,7 +226,14 @@ impl History {
             let accesses: SmallVec<[Access<'_>; 4]> =
                 group.iter().map(|touch| touch.access).collect();
             let may_be_cut = request.may_be_cut && request.reply.is_none();
-            let run = Run { script: source.script, accesses: &accesses, may_be_cut, ..run };
+            let run = Run {
+                script: source.script,
+                accesses: &accesses,
+                may_be_cut,
+                has_written,
+                trimmed_after,
+                ..run
+            };
             let name = (group[0].database, group[0].key);
             concerns_lock |= self
                 .on_key(name, request, mark, source, |place, roles| run.operation(place, roles));
@@ -269,11 +295,15 @@ impl History {
                 let id = fingerprint(name);
                 let is_elsewhere = || self.nodes.len() > 1 && self.key_ids.contains_key(&id);
                 let begins = has_token
+                    || operation == Operation::Check
                     || is_named && (is_key || operation == Operation::Count)
                     || operation == Operation::Arrive && is_elsewhere();
-                if let (Operation::Overwrite { ttl, always: true }, false) =
-                    (operation, is_elsewhere())
-                {
+                let stored = if let Operation::Overwrite { ttl, always: true } = operation {
+                    Some(ttl)
+                } else {
+                    matches!(mark.verbs[0], Some(Verb::HSet | Verb::HMSet)).then_some(None)
+                };
+                if let Some(ttl) = stored.filter(|_| !begins && !is_elsewhere()) {
                     self.data.insert(id, mark, (mark.at + ttl.unwrap_or(NEVER)).min(NEVER));
                     return false;
                 }
@@ -292,6 +322,7 @@ impl History {
         }
         let was_lock = place.key.is_lock;
         place.leeway = request.leeway;
+        place.key.has_unseen_scripts |= source.is_from_proxy && place.node.stats.scripts > 0;
         place.key.has_replies |= request.reply.is_some() || request.changed_keys.is_some();
         if request.reply.as_ref().is_some_and(|reply| reply.is_error(&["WRONGTYPE"]))
             && place.slot().occupied_until() <= mark.at
@@ -326,9 +357,9 @@ impl History {
         }
         self.nodes[usize::from(mark.node)].has_keys = true;
         self.has_found_holder |= !is_attempt
-            && operation
-                .claim_mut()
-                .map_or(source.has_effect == Some(true), |claim| claim.outcome == Outcome::Done);
+            && operation.claim_mut().map_or(source.has_effect != Some(false), |claim| {
+                claim.outcome != Outcome::Refused
+            });
         stray.into_iter().for_each(|(lease, attempt)| self.blame_other_key(lease, attempt));
         if is_lock && !was_lock && self.lock_patterns.len() < MAX_PATTERNS {
             let pattern = pattern(name.1);

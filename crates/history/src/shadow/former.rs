@@ -57,6 +57,14 @@ impl Place<'_> {
         })
     }
 
+    /// Whether its attempt may have been denied by an older key, as that of the lease before it.
+    pub(super) fn may_be_phantom(&self, lease: &Lease, copy: &NodeLease) -> bool {
+        let before = lease.predecessor.and_then(|id| self.leases.all.get(id)?.at(self.mark.node));
+        let has_expired =
+            |copy: &NodeLease| copy.gone_at == Some(copy.expires) && copy.release.is_none();
+        copy.trust < Trust::Proved && copy.renewals.count == 0 && before.is_some_and(has_expired)
+    }
+
     /// Whether the command comes from another machine than the holder's, which has not been seen before.
     fn is_from_elsewhere(&self, source: Source<'_>) -> bool {
         let is_other =
@@ -76,8 +84,8 @@ impl Place<'_> {
             has_token(lease)
                 && copy.clients[0].shares_host(source.client)
                 && copy.may_come_back(self.mark.at)
-                && !copy.has_retried
                 && !is_own_deletion
+                && !self.may_be_phantom(lease, copy)
         });
         let last_try = self.key.slots[self.slot]
             .last_try
@@ -103,6 +111,8 @@ impl Place<'_> {
             self.come_back(former, role, mark);
             if role == Role::Renew {
                 self.copy(former).problems_mut().renewed_another.get_or_insert(mark);
+            } else {
+                self.copy(former).problems_mut().has_deleted_another = true;
             }
         }
         if role == Role::Release {
@@ -113,9 +123,10 @@ impl Place<'_> {
 
     /// Notes whether holders of this key are served from other machines.
     pub(super) fn note_host(&mut self, source: Source<'_>) {
+        let is_denied = self.follows_denial(Some(source.client));
         self.key.crosses_hosts |= self.is_from_elsewhere(source)
             && self.holders().any(NodeLease::is_proved)
-            && !self.follows_denial(None);
+            && !is_denied;
     }
 
     /// A client that tries again is not about to release its old lease.
@@ -171,7 +182,9 @@ impl Place<'_> {
         copy.release = None;
         copy.problems_mut().loss =
             Some(Loss { cause, clue, is_own: false, is_foreign: true, ..loss });
-        if let Sender::FormerHolder(former) = sender { Some((former, mark)) } else { None }
+        let Sender::FormerHolder(former) = sender else { return None };
+        self.leases.all.get_mut(former)?.at_mut(mark).problems_mut().has_deleted_another = true;
+        Some((former, mark))
     }
 
     /// Before a release with the holder's token: notes if someone else has that token too.
@@ -194,7 +207,10 @@ impl Place<'_> {
         let is_clean_up = is_unique
             && copy.open_tries > 0
             && !is_holder
-            && (self.key.cleans_up || copy.open_try_client == source.client && former.is_none());
+            && (self.key.cleans_up
+                || copy.open_try_client == source.client
+                    && former.is_none()
+                    && !self.key.skips_clean_up);
         self.key.shares_token |=
             !is_unique || has_denied_own && is_holder && copy.open_try_client != source.client;
         let sender = match former {
@@ -224,7 +240,10 @@ impl Place<'_> {
             (Role::Renew, _) => {
                 self.mark.at - loss.mark.at > patience || self.key.shares_token && is_holder
             }
-            (_, Sender::EarlierTry) => is_holder || loss.client == copy.open_try_client,
+            (_, Sender::EarlierTry) if self.key.cleans_up => {
+                is_holder || loss.client == copy.open_try_client
+            }
+            (_, Sender::EarlierTry) => is_holder && self.mark.at - loss.mark.at > patience,
             _ => {
                 is_holder && loss.client != source.client
                     || !lease.has_unique_token()

@@ -5,8 +5,9 @@ use super::slot::{Place, Source};
 use super::state::{Attempt, CLEAN_UP_WITHIN, LeaseId, NodeLease, Sender};
 use crate::cause::Clue;
 use crate::classify::roles::Role;
+use crate::classify::script::looks_like_token;
 use crate::classify::{Claim, Outcome};
-use crate::names::{looks_random, near_miss, text};
+use crate::names::{Token, looks_random, near_miss, says_lock, text};
 use crate::report::Reason;
 
 /// The lease of a token that went to the wrong key is looked for among so many of the latest.
@@ -16,7 +17,7 @@ impl Place<'_> {
     /// A renewal or a release. Returns it if it was refused and fits no lease of this key.
     pub(super) fn with_token(
         &mut self,
-        mut claim: Claim<'_>,
+        claim: Claim<'_>,
         role: Role,
         source: Source<'_>,
     ) -> Option<(LeaseId, Attempt)> {
@@ -29,6 +30,8 @@ impl Place<'_> {
             }
             return None;
         }
+        let whole = self.whole_token(claim);
+        let mut claim = Claim { token: whole.as_ref().map_or(claim.token, Token::reveal), ..claim };
         let known = self.current(claim.token);
         known.into_iter().for_each(|id| self.follow(id, true));
         let copy = known.and_then(|id| self.leases.all[id].at(mark.node));
@@ -82,6 +85,32 @@ impl Place<'_> {
         (is_foreign && !is_explained).then_some((id, attempt))
     }
 
+    /// The holder or former holder whose value contains this word.
+    pub(super) fn lease_containing(&self, word: &[u8]) -> Option<LeaseId> {
+        let slot = &self.key.slots[self.slot];
+        let contains = |id: &LeaseId| {
+            let value = self.leases.all.get(*id).map(|lease| lease.token.reveal());
+            value.is_some_and(|value| {
+                value.len() > word.len() && memchr::memmem::find(value, word).is_some()
+            })
+        };
+        slot.holders
+            .iter()
+            .chain(slot.former.iter().rev())
+            .copied()
+            .find(contains)
+            .filter(|_| looks_like_token(word))
+    }
+
+    /// The value that a token stands for, if scripts compare only a part of it, such as a field of JSON.
+    fn whole_token(&mut self, claim: Claim<'_>) -> Option<Token> {
+        let may_be_part = (claim.outcome == Outcome::Done || self.key.compares_part)
+            && self.current(claim.token).is_none();
+        let id = may_be_part.then(|| self.lease_containing(claim.token))??;
+        self.key.compares_part = true;
+        Some(self.leases.all[id].token.clone())
+    }
+
     /// Returns whether a holder has a token like this one.
     fn blame_near_miss(&mut self, token: &[u8], attempt: Attempt, source: Source<'_>) -> bool {
         let slot = &self.key.slots[self.slot];
@@ -112,6 +141,7 @@ impl Place<'_> {
         let is_holder = copy.clients[0] == source.client;
         if is_holder {
             copy.note_near_miss(attempt, Clue::OtherToken);
+            self.key.is_lock |= says_lock(&self.key.name);
         }
         is_holder
     }

@@ -41,6 +41,9 @@ impl Place<'_> {
             problems.late_renewals += 1;
         } else if !attempt.has_succeeded && !copy.was_stored {
             copy.problems_mut().unexplained.get_or_insert(attempt);
+            if let Some(&holder) = self.slot().holders.first() {
+                self.copy(holder).blocked.iter_mut().for_each(|blocked| blocked.renewer = Some(id));
+            }
         }
         id
     }
@@ -212,6 +215,13 @@ impl Place<'_> {
         let is_expected = copy.was_stored && !copy.is_doubted;
         let since = if is_expected { mark } else { copy.first };
         let client = copy.clients[1];
+        let renewer = copy
+            .blocked
+            .as_mut()
+            .and_then(|blocked| blocked.renewer.take_if(|_| attempt.is_proved));
+        if let Some(denied) = renewer.and_then(|id| self.leases.all.get_mut(id)) {
+            denied.was_denied = true;
+        }
         self.note_own_read(client);
         self.key.has_had_holder = true;
         if is_from_before {
@@ -293,6 +303,7 @@ impl NodeLease {
     fn forget_question(&mut self) {
         if let Some(problems) = self.existing_problems() {
             problems.failure.take_if(|failure| failure.attempt.role == Role::Query);
+            problems.is_read_elsewhere = false;
         }
     }
     pub(super) fn note_renewal(&mut self, now: i64) {

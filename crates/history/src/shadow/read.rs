@@ -11,7 +11,7 @@ use crate::names::says_lock;
 use crate::reply::Reply;
 
 /// The write follows its read within this time.
-const WRITE_WITHIN: i64 = 100_000;
+pub(super) const WRITE_WITHIN: i64 = 100_000;
 
 impl Place<'_> {
     /// Notes and returns whether a write to a held key follows a read. A pool may use two connections.
@@ -22,6 +22,7 @@ impl Place<'_> {
             return false;
         }
         self.key.is_read_first = true;
+        self.key.idle_reads = self.key.idle_reads.saturating_sub(1);
         // Sessions are read and prolonged, too, but not in a transaction.
         self.key.is_lock = self.key.is_lock
             || !self.key.is_data && (self.key.is_watched || says_lock(&self.key.name));
@@ -60,7 +61,8 @@ impl Place<'_> {
     pub(super) fn read(&mut self, client: Client, reply: Option<&Reply>) {
         let mark = self.mark;
         self.slot().last_read = Some((mark.at, client));
-        self.key.is_read = true;
+        self.key.reads = self.key.reads.saturating_add(1);
+        self.key.idle_reads = self.key.idle_reads.saturating_add(1);
         match reply {
             Some(Reply::Nil) => self.vanish(|_| true),
             Some(Reply::Value(value)) => {
@@ -76,22 +78,45 @@ impl Place<'_> {
             copy.clients.contains(&client).then_some((id, lease, copy))
         };
         let former = || self.former_holder(|_, copy| copy.is_at(client)).and_then(of_client);
+        let own = last.into_iter().chain(before).filter_map(of_client).next();
         let Some((id, lease, copy)) =
-            last.into_iter().chain(before).find_map(of_client).or_else(former)
+            own.filter(|own| own.2.is_stored() || own.2.is_former_holder()).or_else(former).or(own)
         else {
-            return;
+            return self.read_elsewhere();
         };
         let is_compared = self.key.is_read_first && !self.key.checks_token || self.key.is_watched;
         if copy.is_stored() {
             self.copy(id).unknown_outcomes += u32::from(is_compared && reply.is_none());
+            self.read_elsewhere();
         } else if lease.has_unique_token() && !lease.is_released() && self.is_taken_away(copy) {
             self.fail(id, self.inferred(Role::Query, mark));
+            self.copy(id).problems_mut().is_read_elsewhere = false;
+        } else {
+            self.read_elsewhere();
+        }
+    }
+
+    /// With a pool, the question of an expired lease comes from any connection. The judge counts them.
+    fn read_elsewhere(&mut self) {
+        let now = self.mark.at;
+        let former = self.former_holder(|lease, copy| {
+            lease.has_unique_token()
+                && !copy.has_problems()
+                && copy.may_come_back(now)
+                && self.is_taken_away(copy)
+        });
+        if let Some(id) = former.filter(|_| !self.key.checks_token) {
+            self.fail(id, self.inferred(Role::Query, self.mark));
+            self.copy(id).problems_mut().is_read_elsewhere = true;
         }
     }
 
     fn is_taken_away(&self, copy: &NodeLease) -> bool {
         let may_be_denied = copy.is_doubted
-            || copy.trust == Trust::Guessed && !self.key.is_watched && copy.renewals.count == 0;
+            || copy.trust == Trust::Guessed
+                && !self.key.is_watched
+                && copy.renewals.count == 0
+                && (copy.has_retried || copy.has_denied || self.mark.at - copy.first.at < copy.ttl);
         let is_gone = match &copy.problems().loss {
             Some(loss) if loss.cause == Cause::DeletedByThirdParty => {
                 let is_unusual = self.key.is_read_before_release && self.key.deletions == 1;

@@ -87,7 +87,7 @@ impl History {
         let is_like_one = || {
             self.lock_patterns.contains_key(&fingerprint((key.database, &pattern(&key.name)[..])))
         };
-        key.is_lock || !self.filter.is_empty() || !key.is_data && is_like_one()
+        key.is_used_as_lock() || !self.filter.is_empty() || !key.is_data && is_like_one()
     }
 
     fn retire(&mut self, id: LeaseId) {

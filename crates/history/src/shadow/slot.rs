@@ -1,6 +1,7 @@
 //! Who is stored in one key at one node, and how that changes.
 
 use super::node::{Gap, Loss, Node, NodeEvent};
+use super::read::WRITE_WITHIN;
 use super::state::{Key, KeyId, Lease, LeaseId, Leases, NodeLease, Slot, Trust};
 use crate::NEVER;
 use crate::cause::Cause;
@@ -66,6 +67,17 @@ impl KeyFacts for Option<Place<'_>> {
     fn last_token(&self) -> Option<&[u8]> {
         let place = self.as_ref()?;
         Some(place.leases.all.get(place.key.slots[place.slot].last?)?.token.reveal())
+    }
+
+    fn is_part_of_token(&self, word: &[u8]) -> bool {
+        self.as_ref().is_some_and(|place| place.lease_containing(word).is_some())
+    }
+
+    fn was_checked(&self) -> bool {
+        self.as_ref().is_some_and(|place| {
+            place.mark.at - place.key.slots[place.slot].checked_at < WRITE_WITHIN
+                && place.key.slots[place.slot].checked_at > 0
+        })
     }
 
     fn is_deadline(&self, value: &[u8]) -> bool {
@@ -268,7 +280,8 @@ impl Place<'_> {
         while let Some(&id) = self.slot().holders.first() {
             let cause = if form == Form::Unchecked { Cause::Overwritten } else { Cause::GoneEarly };
             self.key.is_data |= form == Form::Unchecked;
-            self.key.is_lock |= form == Form::Exclusive && says_lock(&self.key.name);
+            self.key.is_lock |= (form == Form::Exclusive || self.slot().checked_at > 0)
+                && says_lock(&self.key.name);
             let copy = self.copy(id);
             copy.problems_mut().loss = Some(Loss::new(cause, mark));
             if copy.trust < Trust::Proved && copy.renewals_sent == 0 {
@@ -290,6 +303,7 @@ impl Place<'_> {
             return;
         }
         lease.had_majority = true;
+        self.key.grants = self.key.grants.saturating_add(1);
         lease.predecessor = self.key.holder.replace(id);
         let before = lease.predecessor.map(|before| [id, before]);
         if let Some([lease, before]) =

@@ -58,8 +58,18 @@ pub(crate) struct Key {
     pub(crate) is_read_first: bool,
     /// Whether a holder has released it in that way.
     pub(crate) is_read_before_release: bool,
-    /// Whether a client has sent `GET` for it.
-    pub(crate) is_read: bool,
+    /// How often a client has sent `GET` for it, and how often no write of a holder has followed.
+    pub(crate) reads: u32,
+    pub(crate) idle_reads: u32,
+    /// How many leases have held it, and how many of them the acquiring connection has deleted.
+    pub(crate) grants: u32,
+    pub(crate) own_deletions: u32,
+    /// Whether it has been incremented.
+    pub(crate) is_counter: bool,
+    /// Whether scripts compare only a part of its value.
+    pub(crate) compares_part: bool,
+    /// Whether a client has tried again and again without cleaning up.
+    pub(crate) skips_clean_up: bool,
     /// Whether a client has sent `WATCH` for it.
     pub(crate) is_watched: bool,
     /// How often a holder's key was deleted without a token.
@@ -88,6 +98,8 @@ pub(crate) struct Key {
     pub(crate) skips_token: bool,
     /// Whether the script that acquires it also renews it, by storing it.
     pub(crate) renews_by_storing: bool,
+    /// Whether the log has scripts with a reply, and without their calls.
+    pub(crate) has_unseen_scripts: bool,
     /// Whether the outcomes of its commands are known.
     pub(crate) has_replies: bool,
     /// Whether clients try a renewal before they acquire it.
@@ -120,6 +132,17 @@ impl Key {
         self.unexplained.entry(id).or_insert((0, mark)).0 += 1;
     }
 
+    /// Whether its use shows that it is a lock.
+    pub(crate) fn is_used_as_lock(&self) -> bool {
+        // Other keys are read, or mostly left to expire.
+        let is_taken_in_turns = self.has_rivals
+            && self.own_deletions > 2
+            && self.own_deletions > self.grants / 2
+            && self.idle_reads < self.own_deletions
+            && !self.is_data;
+        (self.is_lock || is_taken_in_turns) && (self.checks_token || !self.is_counter)
+    }
+
     pub(crate) fn note_ttl(&mut self, ttl: Option<i64>) {
         self.ttl = self.ttl.max(ttl);
         self.finite_ttl = self.finite_ttl.max(ttl.filter(|ttl| *ttl < crate::NEVER));
@@ -140,6 +163,8 @@ pub(crate) struct Slot {
     /// Leases that have lost the key, and whose clients may not know. The latest is last.
     pub(crate) former: SmallVec<[LeaseId; 2]>,
     pub(crate) last_try: Option<Try>,
+    /// When a client last sent `EXISTS` or `WATCH` for it, if its name says "lock".
+    pub(crate) checked_at: i64,
     /// How many attempts there were.
     pub(crate) tries: u32,
     pub(crate) last: Option<LeaseId>,
@@ -205,6 +230,8 @@ pub(crate) struct Lease {
     pub(crate) predecessor: Option<LeaseId>,
     pub(crate) successor: Option<Box<(LeaseId, SecondHolder)>>,
     pub(crate) had_majority: bool,
+    /// Whether the holder that seemed to deny it has turned out to have had the key.
+    pub(crate) was_denied: bool,
     /// Whether its client came back when no majority had its token.
     pub(crate) is_lost: bool,
     pub(crate) waited: Option<i64>,
@@ -303,6 +330,8 @@ pub(crate) struct Blocked {
     pub(crate) own: u32,
     /// How many of them have set its TTL again.
     pub(crate) renewals: u32,
+    /// One whose client has tried to renew all the same.
+    pub(crate) renewer: Option<LeaseId>,
 }
 
 /// A renewal, a release, or a question for the token.
@@ -343,6 +372,10 @@ pub(crate) struct Problems {
     pub(crate) denied_by: Option<(Cause, (Mark, Meaning))>,
     /// Its renewal that has changed the TTL of the next holder.
     pub(crate) renewed_another: Option<Mark>,
+    /// Whether its release has deleted the key of the next holder.
+    pub(crate) has_deleted_another: bool,
+    /// Whether its failure is a `GET` from a connection that it has never used.
+    pub(crate) is_read_elsewhere: bool,
     /// Its last release that has only counted down.
     pub(crate) counted_down: Option<Mark>,
 }
@@ -411,6 +444,8 @@ static NO_PROBLEMS: Problems = Problems {
     is_stray: false,
     denied_by: None,
     renewed_another: None,
+    has_deleted_another: false,
+    is_read_elsewhere: false,
     counted_down: None,
 };
 
@@ -448,6 +483,13 @@ impl NodeLease {
 
     pub(crate) fn is_proved(&self) -> bool {
         self.trust == Trust::Proved && self.problems().gap.is_none()
+    }
+
+    /// Whether it is only guessed to be stored, and its own connection goes on trying.
+    pub(crate) fn may_be_waiter(&self) -> bool {
+        self.trust == Trust::Guessed
+            && self.open_tries > 1
+            && self.open_try_client == self.clients[0]
     }
 
     /// Whether it has lost the key, and its client has not released it yet.

@@ -23,7 +23,7 @@ fn was_deleted(copy: &NodeLease) -> bool {
 }
 
 impl Place<'_> {
-    fn is_holder(&self, source: Source<'_>) -> bool {
+    pub(super) fn is_holder(&self, source: Source<'_>) -> bool {
         self.holders().any(|copy| copy.clients.contains(&source.client))
     }
 
@@ -55,14 +55,16 @@ impl Place<'_> {
                 .and_then(|lease| lease.at(slot.node))
                 .is_some_and(|copy| copy.full_ttl <= MAX_LEASE)
         };
-        !self.key.is_data && slot.last.iter().chain(&slot.former).any(is_lease)
+        !self.key.is_data
+            && self.key.idle_reads <= 1
+            && slot.last.iter().chain(&slot.former).any(is_lease)
     }
 
     /// Sessions are prolonged too, but they are read.
     fn note_tokenless_renewal(&mut self) {
         if !self.key.is_data {
             self.note_tokenless();
-            self.key.is_lock = self.key.is_lock || !self.key.is_read && self.looks_like_lease();
+            self.key.is_lock = self.key.is_lock || self.key.reads == 0 && self.looks_like_lease();
         }
     }
 
@@ -70,7 +72,10 @@ impl Place<'_> {
         if source.has_effect == Some(false) {
             self.vanish(|_| true);
         }
-        let Some(&holder) = self.slot().holders.first() else {
+        // A reply may come after the grant of the next holder.
+        let Some(&holder) =
+            self.slot().holders.first().filter(|_| source.has_effect != Some(false))
+        else {
             return self.delete_free_key(source);
         };
         self.note_tokenless();
@@ -90,6 +95,7 @@ impl Place<'_> {
         };
         self.key.is_read_before_release |= is_checked;
         self.key.deletions += u32::from(!is_checked);
+        self.key.own_deletions += u32::from(is_holder);
         self.key.is_pooled |= sender == Some(Sender::Unknown) && self.copy(holder).is_proved();
         self.note_hold(holder);
         let loss = Loss { is_own: is_checked, ..self.loss(Cause::DeletedByThirdParty, source) };
@@ -119,6 +125,7 @@ impl Place<'_> {
                     self.former_holder(|lease, copy| {
                         is_recent(copy)
                             && !was_deleted(copy)
+                            && !self.may_be_phantom(lease, copy)
                             && (is_pooled
                                 || lease.successor.is_some()
                                 || self.key.has_replies
@@ -139,7 +146,9 @@ impl Place<'_> {
             }
         }
         self.note_earlier_holder();
-        self.empty(&self.loss(Cause::DeletedByThirdParty, source));
+        if self.slot().holders.is_empty() {
+            self.empty(&self.loss(Cause::DeletedByThirdParty, source));
+        }
     }
 
     /// A command for a holder has met none. It may be that of a lease that began before the log.

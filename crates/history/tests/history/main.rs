@@ -6,6 +6,7 @@ mod blocked;
 mod causes;
 mod doubts;
 mod forms;
+mod homemade;
 mod not_locks;
 mod parser;
 mod primaries;

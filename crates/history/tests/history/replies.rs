@@ -166,3 +166,47 @@ fn a_recording_keeps_near_misses_and_deadlines_but_no_values() {
         assert!(!recording.contains(secret), "{secret} in {recording}");
     }
 }
+
+#[test]
+fn a_script_may_answer_in_words_and_have_its_ttl_in_its_text() {
+    let text =
+        "if redis.call('set',KEYS[1],ARGV[1],'NX','PX',300) then return 'OK' end return 'BUSY'";
+    let release =
+        "if redis.call('get',ARGV[1])==ARGV[2] then return redis.call('del',ARGV[1]) end return 0";
+    let word = |word: &str| Reply::Value(word.into());
+    let (recording, report) = record([
+        exchange((0, 100), "a", &["EVAL", text, "1", "k", "token-of-a"], word("OK")),
+        exchange((1_000, 1_100), "b", &["EVAL", text, "1", "k", "token-of-b"], word("BUSY")),
+        exchange((500_000, 500_100), "a", &["EVAL", release, "0", "k", "token-of-a"], Reply::Zero),
+    ]);
+    assert_eq!(
+        (causes(&report), report.keys[0].denials),
+        (vec![ExpiredNobodyHolds], 1),
+        "{recording}"
+    );
+}
+
+#[test]
+fn replies_that_make_most_leases_look_lost_have_been_misread() {
+    let lease = |at: u64| {
+        format!(
+            "{at} c{at} EVALSHA t 1 lock $ 1000 => 1; {at} c{at} EVALSHA u 1 lock $ => negative"
+        )
+    };
+    let report = report(&(0..5).map(lease).collect::<Vec<_>>().join("; "));
+    assert_eq!((found(&report), report.unexplained[0].reason), (vec![], Reason::UnclearReply));
+}
+
+#[test]
+fn a_number_that_a_holder_passes_to_a_script_is_not_recorded() {
+    let (recording, _) = record([
+        exchange((0, 100), "a", &["SET", "k", "token-of-a", "NX", "PX", "1000"], Reply::One),
+        exchange(
+            (500, 600),
+            "a",
+            &["EVALSHA", "pay", "2", "k", "salary", "token-of-a", "84250"],
+            Reply::One,
+        ),
+    ]);
+    assert!(recording.contains("EVALSHA") && !recording.contains("84250"), "{recording}");
+}
