@@ -370,3 +370,41 @@ fn a_saved_capture_that_was_cut_short_does_not_pass() {
     let ended = leasehold(folder.path(), &["diagnose", "--json", "a.log"]);
     assert!(ended.code == 3 && ended.stdout.contains("\"truncated\""), "{ended:?}");
 }
+
+#[test]
+fn a_doubt_replaces_the_pass_and_has_a_field_of_its_own() {
+    let stray = healthy("k", 0) + &Lease::new("k", 5_000).release(0, false);
+    let attempts: String = (0..9)
+        .map(|second| {
+            plain(1_000 * second, &["SET", "lock", &format!("0f8fad5bd9cb469f{second}"), "NX"])
+        })
+        .collect();
+    for (log, first_line, unexplained) in [
+        (stray, "1 unexplained command: ", json!(["release_without_grant"])),
+        (attempts, "1 stuck lock: ", json!([])),
+    ] {
+        let folder = Folder::with(&[log]);
+        let log = folder.0.path().join("0.log");
+        let text = command(&["diagnose"]).arg(&log).output().unwrap();
+        let text = String::from_utf8(text.stdout).unwrap();
+        assert!(text.starts_with(first_line) && !text.contains("no lock failure"), "{text}");
+        let ended = command(&["diagnose", "--json"]).arg(&log).output().unwrap();
+        let document: Value = serde_json::from_slice(&ended.stdout).unwrap();
+        let reasons: Value = document["unexplained"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|command| command["reason"].clone())
+            .collect();
+        assert_eq!((ended.status.code(), reasons), (Some(0), unexplained));
+    }
+}
+
+#[test]
+fn the_second_line_says_that_a_lock_without_a_token_can_fail_unseen() {
+    let log = plain(0, &["SET", "lock", "1", "NX", "PX", "2000"]) + &plain(10, &["DEL", "lock"]);
+    let folder = Folder::with(&[log]);
+    let ended = command(&["diagnose"]).arg(folder.0.path().join("0.log")).output().unwrap();
+    let text = String::from_utf8(ended.stdout).unwrap();
+    assert!(text.lines().nth(1).unwrap().contains("can fail without a trace"), "{text}");
+}

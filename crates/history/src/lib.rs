@@ -40,6 +40,7 @@ mod cause;
 mod caveats;
 mod classify;
 mod client;
+mod doubt;
 mod judge;
 pub mod monitor;
 mod names;

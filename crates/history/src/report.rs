@@ -3,6 +3,7 @@
 //! Keys and addresses are the users' text, with any control characters.
 
 use crate::cause::{Cause, Clue};
+pub use crate::doubt::{BlindSpot, Reason, Unexplained};
 use crate::names::Token;
 use crate::verb::Verb;
 
@@ -278,32 +279,6 @@ pub struct KeyStats {
     pub blind_spot: Option<BlindSpot>,
 }
 
-/// Why a lock can fail without a trace in its log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize)]
-#[serde(rename_all = "snake_case")]
-pub enum BlindSpot {
-    /// No command checks the token.
-    NoToken,
-    /// Several leases have the same token.
-    SharedToken,
-    /// A renewal stores a missing key like an existing one.
-    RenewalStoresKey,
-    /// Commands check the token, but only their replies tell the outcome.
-    NoReplies,
-}
-
-impl BlindSpot {
-    /// In a few words.
-    pub fn words(self) -> &'static str {
-        match self {
-            BlindSpot::NoToken => "no command checks its token",
-            BlindSpot::SharedToken => "its holders share a token",
-            BlindSpot::RenewalStoresKey => "a renewal stores a missing key",
-            BlindSpot::NoReplies => "only replies show its outcomes",
-        }
-    }
-}
-
 /// One lease, or an attempt that some nodes have stored.
 #[derive(Clone, Debug)]
 pub struct LeaseSummary {
@@ -385,89 +360,4 @@ pub struct NodeSummary {
     pub is_acquired_late: bool,
     /// Whether the release has counted down how often the holder had locked.
     pub is_reentrant: bool,
-}
-
-/// What keeps a command from being explained.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Reason {
-    /// Its effect is not known.
-    UnknownEffect,
-    /// A script has only read a key that had its token.
-    OnlyRead,
-    /// A renewal has failed, and the grant of its lease is not in the log.
-    RenewalWithoutGrant,
-    /// A release has failed, and the grant of its lease is not in the log.
-    ReleaseWithoutGrant,
-    /// A command of a holder has failed, and no cause fits.
-    Failed,
-    /// What the reply of a script means is not known.
-    UnclearReply,
-    /// It has changed the TTL of a lock whose holders name their token.
-    WithoutToken,
-    /// It has changed a key that had no holder.
-    NoHolder,
-    /// It has removed a held lock, whose holder did not come back.
-    RemovedWhileHeld,
-    /// An attempt may have been granted or denied.
-    UnconfirmedAttempt,
-}
-
-impl Reason {
-    /// In words, to stand after the command.
-    pub fn words(self) -> &'static str {
-        match self {
-            Reason::UnknownEffect => "its effect is not known",
-            Reason::OnlyRead => "a script that only read",
-            Reason::RenewalWithoutGrant => {
-                "a failed renewal of a lease whose grant is not in the log"
-            }
-            Reason::ReleaseWithoutGrant => {
-                "a failed release of a lease whose grant is not in the log"
-            }
-            Reason::Failed => "it did not find the holder's token",
-            Reason::UnclearReply => {
-                "its reply may mean either, unless the script's text tells: record after SCRIPT FLUSH"
-            }
-            Reason::WithoutToken => "it changed the TTL of a held lock without its token",
-            Reason::NoHolder => "the lock had no holder",
-            Reason::RemovedWhileHeld => "it removed a held lock, whose holder did not come back",
-            Reason::UnconfirmedAttempt => {
-                "nobody renews or releases, so an older key may deny all attempts"
-            }
-        }
-    }
-
-    /// Whether it is not even known what the command was for.
-    pub fn is_unclassified(self) -> bool {
-        self <= Reason::RenewalWithoutGrant
-    }
-}
-
-/// Commands of one kind on the key of a lock, which neither a healthy lease nor a finding explains.
-#[derive(Clone, Debug)]
-pub struct Unexplained {
-    /// What is odd about them.
-    pub reason: Reason,
-    /// The key.
-    pub key: String,
-    /// Its database.
-    pub database: u32,
-    /// The name of the command, without its arguments.
-    pub command: String,
-    /// How many there were.
-    pub count: u64,
-    /// One of them.
-    pub example: Mark,
-}
-
-impl Unexplained {
-    /// The command, with the reason if there is more to say than that its effect is not known.
-    pub fn label(&self) -> String {
-        if self.reason == Reason::UnknownEffect {
-            self.command.clone()
-        } else {
-            format!("{} ({})", self.command, self.reason.words())
-        }
-    }
 }

@@ -60,10 +60,10 @@ impl<'a> Run<'a, '_> {
         let has_written = self.accesses.iter().any(|access| weight(*access) > 0);
         let token =
             if has_written { self.compared(facts, true) } else { self.presented(facts, roles) };
-        let is_member = |token| {
-            [Access::ReadMember(token), Access::RemoveMember(token)]
-                .iter()
-                .any(|it| self.accesses.contains(it))
+        let is_member = |token: &[u8]| {
+            self.accesses.iter().any(|access| {
+                matches!(access, Access::ReadMember(member) | Access::RemoveMember(member) if member.starts_with(token))
+            })
         };
         let form = if token.is_some_and(is_member) { Form::Shared } else { Form::Exclusive };
         let write =

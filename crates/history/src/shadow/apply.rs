@@ -95,6 +95,7 @@ impl Place<'_> {
         // Without a token, a holder may keep its status in the value.
         if !self.key.checks_token
             && !self.key.is_pooled
+            && !self.key.is_watched
             && self.is_holder(source)
             && says_lock(&self.key.name)
         {

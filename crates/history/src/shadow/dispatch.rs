@@ -5,14 +5,15 @@ use smallvec::SmallVec;
 use super::History;
 use super::data::DataKeys;
 use super::node::{Gap, Loss, NodeEvent};
+use super::outcome::{has_effect, settle};
 use super::slot::{Place, Source};
 use super::state::Occupant;
 use crate::cause::Cause;
-use crate::classify::access::{Access, accesses, begins_with_key, is_any};
+use crate::classify::access::{Access, accesses, begins_with_key};
 use crate::classify::answered::ttl_argument;
 use crate::classify::roles::{PLAIN, Roles};
 use crate::classify::script::{Run, weight};
-use crate::classify::{Form, KeyFacts, Operation, Outcome, plain};
+use crate::classify::{KeyFacts, Operation, Outcome, plain};
 use crate::client::Client;
 use crate::names::{deadline, pattern, says_lock, text};
 use crate::note::Note;
@@ -33,28 +34,6 @@ struct Touch<'a> {
     key: &'a [u8],
     verb: Verb,
     access: Access<'a>,
-}
-
-/// Whether a command outside a script has found or changed its key, if its reply tells.
-fn has_effect(command: Command<'_>, reply: &Reply) -> Option<bool> {
-    let returns_old_value =
-        command.verb == Verb::Set && command.words_from(3).any(|word| is_any(word, &["GET"]));
-    let has_keys = matches!(command.verb, Verb::Del | Verb::Unlink) && command.words().len() > 2;
-    match reply {
-        Reply::Error(_) => Some(false),
-        _ if returns_old_value && command.words_from(3).any(|word| is_any(word, &["NX"])) => {
-            Some(*reply == Reply::Nil)
-        }
-        _ if returns_old_value
-            || matches!(command.verb, Verb::GetSet | Verb::HSet | Verb::ZAdd | Verb::HIncrBy) =>
-        {
-            None
-        }
-        // Its rank may be 0.
-        _ if command.verb == Verb::ZRank => Some(*reply != Reply::Nil),
-        _ if has_keys && reply.is_positive() => None,
-        _ => Some(reply.is_positive()),
-    }
 }
 
 impl History {
@@ -376,53 +355,4 @@ fn stated_ttl(request: &Request) -> Option<i64> {
     let command = request.commands().next()?;
     let ttl = number(ttl_argument(command.words_from(3 + command.count(2)), request.at)?)?;
     ttl.checked_mul(if ttl < 1_000 { 1_000_000 } else { 1_000 }).filter(|ttl| *ttl < NEVER)
-}
-
-/// Decides the outcome by the reply or by the keys that have changed. Returns false if nothing has happened.
-fn settle(
-    operation: &mut Operation<'_>,
-    source: &mut Source<'_>,
-    key: &[u8],
-    request: &Request,
-    roles: &Roles,
-) -> bool {
-    let changed =
-        request.changed_keys.as_ref().map(|keys| keys.iter().find(|changed| changed.key == key));
-    // Clients try a command that the server may not know, and then send a script instead.
-    if source.script == PLAIN
-        && request.reply.as_ref().is_some_and(|reply| reply.is_error(&["ERR"]))
-    {
-        let (Operation::Renew(claim) | Operation::Release(claim)) = *operation else {
-            return false;
-        };
-        *operation = Operation::Ask(claim.token);
-        source.has_effect = None;
-        return true;
-    }
-    let is_question = matches!(operation, Operation::Ask(_));
-    if !is_question {
-        source.has_effect = source.has_effect.or(changed.map(|changed| changed.is_some()));
-    }
-    let is_error = matches!(request.reply, Some(Reply::Error(_)));
-    let is_attempt = matches!(operation, Operation::AcquireAndExpire(_));
-    let Some(claim) = operation.claim_mut() else {
-        let needs_key =
-            is_question || matches!(operation, Operation::Delete | Operation::Expire(_));
-        return !is_error && (needs_key || source.has_effect != Some(false));
-    };
-    let by_script = || roles.text(source.script)?.has_written(request.reply.as_ref()?);
-    let has_token =
-        changed.flatten().and_then(|changed| changed.value.as_deref()).filter(|_| is_attempt);
-    let is_done =
-        has_token.map(|value| value == claim.token).or(source.has_effect).or_else(by_script);
-    if request.reply.as_ref().is_some_and(Reply::is_rejection) {
-        claim.outcome = Outcome::Rejected;
-    } else if claim.outcome == Outcome::Unknown
-        && let Some(is_done) = is_done
-        // `SET XX` also changes the key of another holder.
-        && (claim.form != Form::Unchecked || !is_done)
-    {
-        claim.outcome = Outcome::of(is_done);
-    }
-    true
 }

@@ -80,16 +80,20 @@ impl Place<'_> {
         }
         let has_token = |lease: &Lease| token.is_none_or(|token| lease.token.reveal() == token);
         let former = self.former_holder(|lease, copy| {
-            let is_own_deletion = copy.problems().suspect.is_some() && token.is_none();
+            let problems = copy.problems();
+            let is_guessed =
+                problems.loss.as_ref().is_some_and(|loss| loss.clue == Some(Clue::AfterDenial));
+            let is_own_deletion = (problems.suspect.is_some() || is_guessed) && token.is_none();
             has_token(lease)
                 && copy.clients[0].shares_host(source.client)
                 && copy.may_come_back(self.mark.at)
                 && !is_own_deletion
                 && !self.may_be_phantom(lease, copy)
         });
-        let last_try = self.key.slots[self.slot]
-            .last_try
-            .filter(|last| last.client.shares_host(source.client));
+        let last_try = self.key.slots[self.slot].last_try.filter(|last| {
+            last.client == source.client
+                || last.client.shares_host(source.client) && self.mark.at - last.at < ROUND
+        });
         let is_held = self.holders().any(|copy| {
             let has_denied_own = copy.blocked.as_ref().is_some_and(|blocked| blocked.own > 0);
             copy.trust > Trust::Guessed && (token.is_none() || has_denied_own)

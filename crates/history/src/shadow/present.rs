@@ -241,6 +241,7 @@ impl Place<'_> {
         let is_lost = self.leases.all[id].is_lost;
         let attempts = self.leases.all[id].copies.iter().filter(|it| it.has_attempt);
         let last_attempt = attempts.map(|it| it.first.at).filter(|&at| at <= now).max();
+        let may_be_first_step = self.key.renews_first && attempt.role == Role::Renew;
         let was_last = self.slot().last == Some(id);
         let releases = self.leases.all[id].copies.iter().filter_map(|it| it.release);
         let released = releases.filter(|it| it.has_succeeded).map(|it| it.mark.at).min();
@@ -253,7 +254,12 @@ impl Place<'_> {
             let is_missing = copy.problems().gap.is_some() && now - at > CLEAN_UP_WITHIN;
             is_missing || copy.gone_at.is_some_and(|gone_at| at < gone_at)
         });
-        if !copy.was_stored || copy.release.is_some() || copy.has_failed() || was_over {
+        if !copy.was_stored
+            || copy.release.is_some()
+            || copy.has_failed()
+            || was_over
+            || copy.is_doubted && may_be_first_step
+        {
             return self.remove(id, Trust::Guessed);
         }
         let is_clean_up = attempt.role == Role::Release

@@ -122,7 +122,7 @@ impl Place<'_> {
                 let is_unusual = self.key.is_read_before_release && self.key.deletions == 1;
                 !loss.is_own && (self.key.checks_token || is_unusual)
             }
-            Some(loss) => !loss.is_exchange && !(loss.cause == Cause::Flushed && loss.is_own),
+            Some(loss) => !(loss.is_exchange || loss.cause == Cause::Flushed && loss.is_own),
             None => self.mark.at > copy.expires + TOLERANCE && !copy.is_shortened,
         };
         is_gone && !may_be_denied && copy.problems().gap.is_none()

@@ -75,8 +75,9 @@ impl KeyFacts for Option<Place<'_>> {
 
     fn was_checked(&self) -> bool {
         self.as_ref().is_some_and(|place| {
-            place.mark.at - place.key.slots[place.slot].checked_at < WRITE_WITHIN
-                && place.key.slots[place.slot].checked_at > 0
+            let checked_at = place.key.slots[place.slot].checked_at;
+            // A client that reads the value first changes a counter.
+            checked_at > 0 && place.mark.at - checked_at < WRITE_WITHIN && place.key.reads == 0
         })
     }
 

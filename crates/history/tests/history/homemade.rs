@@ -99,6 +99,11 @@ fn healthy_programs_are_not_accused() {
     // Either host takes the lock, and either releases it.
     let jobs = "0 a:1 SET lock $ NX PX 1000; 10 a:1 DEL lock; 20 a:1 SET lock $ NX PX 1000; 30 b:1 SET lock $ NX PX 1000; 31 b:2 DEL lock";
     expect(jobs, &[("40 a:1 SET lock $ NX PX 1000; 500 b:2 DEL lock", &[])]);
+    // A counter that is compared and set.
+    let counter = turns("SET mutex 1 NX PX 1000, WATCH mutex, GET mutex, SET mutex 2 PX 1000");
+    assert_eq!(found(&report(&counter)), []);
+    // The log begins while `a` leads, so the first attempt of `b` seems to be granted.
+    expect("0 b renew!; 1 b lock; 50 a renew", &[("100 b renew!; 101 b lock; 200 a unlock", &[])]);
     let limiter = "0 a SET login_lock 0 NX PX 1000; 1 a INCR login_lock; 2 b SET login_lock 0 NX PX 1000; 3 b INCR login_lock; 4 b DEL login_lock";
     assert_eq!(report(limiter).keys.len(), 0);
 }

@@ -210,3 +210,16 @@ fn a_number_that_a_holder_passes_to_a_script_is_not_recorded() {
     ]);
     assert!(recording.contains("EVALSHA") && !recording.contains("84250"), "{recording}");
 }
+
+#[test]
+fn a_stored_recording_of_version_1_is_read_whole() {
+    let (report, counts) = leasehold_history::monitor::Logs::read(
+        &[include_bytes!("recording-1.log")],
+        Options::default(),
+    );
+    assert_eq!(
+        (causes(&report), counts[0].unreadable),
+        (vec![TakenAfterExpiry, DeletedByAnothersRelease], 0)
+    );
+    assert_eq!((report.keys[0].ttls.max, report.unexplained.len()), (300_000, 0));
+}
