@@ -384,27 +384,22 @@ fn a_doubt_replaces_the_pass_and_has_a_field_of_its_own() {
         (attempts, "1 stuck lock: ", json!([])),
     ] {
         let folder = Folder::with(&[log]);
-        let log = folder.0.path().join("0.log");
-        let text = command(&["diagnose"]).arg(&log).output().unwrap();
-        let text = String::from_utf8(text.stdout).unwrap();
+        let text = folder.run("0.log", 0);
         assert!(text.starts_with(first_line) && !text.contains("no lock failure"), "{text}");
-        let ended = command(&["diagnose", "--json"]).arg(&log).output().unwrap();
-        let document: Value = serde_json::from_slice(&ended.stdout).unwrap();
+        let document = folder.json("0.log", 0);
         let reasons: Value = document["unexplained"]
             .as_array()
             .unwrap()
             .iter()
             .map(|command| command["reason"].clone())
             .collect();
-        assert_eq!((ended.status.code(), reasons), (Some(0), unexplained));
+        assert_eq!(reasons, unexplained);
     }
 }
 
 #[test]
 fn the_second_line_says_that_a_lock_without_a_token_can_fail_unseen() {
     let log = plain(0, &["SET", "lock", "1", "NX", "PX", "2000"]) + &plain(10, &["DEL", "lock"]);
-    let folder = Folder::with(&[log]);
-    let ended = command(&["diagnose"]).arg(folder.0.path().join("0.log")).output().unwrap();
-    let text = String::from_utf8(ended.stdout).unwrap();
+    let text = Folder::with(&[log]).run("0.log", 0);
     assert!(text.lines().nth(1).unwrap().contains("can fail without a trace"), "{text}");
 }

@@ -87,7 +87,7 @@ pub(super) fn command<'a>(
 #[inline]
 pub(super) fn unescape<'a>(mut text: &'a [u8], out: &mut Vec<u8>) -> Option<&'a [u8]> {
     loop {
-        let (plain, special) = text.split_at(memchr2(b'"', b'\\', text)?);
+        let (plain, special) = text.split_at(find_special(text)?);
         out.extend_from_slice(plain);
         let digit = |byte: &u8| char::from(*byte).to_digit(16);
         let (byte, rest) = match special {
@@ -104,6 +104,32 @@ pub(super) fn unescape<'a>(mut text: &'a [u8], out: &mut Vec<u8>) -> Option<&'a 
         out.push(byte);
         text = rest;
     }
+}
+
+/// The first quotation mark or backslash. Most words are too short for `memchr2` to pay for its call, so their
+/// start is searched eight bytes at a time.
+#[inline]
+fn find_special(text: &[u8]) -> Option<usize> {
+    const ONES: u64 = u64::from_le_bytes([1; 8]);
+    let mut start = 0;
+    for chunk in text.as_chunks().0.iter().take(6) {
+        let matches = |byte: u8| {
+            let difference = u64::from_le_bytes(*chunk) ^ (ONES * u64::from(byte));
+            difference.wrapping_sub(ONES) & !difference & (ONES << 7)
+        };
+        let found = matches(b'"') | matches(b'\\');
+        if found != 0 {
+            return Some(start + found.trailing_zeros() as usize / 8);
+        }
+        start += 8;
+    }
+    let rest = &text[start..];
+    let found = if rest.len() < 8 {
+        rest.iter().position(|byte| matches!(byte, b'"' | b'\\'))
+    } else {
+        memchr2(b'"', b'\\', rest)
+    };
+    Some(start + found?)
 }
 
 /// Undoes what happens to pasted text: typographic quotes, other kinds of spaces, and HTML entities.

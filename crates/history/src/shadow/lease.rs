@@ -21,6 +21,8 @@ pub(crate) struct Lease {
     pub(crate) copies: SmallVec<[NodeLease; 1]>,
     /// The last lease before it with the same token.
     pub(crate) earlier: Option<LeaseId>,
+    /// Whether a later lease has the same token.
+    pub(crate) is_superseded: bool,
     /// A bit for each node at which its token has made an attempt, also in earlier leases.
     pub(crate) nodes_tried: u64,
     /// The holder before it.
@@ -334,8 +336,10 @@ impl Leases {
             earlier: self.by_token.insert(crate::fingerprint((key, token)), id),
             ..Lease::default()
         });
-        let earlier = self.all[id].earlier.and_then(|earlier| self.all.get(earlier));
-        self.all[id].nodes_tried = earlier.map_or(0, |earlier| earlier.nodes_tried);
+        if let Some(earlier) = self.all[id].earlier.and_then(|earlier| self.all.get_mut(earlier)) {
+            earlier.is_superseded = true;
+            self.all[id].nodes_tried = earlier.nodes_tried;
+        }
         self.recent.push_back(id);
         id
     }

@@ -12,6 +12,8 @@ use crate::report::Report;
 const MAX_RECENT: usize = 16_384;
 /// So many leases that were not released are kept for longer, divided by the number of nodes.
 const MAX_OPEN: usize = 50_000;
+/// So many are judged at a time, which is faster.
+const BATCH: usize = 64;
 /// More than one request begins, and more than a short log has.
 const SLACK: usize = 4_000;
 
@@ -31,6 +33,17 @@ impl History {
             self.leases.all.reserve(most - self.leases.all.len());
             self.keys.reserve(most.saturating_sub(self.keys.len()));
         }
+        if self.leases.recent.len() < MAX_RECENT + BATCH {
+            return;
+        }
+        // A long lease may just have been released, and its last renewal be on its way.
+        let mut newer = self
+            .leases
+            .recent
+            .range(MAX_RECENT / 2..)
+            .take(BATCH)
+            .filter_map(|id| self.leases.all[*id].copies.first());
+        let fresh_from = newer.next().map(|copy| copy.first.at);
         while self.leases.recent.len() > MAX_RECENT {
             let Some(id) = self.leases.recent.pop_front() else { return };
             let lease = &self.leases.all[id];
@@ -39,13 +52,7 @@ impl History {
                 .copies
                 .iter()
                 .any(|it| it.problems().loss.as_ref().is_some_and(|it| it.is_own));
-            // A long lease may just have been released, and its last renewal be on its way.
-            let newer = self
-                .leases
-                .recent
-                .get(MAX_RECENT / 2)
-                .and_then(|id| self.leases.all[*id].copies.first());
-            let is_fresh = |at| newer.is_some_and(|newer| newer.first.at < at);
+            let is_fresh = |at| fresh_from.is_some_and(|from| from < at);
             let has_just_ended = lease.copies.iter().filter_map(|it| it.gone_at).any(is_fresh);
             if (lease.is_open() && !is_deleted || has_just_ended) && (key.is_lock || !key.is_data) {
                 self.open.push_back(id);

@@ -114,6 +114,14 @@ impl Place<'_> {
 
     /// The lease that a command with this token belongs to. A node may be behind the others.
     pub(super) fn current(&self, token: &[u8]) -> Option<LeaseId> {
+        // Most commands are the holder's, and that is faster to find.
+        if let Some(&id) = self.key.slots[self.slot].holders.first()
+            && let holder = &self.leases.all[id]
+            && !holder.is_superseded
+            && holder.token.reveal() == token
+        {
+            return Some(id);
+        }
         let id = self.leases.latest(self.id, token)?;
         let lease = &self.leases.all[id];
         if !lease.reuses_token() || lease.at(self.mark.node).is_some() {
