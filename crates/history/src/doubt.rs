@@ -97,6 +97,8 @@ pub enum BlindSpot {
     SharedToken,
     /// A renewal stores a missing key like an existing one.
     RenewalStoresKey,
+    /// The replies of scripts are read without their texts.
+    UnknownScripts,
     /// Commands check the token, but only their replies tell the outcome.
     NoReplies,
 }
@@ -108,6 +110,9 @@ impl BlindSpot {
             BlindSpot::NoToken => "no command checks its token",
             BlindSpot::SharedToken => "its holders share a token",
             BlindSpot::RenewalStoresKey => "a renewal stores a missing key",
+            BlindSpot::UnknownScripts => {
+                "the texts of its scripts are missing; record after SCRIPT FLUSH"
+            }
             BlindSpot::NoReplies => "only replies show its outcomes",
         }
     }

@@ -105,7 +105,7 @@ impl Judge<'_> {
         } else if key.renews_by_storing {
             Some(BlindSpot::RenewalStoresKey)
         } else if key.has_replies {
-            None
+            key.has_unknown_scripts.then_some(BlindSpot::UnknownScripts)
         } else if !key.checks_token
             && (key.skips_token || !key.has_had_holder && self.end().0 == LeaseEnd::Expired)
         {

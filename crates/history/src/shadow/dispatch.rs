@@ -264,6 +264,8 @@ impl History {
         if !settle(&mut operation, &mut source, name.1, request, roles) {
             return is_followed;
         }
+        let lacks_text =
+            source.is_from_proxy && source.script != PLAIN && roles.text(source.script).is_none();
         let has_token = operation
             .claim_mut()
             .is_some_and(|claim| !claim.token.is_empty() || claim.outcome != Outcome::Refused);
@@ -302,6 +304,7 @@ impl History {
         let was_lock = place.key.is_lock;
         place.leeway = request.leeway;
         place.key.has_unseen_scripts |= source.is_from_proxy && place.node.stats.scripts > 0;
+        place.key.has_unknown_scripts |= lacks_text;
         place.key.has_replies |= request.reply.is_some() || request.changed_keys.is_some();
         if request.reply.as_ref().is_some_and(|reply| reply.is_error(&["WRONGTYPE"]))
             && place.slot().occupied_until() <= mark.at

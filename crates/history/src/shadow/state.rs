@@ -96,6 +96,8 @@ pub(crate) struct Key {
     pub(crate) renews_by_storing: bool,
     /// Whether the log has scripts with a reply, and without their calls.
     pub(crate) has_unseen_scripts: bool,
+    /// Whether the text of such a script is missing too.
+    pub(crate) has_unknown_scripts: bool,
     /// Whether the outcomes of its commands are known.
     pub(crate) has_replies: bool,
     /// Whether clients try a renewal before they acquire it.

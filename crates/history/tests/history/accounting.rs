@@ -43,6 +43,7 @@ fn the_report_says_which_locks_can_fail_without_a_trace() {
         (HEALTHY, None),
         ("0 a SET lock $ NX PX 1000; 10 a DEL lock", Some(BlindSpot::NoToken)),
         ("0 a SET lock $ NX PX 1000 => 1; 10 a DEL lock => 1", None),
+        ("0 a lock => 1; 10 a EVALSHA u 1 k $ => 1", Some(BlindSpot::UnknownScripts)),
         ("0 a lock; 10 a DELEX k IFEQ $", Some(BlindSpot::NoReplies)),
         (
             "0 a EVALSHA s 1 k $ 1000 | GET k | SET k $ PX 1000; 10 a EVALSHA s 1 k $ 1000 | GET k | SET k $ PX 1000",
