@@ -139,7 +139,7 @@ impl History {
     }
 
     /// Keys that may have denied every attempt so far, each with its node and database. A live capture asks
-    /// for their `PTTL`, and passes on the answers as [`Note::Found`].
+    /// for their `PTTL`, and passes on the answers as [`Note::Found`](crate::Note::Found).
     pub fn take_questions(&mut self) -> Vec<(usize, u32, Vec<u8>)> {
         std::mem::take(&mut self.questions)
     }
