@@ -292,7 +292,7 @@ test("a pasted log gets the native findings, and stays in the browser", async (c
   assert.deepEqual(requests.slice(before), []);
 
   const { output } = await native(["diagnose", "a.log"], { "a.log": log });
-  const [, failures, coverage] = /^(\d+ lock failures): (.*) in /.exec(output) ?? assert.fail(output);
+  const [, failures, coverage] = /^(\d+ lock failures): (.*)/.exec(output) ?? assert.fail(output);
   assert.equal(await text(page, "#log-verdict"), `${failures}. ${coverage}`);
   const cause = /\[\w+\]/.exec(output)?.[0] ?? assert.fail(output);
   await sees(page, "#log-findings .error", cause);
