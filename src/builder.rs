@@ -10,9 +10,10 @@ use tokio::sync::{mpsc, oneshot};
 use crate::client::{Client, Shared};
 use crate::clock::{Clock, duration_of, span_of};
 use crate::compat::RemovedSettings;
-use crate::connect_error::{BadUrl, ConnectError, UrlProblem};
+use crate::connect_error::{BadUrl, ConnectError, SettingsError, UrlProblem};
 use crate::endpoint::{AddressMap, CredentialsProvider, Discovery, Endpoint, IntoEndpoint};
 use crate::events::EventSender;
+use crate::label::{self, Label, LabelError};
 use crate::metrics;
 use crate::net::connection::Connection;
 use crate::net::listener::Listener;
@@ -46,6 +47,7 @@ pub struct Builder {
     retry: Retry,
     wake_up: bool,
     pub(crate) prefix: Prefix,
+    label: Option<Result<Label, LabelError>>,
     fresh_servers: bool,
     ordered_commands: bool,
     replicas: u8,
@@ -77,6 +79,7 @@ impl Default for Builder {
             retry: Retry::default(),
             wake_up: false,
             prefix: Prefix::default(),
+            label: None,
             fresh_servers: false,
             ordered_commands: false,
             replicas: 0,
@@ -88,6 +91,9 @@ impl Default for Builder {
 }
 
 impl Builder {
+    /// The length of the longest [`label`](Self::label), in bytes.
+    pub const LABEL_MAX: usize = label::LABEL_MAX;
+
     /// Adds a node: a `redis::Client`, a `redis::ConnectionInfo`, or a URL such as
     /// `redis://user:password@host:port/db`. [`Endpoint::parse`] lists all URLs, also those for TLS,
     /// Sentinels and clusters.
@@ -160,6 +166,27 @@ impl Builder {
     #[cfg(feature = "tls")]
     pub fn tls(mut self, config: impl Into<Arc<rustls::ClientConfig>>) -> Builder {
         self.tls = Some(config.into());
+        self
+    }
+
+    /// Sets a short text that tells others who holds this client's locks, such as host and process. They
+    /// see it as [`Holder::label`](crate::Holder::label). Default: no label.
+    ///
+    /// The keys store the label behind the token, so it ends with the lease and needs no further command
+    /// or permission. Clients with and without labels exclude each other. Everyone who may read the keys
+    /// sees it, and any client can choose any label: put no secret in it, and grant nothing because of it.
+    ///
+    /// Versions without labels cannot adopt the [`Ticket`](crate::Ticket) of a client that has one.
+    ///
+    /// [`connect`](Self::connect) fails if the label is empty, has more than
+    /// [`LABEL_MAX`](Self::LABEL_MAX) bytes, or contains control characters, line breaks or marks of
+    /// text direction.
+    ///
+    /// ```
+    /// let builder = leasehold::Client::builder().label(&format!("web-3 pid {}", std::process::id()));
+    /// ```
+    pub fn label(mut self, label: &str) -> Builder {
+        self.label = Some(Label::new(label));
         self
     }
 
@@ -377,6 +404,7 @@ impl Builder {
         reply: oneshot::Sender<Result<(), ConnectError>>,
     ) -> Result<Shared, ConnectError> {
         self.removed.check()?;
+        let label = self.label.clone().transpose().map_err(SettingsError::Label)?;
         let config = Arc::new(self.options.config(endpoints.len())?);
         self.prefix.check(endpoints.iter().any(|endpoint| endpoint.topology().is_some()))?;
         let runtime = tokio::runtime::Handle::try_current().map_err(|_| ConnectError::NoRuntime)?;
@@ -429,8 +457,12 @@ impl Builder {
         let nodes = endpoints.into_iter().map(new_node).collect();
         let (sender, receiver) = mpsc::unbounded_channel();
         let events = Arc::new(EventSender::default());
-        let reporter =
-            Reporter { events: Arc::clone(&events), node_names: Arc::clone(&node_names), recorder };
+        let reporter = Reporter {
+            events: Arc::clone(&events),
+            node_names: Arc::clone(&node_names),
+            recorder,
+            label: label.clone(),
+        };
         let is_ordered = is_cluster || self.ordered_commands;
         let fencing = if is_ordered { Fencing::default() } else { Fencing::with_recount() };
         let leases = LeaseTable::new(random, reporter.clone(), fencing);
@@ -457,6 +489,7 @@ impl Builder {
             next_request: AtomicU64::new(0),
             is_cluster,
             prefix: self.prefix,
+            label,
         })
     }
 

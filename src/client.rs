@@ -16,6 +16,7 @@ use crate::error::{AcquireError, ReleaseError, Released, WithLockError};
 use crate::events::{EventSender, Events};
 use crate::guard::Guard;
 use crate::key::Key;
+use crate::label::Label;
 use crate::lease::Lease;
 use crate::lock::Lock;
 use crate::options::{Options, Retry};
@@ -40,6 +41,7 @@ pub(crate) struct Shared {
     pub(crate) next_request: AtomicU64,
     pub(crate) is_cluster: bool,
     pub(crate) prefix: Prefix,
+    pub(crate) label: Option<Label>,
 }
 
 /// How to acquire a lock.
@@ -49,7 +51,7 @@ pub(crate) struct AcquireOptions<'a> {
     pub(crate) timeout: Option<Duration>,
     /// The key of the counters, if the lock gets a fencing token.
     pub(crate) counter: Option<&'a Arc<str>>,
-    /// The giver's token, if the lock is adopted.
+    /// The value of the giver's keys, if the lock is adopted.
     pub(crate) ticket: Option<&'a Arc<str>>,
 }
 
@@ -276,7 +278,7 @@ impl Client {
         self.lock(key).run(work).await
     }
 
-    /// Asks the nodes whether `key` is locked and for how long, without taking it. Waits for all of
+    /// Asks the nodes whether `key` is locked, by whom and for how long, without taking it. Waits for all of
     /// them, at most for [`Builder::node_timeout`].
     ///
     /// This is for display and monitoring: the answer may be out of date when it arrives. To act under

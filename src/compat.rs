@@ -132,6 +132,9 @@ pub(crate) mod config {
         pub wake_up: Option<bool>,
         /// [`Builder::connect`] refuses `true`.
         pub redact_keys: Option<bool>,
+        /// [`Builder::label`].
+        #[serde(default)]
+        pub label: Option<String>,
     }
 
     /// What a renewal does: `"touch"` or `"touch_or_set"`.
@@ -166,6 +169,9 @@ pub(crate) mod config {
             }
             if let Some(on) = config.wake_up {
                 builder = builder.wake_up(on);
+            }
+            if let Some(label) = &config.label {
+                builder = builder.label(label);
             }
             let options = &mut builder.options;
             options.ttl = time(config.ttl_ms).unwrap_or(options.ttl);

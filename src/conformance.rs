@@ -45,9 +45,13 @@ impl LeaseCommands {
         notify: bool,
     ) -> usize {
         match command {
-            Command::Set => resp::set(out, capabilities, &self.key, &self.token, ttl_ms),
-            Command::Extend => resp::extend(out, capabilities, &self.key, &self.token, ttl_ms),
-            Command::Release => resp::release(out, capabilities, &self.key, &self.token, notify),
+            Command::Set => resp::set(out, capabilities, &self.key, self.token.text(), ttl_ms),
+            Command::Extend => {
+                resp::extend(out, capabilities, &self.key, self.token.text(), ttl_ms)
+            }
+            Command::Release => {
+                resp::release(out, capabilities, &self.key, self.token.text(), notify)
+            }
             Command::Kill => 0,
         }
     }
@@ -61,7 +65,7 @@ impl LeaseCommands {
         ttl_ms: u64,
     ) {
         let ticket = String::from_utf8_lossy(giver.token.text());
-        resp::exchange(out, capabilities, &self.key, (&ticket, &self.token), ttl_ms);
+        resp::exchange(out, capabilities, &self.key, (&ticket, self.token.text()), ttl_ms);
     }
 
     /// Decodes the reply to a command that adopts the keys of this lease.
@@ -72,7 +76,7 @@ impl LeaseCommands {
     /// Decodes one reply to `command`. Of several, the highest answer counts. `None` if no Redis server
     /// sends such a reply.
     pub fn answer(&self, command: Command, reply: &Value) -> Option<Answer> {
-        resp::answer(command, reply, &self.token)
+        resp::answer(command, reply, self.token.text())
     }
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crate::clock::span_of;
 use crate::endpoint::BoxError;
+use crate::label::LabelError;
 use crate::options::TTL_MAX;
 use crate::protocol::ConfigError;
 use crate::votes::group_nodes;
@@ -237,8 +238,10 @@ pub enum NodeError {
     Replaced(String),
     /// The server closed a new connection instead of answering its first commands.
     #[error(
-        "the server closed the connection during the handshake; a proxy such as twemproxy does that \
-         for commands that it does not know, so behind one, use the address of the server itself"
+        "the server closed the connection during the handshake; if the address is that of a \
+         forwarder, such as a container's port, a tunnel or a load balancer, check that the server \
+         behind it is running; a proxy such as twemproxy also does that for commands that it does \
+         not know, so behind one, use the address of the server itself"
     )]
     HandshakeHangup,
 }
@@ -444,6 +447,8 @@ pub enum SettingsError {
     /// [`Client::lock_all`](crate::Client::lock_all) was called with keys in different hash slots of
     /// a cluster.
     SeveralSlots,
+    /// The [label](crate::Builder::label) is invalid.
+    Label(LabelError),
 }
 
 impl std::error::Error for SettingsError {}
@@ -490,6 +495,7 @@ impl fmt::Display for SettingsError {
                      time; choose at most {TTL_MAX:?}"
                 );
             }
+            SettingsError::Label(error) => return error.fmt(f),
             SettingsError::EmptyPrefix => {
                 return f.write_str(
                     "the internal prefix is empty, so its keys could clash with others; choose one \

@@ -121,6 +121,15 @@ impl AcquireError {
         }
     }
 
+    /// Who held the lock, according to one node: for [`Taken`](Self::Taken), and for
+    /// [`TimedOut`](Self::TimedOut) shortly before the time limit. `None` if no node has told in time.
+    pub fn holder(&self) -> Option<&Holder> {
+        if let AcquireError::Taken { holder, .. } = self {
+            return holder.as_deref();
+        }
+        self.last_votes()?.holder.as_deref()
+    }
+
     /// What the nodes answered in the last attempt, if there was one.
     pub fn last_votes(&self) -> Option<&Votes> {
         match self {
@@ -142,9 +151,12 @@ impl AcquireError {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Holder {
-    /// Identifies the lease: a short hash of its token. The holder logs the same, with the level
+    /// Identifies the lease: a short hash of the key's value. The holder logs the same, with the level
     /// debug, when it acquires the lock. Empty if the key is of another type.
     pub lease_id: String,
+    /// What the holder calls itself, if it has a [label](crate::Builder::label). It has no control
+    /// characters, but escape it for HTML like any text from others.
+    pub label: Option<String>,
     /// When the lease ends at the latest, unless the holder renews it. `None` if it never ends,
     /// because someone has set the key without a TTL.
     pub expires_in: Option<Duration>,
@@ -158,6 +170,9 @@ impl fmt::Display for Holder {
             f.write_str("a value whose type is not string")?;
         } else {
             write!(f, "lease {}", self.lease_id)?;
+        }
+        if let Some(label) = &self.label {
+            write!(f, " of {label:?}")?;
         }
         match self.expires_in {
             Some(time) => write!(f, ", ends in {} unless renewed", rounded(time)),
@@ -357,5 +372,14 @@ impl Released {
     pub(crate) fn new(node_names: &[String], unsettled: NodeSet) -> Released {
         let names = node_names.iter().zip(0..).filter(|&(_, node)| unsettled.contains(node));
         Released { unsettled: names.map(|(name, _)| name.clone()).collect() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    /// Otherwise clippy's `result_large_err` warns about each function of a user that returns one.
+    #[test]
+    fn errors_are_smaller_than_128_bytes() {
+        assert!(size_of::<super::WithLockError>() < 128);
     }
 }

@@ -141,7 +141,8 @@ impl Guard {
         let key = lease.key().to_string();
         match lease.status() {
             LeaseStatus::HandedOver(token) => {
-                Ok(Ticket::new(lease.key.clone(), &token, lease.shared.clock.remaining(end)))
+                let value = token.value(lease.shared.label.as_ref());
+                Ok(Ticket::new(lease.key.clone(), &value, lease.shared.clock.remaining(end)))
             }
             LeaseStatus::Released => Err(HandoverError::Released { key }),
             LeaseStatus::Lost(loss) if loss != Loss::Closed => {

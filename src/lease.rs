@@ -299,13 +299,13 @@ impl Lease {
     /// Like [`acquired`](Self::acquired), with a time limit.
     pub(crate) async fn acquired_within(&mut self, limit: Duration) -> Result<(), AcquireError> {
         let view = self.clone();
-        let mut lacks_ttl = false;
-        // Whether waiting longer could help is found out before the limit, so that the error is on time.
+        let mut holder = None;
+        // Who holds the lock is found out before the limit, so that the error is on time.
         let look_up = async {
             let node_timeout = duration_of(view.shared.config.settings().node_timeout);
             tokio::time::sleep(limit - node_timeout.min(limit / 2)).await;
             if let Some(last) = view.last_failure() {
-                lacks_ttl = view.holder(&last).await.is_some_and(|it| it.expires_in.is_none());
+                holder = view.holder(&last).await;
             }
             std::future::pending().await
         };
@@ -321,7 +321,7 @@ impl Lease {
         let Snapshot { attempts, votes, .. } = self.snapshot.read(Snapshot::clone);
         let mut last = votes.as_deref().cloned();
         if let Some(last) = &mut last {
-            last.lacks_ttl = lacks_ttl;
+            last.holder = holder;
         }
         Err(AcquireError::TimedOut { key: self.key().to_string(), waited: limit, attempts, last })
     }

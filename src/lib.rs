@@ -25,10 +25,13 @@
 //! - [`Client::with_lock`] runs a future under a lock, stops it before the lease ends, and always
 //!   releases the lock.
 //! - [`Client::lock`] sets the TTL, renewal, minimum validity and hold times of one lock.
-//! - [`Client::status`] tells whether a key is locked, without taking it.
+//! - [`Client::status`] tells whether a key is locked, without taking it. [`Builder::label`] lets it
+//!   tell by whom.
 //! - [`Client::events`], `tracing` and the cargo feature `metrics` report what happens. Every error
 //!   says what each node answered: [`Votes`].
 //! - [`blocking`] is the same library for code without async.
+//!
+//! The manual has a guide with examples: `docs/library.md`.
 //!
 #![doc = include_str!("guide.md")]
 //!
@@ -54,6 +57,7 @@ mod error;
 mod events;
 mod guard;
 mod key;
+mod label;
 mod lease;
 mod lock;
 mod lookup;
@@ -104,6 +108,7 @@ pub use error::{
 };
 pub use events::{Event, Events, Risk};
 pub use guard::Guard;
+pub use label::LabelError;
 pub use lease::Lease;
 pub use lock::Lock;
 pub use options::Retry;
@@ -115,6 +120,11 @@ pub use votes::{Shortfall, Vote, Votes};
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 pub struct Readme;
+
+/// The examples of the guide, compiled.
+#[cfg(all(doctest, feature = "testing"))]
+#[doc = include_str!("../docs/library.md")]
+pub struct Guide;
 
 /// The example of the page on fencing tokens, compiled.
 #[cfg(doctest)]

@@ -257,7 +257,40 @@ impl Lock {
         F: FnOnce(Lease) -> W,
         W: Future,
     {
-        let guard = self.acquire().await?;
+        self.run_with(None, work).await
+    }
+
+    /// Like [`run`](Self::run), but waits for the lock at most for `timeout`, like
+    /// [`acquire_within`](Self::acquire_within). The work may take longer;
+    /// [`max_hold`](Self::max_hold) limits that.
+    ///
+    /// Cancel safe: dropping the future drops the work and releases the lock in the background.
+    ///
+    /// # Errors
+    /// [`WithLockError::Acquire`] with [`AcquireError::TimedOut`] when the time limit is reached, and the
+    /// errors of [`run`](Self::run).
+    pub async fn run_within<F, W>(
+        &self,
+        timeout: Duration,
+        work: F,
+    ) -> Result<W::Output, WithLockError>
+    where
+        F: FnOnce(Lease) -> W,
+        W: Future,
+    {
+        self.run_with(Some(timeout), work).await
+    }
+
+    async fn run_with<F, W>(
+        &self,
+        timeout: Option<Duration>,
+        work: F,
+    ) -> Result<W::Output, WithLockError>
+    where
+        F: FnOnce(Lease) -> W,
+        W: Future,
+    {
+        let guard = self.acquire_with(self.retry, timeout, None).await?;
         let lease = guard.lease();
         let grace = self.options.grace.unwrap_or((self.options.ttl / 20).min(GRACE_MAX));
         let span = tracing::debug_span!("holding", key = lease.key(), lease = lease.request.0);

@@ -11,6 +11,7 @@ use crate::clock::duration_of;
 use crate::connect_error::{Explained, NodeError};
 use crate::error::Holder;
 use crate::key::Key;
+use crate::label::Label;
 use crate::net::connection::Redirection;
 use crate::net::node::Request;
 use crate::net::resp;
@@ -169,6 +170,7 @@ fn decode(value: &Value, ttl: &Value) -> KeyAtNode {
     };
     KeyAtNode::Taken(Holder {
         lease_id: token.map(|token| short_hash(token)).unwrap_or_default(),
+        label: token.and_then(|token| Label::split(token)).map(|(_, label)| label.as_str().into()),
         expires_in: u64::try_from(ttl_ms).ok().map(Duration::from_millis),
         is_other_type: token.is_none(),
     })

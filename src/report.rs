@@ -7,6 +7,7 @@ use crate::clock::duration_of;
 use crate::connect_error::NodeError;
 use crate::error::{Loss, Released};
 use crate::events::{Event, EventSender, Risk};
+use crate::label::Label;
 use crate::metrics;
 use crate::protocol::{Instant, Micros, NodeSet};
 use crate::recording::ClientRecorder;
@@ -20,6 +21,7 @@ pub(crate) struct Reporter {
     pub(crate) events: Arc<EventSender>,
     pub(crate) node_names: Arc<[String]>,
     pub(crate) recorder: ClientRecorder,
+    pub(crate) label: Option<Label>,
 }
 
 impl Reporter {
@@ -30,7 +32,7 @@ impl Reporter {
         tracing::debug!(
             key,
             lease,
-            lease_id = short_hash(token.text()),
+            lease_id = short_hash(&token.value(self.label.as_ref())),
             denied,
             ?waited,
             "lease acquired"
@@ -202,8 +204,12 @@ mod tests {
     #[test]
     fn logs_contain_the_key_the_lease_and_the_cause() {
         let node_names = Arc::from([String::from("redis://a")]);
-        let reporter =
-            Reporter { events: Arc::default(), node_names, recorder: ClientRecorder::default() };
+        let reporter = Reporter {
+            events: Arc::default(),
+            node_names,
+            recorder: ClientRecorder::default(),
+            label: None,
+        };
         let log = LogCapture::default();
         tracing::subscriber::with_default(log.clone(), || {
             reporter.extended("orders", RequestId(7), 1, 2);

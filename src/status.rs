@@ -33,6 +33,8 @@ pub enum KeyState {
         expires_in: Option<Duration>,
         /// See [`Holder::lease_id`]. `None` unless a majority has shown the same string.
         lease_id: Option<String>,
+        /// See [`Holder::label`]. `None` unless a majority has shown the same lease, with a label.
+        label: Option<String>,
     },
     /// It depends on nodes that have not answered, or may have forgotten the key.
     Unknown,
@@ -97,11 +99,17 @@ impl KeyState {
             return KeyState::Unknown;
         };
         let holders = answers.iter().filter_map(KeyAtNode::holder);
-        let ids = holders.filter(|holder| !holder.is_other_type).map(|holder| &holder.lease_id);
-        let has_majority =
-            |id: &&String| ids.clone().filter(|other| other == id).count() >= majority.into();
-        let lease_id = ids.clone().find(has_majority).cloned();
-        KeyState::Locked { expires_in: (wait != FOREVER).then_some(wait), lease_id }
+        let leases = holders.filter(|holder| !holder.is_other_type);
+        let has_majority = |holder: &&Holder| {
+            let copies = leases.clone().filter(|other| other.lease_id == holder.lease_id);
+            copies.count() >= majority.into()
+        };
+        let holder = leases.clone().find(has_majority);
+        KeyState::Locked {
+            expires_in: (wait != FOREVER).then_some(wait),
+            lease_id: holder.map(|holder| holder.lease_id.clone()),
+            label: holder.and_then(|holder| holder.label.clone()),
+        }
     }
 }
 
@@ -109,11 +117,15 @@ impl fmt::Display for KeyState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             KeyState::Free => f.write_str("free"),
-            KeyState::Locked { expires_in: Some(time), .. } => {
-                write!(f, "locked for {} unless renewed or released", rounded(*time))
-            }
-            KeyState::Locked { expires_in: None, .. } => {
-                write!(f, "locked forever: the key has no TTL; {NO_TTL_REMEDY}")
+            KeyState::Locked { expires_in, label, .. } => {
+                f.write_str("locked")?;
+                if let Some(label) = label {
+                    write!(f, " by {label:?}")?;
+                }
+                match expires_in {
+                    Some(time) => write!(f, " for {} unless renewed or released", rounded(*time)),
+                    None => write!(f, " forever: the key has no TTL; {NO_TTL_REMEDY}"),
+                }
             }
             KeyState::Unknown => f.write_str("unknown: too few nodes can tell"),
         }

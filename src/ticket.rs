@@ -6,10 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::key::Key;
-use crate::token::Token;
+use crate::label::Label;
 
 /// The first field of the text, with the version of its format.
 const FORMAT: &str = "leasehold-ticket-1";
+/// The format with a label behind the token. Only a giver with a label writes it, because versions without
+/// labels refuse it.
+const LABELLED_FORMAT: &str = "leasehold-ticket-2";
 
 /// The right to [adopt](crate::Lock::adopt) a lock that was [handed over](crate::Guard::hand_over).
 ///
@@ -19,14 +22,14 @@ const FORMAT: &str = "leasehold-ticket-1";
 #[must_use = "unless the ticket is adopted, the lock stays taken until it expires"]
 pub struct Ticket {
     pub(crate) key: Key,
-    /// The value of the keys. Not a [`Token`], because those of the first release are longer.
+    /// The value of the keys. The giver's token, which is longer in the first release, and its label.
     pub(crate) token: Arc<str>,
     remaining_ms: u64,
 }
 
 impl Ticket {
-    pub(crate) fn new(key: Key, token: &Token, remaining: Duration) -> Ticket {
-        let token = String::from_utf8_lossy(token.text()).into();
+    pub(crate) fn new(key: Key, value: &[u8], remaining: Duration) -> Ticket {
+        let token = String::from_utf8_lossy(value).into();
         Ticket { key, token, remaining_ms: remaining.as_millis().try_into().unwrap_or(u64::MAX) }
     }
 
@@ -53,10 +56,17 @@ impl fmt::Debug for Ticket {
     }
 }
 
-/// A key may contain any character, so its length in bytes comes first.
+/// A key or label may contain colons, so its length in bytes comes first.
 impl fmt::Display for Ticket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{FORMAT}:{}:{}", self.token, self.remaining_ms)?;
+        match Label::split(self.token.as_bytes()) {
+            None => write!(f, "{FORMAT}:{}", self.token)?,
+            Some((token, label)) => {
+                let label = label.as_str();
+                write!(f, "{LABELLED_FORMAT}:{token}:{}:{label}", label.len())?;
+            }
+        }
+        write!(f, ":{}", self.remaining_ms)?;
         self.keys().try_for_each(|key| write!(f, ":{}:{key}", key.len()))
     }
 }
@@ -75,20 +85,23 @@ impl FromStr for Ticket {
 
     fn from_str(text: &str) -> Result<Ticket, ParseTicketError> {
         let text = text.trim_start_matches(|it: char| it.is_whitespace() || it == '\u{feff}');
-        let rest = text.strip_prefix(FORMAT).and_then(|rest| rest.strip_prefix(':'));
-        let rest =
-            rest.ok_or(ParseTicketError("it does not begin with \"leasehold-ticket-1:\""))?;
+        let Some((format @ (FORMAT | LABELLED_FORMAT), rest)) = text.split_once(':') else {
+            return Err(ParseTicketError(
+                "it does not begin with \"leasehold-ticket-1:\" or \"leasehold-ticket-2:\"",
+            ));
+        };
         let (token, rest) = rest.split_once(':').ok_or(TRUNCATED)?;
         // Otherwise a ticket could overwrite any string whose value is known.
         let is_base64 = |byte: u8| byte.is_ascii_alphanumeric() || b"+/=".contains(&byte);
         if !matches!(token.len(), 16 | 24) || !token.bytes().all(is_base64) {
             return Err(ParseTicketError("its token is damaged"));
         }
+        let (token, rest) =
+            if format == FORMAT { (token.into(), rest) } else { with_label(token, rest)? };
         let (remaining_ms, mut rest) = number(rest)?;
         let mut keys = Vec::new();
         loop {
-            let (length, text) = number(rest)?;
-            let (key, after) = text.split_at_checked(length).ok_or(TRUNCATED)?;
+            let (key, after) = counted_text(rest)?;
             keys.push(key);
             match after.strip_prefix(':') {
                 Some(more) => rest = more,
@@ -97,8 +110,23 @@ impl FromStr for Ticket {
             }
         }
         let key = Key::several(keys).ok_or(TRUNCATED)?;
-        Ok(Ticket { key, token: token.into(), remaining_ms })
+        Ok(Ticket { key, token, remaining_ms })
     }
+}
+
+/// Parses the label. Returns the value of the giver's keys, and the text of the next fields.
+fn with_label<'a>(token: &str, text: &'a str) -> Result<(Arc<str>, &'a str), ParseTicketError> {
+    const DAMAGED: ParseTicketError = ParseTicketError("its label is damaged");
+    let (label, rest) = counted_text(text)?;
+    let value = Label::new(label).map_err(|_| DAMAGED)?.behind(token.as_bytes());
+    Label::split(&value).ok_or(ParseTicketError("its token is damaged"))?;
+    Ok((String::from_utf8_lossy(&value).into(), rest.strip_prefix(':').ok_or(DAMAGED)?))
+}
+
+/// Parses a length and a text of that length, and returns what follows.
+fn counted_text(text: &str) -> Result<(&str, &str), ParseTicketError> {
+    let (length, rest) = number(text)?;
+    rest.split_at_checked(length).ok_or(TRUNCATED)
 }
 
 /// Parses the next field, and returns the text after it.
@@ -112,13 +140,14 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::token::Token;
 
     const TEXT: &str = "leasehold-ticket-1:AAAAAAAAAAAAAAAA:1500:9:orders:42";
 
     #[test]
     fn the_text_is_stable_and_may_end_a_line() {
         let (token, remaining) = (Token::from_bytes([0; 12]), Duration::from_millis(1_500));
-        let ticket = Ticket::new(Key::one("orders:42"), &token, remaining);
+        let ticket = Ticket::new(Key::one("orders:42"), token.text(), remaining);
         assert_eq!(ticket.to_string(), TEXT);
         assert_eq!(format!("\u{feff} {TEXT}\r\n").parse().as_ref(), Ok(&ticket));
         assert!(!format!("{ticket:?}").contains("AAAA"));
@@ -145,11 +174,30 @@ mod tests {
         }
     }
 
+    #[test]
+    fn a_ticket_with_a_label_has_its_own_format() {
+        let text = "leasehold-ticket-2:AAAAAAAAAAAAAAAA:5:web:3:1500:9:orders:42";
+        let ticket = text.parse::<Ticket>().unwrap();
+        assert_eq!(&*ticket.token, "AAAAAAAAAAAAAAAA:leasehold-label-1:web:3");
+        assert_eq!(ticket.to_string(), text);
+        assert!((0..text.len()).all(|cut| text[..cut].parse::<Ticket>().is_err()));
+        for (from, to, reason) in [
+            ("AAAAAAAAAAAAAAAA", "AAAAAAAAAAAAAAAAAAAAAA==", "token"),
+            (":5:", ":4:", "label"),
+            ("5:web:3", "0:", "label"),
+            ("web", "w\nb", "label"),
+        ] {
+            let error = text.replace(from, to).parse::<Ticket>().unwrap_err().to_string();
+            assert!(error.contains(reason) && !error.contains("AAAA"), "{error}");
+        }
+    }
+
     proptest! {
         #[test]
-        fn any_keys_are_read_back(keys in proptest::collection::vec("(?s).{0,12}", 1..4), bytes: [u8; 12]) {
+        fn any_keys_are_read_back(keys in proptest::collection::vec("(?s).{0,12}", 1..4), bytes: [u8; 12], label in proptest::option::of("[ -~é:]{1,32}")) {
+            let label = label.map(|label| Label::new(&label).unwrap());
             let key = Key::several(keys).unwrap();
-            let ticket = Ticket::new(key, &Token::from_bytes(bytes), Duration::from_secs(1));
+            let ticket = Ticket::new(key, &Token::from_bytes(bytes).value(label.as_ref()), Duration::from_secs(1));
             prop_assert_eq!(ticket.to_string().parse(), Ok(ticket));
         }
     }

@@ -1,6 +1,10 @@
 //! The random token that identifies a lease, and random numbers for delays.
 
-/// The value stored under the keys of a lease: 12 random bytes as 16 characters of standard base64, new
+use std::borrow::Cow;
+
+use crate::label::Label;
+
+/// The secret in the keys of a lease: 12 random bytes as 16 characters of standard base64, new
 /// for every attempt. Only the tokens of clients that want the same key at the same time must differ. That
 /// a billion tokens contain two that are the same has a probability of one in a hundred billion.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -20,16 +24,23 @@ impl Token {
         Token(text)
     }
 
-    /// The value as it is sent.
+    /// What the keys of the lease store: the token, and the client's label if it has one.
+    #[inline]
+    pub(crate) fn value(&self, label: Option<&Label>) -> Cow<'_, [u8]> {
+        label.map_or(Cow::Borrowed(&self.0), |label| Cow::Owned(label.behind(&self.0)))
+    }
+
+    /// The token alone.
     pub(crate) fn text(&self) -> &[u8; 16] {
         &self.0
     }
 }
 
-/// A short hash (FNV-1a) of the token of a lease. It identifies the lease, but cannot release it.
-pub(crate) fn short_hash(token: &[u8]) -> String {
+/// A short hash (FNV-1a) of the whole [value](Token::value) of a key. It identifies the lease, but cannot
+/// release it.
+pub(crate) fn short_hash(value: &[u8]) -> String {
     let hash = |hash: u32, byte: &u8| (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193);
-    format!("{:08x}", token.iter().fold(0x811c_9dc5, hash))
+    format!("{:08x}", value.iter().fold(0x811c_9dc5, hash))
 }
 
 /// The random numbers of a client.

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crate::clock::duration_of;
 use crate::connect_error::{Explained, NodeError, is_busy, is_permanent};
+use crate::error::Holder;
 use crate::net::node::Node;
 use crate::protocol::restart_guard::quorum_counts_in;
 use crate::protocol::{Config, Instant, Micros, Refusal, Round, Verdict, quorum};
@@ -128,12 +129,13 @@ impl fmt::Display for Vote {
 pub struct Votes {
     node_names: Arc<[String]>,
     votes: Box<[Vote]>,
-    shortfall: Shortfall,
+    /// Boxed to keep the errors below 128 bytes, where clippy's `result_large_err` warns their users.
+    shortfall: Box<Shortfall>,
     /// Whether these are the votes of an attempt, and not of a renewal.
     is_attempt: bool,
     pub(crate) refusal: Option<Refusal>,
-    /// Whether a node that denied the lock has shown a key without a TTL.
-    pub(crate) lacks_ttl: bool,
+    /// What a node that denied the lock has shown, if the request has reached its time limit.
+    pub(crate) holder: Option<Box<Holder>>,
 }
 
 impl Votes {
@@ -144,7 +146,7 @@ impl Votes {
 
     /// Why the attempt or renewal failed.
     pub fn shortfall(&self) -> Shortfall {
-        self.shortfall
+        *self.shortfall
     }
 
     /// Whether someone else holds the lock or is acquiring it: so many nodes store another value that
@@ -214,10 +216,14 @@ impl fmt::Display for Votes {
                 write!(f, "; no lock can be acquired for {}", rounded(wait))?;
             }
         }
-        if self.lacks_ttl {
+        let holder = self.holder.as_deref();
+        if let Some(holder) = holder.filter(|holder| holder.label.is_some()) {
+            write!(f, "; held by {holder}")?;
+        }
+        if holder.is_some_and(|holder| holder.expires_in.is_none()) {
             write!(f, "; a node has the key without a TTL, so it never expires; {NO_TTL_REMEDY}")?;
         }
-        match self.shortfall {
+        match *self.shortfall {
             Shortfall::NoQuorum => Ok(()),
             Shortfall::TooLate => f.write_str("; too late, the lease would have expired already"),
             Shortfall::ShortValidity { left, minimum } => {
@@ -307,7 +313,8 @@ impl VotesBuilder<'_> {
             Shortfall::ShortValidity { left: duration_of(left), minimum }
         };
         let node_names = Arc::clone(self.node_names);
-        Votes { node_names, votes, shortfall, is_attempt: false, refusal, lacks_ttl: false }
+        let shortfall = Box::new(shortfall);
+        Votes { node_names, votes, shortfall, is_attempt: false, refusal, holder: None }
     }
 
     fn vote(&self, config: &Config, round: &Round<Micros>, node: &Node, at: u8) -> Vote {
@@ -382,8 +389,8 @@ mod tests {
     fn votes(votes: &[Vote]) -> Votes {
         let names = ["a", "b", "c", "d", "e"].map(|name| format!("redis://redis-{name}:6379"));
         let node_names = names[..votes.len()].to_vec().into();
-        let (votes, shortfall) = (votes.into(), Shortfall::NoQuorum);
-        Votes { node_names, votes, shortfall, is_attempt: true, refusal: None, lacks_ttl: false }
+        let (votes, shortfall) = (votes.into(), Box::new(Shortfall::NoQuorum));
+        Votes { node_names, votes, shortfall, is_attempt: true, refusal: None, holder: None }
     }
 
     #[test]

@@ -212,7 +212,22 @@ impl Lock {
     /// [`WithLockError::Acquire`] if the work did not start, [`WithLockError::Lost`] if the lease
     /// ended before the work was finished.
     pub fn run<T>(&self, work: impl FnOnce(&Lease) -> T) -> Result<T, WithLockError> {
-        let guard = self.acquire()?;
+        Lock::run_under(self.acquire()?, work)
+    }
+
+    /// Like [`run`](Self::run), but waits for the lock at most for `timeout`.
+    ///
+    /// # Errors
+    /// See [`crate::Lock::run_within`].
+    pub fn run_within<T>(
+        &self,
+        timeout: Duration,
+        work: impl FnOnce(&Lease) -> T,
+    ) -> Result<T, WithLockError> {
+        Lock::run_under(self.acquire_within(timeout)?, work)
+    }
+
+    fn run_under<T>(guard: Guard, work: impl FnOnce(&Lease) -> T) -> Result<T, WithLockError> {
         let output = work(&guard);
         let held = guard.ensure_held();
         let (key, last) = (guard.key().to_string(), guard.last_failure());

@@ -294,10 +294,10 @@ impl Node {
 
     /// Sends an extend of a lease to the owner of its slot although another shard imports the slot and has
     /// the key. The owner must refuse it with `ASK`. Otherwise it may grant the lock to others.
-    pub(crate) fn check_import(&mut self, id: LeaseId, key: &Key, token: &Token, ttl_ms: u64) {
+    pub(crate) fn check_import(&mut self, id: LeaseId, key: &Key, value: &[u8], ttl_ms: u64) {
         let (capabilities, mut replies) = (&self.capabilities, 0);
         let offset = self.connection.request(|out| {
-            replies = resp::extend(out, capabilities, key, token, ttl_ms);
+            replies = resp::extend(out, capabilities, key, value, ttl_ms);
         });
         for offset in std::iter::repeat_n(offset, replies).flatten() {
             self.expect_reply(offset, Request::CheckImport(id));
@@ -310,7 +310,7 @@ impl Node {
     pub(crate) fn confirm_import(&mut self, id: LeaseId, name: &str) {
         let capabilities = self.capabilities.clone();
         self.send(Request::ConfirmImport(id), |out| {
-            resp::release(out, &capabilities, &Key::one(name), &Token::default(), false);
+            resp::release(out, &capabilities, &Key::one(name), Token::default().text(), false);
         });
     }
 

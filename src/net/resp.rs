@@ -2,6 +2,8 @@
 //!
 //! The redis crate parses the replies. This module finds where a reply ends, because the crate's
 //! incremental parser works only on streams that it reads itself.
+//!
+//! A `value` is what the keys of a lease store: see [`Token::value`](crate::token::Token::value).
 #![expect(clippy::wildcard_enum_match_arm, reason = "redis::Value has many variants and gets more")]
 
 use std::time::Duration;
@@ -13,7 +15,6 @@ use crate::net::handshake::{Capabilities, Delete};
 use crate::net::listener::CHANNEL_PREFIX;
 use crate::net::scripts;
 use crate::protocol::{Answer, Command, Count};
-use crate::token::Token;
 
 /// Encodes a command without allocating, because every lease sends several.
 fn write_command(out: &mut Vec<u8>, arguments: &[&[u8]]) {
@@ -49,7 +50,7 @@ fn write_script(
     command: &[u8],
     script: &str,
     key: &Key,
-    token: &Token,
+    value: &[u8],
     argument: Option<&[u8]>,
 ) {
     let names = key.names();
@@ -58,7 +59,7 @@ fn write_script(
     write_argument(out, script.as_bytes());
     write_argument(out, itoa::Buffer::new().format(names.len()).as_bytes());
     names.for_each(|name| write_argument(out, name.as_bytes()));
-    write_argument(out, token.text());
+    write_argument(out, value);
     if let Some(argument) = argument {
         write_argument(out, argument);
     }
@@ -70,15 +71,15 @@ pub(crate) fn set(
     out: &mut Vec<u8>,
     capabilities: &Capabilities,
     key: &Key,
-    token: &Token,
+    value: &[u8],
     ttl_ms: u64,
 ) -> usize {
-    let (value, mut ttl) = (token.text(), itoa::Buffer::new());
+    let mut ttl = itoa::Buffer::new();
     let ttl = ttl.format(ttl_ms).as_bytes();
     match key {
         Key::One(name) => write_command(out, &[b"SET", name.as_bytes(), value, b"NX", b"PX", ttl]),
         Key::Several(_) if capabilities.scripts => {
-            write_script(out, b"EVAL", scripts::ACQUIRE, key, token, Some(ttl));
+            write_script(out, b"EVAL", scripts::ACQUIRE, key, value, Some(ttl));
         }
         Key::Several(_) => {
             let (names, mut count) = (key.names(), itoa::Buffer::new());
@@ -91,26 +92,25 @@ pub(crate) fn set(
     1
 }
 
-/// Replaces `ticket` by `token`. Several keys need the script: with a command for each, a failed exchange
+/// Replaces `ticket` by `value`. Several keys need the script: with a command for each, a failed exchange
 /// could leave some of them to a lease that sends no release there.
 pub(crate) fn exchange(
     out: &mut Vec<u8>,
     capabilities: &Capabilities,
     key: &Key,
-    (ticket, token): (&str, &Token),
+    (ticket, value): (&str, &[u8]),
     ttl_ms: u64,
 ) -> usize {
-    let token = token.text().as_slice();
     let mut command = redis::Cmd::new();
     match key {
         Key::One(name) if !capabilities.scripts => {
-            command.arg("SET").arg(&**name).arg(token).arg("IFEQ").arg(ticket);
+            command.arg("SET").arg(&**name).arg(value).arg("IFEQ").arg(ticket);
             command.arg("PX").arg(ttl_ms).arg("GET");
         }
         Key::One(_) | Key::Several(_) => {
             let names: Vec<&str> = key.names().collect();
             command.arg("EVAL").arg(scripts::EXCHANGE).arg(names.len()).arg(names);
-            command.arg(ticket).arg(ttl_ms).arg(token);
+            command.arg(ticket).arg(ttl_ms).arg(value);
         }
     }
     command.write_packed_command(out);
@@ -123,7 +123,7 @@ pub(crate) fn extend(
     out: &mut Vec<u8>,
     capabilities: &Capabilities,
     key: &Key,
-    token: &Token,
+    value: &[u8],
     ttl_ms: u64,
 ) -> usize {
     if !capabilities.set_ifeq || capabilities.runs_script_for(key) {
@@ -136,16 +136,16 @@ pub(crate) fn extend(
             command,
             script,
             key,
-            token,
+            value,
             Some(itoa::Buffer::new().format(ttl_ms).as_bytes()),
         );
         return 1;
     }
-    let (token, mut ttl) = (token.text(), itoa::Buffer::new());
+    let mut ttl = itoa::Buffer::new();
     let ttl = ttl.format(ttl_ms).as_bytes();
     for name in key.names() {
         let name = name.as_bytes();
-        write_command(out, &[b"SET", name, token, b"IFEQ", token, b"PX", ttl, b"GET"]);
+        write_command(out, &[b"SET", name, value, b"IFEQ", value, b"PX", ttl, b"GET"]);
     }
     key.names().len()
 }
@@ -155,7 +155,7 @@ pub(crate) fn release(
     out: &mut Vec<u8>,
     capabilities: &Capabilities,
     key: &Key,
-    token: &Token,
+    value: &[u8],
     notify: bool,
 ) -> usize {
     let notify = notify && capabilities.scripts;
@@ -166,14 +166,13 @@ pub(crate) fn release(
             Key::One(_) => scripts::RELEASE_ONE,
             Key::Several(_) => scripts::RELEASE,
         };
-        write_script(out, b"EVAL", script, key, token, None);
+        write_script(out, b"EVAL", script, key, value, None);
         return 1;
     };
-    let token = token.text();
     for name in key.names().map(str::as_bytes) {
         match delete {
-            Delete::DelIfEq => write_command(out, &[b"DELIFEQ", name, token]),
-            Delete::DelEx => write_command(out, &[b"DELEX", name, b"IFEQ", token]),
+            Delete::DelIfEq => write_command(out, &[b"DELIFEQ", name, value]),
+            Delete::DelEx => write_command(out, &[b"DELEX", name, b"IFEQ", value]),
         }
     }
     key.names().len()
@@ -184,14 +183,14 @@ pub(crate) fn release_and_notify(
     out: &mut Vec<u8>,
     capabilities: &Capabilities,
     key: &Key,
-    token: &Token,
+    value: &[u8],
     channel_prefix: &str,
 ) -> usize {
     if channel_prefix == CHANNEL_PREFIX || !capabilities.scripts {
-        return release(out, capabilities, key, token, true);
+        return release(out, capabilities, key, value, true);
     }
     let prefix = Some(channel_prefix.as_bytes());
-    write_script(out, b"EVAL", scripts::RELEASE_AND_PUBLISH_TO, key, token, prefix);
+    write_script(out, b"EVAL", scripts::RELEASE_AND_PUBLISH_TO, key, value, prefix);
     1
 }
 
@@ -200,14 +199,14 @@ pub(crate) fn release_later(
     out: &mut Vec<u8>,
     capabilities: &Capabilities,
     key: &Key,
-    token: &Token,
+    value: &[u8],
     ttl_ms: u64,
 ) -> usize {
     if capabilities.set_ifeq && !capabilities.runs_script_for(key) {
-        return extend(out, capabilities, key, token, ttl_ms);
+        return extend(out, capabilities, key, value, ttl_ms);
     }
     let ttl = ttl_ms.to_string();
-    write_script(out, b"EVAL", scripts::RELEASE_LATER, key, token, Some(ttl.as_bytes()));
+    write_script(out, b"EVAL", scripts::RELEASE_LATER, key, value, Some(ttl.as_bytes()));
     1
 }
 
@@ -282,12 +281,12 @@ pub(crate) fn load_script(out: &mut Vec<u8>, script: &str) {
     redis::cmd("SCRIPT").arg("LOAD").arg(script).write_packed_command(out);
 }
 
-/// Decodes the reply to a command of the lease with this token. `None` if no Redis server sends such a
+/// Decodes the reply to a command of the lease with this value. `None` if no Redis server sends such a
 /// reply.
-pub(crate) fn answer(command: Command, reply: &Value, token: &Token) -> Option<Answer> {
+pub(crate) fn answer(command: Command, reply: &Value, value: &[u8]) -> Option<Answer> {
     match command {
         Command::Set => set_answer(reply),
-        Command::Extend | Command::Release => compare_answer(reply, token.text()),
+        Command::Extend | Command::Release => compare_answer(reply, value),
         Command::Kill => kill_answer(reply),
     }
 }
@@ -532,11 +531,9 @@ mod tests {
         let check = |command, capabilities, key, notify, expected: &[&[&str]]| {
             let mut actual = Vec::new();
             let count = match command {
-                Command::Set => set(&mut actual, capabilities, key, &Token::from_bytes([0; 12]), 7),
-                Command::Extend => {
-                    extend(&mut actual, capabilities, key, &Token::from_bytes([0; 12]), 7)
-                }
-                _ => release(&mut actual, capabilities, key, &Token::from_bytes([0; 12]), notify),
+                Command::Set => set(&mut actual, capabilities, key, &[b'A'; 16], 7),
+                Command::Extend => extend(&mut actual, capabilities, key, &[b'A'; 16], 7),
+                _ => release(&mut actual, capabilities, key, &[b'A'; 16], notify),
             };
             let encode =
                 |words: &&[&str]| redis::cmd(words[0]).arg(&words[1..]).get_packed_command();
@@ -630,7 +627,7 @@ mod tests {
     #[test]
     fn replies_are_decoded_into_answers() {
         let reply = parse(b"-NOSCRIPT No matching script\r\n").unwrap().unwrap().0;
-        let token = Token::from_bytes([0; 12]);
+        let token = [b'A'; 16];
         assert_eq!(answer(Command::Extend, &reply, &token), Some(Answer::Refused));
         assert!(is_noscript(&reply));
         assert_eq!(answer(Command::Set, &Value::Nil, &token), Some(Answer::Foreign));

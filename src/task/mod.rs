@@ -23,6 +23,7 @@ use tokio::time::Sleep;
 
 use crate::clock::Clock;
 use crate::key::Key;
+use crate::label::Label;
 use crate::lookup::Query;
 use crate::net::connection::ConnectionEvent;
 use crate::net::listener::Listener;
@@ -72,6 +73,7 @@ pub(crate) struct Task {
     pub(crate) cluster: Option<Cluster>,
     pub(crate) leases: LeaseTable,
     pub(crate) reporter: Reporter,
+    pub(crate) label: Option<Label>,
     pub(crate) queues: WaitQueues,
     /// Receives release notifications, if they are enabled.
     pub(crate) listener: Option<Listener>,
@@ -110,6 +112,7 @@ impl Task {
             nodes,
             cluster: None,
             leases,
+            label: reporter.label.clone(),
             reporter,
             queues: WaitQueues::default(),
             listener: None,
@@ -376,6 +379,7 @@ impl Task {
             keep_until,
             end,
         } = output;
+        let value = token.value(self.label.as_ref());
         let first_node = route.shard;
         let ask = |node: &mut Node| {
             if route.asking {
@@ -391,8 +395,8 @@ impl Task {
             let node = &mut self.nodes[first_node + usize::from(at)];
             ask(node);
             node.send_lease_command(id, Command::Set, counts, |out, capabilities| match &ticket {
-                None => resp::set(out, capabilities, &key, &token, ttl_ms),
-                Some(ticket) => resp::exchange(out, capabilities, &key, (ticket, &token), ttl_ms),
+                None => resp::set(out, capabilities, &key, &value, ttl_ms),
+                Some(ticket) => resp::exchange(out, capabilities, &key, (ticket, &value), ttl_ms),
             });
         }
         for at in commands.extend {
@@ -400,12 +404,12 @@ impl Task {
                 && let Some(owner) = self.leases.placement(id).and_then(|it| it.owner_elsewhere())
                 && let Some(owner) = self.nodes.get_mut(owner)
             {
-                owner.check_import(id, &key, &token, ttl_ms);
+                owner.check_import(id, &key, &value, ttl_ms);
             }
             let node = &mut self.nodes[first_node + usize::from(at)];
             ask(node);
             node.send_lease_command(id, Command::Extend, stores, |out, capabilities| {
-                resp::extend(out, capabilities, &key, &token, ttl_ms)
+                resp::extend(out, capabilities, &key, &value, ttl_ms)
             });
         }
         for at in commands.release {
@@ -415,11 +419,11 @@ impl Task {
                 if let Some(until) = keep_until.filter(|until| *until > self.now) {
                     // The lease has ended, so exclusion does not depend on when its keys go.
                     let left_ms = validity::key_ttl_ms(until.since(self.now)).unsigned_abs();
-                    resp::release_later(out, capabilities, &key, &token, left_ms)
+                    resp::release_later(out, capabilities, &key, &value, left_ms)
                 } else if let Some(Listener { channel_prefix, .. }) = &self.listener {
-                    resp::release_and_notify(out, capabilities, &key, &token, channel_prefix)
+                    resp::release_and_notify(out, capabilities, &key, &value, channel_prefix)
                 } else {
-                    resp::release(out, capabilities, &key, &token, false)
+                    resp::release(out, capabilities, &key, &value, false)
                 }
             });
         }

@@ -301,7 +301,10 @@ impl Task {
             (Command::Set, Some((_, Some(ticket)))) => resp::exchange_answer(reply, ticket),
             // The lease is gone, and may have been an adopter.
             (Command::Set, None) => resp::exchange_answer(reply, ""),
-            (_, tokens) => resp::answer(command, reply, &tokens.unwrap_or_default().0),
+            (_, tokens) => {
+                let (token, _) = tokens.unwrap_or_default();
+                resp::answer(command, reply, &token.value(self.label.as_ref()))
+            }
         };
         let Some(answer) = answer else { return false };
         // First, because a denied attempt is repeated if the slot has moved.

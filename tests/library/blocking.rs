@@ -24,6 +24,8 @@ fn a_lock_is_acquired_renewed_and_released() {
     assert!(matches!(client.try_acquire("k"), Err(AcquireError::Occupied { .. })));
     let short = Duration::from_millis(20);
     assert!(matches!(client.acquire_within("k", short), Err(AcquireError::TimedOut { .. })));
+    let waited = client.lock("k").run_within(short, |_| ());
+    assert!(matches!(waited, Err(WithLockError::Acquire(AcquireError::TimedOut { .. }))));
     assert!(guard.release().unwrap().unsettled.is_empty());
     assert_eq!(stored(&servers, "k"), 0);
     assert!(client.shutdown().unwrap().unsettled.is_empty());

@@ -1,22 +1,29 @@
 //! The exchange of tokens on real servers, with a script and with `SET IFEQ`.
 
-use leasehold::AcquireError;
 use leasehold::blocking::Client;
+use leasehold::{AcquireError, Builder};
 use leasehold_tests::{LONG_TTL, Server, TIMEOUT, programs};
 
-fn connect(server: &Server) -> Client {
+fn connect(server: &Server, label: Option<&str>) -> Client {
     let builder = leasehold::Client::builder().node(server.url()).connect_timeout(TIMEOUT);
+    let builder = label.into_iter().fold(builder, Builder::label);
     Client::connect_with(builder.ttl(LONG_TTL)).unwrap()
 }
 
-/// Hands the keys over and adopts them once; a second adoption changes nothing.
 fn hand_over(server: &Server, keys: &[&str]) {
-    let (giver, adopter) = (connect(server), connect(server));
+    hand_over_between(server, keys, [None, None]);
+    hand_over_between(server, keys, [Some("old: é"), Some("new")]);
+}
+
+/// Hands the keys over and adopts them once; a second adoption changes nothing.
+fn hand_over_between(server: &Server, keys: &[&str], labels: [Option<&str>; 2]) {
+    let [giver, adopter] = labels.map(|label| connect(server, label));
     let ticket = giver.lock_all(keys.iter().copied()).acquire().unwrap().hand_over().unwrap();
     let given = server.get(keys[0]).unwrap();
     let guard = adopter.adopt(&ticket.to_string().parse().unwrap()).unwrap();
     let adopted = server.get(keys[0]).unwrap();
     assert_ne!(given, adopted);
+    assert_eq!(adopted.split_once(":leasehold-label-1:").map(|(_, label)| label), labels[1]);
     assert!(giver.adopt(&ticket).unwrap_err().is_taken());
     for key in keys {
         assert_eq!(server.get(key).as_ref(), Some(&adopted));

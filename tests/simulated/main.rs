@@ -18,6 +18,7 @@ mod hand_over;
 mod holders;
 mod hopeless;
 mod hosts;
+mod labels;
 mod leases;
 mod locks;
 mod min_hold;

@@ -175,7 +175,7 @@ fn the_library_can_use_it() {
     test.ask(listener, "SUBSCRIBE leasehold:released:a");
     let one = Key::one("a");
     let two = Key::several(["a", "b"]).unwrap();
-    let [own, other] = [1, 2].map(|byte| Token::from_bytes([byte; 12]));
+    let [own, other] = [1, 2].map(|byte| *Token::from_bytes([byte; 12]).text());
     for key in [&one, &two] {
         let mut send = |pack: &dyn Fn(&mut Vec<u8>) -> usize| {
             let mut bytes = Vec::new();
