@@ -100,9 +100,9 @@ async fn without_a_run_id_a_new_connection_is_no_restart() {
     }
 }
 
-/// Like twemproxy.
+/// Like a TCP forwarder in front of a dead server, or like twemproxy.
 #[tokio::test(start_paused = true)]
-async fn a_connection_that_is_closed_in_the_handshake_points_to_a_proxy() {
+async fn a_connection_that_is_closed_in_the_handshake_points_to_a_dead_server_and_then_to_a_proxy() {
     let nodes = Nodes::start(1);
     answer(&nodes, &["PING"], Some(""));
     let close = async {
@@ -111,7 +111,8 @@ async fn a_connection_that_is_closed_in_the_handshake_points_to_a_proxy() {
     };
     let builder = Client::builder().nodes(&nodes).connect_timeout(ms(15));
     let error = tokio::join!(builder.connect(), close).0.unwrap_err().to_string();
-    assert!(error.contains("proxy"), "{error}");
+    let causes = [error.find("server behind it is running"), error.find("twemproxy")];
+    assert!(causes[0].is_some() && causes.is_sorted(), "{error}");
 }
 
 /// Behind one address, the counter's shard may have answered before the previous holder came.
