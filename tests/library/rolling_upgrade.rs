@@ -1,6 +1,7 @@
-//! Clients of the release and of this version exclude each other, and share increasing tokens.
+//! Clients of the releases and of this version exclude each other, share increasing tokens, and hand
+//! locks over. Those of this version use repair, with and without a label.
 //!
-//! The released library is built from the git history. Without that, the tests are skipped, or fail
+//! The released libraries are built from the git history. Without that, the tests are skipped, or fail
 //! with `REQUIRE_ALL=1`.
 
 use std::fs;
@@ -10,26 +11,33 @@ use std::process::{Child, ChildStdout, Command, Stdio};
 use std::sync::LazyLock;
 
 use leasehold::blocking::Client;
-use leasehold::{Builder, Lock};
+use leasehold::{Builder, Lock, Ticket};
 use leasehold_rig::Connection;
-use leasehold_tests::{LONG_TTL, Server, TIMEOUT, done, eventually, programs, urls};
+use leasehold_tests::{
+    LONG_TTL, Server, TIMEOUT, done, eventually, programs, servers, stored, urls,
+};
 use redis::{cmd, from_redis_value_ref};
-
-const RELEASE: &str = "db5fa1c9a431ba881b5e5dbbb37a5eef8c471dba";
 
 const SOURCE: &str = include_str!("../interop/released/client.rs");
 
-static PROGRAM: LazyLock<Option<PathBuf>> = LazyLock::new(build);
+/// The program with a client of a release, which is built when it is first needed.
+type Release = LazyLock<Option<PathBuf>>;
+
+/// It has no hand-over.
+static DB5FA1C: Release = LazyLock::new(|| build("db5fa1c9a431ba881b5e5dbbb37a5eef8c471dba", &[]));
+
+static B36F5D9: Release =
+    LazyLock::new(|| build("b36f5d9c11670903f66e700fe2dec3b9ec232248", &["--cfg", "hand_over"]));
 
 /// Builds [`SOURCE`] as a program of the released package, with that release's dependencies.
-fn build() -> Option<PathBuf> {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(RELEASE);
+fn build(commit: &str, compiler_flags: &[&str]) -> Option<PathBuf> {
+    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(commit);
     fs::create_dir_all(folder.join("src/bin")).unwrap();
     let mut git = Command::new("git");
     git.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."));
-    git.args(["archive", RELEASE, "--output"]).arg(folder.join("release.tar"));
+    git.args(["archive", commit, "--output"]).arg(folder.join("release.tar"));
     if !git.output().is_ok_and(|output| output.status.success()) {
-        let why = format!("git cannot export commit {RELEASE}; use a clone with the full history");
+        let why = format!("git cannot export commit {commit}; use a clone with the full history");
         leasehold_tests::skip(&why);
         return None;
     }
@@ -44,20 +52,22 @@ fn build() -> Option<PathBuf> {
         fs::write(source, SOURCE).unwrap();
     }
     run(Command::new(env!("CARGO"))
-        .args(["build", "--locked", "-p", "leasehold", "--bin", "client", "--target-dir", "target"])
-        .args(["--config", "profile.dev.opt-level=0", "--config", "profile.dev.debug=false"]));
+        .args(["rustc", "--locked", "-p", "leasehold", "--bin", "client", "--target-dir", "target"])
+        .args(["--config", "profile.dev.opt-level=0", "--config", "profile.dev.debug=false"])
+        .args(["--", "--allow", "unexpected_cfgs"])
+        .args(compiler_flags));
     Some(folder.join("target/debug/client"))
 }
 
-/// A process with a client of the release.
+/// A process with a client of a release.
 struct OldClient {
     child: Child,
     answers: Lines<BufReader<ChildStdout>>,
 }
 
 impl OldClient {
-    fn start(urls: &[String]) -> Option<OldClient> {
-        let mut command = Command::new(PROGRAM.as_ref()?);
+    fn start(release: &Release, urls: &[String]) -> Option<OldClient> {
+        let mut command = Command::new(release.as_ref()?);
         command.args(urls).env_remove("LEASEHOLD_RECORD");
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         let answers = BufReader::new(child.stdout.take().unwrap()).lines();
@@ -102,9 +112,16 @@ fn builder(urls: &[String]) -> Builder {
     let builder = leasehold::Client::builder().nodes(urls).ttl(LONG_TTL).max_ttl(LONG_TTL);
     builder
         .fresh_servers(true)
+        .repair(true)
         .connect_timeout(TIMEOUT)
         .node_timeout(TIMEOUT)
         .release_within(TIMEOUT)
+}
+
+/// A client without a label, and one with.
+fn new_clients(builder: impl Fn() -> Builder) -> [Client; 2] {
+    [builder(), builder().label("web-3 pid 4711")]
+        .map(|builder| Client::connect_with(builder).unwrap())
 }
 
 /// Sets all counters to a time that is centuries ahead. Counters follow the clock, so otherwise even
@@ -123,18 +140,18 @@ fn advance_counters(server: &Server, database: u8) {
 /// Passes locks back and forth between the two versions.
 fn take_turns(
     mut old: OldClient,
-    new: Builder,
+    new: &[Client; 2],
     servers: &[Server],
     database: u8,
 ) -> Result<(), Violation> {
-    let new = Client::connect_with(new).unwrap();
     // In a cluster, `a` and `b` are on different shards.
     for keys in ["a", "b", "{c}:1 {c}:2"] {
-        let lock = new.lock_all(keys.split(' ')).with(Lock::fenced);
+        let locks = new.each_ref().map(|new| new.lock_all(keys.split(' ')).with(Lock::fenced));
         let mut tokens = vec![old.acquire(keys)];
         assert_eq!(old.ask("release"), "ok");
         servers.iter().for_each(|server| advance_counters(server, database));
-        for _ in 0..5 {
+        for turn in 0..4 {
+            let (lock, other) = (&locks[turn % 2], &locks[1 - turn % 2]);
             tokens.push(old.acquire(keys));
             assert_eq!(old.ask("extend"), "ok");
             if lock.try_acquire().is_ok() {
@@ -145,7 +162,7 @@ fn take_turns(
             let guard = lock.acquire_within(TIMEOUT).unwrap();
             tokens.push(guard.fencing_token());
             guard.extend().unwrap();
-            if old.try_acquire(keys).is_some() {
+            if old.try_acquire(keys).is_some() || other.try_acquire().is_ok() {
                 return Err(Violation::TwoHolders);
             }
             guard.release().unwrap();
@@ -158,25 +175,89 @@ fn take_turns(
     Ok(())
 }
 
-#[track_caller]
-fn assert_compatible(urls: &[String], servers: &[Server], database: u8) {
-    let Some(old) = OldClient::start(urls) else { return };
-    let result = take_turns(old, builder(urls), servers, database);
-    assert_eq!(result, Ok(()), "{urls:?} on {}", servers[0].program().name());
+/// Passes a lock from the released client through both new ones and back, without a release.
+fn hand_over_in_a_circle(mut old: OldClient, [plain, labelled]: &[Client; 2]) {
+    for keys in ["d", "{e}:1 {e}:2"] {
+        let [plain, labelled] =
+            [plain, labelled].map(|new| new.lock_all(keys.split(' ')).with(Lock::fenced));
+        let mut tokens = vec![old.acquire(keys)];
+        for first in [&labelled, &plain] {
+            let ticket: Ticket = old.ask("hand_over").parse().unwrap();
+            assert!(first.try_acquire().is_err());
+            let guard = first.adopt(&ticket).unwrap();
+            tokens.push(guard.fencing_token());
+            guard.extend().unwrap();
+            assert_eq!(old.try_acquire(keys), None);
+            assert!(old.ask(&format!("adopt {ticket}")).parse::<u64>().is_err(), "adopted twice");
+
+            let ticket = guard.hand_over().unwrap();
+            if std::ptr::eq(first, &labelled) {
+                // The release cannot read this ticket, and leaves it usable.
+                let refusal = old.ask(&format!("adopt {ticket}"));
+                assert!(refusal.contains("ticket"), "{refusal}");
+            }
+            let guard = plain.adopt(&ticket).unwrap();
+            tokens.push(guard.fencing_token());
+
+            let adopted = old.ask(&format!("adopt {}", guard.hand_over().unwrap()));
+            tokens.push(adopted.parse().unwrap_or_else(|_| panic!("{adopted}")));
+            assert_eq!(old.ask("extend"), "ok");
+            assert!(plain.try_acquire().is_err() && labelled.try_acquire().is_err());
+        }
+        assert_eq!(old.ask("release"), "ok");
+        tokens.push(labelled.acquire_within(TIMEOUT).unwrap().fencing_token());
+        assert!(tokens.is_sorted_by(|earlier, later| earlier < later), "{tokens:?}");
+    }
 }
 
-#[test]
-fn one_and_three_servers_of_every_program() {
+#[track_caller]
+fn assert_compatible(release: &Release, urls: &[String], servers: &[Server], database: u8) {
+    let Some(old) = OldClient::start(release, urls) else { return };
+    let new = new_clients(|| builder(urls));
+    let result = take_turns(old, &new, servers, database);
+    assert_eq!(result, Ok(()), "{urls:?} on {}", servers[0].program().name());
+    if std::ptr::eq(release, &B36F5D9) {
+        hand_over_in_a_circle(OldClient::start(release, urls).unwrap(), &new);
+    }
+}
+
+/// Makes a test of each function for each release.
+macro_rules! for_each_release {
+    ($($test:ident),*) => {
+        mod db5fa1c {
+            $(#[test]
+            fn $test() {
+                super::$test(&super::DB5FA1C);
+            })*
+        }
+        mod b36f5d9 {
+            $(#[test]
+            #[ignore = "nightly: builds a second release"]
+            fn $test() {
+                super::$test(&super::B36F5D9);
+            })*
+        }
+    };
+}
+
+for_each_release!(
+    one_and_three_servers_of_every_program,
+    a_database_number_in_every_kind_of_url,
+    a_cluster,
+    a_lease_that_is_repaired_at_every_server,
+    a_moved_lock_or_counter_is_noticed
+);
+
+fn one_and_three_servers_of_every_program(release: &Release) {
     for program in programs() {
         for count in [1, 3] {
             let servers: Vec<_> = (0..count).map(|_| Server::start_program(program)).collect();
-            assert_compatible(&urls(&servers), &servers, 0);
+            assert_compatible(release, &urls(&servers), &servers, 0);
         }
     }
 }
 
-#[test]
-fn a_database_number_in_every_kind_of_url() {
+fn a_database_number_in_every_kind_of_url(release: &Release) {
     let (server, port) = Server::start_on_free_port("--port", &[]);
     let (sentinel, sentinel_port) = Server::start_on_free_port("--port", &["--sentinel"]);
     sentinel.query::<()>(&["SENTINEL", "MONITOR", "main", "127.0.0.1", &port.to_string(), "1"]);
@@ -185,12 +266,11 @@ fn a_database_number_in_every_kind_of_url() {
         (2, format!("{}?db=2", server.url())),
         (3, format!("redis+sentinel://127.0.0.1:{sentinel_port}/main/3")),
     ] {
-        assert_compatible(&[url], std::slice::from_ref(&server), database);
+        assert_compatible(release, &[url], std::slice::from_ref(&server), database);
     }
 }
 
-#[test]
-fn a_cluster() {
+fn a_cluster(release: &Release) {
     let shards = [["0", "9999"], ["10000", "16383"]].map(|[first, last]| {
         let (server, port) = Server::start_on_free_port("--port", &["--cluster-enabled", "yes"]);
         server.query::<()>(&["CLUSTER", "ADDSLOTSRANGE", first, last]);
@@ -202,19 +282,45 @@ fn a_cluster() {
     for server in &servers {
         assert!(eventually(|| server.query::<String>(&["CLUSTER", "INFO"]).contains("state:ok")));
     }
-    assert_compatible(&[url], &servers, 0);
+    assert_compatible(release, &[url], &servers, 0);
 }
 
-#[test]
-fn a_moved_lock_or_counter_is_noticed() {
+fn a_lease_that_is_repaired_at_every_server(release: &Release) {
+    let servers = servers(3);
+    let urls = urls(&servers);
+    let Some(mut old) = OldClient::start(release, &urls) else { return };
+    for (new, key) in new_clients(|| builder(&urls)).iter().zip(["a", "b"]) {
+        let guard = new.lock(key).with(Lock::fenced).acquire_within(TIMEOUT).unwrap();
+        let repair = || {
+            assert!(eventually(|| {
+                guard.extend().unwrap();
+                let values: Vec<_> = servers.iter().map(|server| server.get(key)).collect();
+                values.iter().all(|value| *value == values[0])
+            }));
+        };
+        repair();
+        for server in &servers {
+            server.query::<()>(&["DEL", key]);
+            assert_eq!(old.try_acquire(key), None);
+            repair();
+        }
+        let token = guard.fencing_token();
+        guard.release().unwrap();
+        assert!(eventually(|| stored(&servers, key) == 0));
+        assert!(old.acquire(key) > token);
+        assert_eq!(old.ask("release"), "ok");
+    }
+}
+
+fn a_moved_lock_or_counter_is_noticed(release: &Release) {
     for expected in [Violation::TwoHolders, Violation::TokenNotGreater] {
         let servers = [Server::start()];
         let urls = urls(&servers);
-        let Some(old) = OldClient::start(&urls) else { return };
-        let new = match expected {
+        let Some(old) = OldClient::start(release, &urls) else { return };
+        let new = new_clients(|| match expected {
             Violation::TwoHolders => builder(&[format!("{}?db=1", urls[0])]),
             Violation::TokenNotGreater => builder(&urls).internal_prefix("other:"),
-        };
-        assert_eq!(take_turns(old, new, &servers, 0), Err(expected));
+        });
+        assert_eq!(take_turns(old, &new, &servers, 0), Err(expected));
     }
 }

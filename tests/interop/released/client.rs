@@ -1,7 +1,8 @@
-//! A client of the released library, built and driven by `tests/library/rolling_upgrade.rs`.
+//! A client of a released library, built and driven by `tests/library/rolling_upgrade.rs`.
 //!
 //! The arguments are the URLs of the nodes. It answers each line of its input:
 //! `acquire KEY…` with the fencing token or the error, and `extend` and `release` with `ok`.
+//! With `--cfg hand_over`, it answers `hand_over` with a ticket, and `adopt TICKET` like `acquire`.
 
 use std::error::Error;
 use std::io::{self, Write};
@@ -27,6 +28,19 @@ fn main() -> Result<(), Box<dyn Error>> {
             },
             Some("extend") => held.as_ref().ok_or("no lock")?.extend().map(|_| "ok".to_owned())?,
             Some("release") => held.take().ok_or("no lock")?.release().map(|_| "ok".to_owned())?,
+            #[cfg(hand_over)]
+            Some("hand_over") => held.take().ok_or("no lock")?.hand_over()?.to_string(),
+            #[cfg(hand_over)]
+            Some("adopt") => match line["adopt ".len()..].parse::<leasehold::Ticket>() {
+                Ok(ticket) => {
+                    let lock = client.lock_all(ticket.keys()).with(leasehold::Lock::fenced);
+                    match lock.adopt(&ticket) {
+                        Ok(guard) => held.insert(guard).fencing_token().to_string(),
+                        Err(error) => error.to_string(),
+                    }
+                }
+                Err(error) => error.to_string(),
+            },
             _ => return Err(format!("unknown command {line:?}").into()),
         };
         writeln!(io::stdout(), "{answer}")?;
