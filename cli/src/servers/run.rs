@@ -3,7 +3,10 @@
 
 mod child;
 mod failure;
+mod fault_signals;
+mod label;
 mod nesting;
+mod output;
 mod process;
 mod signals;
 mod supervisor;
@@ -11,8 +14,6 @@ mod suspend;
 mod tree;
 
 use std::ffi::OsString;
-use std::fmt;
-use std::io::{self, Write};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
@@ -20,8 +21,6 @@ use leasehold::{
     AcquireError, Builder, Client, ConnectError, Endpoint, Event, Events, Guard, KeyState,
     ReleaseError,
 };
-use tracing_subscriber::EnvFilter;
-use tracing_subscriber::filter::LevelFilter;
 
 pub(crate) use child::{ChildArgs, become_command, this_program};
 pub(crate) use process::Job;
@@ -30,6 +29,7 @@ pub(crate) use suspend::{WakerArgs, wake_parent};
 
 use failure::{Cause, Failure, Stop, exit_code};
 use nesting::LockName;
+use output::print_error;
 use signals::SUSPENDING;
 use supervisor::Supervisor;
 
@@ -52,7 +52,7 @@ Exit codes:
    75  the lock was lost or about to expire, and CMD was stopped; or a process cannot be stopped
   126  CMD cannot be executed
   127  CMD does not exist
-  128 + n  `run` received signal n while it waited for the lock
+  128 + n  `run` received signal n while it waited for the lock, or stopped CMD because of it
 
 When renewals fail, CMD and all processes that it has started receive SIGTERM at --grace before the
 lock expires, and SIGKILL just before it expires. If the lock is lost without warning, SIGKILL
@@ -60,15 +60,17 @@ follows at most 100ms after SIGTERM. `run` names the processes that it could not
 
 SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGUSR1 and SIGUSR2 are forwarded to CMD. If CMD is interrupted,
 the processes that it leaves behind are stopped before the lock is released. If it ends by itself,
-they are only reported, unless you pass --stop-leftovers.
+they are only reported, unless you pass --stop-leftovers. After any other signal that would end
+`run`, such as SIGALRM or SIGXCPU, it stops CMD and its processes, and releases the lock.
 
 Ctrl-Z suspends the renewals, too. Unless the job is continued in time, it is stopped as above.
 
 On Linux, CMD is killed when `run` is killed with SIGKILL. Exceptions are the processes that CMD has
 started, and a CMD that changes its user, like sudo. The lock then expires after its TTL.
 
-If `run` waits for more than a second, it says why. RUST_LOG=leasehold=debug shows everything that
-the client does.
+If `run` waits for more than a second, it says why, and who holds the lock. RUST_LOG=leasehold=debug
+shows everything that the client does. If standard error is blocked, `run` still renews the lock and
+stops CMD in time; at its end, it waits at most 3s to write the rest.
 
 A LOCK CANNOT STOP LATE WRITES. While `run` or the whole machine is paused or suspended, the lock
 expires and another holder may start; CMD keeps running until `run` continues and stops it. A write
@@ -138,6 +140,20 @@ pub(crate) struct RunArgs {
     /// When CMD ends by itself, stop the processes that it leaves behind before releasing the lock
     #[arg(long)]
     stop_leftovers: bool,
+    /// Tell others who holds the lock, in at most 64 bytes; `status` and a denied `run` show it
+    /// [default: the host and the process id, such as "web-3 pid 4711"]
+    #[arg(long, value_name = "TEXT")]
+    label: Option<String>,
+    /// Store no label with the lock
+    #[arg(long, conflicts_with = "label")]
+    no_label: bool,
+    /// With each renewal, set the key again on servers that lack it, so that the job survives the
+    /// failure of another server; this is the default
+    #[arg(long)]
+    repair: bool,
+    /// Do not set the key again on servers that lack it
+    #[arg(long, conflicts_with = "repair")]
+    no_repair: bool,
     #[command(flatten)]
     connection: ConnectionArgs,
     /// The command and its arguments
@@ -185,6 +201,12 @@ impl RunArgs {
         if self.restart_guard || self.no_restart_guard {
             builder = builder.restart_guard(self.restart_guard);
         }
+        if self.repair || self.no_repair {
+            builder = builder.repair(self.repair);
+        }
+        if !self.no_label {
+            builder = builder.label(&self.label.clone().unwrap_or_else(label::of_this_process));
+        }
         Ok(builder)
     }
 
@@ -205,32 +227,27 @@ impl RunArgs {
 
 /// Runs the command and returns the exit code for this process.
 pub(crate) fn run(args: RunArgs) -> ExitCode {
-    let filter = EnvFilter::builder().with_default_directive(LevelFilter::OFF.into());
-    let logger = tracing_subscriber::fmt().with_writer(io::stderr);
-    logger.with_env_filter(filter.from_env_lossy()).init();
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let outcome = match runtime {
-        Ok(runtime) => runtime.block_on(hold_and_run(&args)),
-        Err(error) => Err(Failure::System(error)),
-    };
-    match outcome {
-        Ok(code) => ExitCode::from(code),
-        Err(failure) => {
-            print_error(&failure);
-            ExitCode::from(failure.code())
-        }
-    }
-}
-
-fn print_error(message: impl fmt::Display) {
-    let message = crate::layout::printable_lines(&message.to_string());
-    // `eprintln!` would panic if standard error is closed.
-    let _ = writeln!(io::stderr(), "leasehold run: {message}");
+    let code = output::write_during(|| {
+        output::start_log();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let runtime = runtime.map_err(Failure::System);
+        runtime.and_then(|runtime| runtime.block_on(hold_and_run(&args))).unwrap_or_else(
+            |failure| {
+                print_error(&failure);
+                failure.code()
+            },
+        )
+    });
+    ExitCode::from(code.map_err(Failure::System).unwrap_or_else(|failure| {
+        output::print_directly(&failure);
+        failure.code()
+    }))
 }
 
 async fn hold_and_run(args: &RunArgs) -> Result<u8, Failure> {
     args.check()?;
     let mut signals = Signals::listen().map_err(Failure::System)?;
+    signals.add_faults().map_err(Failure::System)?;
     let nodes = endpoints(&args.nodes).map_err(|error| Failure::Connect(error.into()))?;
     let name = LockName::new(&args.key, &nodes);
     if let Some(holder) = name.outer_holder() {
@@ -239,7 +256,7 @@ async fn hold_and_run(args: &RunArgs) -> Result<u8, Failure> {
     let started = now();
     let client = tokio::select! {
         connected = connect(args, &nodes, started) => connected?,
-        received = signals.next() => return Err(Failure::Interrupted(received.signal.as_raw())),
+        received = signals.next() => return Err(Failure::Interrupted(received.number())),
     };
     let outcome = match acquire(&client, args, started, &mut signals).await {
         Ok(guard) => run_holding(guard, args, &name, &mut signals).await,
@@ -315,7 +332,7 @@ async fn acquire(
     };
     tokio::select! {
         acquired = acquiring => acquired.map_err(Failure::Acquire),
-        received = signals.next() => Err(Failure::Interrupted(received.signal.as_raw())),
+        received = signals.next() => Err(Failure::Interrupted(received.number())),
         never = explaining => never,
     }
 }
@@ -325,7 +342,9 @@ async fn explain_wait(client: &Client, mut events: Events, key: &str, started: I
     while let Some(event) = events.next().await {
         let Event::Denied { votes, .. } = event else { continue };
         let hint = if votes.guarded_for().is_some() {
-            "; if the servers are new, use --fresh-servers".to_owned()
+            "; if the servers are new, use --fresh-servers; if this happens on every start, permit \
+             INFO with `ACL SETUSER <user> +info`"
+                .to_owned()
         } else if started.elapsed() < SILENT_WAIT {
             continue;
         } else if votes.is_taken()
@@ -363,7 +382,6 @@ async fn run_holding(
         Err(_) => true,
     };
     let stop = if must_stop || !guard.is_held() { supervisor.stop().await } else { Stop::Complete };
-    supervisor.signals.suspend_on_output().map_err(Failure::System)?;
     let lost = |cause, stop, last| Failure::Lost { key: args.key.clone(), cause, stop, last };
     let status = match (outcome, stop) {
         (Err(cause), stop) => return Err(lost(cause, stop, guard.last_failure())),

@@ -47,6 +47,8 @@ mod replay_page;
 mod run;
 mod run_jobs;
 mod run_options;
+mod run_output;
+mod run_servers;
 mod shards;
 mod shrink;
 mod simulator_within_model;

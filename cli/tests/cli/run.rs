@@ -37,11 +37,41 @@ fn hold(servers: &[Server], options: &[&str], command: &[&str]) -> Child {
     child
 }
 
-fn end(mut child: Child) -> (i32, String) {
+pub(crate) fn end(mut child: Child) -> (i32, String) {
     let status = child.wait().unwrap();
     let mut stderr = String::new();
     child.stderr.take().unwrap().read_to_string(&mut stderr).unwrap();
     (status.code().unwrap(), stderr)
+}
+
+/// Waits until the holder of `k` renews it on this server.
+pub(crate) fn await_renewal(server: &Server) {
+    assert!(server.query::<bool>(&["PEXPIRE", "k", "7200000"]), "the key is gone");
+    assert!(eventually(|| (0..3_600_000).contains(&server.query::<i64>(&["PTTL", "k"]))));
+}
+
+/// A command that runs until the test ends it.
+pub(crate) struct Job(tempfile::NamedTempFile);
+
+impl Job {
+    pub(crate) fn new() -> Job {
+        Job(tempfile::NamedTempFile::new().unwrap())
+    }
+
+    pub(crate) fn command(&self) -> [&str; 4] {
+        let script = "echo $$ > $0; while [ -e $0 ]; do sleep 0.02; done; exit 7";
+        ["sh", "-c", script, self.0.path().to_str().unwrap()]
+    }
+
+    /// Waits until it runs, and returns its process id.
+    pub(crate) fn started(&self) -> String {
+        id_in(self.0.path())
+    }
+
+    /// Lets it exit with 7.
+    pub(crate) fn finish(self) {
+        self.0.close().unwrap();
+    }
 }
 
 #[test]
@@ -118,6 +148,7 @@ fn run_waits_for_a_lock_that_is_held() {
     let (code, stderr) = finish(run(&servers, &["--wait"], &["true"]));
     assert_eq!(code, 0, "{stderr}");
     assert!(one_line(&stderr).contains("waiting: 1 of 1 taken"), "{stderr}");
+    assert!(stderr.contains(&format!("pid {}\"", first.id())), "{stderr}");
     let (code, stderr) = finish(run(&servers, &[], &["true"]));
     assert_eq!((code, stderr.as_str()), (0, ""));
     // The others acquired the lock when the first released it, long before its TTL had ended.
@@ -273,6 +304,8 @@ fn options_that_contradict_each_other_are_refused() {
         &["--wait", "--timeout", "1s"][..],
         &["--timeout", "1s", "--no-wait"][..],
         &["--ttl", "10s", "--grace", "6s"][..],
+        &["--repair", "--no-repair"][..],
+        &["--label", "a", "--no-label"][..],
     ] {
         let mut run = Command::new(binary());
         run.args(["run", "--node", "redis://h", "--key", "k"]).args(options).args(["--", "true"]);
@@ -347,6 +380,31 @@ fn signals_are_forwarded_and_the_lock_is_released() {
         assert_eq!(end(child).0, 3);
         assert_eq!(stored(&servers, "k"), 0);
     }
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn any_other_signal_that_would_end_run_stops_the_job_and_releases_the_lock() {
+    let servers = servers(1);
+    // From SIGILL to SIGSYS, and real-time signals at both ends of their range.
+    let fatal = [4, 5, 6, 7, 8, 11, 14, 16, 24, 26, 27, 29, 30, 31, 35, 64];
+    for number in fatal.into_iter().filter(|number| !is_ignored(*number)) {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let script = format!("setsid sleep 30 2>&- & echo $! > $0; kill -{number} $PPID; wait");
+        let command = ["sh", "-c", &script, file.path().to_str().unwrap()];
+        let (code, stderr) = end(run(&servers, &[], &command).spawn().unwrap());
+        assert_eq!(code, 128 + number.cast_signed(), "{stderr}");
+        assert!(one_line(&stderr).contains("so the command was stopped"), "{stderr}");
+        assert!(!is_alive(&id_in(file.path())), "{number}");
+        assert_eq!(stored(&servers, "k"), 0);
+    }
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn the_command_inherits_no_blocked_signal() {
+    let command = ["grep", "-q", "^SigBlk:.0*$", "/proc/self/status"];
+    assert_eq!(finish(run(&servers(1), &[], &command)), (0, String::new()));
 }
 
 #[test]

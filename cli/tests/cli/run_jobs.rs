@@ -148,6 +148,18 @@ fn a_job_that_stays_suspended_is_stopped() {
 }
 
 #[test]
+fn a_log_from_the_background_does_not_suspend_the_job() {
+    let script = "stty tostop; set -m; RUST_LOG=debug $RUN -- sh job & wait $!";
+    assert_eq!(Shell::start(true, script, "exit 7").read("code"), "7");
+}
+
+#[test]
+fn a_log_file_that_is_too_large_does_not_end_the_job() {
+    let script = "(ulimit -f 0; RUST_LOG=debug exec $RUN -- sh job 2>errors)";
+    assert_eq!(Shell::start(false, script, "exit 7").read("code"), "7");
+}
+
+#[test]
 fn a_daemon_may_take_the_lock_that_it_was_started_under() {
     let job =
         "(while [ -e worker -a ! -e code ]; do sleep 0.05; done; $RUN -- true; echo $? >inner) &";

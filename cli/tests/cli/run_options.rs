@@ -7,7 +7,7 @@ use std::process::Command;
 use leasehold_tests::tls::{TlsServer, sign_certificate};
 use leasehold_tests::{binary, servers};
 
-use crate::run::{finish, one_line, run};
+use crate::run::{Job, end, finish, one_line, run};
 
 #[test]
 fn a_nested_run_is_refused_only_for_the_same_lock() {
@@ -25,6 +25,36 @@ fn a_nested_run_is_refused_only_for_the_same_lock() {
     assert_eq!(nested(&[(0, "other"), (1, "k")]), (0, String::new()));
     let (code, stderr) = nested(&[(0, "other"), (0, "k")]);
     assert!(code == 73 && one_line(&stderr).contains("started this one"), "{stderr}");
+}
+
+#[test]
+fn a_denied_run_names_the_holder_by_its_label() {
+    let servers = servers(1);
+    for options in [&[][..], &["--label", "nightly backup"], &["--no-label"]] {
+        let job = Job::new();
+        let holder = run(&servers, options, &job.command()).spawn().unwrap();
+        job.started();
+        let (code, stderr) =
+            finish(run(&servers, &["--no-wait", "--node-timeout", "2s"], &["true"]));
+        let label =
+            one_line(&stderr).split_once(" of \"").and_then(|(_, rest)| rest.split('"').next());
+        let host = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+        let is_expected = match options {
+            [] => label.is_some_and(|label| {
+                label.starts_with(&host.trim().chars().take(40).collect::<String>())
+                    && label.ends_with(&format!(" pid {}", holder.id()))
+            }),
+            [_, text] => label == Some(text),
+            _ => label.is_none(),
+        };
+        assert!(code == 73 && is_expected, "{options:?}: {stderr}");
+        job.finish();
+        assert_eq!(end(holder).0, 7);
+    }
+    for (label, rule) in [("", "empty"), ("a\x1b[2J", "U+001B"), (&"a".repeat(65), "64 bytes")] {
+        let (code, stderr) = finish(run(&servers, &["--label", label], &["true"]));
+        assert!(code == 2 && one_line(&stderr).contains(rule), "{stderr}");
+    }
 }
 
 #[test]

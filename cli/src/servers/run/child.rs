@@ -11,7 +11,7 @@ use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode};
 
 use super::failure::Failure;
-use super::print_error;
+use super::{fault_signals, output};
 
 /// The hidden subcommand that executes the command.
 pub(crate) const NAME: &str = "run-child";
@@ -65,8 +65,12 @@ pub(crate) fn become_command(args: &ChildArgs) -> ExitCode {
             return ExitCode::from(137);
         }
     }
+    fault_signals::unblock();
     let error = Command::new(program).args(arguments).exec();
     let failure = Failure::Start { command: program.clone(), error };
-    print_error(&failure);
+    // `run` holds the lock until this process ends, so it must not wait for standard error forever.
+    if output::write_during(|| output::print_error(&failure)).is_err() {
+        output::print_directly(&failure);
+    }
     ExitCode::from(failure.code())
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use leasehold::{AcquireError, ConnectError, Loss, Votes};
 use rustix::process::Pid;
+use signal_hook::low_level::signal_name;
 
 use super::nesting::VARIABLE;
 use crate::servers::connection::with_shell_remedy;
@@ -52,6 +53,8 @@ pub(super) enum Cause {
     Expiring,
     Suspended,
     MaxHold(Duration),
+    /// `run` has received a signal that would have ended it.
+    Signal(i32),
 }
 
 /// What came of stopping the command.
@@ -80,6 +83,11 @@ impl Failure {
             Failure::Acquire(_) | Failure::System(_) => 69,
             Failure::Interrupted(signal) => signal_code(*signal),
             Failure::Start { error, .. } => start_code(error),
+            Failure::Lost {
+                cause: Cause::Signal(signal),
+                stop: Stop::Complete | Stop::CommandOnly,
+                ..
+            } => signal_code(*signal),
             Failure::Lost { .. } | Failure::Survivors(_) => 75,
         }
     }
@@ -115,6 +123,10 @@ impl fmt::Display for Failure {
                     Cause::MaxHold(time) => {
                         write!(f, "lock {key} was about to reach --max-hold {time:?}")
                     }
+                    Cause::Signal(signal) => match signal_name(*signal) {
+                        Some(name) => write!(f, "received {name}"),
+                        None => write!(f, "received signal {signal}"),
+                    },
                 }?;
                 let stopped = "so the command was stopped";
                 match stop {

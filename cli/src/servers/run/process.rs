@@ -12,11 +12,10 @@ use rustix::process::{
 };
 use tokio::signal::unix::{self, SignalKind};
 
-use super::child;
 use super::failure::Failure;
 use super::nesting::{self, LockName};
-use super::signals::Received;
 use super::tree::{self, Entry};
+use super::{child, fault_signals};
 
 /// The running command and its descendants.
 pub(crate) struct Job {
@@ -75,6 +74,7 @@ impl Job {
         let child = match started {
             Some(child) => child,
             None => {
+                fault_signals::unblock();
                 let mut direct = Command::new(program);
                 direct.args(arguments);
                 start(direct)?
@@ -150,12 +150,12 @@ impl Job {
 
     /// Forwards a signal, unless the terminal has also sent it to the command. An interactive
     /// command gets it alone, any other together with its descendants in its process group.
-    pub(super) fn forward(&self, received: Received) {
-        if self.leads_group || !received.from_terminal {
+    pub(super) fn forward(&self, signal: Signal, from_terminal: bool) {
+        if self.leads_group || !from_terminal {
             let group = if self.leads_group { self.command } else { getpgrp() };
             let mut others = if io::stdin().is_terminal() { Vec::new() } else { self.processes() };
             others.retain(|process| process.group == Some(group));
-            self.send_to(&others, received.signal);
+            self.send_to(&others, signal);
         }
     }
 

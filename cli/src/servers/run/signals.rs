@@ -3,13 +3,16 @@
 use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 
+use nix::libc;
 use rustix::process::Signal;
 use signal_hook::iterator::backend::SignalDelivery;
 use signal_hook::iterator::exfiltrator::WithRawSiginfo;
 use tokio::io::AsyncReadExt;
 use tokio::net::UnixStream;
+use tokio::sync::mpsc::{self, UnboundedReceiver};
+
+use super::fault_signals;
 
 /// The signals that ask a job to end.
 pub(super) const ENDING: [Signal; 4] = [Signal::INT, Signal::TERM, Signal::HUP, Signal::QUIT];
@@ -17,19 +20,55 @@ pub(super) const ENDING: [Signal; 4] = [Signal::INT, Signal::TERM, Signal::HUP, 
 /// The signals of job control: Ctrl-Z, and use of the terminal from the background.
 pub(super) const SUSPENDING: [Signal; 3] = [Signal::TSTP, Signal::TTIN, Signal::TTOU];
 
-/// A signal, and where it came from.
-#[derive(Clone, Copy)]
-pub(crate) struct Received {
-    pub(super) signal: Signal,
-    /// Whether the terminal has sent it, and so to the whole process group of `run`.
-    pub(super) from_terminal: bool,
+/// The signals whose meaning is up to the job.
+const USER_DEFINED: [Signal; 2] = [Signal::USR1, Signal::USR2];
+
+/// The other signals that end a process by default and can have a handler, except those that only
+/// report a failed write: SIGPIPE and SIGXFSZ.
+fn fatal_signals() -> Vec<i32> {
+    let everywhere = [libc::SIGABRT, libc::SIGALRM, libc::SIGPROF, libc::SIGVTALRM, libc::SIGXCPU];
+    let signals = everywhere.into_iter();
+    #[cfg(target_os = "linux")]
+    let signals = signals
+        .chain([libc::SIGIO, libc::SIGPWR, libc::SIGSTKFLT])
+        .chain(libc::SIGRTMIN()..=libc::SIGRTMAX());
+    signals.collect()
 }
 
-/// The signals that are forwarded. Those that were ignored when `run` started, as with `nohup`,
-/// remain ignored.
+/// A signal that has arrived.
+#[derive(Clone, Copy)]
+pub(crate) enum Received {
+    /// It is forwarded.
+    ForJob {
+        signal: Signal,
+        /// Whether the terminal has sent it, and so to the whole process group of `run`.
+        from_terminal: bool,
+    },
+    /// The signal with this number would have ended `run`. Forwarding it might not end the job: many
+    /// runtimes ignore such signals, or use them for themselves.
+    Fatal(i32),
+}
+
+impl Received {
+    pub(super) fn number(self) -> i32 {
+        match self {
+            Received::ForJob { signal, .. } => signal.as_raw(),
+            Received::Fatal(number) => number,
+        }
+    }
+
+    pub(super) fn is_suspending(self) -> bool {
+        matches!(self, Received::ForJob { signal, .. } if SUSPENDING.contains(&signal))
+    }
+}
+
+/// The signals that would end or suspend this process. Those that were ignored when it started, as
+/// with `nohup`, remain ignored.
 pub(crate) struct Signals {
     delivery: SignalDelivery<UnixStream, WithRawSiginfo>,
     pending: VecDeque<Received>,
+    /// Closed until [`add_faults`](Self::add_faults).
+    faults: UnboundedReceiver<i32>,
     ignored: u64,
 }
 
@@ -40,26 +79,36 @@ impl Signals {
         let (read, write) = UnixStream::pair()?;
         let write = write.into_std()?;
         let delivery = SignalDelivery::with_pipe(read, write, WithRawSiginfo, [0_i32; 0])?;
-        let signals = Signals { delivery, pending: VecDeque::new(), ignored: ignored_in(&status) };
+        let faults = mpsc::unbounded_channel().1;
+        let ignored = ignored_in(&status);
+        let signals = Signals { delivery, pending: VecDeque::new(), faults, ignored };
         signals.add(&ENDING)?;
-        signals.add(&[Signal::USR1, Signal::USR2])?;
+        signals.add(&USER_DEFINED)?;
+        for number in fatal_signals() {
+            // Emulators reserve some real-time signals.
+            let _ = signals.add_number(number);
+        }
+        if !signals.is_ignored(libc::SIGXFSZ) {
+            // A write to a file that is too large now only fails, like one to a closed pipe.
+            signal_hook::flag::register(libc::SIGXFSZ, Arc::default())?;
+        }
         Ok(signals)
     }
 
     /// Listens for these signals, too.
     pub(super) fn add(&self, signals: &[Signal]) -> io::Result<()> {
-        let mut wanted = signals.iter().filter(|signal| !self.is_ignored(**signal));
-        wanted.try_for_each(|signal| self.delivery.handle().add_signal(signal.as_raw()))
+        signals.iter().try_for_each(|signal| self.add_number(signal.as_raw()))
     }
 
-    /// Lets SIGTTOU suspend this process again. With `stty tostop`, a write from the background
-    /// would otherwise be retried in a busy loop.
-    pub(super) fn suspend_on_output(&self) -> io::Result<()> {
-        if !self.is_ignored(Signal::TTOU) {
-            let always = Arc::new(AtomicBool::new(true));
-            signal_hook::flag::register_conditional_default(Signal::TTOU.as_raw(), always)?;
-        }
-        Ok(())
+    /// Listens for the [signals of faults](fault_signals), too.
+    pub(super) fn add_faults(&mut self) -> io::Result<()> {
+        let (sender, receiver) = mpsc::unbounded_channel();
+        self.faults = receiver;
+        fault_signals::listen(sender)
+    }
+
+    fn add_number(&self, number: i32) -> io::Result<()> {
+        if self.is_ignored(number) { Ok(()) } else { self.delivery.handle().add_signal(number) }
     }
 
     /// Waits for the next signal. This is cancel safe.
@@ -69,30 +118,38 @@ impl Signals {
             if let Some(received) = self.pending.pop_front() {
                 return received;
             }
-            // Both ends belong to `delivery`, so the socket stays open.
-            let _ = self.delivery.get_read_mut().read_u8().await;
+            tokio::select! {
+                // Both ends belong to `delivery`, so the socket stays open.
+                _ = self.delivery.get_read_mut().read_u8() => {}
+                Some(number) = self.faults.recv() => if !self.is_ignored(number) {
+                    return Received::Fatal(number);
+                },
+            }
         }
     }
 
     /// Discards pending requests to suspend, as the system does when a process continues.
     pub(super) fn discard_suspending(&mut self) {
         self.collect();
-        self.pending.retain(|received| !SUSPENDING.contains(&received.signal));
+        self.pending.retain(|received| !received.is_suspending());
     }
 
     fn collect(&mut self) {
-        self.pending.extend(self.delivery.pending().filter_map(|info| {
-            let signal = Signal::from_named_raw(info.si_signo)?;
+        self.pending.extend(self.delivery.pending().map(|info| {
+            let mut for_job = ENDING.into_iter().chain(SUSPENDING).chain(USER_DEFINED);
+            let Some(signal) = for_job.find(|signal| signal.as_raw() == info.si_signo) else {
+                return Received::Fatal(info.si_signo);
+            };
             let is_of_terminals =
                 [Signal::INT, Signal::QUIT].contains(&signal) || SUSPENDING.contains(&signal);
             // Only Linux reliably tells a signal of a process from one of the kernel.
             let from_process = cfg!(target_os = "linux") && info.si_code <= 0;
-            Some(Received { signal, from_terminal: is_of_terminals && !from_process })
+            Received::ForJob { signal, from_terminal: is_of_terminals && !from_process }
         }));
     }
 
-    fn is_ignored(&self, signal: Signal) -> bool {
-        self.ignored >> (signal.as_raw() - 1) & 1 == 1
+    fn is_ignored(&self, number: i32) -> bool {
+        self.ignored >> (number - 1) & 1 == 1
     }
 }
 

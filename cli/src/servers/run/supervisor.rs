@@ -8,7 +8,7 @@ use rustix::process::Signal;
 use tokio::time::sleep;
 
 use super::failure::{Cause, Stop};
-use super::print_error;
+use super::output::print_error;
 use super::process::Job;
 use super::signals::{ENDING, Received, SUSPENDING, Signals};
 use super::suspend::suspend_for;
@@ -51,13 +51,16 @@ impl Supervisor<'_> {
                 // Ctrl-C must be seen even if it has already ended the command.
                 biased;
                 loss = self.guard.lost() => return Err(Cause::Lost(loss)),
-                received = self.signals.next() => {
-                    was_interrupted |= ENDING.contains(&received.signal);
-                    self.job.forward(received);
-                    if SUSPENDING.contains(&received.signal) {
-                        self.suspend()?;
+                received = self.signals.next() => match received {
+                    Received::Fatal(number) => return Err(Cause::Signal(number)),
+                    Received::ForJob { signal, from_terminal } => {
+                        was_interrupted |= ENDING.contains(&signal);
+                        self.job.forward(signal, from_terminal);
+                        if SUSPENDING.contains(&signal) {
+                            self.suspend()?;
+                        }
                     }
-                }
+                },
                 status = self.job.command_ended() => {
                     was_interrupted |= status.code().is_none();
                     return Ok(Ended { status, was_interrupted });
@@ -131,9 +134,13 @@ impl Supervisor<'_> {
         let mut deadline = started + grace.saturating_sub(margin + started.elapsed());
         while now() < deadline && self.job.is_running() {
             tokio::select! {
-                received = self.signals.next() => if !SUSPENDING.contains(&received.signal) {
-                    self.job.forward(received);
-                },
+                received = self.signals.next() => {
+                    if let Received::ForJob { signal, from_terminal } = received
+                        && !received.is_suspending()
+                    {
+                        self.job.forward(signal, from_terminal);
+                    }
+                }
                 loss = self.guard.lost(), if is_held => {
                     is_held = false;
                     deadline = deadline.min(now() + grace_after(loss));
@@ -150,7 +157,7 @@ impl Supervisor<'_> {
         }
         self.signals.discard_suspending();
         if !self.spare_time().is_zero() {
-            self.job.forward(Received { signal: Signal::CONT, from_terminal: false });
+            self.job.forward(Signal::CONT, false);
         } else if self.guard.is_held() {
             return Err(Cause::Suspended);
         }

@@ -1,0 +1,30 @@
+//! Receives signals such as SIGSEGV when another process sends them.
+//!
+//! They cannot have a handler: after a real fault, it would return to the instruction that has failed.
+//! So they are blocked, and a thread waits for them. A real fault still ends the process.
+
+use std::{io, thread};
+
+use nix::sys::signal::{SigSet, Signal};
+use tokio::sync::mpsc::UnboundedSender;
+
+fn signals() -> SigSet {
+    use Signal::{SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP};
+    [SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP].into_iter().collect()
+}
+
+/// Sends the number of each such signal to `numbers`. Call it before other threads that do not
+/// block them are started.
+pub(super) fn listen(numbers: UnboundedSender<i32>) -> io::Result<()> {
+    signals().thread_block()?;
+    let forward = move || {
+        while signals().wait().is_ok_and(|signal| numbers.send(signal as i32).is_ok()) {}
+    };
+    thread::Builder::new().name("fault signals".to_owned()).spawn(forward).map(drop)
+}
+
+/// Unblocks them in this thread, before it starts the command, which would inherit the mask.
+pub(super) fn unblock() {
+    // This fails only for invalid arguments.
+    let _ = signals().thread_unblock();
+}
