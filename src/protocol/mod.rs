@@ -65,8 +65,8 @@
 //! # Modules
 //!
 //! Read them in this order: [`validity`] (the drift formula), [`round`] (one command to N nodes),
-//! [`lease`] (the state machine), [`managed`] (with renewals and fencing), [`renewal`] and [`retry`]
-//! (when to try again), [`sharing`] (when other clients get the lock), [`process`] and
+//! [`lease`] (the state machine), [`managed`] (with renewals and fencing), [`renewal`], [`denial`] and
+//! [`retry`] (when to try again), [`sharing`] (when other clients get the lock), [`process`] and
 //! [`restart_guard`] (which server process replies, and since when its replies count), [`primary`] (which server
 //! to use during a failover), [`replicas`] (which replies a `WAIT` confirms), [`placement`] (which shard of a
 //! cluster to use), [`several_keys`].
@@ -78,6 +78,7 @@ extern crate std;
 
 pub mod answer;
 pub mod config;
+pub mod denial;
 pub mod fencing;
 pub mod instant;
 pub mod lease;
@@ -101,6 +102,7 @@ pub mod validity;
 
 pub use answer::{Answer, Command};
 pub use config::{Config, ConfigError, Extend, Settings, Transport};
+pub use denial::Denial;
 pub use fencing::{Count, Fencing};
 pub use instant::{Instant, Micros, Span, Ticks};
 pub use lease::{

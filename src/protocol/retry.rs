@@ -71,6 +71,11 @@ impl<I: Instant> Attempts<I> {
         self.count
     }
 
+    /// Whether the attempt in progress is the last that `retry` allows.
+    pub fn is_at_last(&self, retry: &Retry) -> bool {
+        retry.delay(self.count.saturating_add(1), 0).is_none()
+    }
+
     /// Counts an attempt that was denied at `now`, with the result `round`. Returns the delay before the
     /// next one, or `None` if the request has failed. `jitter` must be uniform over all of `u32`.
     pub fn denied(

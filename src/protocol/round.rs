@@ -121,6 +121,12 @@ impl<I: Instant> Round<I> {
         !self.tally.done.is_empty() && !self.tally.foreign.is_empty()
     }
 
+    /// Whether a reply that is missing may still show that the vote is [split](Self::is_split).
+    pub fn may_become_split(&self) -> bool {
+        let awaited = self.asked.without(self.tally.counted());
+        self.tally.done.is_empty() && !self.tally.foreign.is_empty() && !awaited.is_empty()
+    }
+
     /// Counts the reply of a node that this round [`awaits`](Self::awaits).
     pub fn count(&mut self, node: u8, answer: Answer) {
         let kind = match answer {

@@ -1,11 +1,13 @@
 //! One lease of a client: its state machine, its renewal schedule, and the handle to keep informed.
 
+mod denied;
 mod snapshot;
 
 use std::sync::Arc;
 
 use tokio::sync::oneshot;
 
+use self::denied::Denied;
 use crate::error::Loss;
 use crate::key::Key;
 use crate::protocol::placement::Placement;
@@ -38,6 +40,8 @@ pub(crate) struct LeaseState {
     pub(crate) stored_deadline: Option<Micros>,
     /// `None` after a denied attempt: the waiter then goes on to another attempt.
     waiter: Option<Box<Waiter>>,
+    /// The waiter of a denied attempt, until the denial is final.
+    denied: Option<Box<Denied>>,
     /// Only used for several keys.
     repairs: Repairs,
     /// Requests for a renewal that has not started.
@@ -70,6 +74,7 @@ impl LeaseState {
             request: waiter.request,
             stored_deadline: None,
             waiter: Some(waiter),
+            denied: None,
             repairs: Repairs::default(),
             queued_extends: Vec::new(),
             running_extends: Vec::new(),
@@ -89,6 +94,9 @@ impl LeaseState {
 
     /// Takes the request from an undecided attempt that has no ticket. The caller must stop the lease.
     pub(crate) fn withdraw(&mut self) -> Option<Box<Waiter>> {
+        if let Some(denied) = self.denied.take_if(|denied| denied.waiter.ticket.is_none()) {
+            return Some(denied.waiter);
+        }
         self.waiter.take_if(|waiter| {
             waiter.ticket.is_none()
                 && waiter.handle.read(|snapshot| snapshot.status == LeaseStatus::Acquiring)
@@ -98,6 +106,14 @@ impl LeaseState {
     pub(crate) fn counter(&self) -> Option<Counter> {
         let (key, fencing) = (Arc::clone(self.counter.as_ref()?), self.managed.fencing?);
         Some(Counter { key, to_store: fencing.to_store(), is_recounting: fencing.is_recounting() })
+    }
+
+    /// When the next step is due.
+    pub(crate) fn deadline(&self) -> Option<Micros> {
+        match &self.denied {
+            Some(denied) => Some(denied.denial.deadline()),
+            None => self.managed.deadline(),
+        }
     }
 
     pub(crate) fn is_removable(&self, unkillable: NodeSet) -> bool {
@@ -162,27 +178,22 @@ impl LeaseState {
             output
         };
         let Output { commands, event } = managed.handle(config, now, input, random.next(), call);
-        let denied = event.and_then(|event| self.publish(event, context, random, reporter));
+        if let Some(event) = event {
+            self.publish(event, context, reporter);
+        }
         self.schedule_queued_extends(now);
         self.publish_stop(reporter);
-        let end = match (denied, self.progress()) {
-            (Some(denied), _) => Some(denied),
-            (None, after) if after == before => None,
-            (None, (_, true)) => Some(LeaseEnd::Over),
-            (None, (_, false)) => Some(LeaseEnd::Releasing),
+        let end = match self.progress() {
+            _ if self.denied.is_some() => self.conclude_denial(&input, context, random, reporter),
+            after if after == before => None,
+            (_, true) => Some(LeaseEnd::Over),
+            (_, false) => Some(LeaseEnd::Releasing),
         };
         (commands, end)
     }
 
-    /// Publishes an event to the handle, the logs, the event stream and the metrics. Returns the end of a
-    /// denied attempt.
-    fn publish(
-        &mut self,
-        event: Event<Micros>,
-        context: &StepContext<'_>,
-        random: &mut Random,
-        reporter: &Reporter,
-    ) -> Option<LeaseEnd> {
+    /// Publishes an event to the handle, the logs, the event stream and the metrics.
+    fn publish(&mut self, event: Event<Micros>, context: &StepContext<'_>, reporter: &Reporter) {
         let now = context.moment.now;
         let config = &self.config;
         match event {
@@ -199,15 +210,7 @@ impl LeaseState {
                 let valid_for = valid_until.since(now);
                 reporter.extended(self.key.display_name(), self.request, left, valid_for);
             }
-            Event::Denied(round) => {
-                let votes = context.votes.attempt(config, &round);
-                let refusal = votes.refusal;
-                let mut waiter = self.waiter.take()?;
-                let (retry, jitter) = (waiter.retry, random.next());
-                let delay = waiter.attempts.denied(&retry, now, &round, refusal, jitter);
-                self.report_denied(&waiter, votes, reporter);
-                return Some(LeaseEnd::Denied { waiter, delay });
-            }
+            Event::Denied(round) => self.begin_denial(round, now),
             Event::RenewalFailed(round) => {
                 let votes = context.votes.renewal(config, &round);
                 self.renewal_failed(votes, reporter);
@@ -234,16 +237,6 @@ impl LeaseState {
             }
             Event::Released { .. } => {}
         }
-        None
-    }
-
-    fn report_denied(&self, waiter: &Waiter, votes: Arc<Votes>, reporter: &Reporter) {
-        let (key, attempt) = (self.key.display_name(), waiter.attempts.count());
-        reporter.denied(key, self.request, attempt, &votes);
-        waiter.handle.update(|snapshot| {
-            snapshot.votes = Some(votes);
-            false
-        });
     }
 
     /// The lease is still held. Its end may even have moved, if the renewal only left less than the

@@ -264,7 +264,7 @@ impl LeaseTable {
     pub(crate) fn next_due(&mut self, now: Micros) -> Option<LeaseId> {
         while let Some(&(_, id)) = self.deadlines.first().filter(|(at, _)| *at <= now) {
             let lease = self.leases.get_mut(&id)?;
-            if lease.managed.deadline().is_some_and(|at| at <= now) {
+            if lease.deadline().is_some_and(|at| at <= now) {
                 return Some(id);
             }
             self.deadlines.pop_first();
@@ -298,6 +298,11 @@ impl LeaseTable {
             lease.request_renewal(now, reply);
             update_deadline(&mut self.deadlines, lease);
         }
+    }
+
+    /// Whether the lease is renewed without a request of the user.
+    pub(crate) fn is_renewing(&self, id: LeaseId) -> bool {
+        self.leases.get(&id).is_some_and(|lease| lease.config.settings().renew_every.is_some())
     }
 
     /// Sets or removes the end of a lease's minimum hold.
@@ -378,7 +383,7 @@ impl LeaseTable {
 /// Leaves an earlier deadline in place: most leases are released before it, so correcting it later costs
 /// less.
 fn update_deadline(deadlines: &mut BTreeSet<(Micros, LeaseId)>, lease: &mut LeaseState) {
-    let Some(at) = lease.managed.deadline() else { return };
+    let Some(at) = lease.deadline() else { return };
     if let Some(stored) = lease.stored_deadline {
         if stored <= at {
             return;

@@ -213,8 +213,7 @@ async fn events_report_changes_of_leases_and_nodes() {
     assert!(guard.release().await.unwrap().unsettled.is_empty());
     let released = Event::Released { key: String::from("k") };
     assert_eq!(at_once(events.next()).await, Some(released));
-    take(&nodes, 0, "t");
-    take(&nodes, 1, "t");
+    (0..3).for_each(|node| take(&nodes, node, "t"));
     assert!(client.try_acquire("t").await.is_err());
     let denied = at_once(events.next()).await.unwrap();
     assert!(matches!(denied, Event::Denied { key, attempt: 1, .. } if key == "t"));

@@ -130,14 +130,14 @@ async fn a_lease_that_expires_during_a_renewal_reports_a_cause() {
     }
 }
 
-/// Two of three answers decide the attempt.
+/// Two of three answers decide an attempt that is not the last.
 #[tokio::test(start_paused = true)]
 async fn a_node_whose_answer_is_not_needed_is_not_blamed() {
     let nodes = Nodes::start(3);
     let client = Client::connect(&nodes).await.unwrap();
     (0..2).for_each(|node| take(&nodes, node, "k"));
     nodes.delay_requests(2, ms(100));
-    let error = client.try_acquire("k").await.unwrap_err();
+    let error = client.lock("k").acquire_within(ms(20)).await.unwrap_err();
     assert_eq!(vote(last_votes(&error), 2), Vote::NotNeeded);
     assert!(error.to_string().contains("1 not needed (node-2)"), "{error}");
 }
@@ -185,7 +185,7 @@ async fn a_renewal_with_too_little_validity_left_fails_but_extends_the_lease() {
 #[tokio::test(start_paused = true)]
 async fn a_failed_renewal_reports_the_vote_of_each_node() {
     let nodes = Nodes::start(3);
-    let client = Client::connect(&nodes).await.unwrap();
+    let client = Client::builder().nodes(&nodes).repair(false).connect().await.unwrap();
     (0..3).for_each(|node| take(&nodes, node, "k"));
     let mut events = client.events();
     // A renewal waits for 200 ms, but a connection is only replaced after 500 ms.
