@@ -124,6 +124,11 @@ impl Capabilities {
         Capabilities { scripts: true, extend_sha, ..Capabilities::default() }
     }
 
+    /// Otherwise an extend is a `SET IFEQ` for each key.
+    pub(crate) fn extends_by_script(&self, key: &Key) -> bool {
+        !self.set_ifeq || self.runs_script_for(key)
+    }
+
     /// A script changes all keys of a lease or none, so it is preferred for several keys.
     pub(crate) fn runs_script_for(&self, key: &Key) -> bool {
         match key {

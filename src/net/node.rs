@@ -34,6 +34,8 @@ pub(crate) enum Request {
     LeaseKey(LeaseId, Command),
     /// Behind a command of a lease: updates the node's counter for fencing tokens.
     Counter(LeaseId, Command),
+    /// See [`Node::read_before_extend`].
+    ReadKey(LeaseId),
     /// `ASKING`, before a command of a lease.
     Asking,
     /// See [`Node::check_import`].
@@ -99,6 +101,11 @@ pub(crate) struct Node {
     missing_permissions: Vec<MissingPermission>,
     /// To the last command of a lease, if some of its keys have no reply yet.
     worst_answer: Option<Answer>,
+    /// Whether an extend may be refused although its key is gone: the server is new, or has refused one,
+    /// and has accepted no write since.
+    pub(crate) doubts_writes: bool,
+    /// What a read has found instead of the token of the next extend.
+    pub(crate) read_answer: Option<Answer>,
     /// Oldest first.
     unanswered: VecDeque<SentRequest>,
     /// Oldest first.
@@ -143,6 +150,8 @@ impl Node {
             capabilities: Capabilities::default(),
             missing_permissions: Vec::new(),
             worst_answer: None,
+            doubts_writes: false,
+            read_answer: None,
             unanswered: VecDeque::new(),
             lookups: VecDeque::new(),
             last_answer: Micros::default(),
@@ -211,13 +220,15 @@ impl Node {
         self.read_only_connections.is_some_and(|count| count > 0) && is_new_connection
     }
 
-    /// Call it when the server has granted a lease.
+    /// Call it when the server has granted or renewed a lease.
     pub(crate) fn accepted_write(&mut self) {
         self.read_only_connections = None;
+        self.doubts_writes = false;
     }
 
     /// Reports and remembers the error reply to a command of a lease.
     pub(crate) fn refused(&mut self, command: Command, reply: &Value) {
+        self.doubts_writes |= command == Command::Extend;
         self.report_refusal(command, resp::text(reply));
     }
 
@@ -290,6 +301,16 @@ impl Node {
             self.expect_reply(offset, Request::LeaseKey(id, command));
         }
         self.expect_reply(offset, last);
+    }
+
+    /// Reads the keys of the next extend, if the server may refuse that. A new primary without replicas
+    /// refuses `SET IFEQ` before it looks at the key. The script reads first anyway.
+    pub(crate) fn read_before_extend(&mut self, id: LeaseId, key: &Key) {
+        if self.doubts_writes && !self.capabilities.extends_by_script(key) {
+            for name in key.names() {
+                self.send(Request::ReadKey(id), |out| resp::read(out, "GET", name));
+            }
+        }
     }
 
     /// Sends an extend of a lease to the owner of its slot although another shard imports the slot and has
@@ -445,6 +466,7 @@ impl Node {
                 }
                 Request::Lease(..) | Request::LeaseKey(..) => {}
                 Request::Asking
+                | Request::ReadKey(_)
                 | Request::CheckImport(_)
                 | Request::ConfirmImport(_)
                 | Request::Kill
@@ -463,6 +485,7 @@ impl Node {
         self.lookups.clear();
         self.loading_script = false;
         self.worst_answer = None;
+        self.read_answer = None;
         self.retry_releases_at = None;
         self.connection.fail(&error, now);
         if !matches!(error, NodeError::Replica) {

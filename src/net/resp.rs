@@ -126,7 +126,7 @@ pub(crate) fn extend(
     value: &[u8],
     ttl_ms: u64,
 ) -> usize {
-    if !capabilities.set_ifeq || capabilities.runs_script_for(key) {
+    if capabilities.extends_by_script(key) {
         let (command, script): (&[u8], _) = match &capabilities.extend_sha {
             Some(sha) => (b"EVALSHA", sha.as_str()),
             None => (b"EVAL", scripts::EXTEND),

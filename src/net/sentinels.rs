@@ -22,7 +22,11 @@ use crate::protocol::primary::Announcements;
 const CHANNELS: [&str; 2] = ["+promoted-slave", "+switch-master"];
 
 /// How often each Sentinel is asked without a reason, in case a notification is lost.
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(600);
+
+/// A connection that has worked is replaced after this time without an answer. So even if the network has
+/// dropped it silently, a failover is noticed within a second.
+const SILENCE_MAX: Duration = Duration::from_millis(300);
 
 /// A server that refuses many commands causes no more than one question in this time.
 const SHORTEST_INTERVAL: Duration = Duration::from_millis(50);
@@ -107,7 +111,7 @@ struct Watcher {
 impl Watcher {
     async fn run(mut self) -> Infallible {
         loop {
-            let Err(error) = self.watch().await;
+            let Err(error) = self.watch().await else { continue };
             let _ = self.news.send((self.number, None));
             if std::mem::replace(&mut self.is_failing, true) {
                 sleep(POLL_INTERVAL).await;
@@ -119,28 +123,35 @@ impl Watcher {
         }
     }
 
-    /// Uses one connection until it fails.
-    async fn watch(&mut self) -> Result<Infallible, NodeError> {
+    /// Uses one connection until it fails, or until it falls silent, which says nothing about the Sentinel.
+    async fn watch(&mut self) -> Result<(), NodeError> {
         let limit = self.limit;
         let mut stream =
             discovery::open_sentinel(&self.endpoint, &self.address, &self.primary, limit).await?;
+        let mut answer =
+            timeout(limit, self.ask(&mut stream)).await.map_err(|_| NodeError::Silent(limit))?;
         loop {
-            self.doubt.mark_unchanged();
-            let was_notified = timeout(limit, self.ask(&mut stream))
-                .await
-                .map_err(|_| NodeError::Silent(limit))??;
-            if was_notified {
-                continue;
+            let was_notified = answer?;
+            if !was_notified {
+                self.wait_for_reason(&mut stream).await?;
             }
-            let doubted = async {
-                sleep(SHORTEST_INTERVAL).await;
-                self.doubt.changed().await
-            };
-            tokio::select! {
-                biased;
-                notification = next_reply(&mut stream) => drop(notification?),
-                _ = timeout(POLL_INTERVAL, doubted) => {}
+            match timeout(SILENCE_MAX.min(limit), self.ask(&mut stream)).await {
+                Ok(next) => answer = next,
+                Err(_) => return Ok(()),
             }
+        }
+    }
+
+    /// Waits until it is time to ask again.
+    async fn wait_for_reason(&mut self, stream: &mut BufferedStream) -> Result<(), NodeError> {
+        let doubted = async {
+            sleep(SHORTEST_INTERVAL).await;
+            self.doubt.changed().await
+        };
+        tokio::select! {
+            biased;
+            notification = next_reply(stream) => notification.map(drop),
+            _ = timeout(POLL_INTERVAL, doubted) => Ok(()),
         }
     }
 
@@ -149,6 +160,7 @@ impl Watcher {
     /// A subscriber cannot ask, so it leaves its channels and joins them again. The Sentinel reads all
     /// these commands at once, and publishes nothing in between.
     async fn ask(&mut self, stream: &mut BufferedStream) -> Result<bool, NodeError> {
+        self.doubt.mark_unchanged();
         let out = &mut stream.output;
         CHANNELS.iter().for_each(|channel| resp::unsubscribe(out, channel));
         // In this order, an old address never gets a new epoch.

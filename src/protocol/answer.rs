@@ -72,6 +72,13 @@ impl Answer {
         if self == Answer::Done && !is_updated { Answer::Unconfirmed } else { self }
     }
 
+    /// This answer to an extend, if a read of its keys just before it has answered `read`. A server that
+    /// refuses writes can still show that the token is gone.
+    #[must_use]
+    pub fn after_read(self, read: Option<Answer>) -> Answer {
+        read.filter(|read| self == Answer::Refused && read.denies()).unwrap_or(self)
+    }
+
     /// This answer to a `SET` that repairs several keys. If it fails, the node may still have some of
     /// them, so it needs a release.
     #[must_use]

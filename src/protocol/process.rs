@@ -36,6 +36,17 @@ pub struct Change {
     pub data_loss: Option<DataLoss>,
 }
 
+/// Which held leases are renewed at once on a new connection, to find out whether their keys are still there.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Recheck {
+    /// The server has kept its data.
+    None,
+    /// Those that are renewed anyway. Others would last longer than their user expects.
+    Renewing,
+    /// Another client may get their locks now.
+    All,
+}
+
 /// A sign that a server may have lost keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DataLoss {
@@ -167,6 +178,19 @@ impl<P: PartialEq> Process<P> {
     pub fn describe(&mut self, features: P, is_other: bool) {
         self.looks_same = !is_other && self.features.as_ref() == Some(&features);
         self.features = Some(features);
+    }
+
+    /// Call this after [`connected`](Self::connected) has returned `change`. `fails_over` is whether the
+    /// client follows Sentinels, so that any connection may lead to another server.
+    pub fn recheck(&self, change: Change, fails_over: bool, now: Micros) -> Recheck {
+        let has_changed = change.new_process || change.data_loss.is_some();
+        if !has_changed && self.identity().is_some() {
+            Recheck::None
+        } else if fails_over || has_changed && self.counts_from <= now {
+            Recheck::All
+        } else {
+            Recheck::Renewing
+        }
     }
 
     /// Whether the process was running when the last connection answered, so that it has not restarted.

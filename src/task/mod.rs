@@ -407,6 +407,7 @@ impl Task {
                 owner.check_import(id, &key, &value, ttl_ms);
             }
             let node = &mut self.nodes[first_node + usize::from(at)];
+            node.read_before_extend(id, &key);
             ask(node);
             node.send_lease_command(id, Command::Extend, stores, |out, capabilities| {
                 resp::extend(out, capabilities, &key, &value, ttl_ms)

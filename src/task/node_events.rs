@@ -13,7 +13,8 @@ use crate::net::handshake::ServerInfo;
 use crate::net::node::Request;
 use crate::net::resp;
 use crate::protocol::placement::OwnerReply;
-use crate::protocol::process::{Change, DataLoss};
+use crate::protocol::process::{Change, DataLoss, Recheck};
+use crate::protocol::several_keys::combine;
 use crate::protocol::{Answer, Command, Input, Instant, Micros};
 use crate::task::Task;
 use crate::task::lease_table::LeaseId;
@@ -32,7 +33,7 @@ impl Task {
             return;
         }
         let is_anonymous = server.run_id.is_none();
-        let Change { new_process, data_loss } = self.nodes[at].connected(server, now);
+        let change @ Change { new_process, data_loss } = self.nodes[at].connected(server, now);
         self.reporter.recorder.node_up(at, now, new_process);
         self.report_node_up(at, new_process, now);
         self.report_risks(at, data_loss, server);
@@ -61,12 +62,20 @@ impl Task {
             let (command, answer) = (Command::Kill, Answer::NotSent);
             self.step_each(self.leases_at(at), Input::Answer { node, command, answer });
         }
-        if self.nodes[at].connection.has_sentinels()
-            && (new_process || is_anonymous || data_loss.is_some())
-        {
-            // A new primary may lack keys, or their last renewals. A renewal shows that at once.
-            for id in self.leases_at(at) {
-                self.leases.extend(id, now, oneshot::channel().0);
+        self.recheck_leases(at, change);
+    }
+
+    /// A new server may lack keys, or their last renewals. A renewal shows that at once.
+    fn recheck_leases(&mut self, at: usize, change: Change) {
+        let node = &mut self.nodes[at];
+        let recheck = node.process.recheck(change, node.connection.has_sentinels(), self.now);
+        if recheck == Recheck::None {
+            return;
+        }
+        node.doubts_writes = true;
+        for id in self.leases_at(at) {
+            if recheck == Recheck::All || self.leases.is_renewing(id) {
+                self.leases.extend(id, self.now, oneshot::channel().0);
             }
         }
     }
@@ -157,6 +166,10 @@ impl Task {
                 self.lookup_answered(at, reply);
                 true
             }
+            Some(Request::ReadKey(id)) => {
+                self.key_read(at, id, reply);
+                true
+            }
             // If it is refused, so is the next command.
             Some(Request::Asking) => true,
             Some(Request::CheckImport(id)) => {
@@ -243,11 +256,22 @@ impl Task {
         self.report_risks(at, data_loss, &server);
     }
 
+    /// Handles a reply to [`Node::read_before_extend`](crate::net::node::Node::read_before_extend).
+    fn key_read(&mut self, at: usize, id: LeaseId, reply: &Value) {
+        let Some((token, _)) = self.leases.tokens(id) else { return };
+        let answer = resp::answer(Command::Extend, reply, &token.value(self.label.as_ref()));
+        if let Some(answer) = answer.filter(|answer| answer.denies()) {
+            let worst = &mut self.nodes[at].read_answer;
+            *worst = Some(worst.map_or(answer, |other| combine(other, answer)));
+        }
+    }
+
     /// Passes a complete answer to its lease, unless replicas must confirm it first.
     fn answered(&mut self, at: usize, id: LeaseId, command: Command, answer: Option<Answer>) {
-        if let Some(answer) = answer
-            && !self.nodes[at].replicas.confirmations.hold_back(id, command, answer)
-        {
+        let Some(answer) = answer else { return };
+        let node = &mut self.nodes[at];
+        let answer = answer.after_read(node.read_answer.take());
+        if !node.replicas.confirmations.hold_back(id, command, answer) {
             self.lease_answered(at, id, command, answer);
         }
     }
@@ -314,7 +338,7 @@ impl Task {
             Some(Redirection::Reconnect) | None => false,
         };
         let answering = &mut self.nodes[at];
-        if (command, answer) == (Command::Set, Answer::Done) {
+        if command.is_of_round() && answer == Answer::Done {
             answering.accepted_write();
         }
         if is_redirected {

@@ -1,6 +1,7 @@
 //! Sentinels promote a replica while the old primary still accepts writes.
 
 use leasehold::testing::Nodes;
+use leasehold::testing::server::{Options, Version};
 use leasehold::{Builder, Client};
 use tokio::time::sleep;
 
@@ -93,4 +94,37 @@ async fn polling_works_without_permissions_and_after_an_outage_of_all_sentinels(
     }
     sleep(ms(1_100)).await;
     assert!(!guard.is_held());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_primary_that_refuses_writes_still_shows_that_a_key_is_missing() {
+    let options = |seed| Options { seed, version: Version::VALKEY_9_1, ..Options::default() };
+    for refusal in ["-NOREPLICAS Not enough good replicas\r\n", "-MISCONF no disk\r\n"] {
+        let nodes = Nodes::with_options((0..4).map(options));
+        (0..2).for_each(|sentinel| announce(&nodes, sentinel, OLD));
+        let client = builder(&nodes).connect().await.unwrap();
+        let replicated = client.acquire("a").await.unwrap();
+        nodes.command(NEW, &["SET", "a", &get(&nodes, OLD, "a").unwrap(), "PX", "10000"]);
+        let not_replicated = client.acquire("b").await.unwrap();
+        sleep(ms(100)).await;
+        nodes.server(NEW, |server, _| server.answer(&["SET"], Some(refusal)));
+        promote(&nodes);
+        nodes.command(1, &["PUBLISH", "+promoted-slave", "mymaster"]);
+        sleep(ms(20)).await;
+        assert!(replicated.is_held() && !not_replicated.is_held(), "{refusal}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failover_is_noticed_within_a_second_if_the_connections_to_sentinels_are_silent() {
+    for after in (100..1_200).step_by(100) {
+        let nodes = sentinels();
+        let client = builder(&nodes).connect().await.unwrap();
+        let guard = client.acquire("a").await.unwrap();
+        sleep(ms(after)).await;
+        (0..2).for_each(|sentinel| nodes.silence_connections(sentinel));
+        promote(&nodes);
+        sleep(ms(1_000)).await;
+        assert!(!guard.is_held(), "{after}");
+    }
 }

@@ -61,13 +61,17 @@ async fn a_restarted_node_does_not_grant_a_second_lease() {
     assert!(!held.is_held() && late.is_held());
     assert!(restarted.elapsed() < max_ttl + ms(250), "{:?}", restarted.elapsed());
 
-    // Without the guard, the restarted node grants the lock and there are two holders.
+    // Without the guard, the restarted node grants the lock and there are two holders until the
+    // first is connected to it again.
     let unguarded = || Client::builder().nodes(&nodes).restart_guard(false);
-    let first = unguarded().connect().await.unwrap();
+    let host = nodes.host(1, 0);
+    let endpoints = (0..3).map(|node| host.endpoint(&format!("redis://node-{node}")).unwrap());
+    let first = Client::builder().nodes(endpoints).restart_guard(false).connect().await.unwrap();
     let second = unguarded().ttl(ms(500)).connect().await.unwrap();
     take(&nodes, 2, "c");
     let held = first.lock("c").no_renewal().acquire().await.unwrap();
     nodes.command(2, &["DEL", "c"]);
+    host.separate(1);
     nodes.restart(1, false);
     let both = second.acquire("c").await.unwrap();
     assert!(held.is_held() && both.is_held(), "without the guard there must be two holders");
