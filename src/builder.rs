@@ -250,16 +250,14 @@ impl Builder {
         self
     }
 
-    /// Sets whether a successful renewal also sets the key again at nodes that have lost it.
-    /// Default: no.
+    /// Sets whether a lease sets its key at a node where a renewal finds none. Default: yes.
     ///
-    /// Without it, a lease does not survive a rolling restart of servers that lose their data: a
-    /// node that has lost the key never stores it again for that lease. A key that was set again
-    /// counts from the next renewal on. A node that has lost only some of several keys can only be
-    /// repaired if the user may run scripts.
+    /// Without it, a lease that a bare majority has granted, as is common after a race, ends when one of
+    /// those nodes fails. No lease then survives a rolling restart of servers that lose their data.
     ///
-    /// This is off by default: the model checker found no violation with any single fault, but some
-    /// pairs of faults are too many states for a complete search.
+    /// A repair never replaces another value, and counts from the next renewal on. A lease whose key is
+    /// missing at a majority is lost, so to end one by hand, delete its key at all nodes at once. A node that
+    /// has lost only some of several keys can only be repaired if the user may run scripts.
     pub fn repair(mut self, on: bool) -> Builder {
         self.options.repair = on;
         self

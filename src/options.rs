@@ -79,7 +79,7 @@ impl Default for Options {
             renew_every: None,
             node_timeout: None,
             release_within: None,
-            repair: false,
+            repair: true,
             max_ttl: Duration::from_secs(30),
             restart_guard: None,
             min_validity: Duration::ZERO,

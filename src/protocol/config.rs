@@ -126,7 +126,7 @@ impl Settings {
             extend: Extend::Touch,
             transport: Transport::Fifo,
             max_ttl: None,
-            repair: false,
+            repair: true,
         }
     }
 }

@@ -134,7 +134,7 @@ async fn a_restarted_minority_is_used_again() {
     nodes.restart(0, false);
     sleep(ms(15_000)).await;
     assert!(guard.is_held());
-    assert_eq!(get(&nodes, 0, "k"), None, "without repair, a renewal does not set a missing key");
+    assert_eq!(nodes.holding("k"), 3);
     assert!(guard.release().await.unwrap().unsettled.is_empty());
     nodes.stop(1);
     let guard = client.acquire("k").await.unwrap();

@@ -64,3 +64,20 @@ async fn a_lease_survives_a_rolling_restart_only_with_repair() {
         }
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn by_default_the_winner_of_a_race_survives_the_loss_of_a_node() {
+    // The node fails before the first renewal, or after it.
+    for fails_after in [10, 2_000] {
+        let nodes = Nodes::start(3);
+        let client = Client::builder().nodes(&nodes).ttl(ms(3_000)).connect().await.unwrap();
+        take(&nodes, 2, "k");
+        let guard = client.acquire("k").await.unwrap();
+        settle().await;
+        nodes.command(2, &["DEL", "k"]);
+        sleep(ms(fails_after)).await;
+        nodes.stop(0);
+        sleep(ms(10_000)).await;
+        assert!(guard.is_held(), "{fails_after}");
+    }
+}

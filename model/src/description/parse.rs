@@ -144,7 +144,7 @@ fn this_library(file: &Field<'_>, settings: &mut Settings) -> Result<()> {
     } else if max_ttl.is_set() {
         return Err(max_ttl.error("has no effect; set restart_guard = true, or remove it"));
     }
-    settings.repair = options.get("repair").flag()?.unwrap_or(false);
+    settings.repair = options.get("repair").flag()?.unwrap_or(true);
     settings.max_hold = options.get("max_hold").duration()?;
     settings.min_validity = options.get("min_validity").duration()?.unwrap_or(0);
     Ok(())

@@ -23,7 +23,7 @@ const OPTIONS: [(&str, &str); 8] = [
     ("fail_fast", "true           # WithFailFast"),
     ("restart_guard", "true    # the default with three or more nodes"),
     ("max_ttl", "\"30s\""),
-    ("repair", "true"),
+    ("repair", "false"),
     ("max_hold", "\"10m\""),
     ("min_validity", "\"400ms\""),
 ];
