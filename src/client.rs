@@ -8,6 +8,7 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tracing::Instrument;
 
+use crate::adoption;
 use crate::builder::Builder;
 use crate::clock::{Clock, span_of};
 use crate::connect_error::{ConnectError, SettingsError};
@@ -72,6 +73,14 @@ impl Shared {
         let config = Arc::clone(config.map_err(|error| *error)?);
         if self.is_cluster && key.slot().is_none() {
             return Err(SettingsError::SeveralSlots.into());
+        }
+        if let Some(ticket) = ticket {
+            let counter = counter.map(|counter| &**counter);
+            // Boxed, or it would enlarge the future of every acquisition.
+            if let Some(last) = Box::pin(adoption::obstacle(self, key, ticket, counter)).await {
+                let key = key.display_name().to_string();
+                return Err(AcquireError::Unavailable { key, attempts: 1, last });
+            }
         }
         let request = RequestId(self.next_request.fetch_add(1, Ordering::Relaxed));
         let (handle, snapshot) = Publisher::new();
@@ -237,14 +246,21 @@ impl Client {
         self.lock(key).acquire_within(timeout).await
     }
 
-    /// Adopts a lock that was handed over, with the client's settings. See [`Lock::adopt`].
+    /// Adopts a lock that was handed over, with the client's settings. It is [fenced](Lock::fenced) if the
+    /// giver's was. See [`Lock::adopt`].
     ///
     /// Cancel safe: dropping the future releases the lock if it was already adopted.
     ///
     /// # Errors
     /// See [`Lock::adopt`].
     pub async fn adopt(&self, ticket: &Ticket) -> Result<Guard, AcquireError> {
-        self.lock_all(ticket.keys()).adopt(ticket).await
+        self.lock_of(ticket).adopt(ticket).await
+    }
+
+    /// The lock that [`adopt`](Self::adopt) uses.
+    pub(crate) fn lock_of(&self, ticket: &Ticket) -> Lock {
+        let lock = self.lock_all(ticket.keys());
+        if ticket.is_fenced { lock.fenced() } else { lock }
     }
 
     /// Runs `work` while holding the lock of `key`, stops it if the lease is lost, and releases the

@@ -142,7 +142,10 @@ impl Guard {
         match lease.status() {
             LeaseStatus::HandedOver(token) => {
                 let value = token.value(lease.shared.label.as_ref());
-                Ok(Ticket::new(lease.key.clone(), &value, lease.shared.clock.remaining(end)))
+                let mut ticket =
+                    Ticket::new(lease.key.clone(), &value, lease.shared.clock.remaining(end));
+                ticket.is_fenced = lease.try_fencing_token().is_some();
+                Ok(ticket)
             }
             LeaseStatus::Released => Err(HandoverError::Released { key }),
             LeaseStatus::Lost(loss) if loss != Loss::Closed => {

@@ -43,6 +43,7 @@
 //! replies, failures and deadlines to the state machine and sends the commands that come back. A
 //! [`Client`], [`Lock`], [`Guard`] or [`Lease`] is a handle to that task.
 
+mod adoption;
 pub mod blocking;
 mod builder;
 mod client;

@@ -202,8 +202,9 @@ impl Lock {
     /// # Errors
     /// [`AcquireError::TicketExpired`] if the keys are gone, [`AcquireError::Taken`] if the ticket was
     /// adopted before or someone else has the lock now, [`AcquireError::OtherKey`] if it belongs to
-    /// another lock, and the other errors of [`try_acquire`](Self::try_acquire). After
-    /// [`AcquireError::Unavailable`], the same ticket may still work.
+    /// another lock, [`AcquireError::Occupied`] if this client holds or adopts the lock already, and the
+    /// other errors of [`try_acquire`](Self::try_acquire). After [`AcquireError::Unavailable`], try the same
+    /// ticket again: the client reads the keys first, and changes none unless a majority has shown it.
     pub async fn adopt(&self, ticket: &Ticket) -> Result<Guard, AcquireError> {
         if ticket.key != self.key {
             let (key, ticket) = (self.key.display_name().to_string(), ticket.key().to_string());

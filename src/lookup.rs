@@ -19,7 +19,7 @@ use crate::protocol::{Instant, Micros};
 use crate::status::KeyAtNode;
 use crate::task::{Message, Task};
 use crate::token::short_hash;
-use crate::votes::{not_sent_reason, rounded};
+use crate::votes::{Vote, not_sent_reason, rounded};
 
 /// Two shards may refer to each other for a moment, and a node may not be connected yet.
 const RETRY_DELAY: Duration = Duration::from_millis(10);
@@ -52,8 +52,25 @@ enum Route {
     Importer(usize),
 }
 
+/// The result of a lookup.
+pub(crate) struct Reading {
+    pub(crate) answer: KeyAtNode,
+    /// Whether the user may not read the key.
+    pub(crate) is_forbidden: bool,
+    /// Whether the owner of the slot has referred to a shard that imports it.
+    pub(crate) is_imported: bool,
+    /// What the node would vote, if the restart guard ignores it.
+    pub(crate) guarded: Option<Vote>,
+}
+
+impl From<KeyAtNode> for Reading {
+    fn from(answer: KeyAtNode) -> Reading {
+        Reading { answer, is_forbidden: false, is_imported: false, guarded: None }
+    }
+}
+
 struct Reply {
-    answer: KeyAtNode,
+    answer: Reading,
     /// Where to ask for a better answer.
     next: Option<Route>,
 }
@@ -74,32 +91,40 @@ impl<'a> Lookup<'a> {
 
     /// Returns at most one node timeout after the start.
     pub(crate) async fn answer(self) -> KeyAtNode {
+        self.reading().await.answer
+    }
+
+    /// Like [`answer`](Self::answer), with what an adopter needs to know.
+    pub(crate) async fn reading(self) -> Reading {
         let Lookup { shared, node, key, started, mut reply } = self;
         let limit = shared.config.settings().node_timeout;
         let mut last_answer = None;
+        let mut is_imported = false;
         let follow = async {
             while let Ok(Reply { answer, next }) = reply.await {
                 let Some(route) = next else { return answer };
                 last_answer = Some(answer);
+                is_imported = matches!(route, Route::Importer(_));
                 tokio::time::sleep(RETRY_DELAY).await;
                 reply = send(shared, node, key, route);
             }
-            KeyAtNode::unknown(if shared.messages.is_closed() {
+            Reading::from(KeyAtNode::unknown(if shared.messages.is_closed() {
                 "the client is closed; connect a new one"
             } else {
                 "connection failed before the answer"
-            })
+            }))
         };
         let deadline = shared.clock.instant(started.plus(limit));
         let answer = tokio::time::timeout_at(deadline.into(), follow).await;
-        answer.ok().or(last_answer).unwrap_or_else(|| {
-            KeyAtNode::unknown(format!("no answer in {}", rounded(duration_of(limit))))
-        })
+        let reading = answer.ok().or(last_answer).unwrap_or_else(|| {
+            KeyAtNode::unknown(format!("no answer in {}", rounded(duration_of(limit)))).into()
+        });
+        Reading { is_imported, ..reading }
     }
 }
 
 impl Query {
-    fn finish(self, answer: KeyAtNode, next: Option<Route>) {
+    fn finish(self, answer: Reading, next: Option<Route>) {
         // The caller may have stopped waiting.
         let _ = self.reply.send(Reply { answer, next });
     }
@@ -120,7 +145,7 @@ impl Task {
             // `connect` waits only for a majority, so the others may still be connecting.
             let is_connecting = !node.connection.is_up() && node.error.is_none();
             let next = (is_connecting || query.route != Route::Direct).then_some(query.route);
-            return query.finish(KeyAtNode::unknown(not_sent_reason(node)), next);
+            return query.finish(KeyAtNode::unknown(not_sent_reason(node)).into(), next);
         }
         for (request, command) in [(Request::HolderToken, "GET"), (Request::HolderTtl, "PTTL")] {
             if is_importer {
@@ -135,6 +160,7 @@ impl Task {
     pub(crate) fn lookup_answered(&mut self, at: usize, ttl: &Value) {
         let node = &mut self.nodes[at];
         let Some(query) = node.lookups.pop_front() else { return };
+        let guarded = Vote::of_guarded(node, self.now);
         let is_refusal = |reply: &&Value| matches!(reply, Value::ServerError(error) if !resp::is_other_type(error));
         let Some(refusal) = [&query.value, ttl].into_iter().find(is_refusal) else {
             let mut answer = decode(&query.value, ttl);
@@ -144,7 +170,7 @@ impl Task {
                     "may have restarted or failed over and forgotten the key; counts in {wait}"
                 ));
             }
-            return query.finish(answer, None);
+            return query.finish(Reading { guarded, ..answer.into() }, None);
         };
         let next = match node.connection.handle_redirection(refusal) {
             Some(Redirection::Ask(shard)) => Some(Route::Importer(shard)),
@@ -155,7 +181,8 @@ impl Task {
             None => resp::is_moved(refusal).then_some(Route::NewOwner),
         };
         let why = format!("refused: {}", Explained(&resp::text(refusal)));
-        query.finish(KeyAtNode::unknown(why), next);
+        let is_forbidden = resp::is_unavailable(refusal);
+        query.finish(Reading { is_forbidden, guarded, ..KeyAtNode::unknown(why).into() }, next);
     }
 }
 

@@ -14,6 +14,9 @@ const FORMAT: &str = "leasehold-ticket-1";
 /// labels refuse it.
 const LABELLED_FORMAT: &str = "leasehold-ticket-2";
 
+/// Before the milliseconds, if the giver had a fencing token. Earlier versions read it as their sign.
+const FENCED: &str = "+";
+
 /// The right to [adopt](crate::Lock::adopt) a lock that was [handed over](crate::Guard::hand_over).
 ///
 /// Send it to the other process as text, with `to_string` and `parse`. Whoever knows the text can take
@@ -25,12 +28,15 @@ pub struct Ticket {
     /// The value of the keys. The giver's token, which is longer in the first release, and its label.
     pub(crate) token: Arc<str>,
     remaining_ms: u64,
+    /// Whether the giver had a fencing token.
+    pub(crate) is_fenced: bool,
 }
 
 impl Ticket {
     pub(crate) fn new(key: Key, value: &[u8], remaining: Duration) -> Ticket {
         let token = String::from_utf8_lossy(value).into();
-        Ticket { key, token, remaining_ms: remaining.as_millis().try_into().unwrap_or(u64::MAX) }
+        let remaining_ms = remaining.as_millis().try_into().unwrap_or(u64::MAX);
+        Ticket { key, token, remaining_ms, is_fenced: false }
     }
 
     /// The key. The keys of a lock of several keys are separated by commas.
@@ -66,7 +72,7 @@ impl fmt::Display for Ticket {
                 write!(f, "{LABELLED_FORMAT}:{token}:{}:{label}", label.len())?;
             }
         }
-        write!(f, ":{}", self.remaining_ms)?;
+        write!(f, ":{}{}", if self.is_fenced { FENCED } else { "" }, self.remaining_ms)?;
         self.keys().try_for_each(|key| write!(f, ":{}:{key}", key.len()))
     }
 }
@@ -98,6 +104,7 @@ impl FromStr for Ticket {
         }
         let (token, rest) =
             if format == FORMAT { (token.into(), rest) } else { with_label(token, rest)? };
+        let is_fenced = rest.starts_with(FENCED);
         let (remaining_ms, mut rest) = number(rest)?;
         let mut keys = Vec::new();
         loop {
@@ -110,7 +117,7 @@ impl FromStr for Ticket {
             }
         }
         let key = Key::several(keys).ok_or(TRUNCATED)?;
-        Ok(Ticket { key, token, remaining_ms })
+        Ok(Ticket { key, token, remaining_ms, is_fenced })
     }
 }
 

@@ -63,7 +63,7 @@ pub enum Vote {
     CutOff,
     /// The command was not sent and will not be sent.
     NotSent {
-        /// Why: the node is not connected, or has too many unanswered requests.
+        /// Why: for instance, the node is not connected, or has too many unanswered requests.
         why: String,
     },
     /// No command was sent, because an earlier command of this lease is still unanswered.
@@ -79,6 +79,15 @@ pub enum Vote {
 }
 
 impl Vote {
+    /// The vote of a node, if the restart guard ignores it.
+    pub(crate) fn of_guarded(node: &Node, now: Micros) -> Option<Vote> {
+        let counts_from = node.process.counts_from();
+        (counts_from > now).then(|| Vote::Guarded {
+            up: duration_of(now.since(node.process.started())),
+            counts_in: duration_of(counts_from.since(now)),
+        })
+    }
+
     /// The fields of [`Vote::Guarded`].
     fn guarded(&self) -> Option<(Duration, Duration)> {
         match *self {
@@ -139,6 +148,12 @@ pub struct Votes {
 }
 
 impl Votes {
+    /// Those of an adoption that was not started.
+    pub(crate) fn before_adoption(node_names: Arc<[String]>, votes: Box<[Vote]>) -> Votes {
+        let shortfall = Shortfall::NoQuorum;
+        Votes { node_names, votes, shortfall, is_attempt: false, refusal: None, holder: None }
+    }
+
     /// The name and vote of each node, in the order given to the builder.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &Vote)> {
         self.node_names.iter().map(String::as_str).zip(&self.votes)
@@ -342,10 +357,8 @@ impl VotesBuilder<'_> {
             Vote::CutOff
         } else if !node.connection.is_up() || node.is_overloaded() {
             Vote::NotSent { why: not_sent_reason(node) }
-        } else if node.process.counts_from() > self.now {
-            let up = duration_of(self.now.since(node.process.started()));
-            let counts_in = duration_of(node.process.counts_from().since(self.now));
-            Vote::Guarded { up, counts_in }
+        } else if let Some(guarded) = Vote::of_guarded(node, self.now) {
+            guarded
         } else if round.is_open() {
             Vote::Busy
         } else {

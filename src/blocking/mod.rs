@@ -110,7 +110,7 @@ impl Client {
     /// # Errors
     /// See [`crate::Lock::adopt`].
     pub fn adopt(&self, ticket: &Ticket) -> Result<Guard, AcquireError> {
-        self.lock_all(ticket.keys()).adopt(ticket)
+        self.wrap(self.inner.lock_of(ticket)).adopt(ticket)
     }
 
     /// Runs `work` while holding the lock of `key`. See [`Lock::run`].

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "these are tests")]
 #![allow(clippy::disallowed_methods, reason = "the time is virtual")]
 
+mod adoption;
 mod cancellation;
 mod capabilities;
 mod cluster;
@@ -22,6 +23,7 @@ mod labels;
 mod leases;
 mod locks;
 mod min_hold;
+mod new_server;
 mod outcomes;
 mod planned_failover;
 mod prefix;
@@ -31,6 +33,7 @@ mod replicas;
 mod restart_guard;
 mod several_keys;
 mod simulated_nodes;
+mod split_votes;
 mod status;
 mod unfenced;
 mod urls;

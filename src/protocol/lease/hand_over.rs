@@ -13,8 +13,38 @@
 //! Because the token changes, a ticket that is delivered twice is adopted at most once, and a late extend
 //! of the giver cannot change the adopter's key. A late `SET` could store the ticket again after others
 //! have held the lock, so the giver first waits until none can run.
+//!
+//! A failed adoption releases what it has exchanged, which may leave too little of the ticket for another
+//! one. So the adopter first reads the keys, and starts only if its [`Prospect`] allows it.
 
-use super::{Config, Event, Extend, Instant, Lease, NodeSet, Phase, Step};
+use super::{Config, Event, Extend, Instant, Lease, NodeSet, Phase, Round, Step, Verdict};
+
+/// What the reads before an adoption say about it. Exclusion does not depend on them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Prospect {
+    /// Wait for more replies.
+    Undecided,
+    /// A quorum has the ticket and can exchange it.
+    Good,
+    /// No quorum has the ticket. The adoption fails, and clears away what is left of it.
+    Gone,
+    /// The adoption would fail now, but may succeed later. It must not start.
+    Later,
+}
+
+impl Prospect {
+    /// In `reads`, a node counts as [`Done`](crate::Answer::Done) if it has the ticket and can exchange it, or does not
+    /// let the user read.
+    pub fn of<I: Instant>(config: &Config, reads: &Round<I>) -> Prospect {
+        let is_complete = reads.asked.without(reads.tally.counted()).is_empty();
+        match reads.verdict(config.quorum()) {
+            Verdict::Won => Prospect::Good,
+            _ if reads.rules_out_quorum(config.nodes(), config.quorum()) => Prospect::Gone,
+            Verdict::Lost if is_complete => Prospect::Later,
+            Verdict::Lost | Verdict::Pending => Prospect::Undecided,
+        }
+    }
+}
 
 /// The part that a lease has in a hand-over.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
