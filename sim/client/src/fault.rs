@@ -292,7 +292,7 @@ impl FaultyNodes {
         }
     }
 
-    fn begin(&self, fault: Fault, number: usize, monitor: &Monitor) {
+    pub(crate) fn begin(&self, fault: Fault, number: usize, monitor: &Monitor) {
         let Fault { kind, node, client, lasts_ms, .. } = fault;
         let (nodes, lasts) = (&self.nodes, Duration::from_millis(lasts_ms));
         let set_state = |state| nodes.server(node, |server, _| server.set_state(state));
@@ -345,7 +345,7 @@ impl FaultyNodes {
         }
     }
 
-    fn end(&self, fault: Fault, monitor: &Monitor) {
+    pub(crate) fn end(&self, fault: Fault, monitor: &Monitor) {
         let Fault { kind, node, client, lasts_ms, .. } = fault;
         let nodes = &self.nodes;
         match kind {

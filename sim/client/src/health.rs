@@ -229,7 +229,7 @@ impl HealthCheck<'_> {
     async fn renews(&self, guard: &Guard) {
         // With `repair`, a renewal restores a key that a minority has lost, even if the node answers
         // only after the majority.
-        let repairs = self.monitor.plan().repair && self.monitor.plan().nodes > 2;
+        let repairs = self.monitor.plan().repairs() && self.monitor.plan().nodes > 2;
         if repairs {
             let last = self.monitor.nodes().len() - 1;
             self.monitor.nodes().command(last, &["DEL", guard.key()]);

@@ -7,6 +7,7 @@
 
 mod campaign;
 mod deployment;
+mod episode;
 mod events;
 mod fault;
 mod health;
@@ -25,6 +26,7 @@ mod workload;
 pub use campaign::{Results, campaign};
 pub use deployment::history::Cause;
 pub use deployment::{Deployment, Topology};
+pub use episode::Episode;
 pub use fault::{Fault, FaultKind};
 pub use monitor::{Predicted, Violation, ViolationKind};
 pub use plan::{ClientEnd, ClientPlan, EndKind, Pause, Plan, PlanError, Request};

@@ -81,6 +81,10 @@ enum_table! {
     NoCause  "expiry without a cause";
     /// A ticket was adopted twice, or after someone else had held the lock.
     Succession "holder before the adopter";
+    /// An adoption that could not succeed made its ticket useless.
+    TicketWasted "ticket wasted";
+    /// A client went on believing in a lease that its new primary lacked.
+    LateLoss "loss noticed late";
 }
 
 /// Shared by all tasks of a run. Cheap to clone.

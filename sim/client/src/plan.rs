@@ -8,6 +8,7 @@ use leasehold_protocol::{Settings, Span};
 use serde::{Deserialize, Serialize};
 
 use crate::deployment::{Deployment, hash_tag};
+use crate::episode::Episode;
 use crate::fault::{DRIFT_PPM, Fault, FaultKind};
 use crate::rng::Rng;
 
@@ -31,9 +32,13 @@ pub struct Plan {
     /// Whether the clients count again for a fencing token, as without `Builder::ordered_commands`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub recount: bool,
-    /// Whether renewals set the key again on nodes that have lost it.
+    /// Whether renewals set the key again on nodes that have lost it. Without it, the library's default
+    /// applies.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub repair: bool,
+    pub repair: Option<bool>,
+    /// What is tried when the faults are over and the clients have recovered.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub episode: Option<Episode>,
     /// Set if the only node is a primary with Sentinels, or a cluster.
     #[serde(default, skip_serializing_if = "is_default")]
     pub deployment: Option<Deployment>,
@@ -178,6 +183,11 @@ impl Plan {
         if let Some(deployment) = &self.deployment {
             deployment.validate(self).map_err(PlanError::Value)?;
         }
+        if let Some(premise) = self.episode.and_then(|episode| episode.unmet_premise(self)) {
+            return invalid(format!(
+                "this `episode` needs {premise}; change the plan or remove it"
+            ));
+        }
         let nodes = self.servers();
         for (index, fault) in self.faults.iter().enumerate() {
             if fault.node >= nodes || fault.client.is_some_and(|client| client >= clients) {
@@ -232,6 +242,11 @@ impl Plan {
     /// The number of simulated servers, with replicas and Sentinels.
     pub(crate) fn servers(&self) -> usize {
         self.deployment.as_ref().map_or(self.nodes, |it| it.sentinels().end)
+    }
+
+    /// Whether the clients must set a lost key again.
+    pub(crate) fn repairs(&self) -> bool {
+        self.repair == Some(true)
     }
 
     pub(crate) fn is_cluster(&self) -> bool {
@@ -290,13 +305,14 @@ const DURATION_MS: u64 = 60_000;
 impl Plan {
     /// Draws a plan: a virtual minute with up to eight clients, eight keys and many faults.
     /// Every third seed has a [`Deployment`] instead of independent nodes, and every seventh has
-    /// hand-overs.
+    /// hand-overs. Most end with an [`Episode`].
     pub fn from_seed(seed: u64) -> Plan {
         let mut plan =
             if seed % 3 == 1 { Plan::with_deployment(seed) } else { Plan::with_nodes(seed) };
         if seed % 7 == 5 {
             plan.draw_hand_overs();
         }
+        plan.episode = Episode::draw(&plan);
         plan
     }
 
@@ -313,7 +329,8 @@ impl Plan {
             ttl_ms,
             recount: !seed.is_multiple_of(4),
             wake_up: rng.percent(30),
-            repair: rng.percent(30),
+            repair: draw_repair(seed, rng),
+            episode: None,
             deployment: None,
             clients: (0..clients).map(|_| ClientPlan::draw(keys, DURATION_MS, rng)).collect(),
             faults: Vec::new(),
@@ -403,6 +420,11 @@ impl Plan {
             self.faults.push(fault);
         }
     }
+}
+
+/// Repair is switched on, switched off, or left to the library.
+pub(crate) fn draw_repair(seed: u64, rng: &mut Rng) -> Option<bool> {
+    if rng.percent(30) { Some(true) } else { (seed % 5 < 2).then_some(false) }
 }
 
 /// A round trip must be much shorter than the time that an attempt waits for a node.

@@ -27,6 +27,12 @@ impl Rng {
         from[self.between(0, from.len() as u64 - 1) as usize]
     }
 
+    pub(crate) fn shuffle<T>(&mut self, items: &mut [T]) {
+        for last in (1..items.len()).rev() {
+            items.swap(last, self.between(0, last as u64) as usize);
+        }
+    }
+
     /// A number between `min` and `max` whose logarithm is uniform: small ones are as likely as large
     /// ones.
     pub(crate) fn log_between(&mut self, min: u64, max: u64) -> u64 {

@@ -8,6 +8,7 @@ use leasehold_record::Recorder;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
+use crate::episode;
 use crate::events;
 use crate::fault::FaultyNodes;
 use crate::health::{check_clients, check_end};
@@ -80,7 +81,7 @@ async fn run_all(monitor: Monitor, nodes: FaultyNodes) {
             monitor.count(Situation::Wait);
         }
     }
-    let faults = tokio::spawn(nodes.inject(monitor.clone()));
+    let faults = tokio::spawn(nodes.clone().inject(monitor.clone()));
     let clients = (0..monitor.plan().clients.len())
         .map(|number| tokio::spawn(run_client(monitor.clone(), number)));
     let mut live = Vec::new();
@@ -91,6 +92,7 @@ async fn run_all(monitor: Monitor, nodes: FaultyNodes) {
     }
     let _ = faults.await;
     check_clients(&monitor, &live).await;
+    episode::run(&monitor, &nodes, &live).await;
     check_end(&monitor, live).await;
 }
 
@@ -109,11 +111,14 @@ pub(crate) async fn connect(monitor: &Monitor, number: usize) -> Option<Client> 
             .replicas(plan.deployment.as_ref().map_or(0, |it| it.awaited))
             .record_with(Arc::clone(&recorder))
             .ttl(Duration::from_millis(plan.ttl_ms))
-            .repair(plan.repair)
             .restart_guard(plan.deployment.is_none())
             .fresh_servers(plan.clients[number].fresh_servers)
             .ordered_commands(!plan.recount)
             .wake_up(plan.wake_up);
+        let builder = match plan.repair {
+            Some(repair) => builder.repair(repair),
+            None => builder,
+        };
         match builder.connect().await {
             Ok(client) => {
                 monitor.record(number, recorder);

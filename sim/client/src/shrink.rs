@@ -40,6 +40,7 @@ fn search(
     let mut search = Search { best: plan.clone(), has_violation, should_continue, is_over: false };
     loop {
         let before = search.best.clone();
+        search.attempt(|plan| plan.episode = None);
         search.remove_faults();
         search.remove_clients();
         search.remove_requests();
@@ -143,7 +144,7 @@ impl Search<'_> {
         }
         self.attempt(|plan| plan.wake_up = false);
         self.attempt(|plan| plan.recount = false);
-        self.attempt(|plan| plan.repair = false);
+        self.attempt(|plan| plan.repair = None);
         self.attempt(|plan| plan.delay_ms = 1);
         self.attempt(|plan| plan.faults.sort_by_key(|fault| fault.at_ms));
         for fault in 0..self.best.faults.len() {

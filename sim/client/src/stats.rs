@@ -41,6 +41,13 @@ enum_table! {
     NotHandedOver "lock released instead of handed over";
     Adopted "ticket adopted";
     NotAdopted "ticket not adopted";
+    Race "race for a free lock";
+    BareMajority "outage after a grant by a bare majority";
+    CutOffAdopter "ticket tried again after an outage";
+    AdoptionInSlotMove "ticket tried during a slot move";
+    LossyFailover "lease missing after a failover";
+    LossyRestart "lease missing after a restart";
+    NoReplicas "new primary without enough replicas";
 }
 
 /// What a thousand seeds may miss by chance.
@@ -85,7 +92,11 @@ impl Statistics for Stats {
         }
         let faults = FaultKind::ALL.into_iter().filter(|kind| kind.is_assumed());
         let faults = faults.filter(|&kind| self.faults.of(kind) == 0).map(FaultKind::name);
-        let situations = Situation::ALL.into_iter().filter(|&it| self.situations.of(it) == 0);
+        // Results without any episode come from a release that had none.
+        let (earlier, of_episodes) = Situation::ALL.split_at(Situation::Race as usize);
+        let has_episodes = of_episodes.iter().any(|&situation| self.situations.of(situation) > 0);
+        let expected = if has_episodes { &Situation::ALL } else { earlier };
+        let situations = expected.iter().copied().filter(|&it| self.situations.of(it) == 0);
         let situations = situations.filter(|it| runs >= ENOUGH_FOR_RARE || !RARE.contains(it));
         faults.chain(situations.map(Situation::name)).collect()
     }

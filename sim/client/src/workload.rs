@@ -250,7 +250,7 @@ impl User {
         // Without `repair`, a node may have lost the key in any fault since. Otherwise, half of the TTL
         // is enough for a renewal.
         let repaired_ms = now_ms.saturating_sub(plan.ttl_ms / 2);
-        let from_ms = if plan.repair && plan.deployment.is_none() {
+        let from_ms = if plan.repairs() && plan.deployment.is_none() {
             repaired_ms.max(acquired_ms)
         } else {
             acquired_ms

@@ -3,6 +3,8 @@
 
 #[path = "simulation/deployments.rs"]
 mod deployments;
+#[path = "simulation/episodes.rs"]
+mod episodes;
 
 use leasehold_client_sim::{
     Fault, FaultKind, Plan, ViolationKind, campaign, replay, shrink, simulate,
@@ -33,7 +35,7 @@ fn runs_are_the_same_everywhere() {
     let one = campaign(0..200, 1, &|_| true);
     let three = campaign(0..200, 3, &|_| true);
     assert_eq!(one, three);
-    assert_eq!(format!("{:016x}", one.digest), "3fcc386220cbcc72");
+    assert_eq!(format!("{:016x}", one.digest), "bb8eb833dce4da6b");
 }
 
 #[test]

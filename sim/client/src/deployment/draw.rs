@@ -3,7 +3,7 @@
 use super::sentinel::CONVERSION_MS;
 use super::{Deployment, Topology, hash_tag};
 use crate::fault::{Fault, FaultKind};
-use crate::plan::{ClientPlan, Plan, Request, longest_delay_ms};
+use crate::plan::{ClientPlan, Plan, Request, draw_repair, longest_delay_ms};
 use crate::rng::Rng;
 
 /// When the last fault begins. Runs are short, because clients ask each Sentinel every second.
@@ -24,7 +24,8 @@ impl Plan {
             ttl_ms,
             recount: !seed.is_multiple_of(4),
             wake_up: rng.percent(30),
-            repair: rng.percent(30),
+            repair: draw_repair(seed, rng),
+            episode: None,
             deployment: Some(deployment.clone()),
             clients: (0..rng.between(2, 4))
                 .map(|_| ClientPlan::draw(keys, DURATION_MS, rng))

@@ -245,7 +245,7 @@ fn spare_allowance_ms(plan: &Plan, client: usize) -> u64 {
 }
 
 /// The longest time from an announcement until the new primary has confirmed or denied a lease.
-pub(super) fn confirmation_ms(
+pub(crate) fn confirmation_ms(
     plan: &Plan,
     deployment: &Deployment,
     is_notification_lost: bool,
