@@ -1,6 +1,8 @@
 //! The diagnosis for programs. Within a version, fields are only added.
 
-use leasehold_history::{Clue, Evidence, Finding, Incident, KeyStats, Spread, Unexplained, advice};
+use leasehold_history::{
+    Clue, Evidence, Finding, Incident, KeyStats, Spread, Token, Unexplained, advice,
+};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 use serde_json::{Value, json};
 
@@ -87,12 +89,14 @@ fn example(summary: &Summary<'_>, incident: &Incident) -> Value {
     json!({
         "seen": incident.is_seen,
         "token": summary.token(&incident.token),
+        "label": incident.token.label(),
         "nodes": incident.nodes,
         "ttl_us": incident.ttl,
         "silence_us": incident.silence,
         "culprit": incident.culprit,
         "clue": incident.clue.as_ref().map(Clue::name),
         "second_holder": incident.second_holder.as_ref().map(|token| summary.token(token)),
+        "second_holder_label": incident.second_holder.as_ref().and_then(Token::label),
         "lines": incident.evidence.iter().map(line).collect::<Value>(),
     })
 }

@@ -102,6 +102,14 @@ impl<'a> Summary<'a> {
         }
     }
 
+    /// The token, and the label of its holder if it has one.
+    pub(super) fn lease_name(&self, token: &Token) -> String {
+        match token.label() {
+            Some(label) => format!("{} ({label:?})", self.token(token)),
+            None => self.token(token),
+        }
+    }
+
     pub(super) fn log_name(&self, node: usize) -> String {
         printable(&self.observation.names[node])
     }
@@ -128,7 +136,8 @@ impl<'a> Summary<'a> {
         } else {
             "lease"
         };
-        let mut parts = vec![format!("{basis}: {noun} {} of {key}", self.token(&incident.token))];
+        let mut parts =
+            vec![format!("{basis}: {noun} {} of {key}", self.lease_name(&incident.token))];
         parts.extend(incident.ttl.map(|ttl| format!("TTL {}", duration(ttl))));
         if let nodes @ 2.. = self.observation.names.len() {
             parts.push(format!("on {} of {nodes} servers", incident.nodes.len()));
@@ -142,7 +151,7 @@ impl<'a> Summary<'a> {
             if *token == incident.token {
                 "second holder with the same token".to_owned()
             } else {
-                format!("second holder {}", self.token(token))
+                format!("second holder {}", self.lease_name(token))
             }
         }));
         parts.join(", ")

@@ -194,7 +194,7 @@ fn title(summary: &Summary<'_>, lease: &LeaseSummary) -> String {
     let renewals = lease.nodes.iter().map(|node| node.renewals).max().unwrap_or(0);
     let mut title = format!(
         "lease {}: {end} after {} and {}",
-        summary.token(&lease.token),
+        summary.lease_name(&lease.token),
         duration((lease.until - lease.start).max(0)),
         counted(renewals, "renewal")
     );

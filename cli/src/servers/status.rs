@@ -1,4 +1,4 @@
-//! `leasehold status`: tells whether a key is locked, without taking it.
+//! `leasehold status`: tells whether a key is locked and by whom, without taking it.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -120,21 +120,22 @@ struct StatusJson<'a> {
     state: &'static str,
     expires_in_ms: Option<u128>,
     lease_id: Option<&'a str>,
+    label: Option<&'a str>,
     nodes: Vec<NodeJson<'a>>,
 }
 
 impl<'a> StatusJson<'a> {
     fn new(key: &'a str, state: &'a KeyState, nodes: &'a Answers) -> StatusJson<'a> {
-        let (state, expires_in, lease_id) = match state {
-            KeyState::Free => ("free", None, None),
-            KeyState::Locked { expires_in, lease_id, .. } => {
-                ("locked", *expires_in, lease_id.as_deref())
+        let (state, expires_in, lease_id, label) = match state {
+            KeyState::Free => ("free", None, None, None),
+            KeyState::Locked { expires_in, lease_id, label, .. } => {
+                ("locked", *expires_in, lease_id.as_deref(), label.as_deref())
             }
-            KeyState::Unknown => ("unknown", None, None),
+            KeyState::Unknown => ("unknown", None, None, None),
         };
         let expires_in_ms = expires_in.map(|time| time.as_millis());
         let nodes = nodes.iter().map(|(name, answer)| NodeJson::new(name, answer)).collect();
-        StatusJson { key, state, expires_in_ms, lease_id, nodes }
+        StatusJson { key, state, expires_in_ms, lease_id, label, nodes }
     }
 }
 
@@ -144,6 +145,7 @@ struct NodeJson<'a> {
     state: &'static str,
     expires_in_ms: Option<u128>,
     lease_id: Option<&'a str>,
+    label: Option<&'a str>,
     why: Option<&'a str>,
 }
 
@@ -156,6 +158,7 @@ impl<'a> NodeJson<'a> {
             KeyAtNode::Unknown { why } => ("unknown", None, Some(why.as_str())),
         };
         let expires_in_ms = answer.holder().and_then(|it| Some(it.expires_in?.as_millis()));
-        NodeJson { node, state, expires_in_ms, lease_id, why }
+        let label = answer.holder().and_then(|holder| holder.label.as_deref());
+        NodeJson { node, state, expires_in_ms, lease_id, label, why }
     }
 }

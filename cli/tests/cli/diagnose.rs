@@ -334,6 +334,21 @@ fn tokens_are_hashed_and_keys_stay_text() {
 }
 
 #[test]
+fn labels_are_shown_as_text_without_their_tokens() {
+    let log = taken("k", 0)
+        .replace("secret-token-00000000", "secret0000000000:leasehold-label-1:<b>web-1")
+        .replace("secret-token-00002600", "secret0000002600:leasehold-label-1:web-2");
+    let folder = Folder::with(&[log]);
+    let (text, json) = (folder.run("0.log --html page.html", 1), folder.run("0.log --json", 1));
+    assert!(text.contains(r#"("<b>web-1") of k"#) && text.contains(r#"("web-2")"#), "{text}");
+    let example = &serde_json::from_str::<Value>(&json).unwrap()["findings"][0]["examples"][0];
+    assert_eq!([&example["label"], &example["second_holder_label"]], ["<b>web-1", "web-2"]);
+    let page = folder.read("page.html");
+    assert!(page.contains("&lt;b&gt;web-1") && !page.contains("<b>web-1"), "{page}");
+    assert!([text, json, page].iter().all(|output| !output.contains("secret0")));
+}
+
+#[test]
 fn the_description_has_what_was_observed() {
     let lease = Lease::new("a", 0);
     let folder = Folder::with(&[race("a", 0), lease.acquire() + &lease.release(9, true)]);

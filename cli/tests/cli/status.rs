@@ -4,8 +4,9 @@ use std::io::{BufRead, BufReader};
 use std::process::Command;
 use std::sync::Once;
 
+use leasehold::blocking::Client;
 use leasehold_tests::relay::Relay;
-use leasehold_tests::{Server, binary, ms, programs, servers, urls};
+use leasehold_tests::{LONG_TTL, Server, TIMEOUT, binary, ms, programs, servers, urls};
 
 use crate::run::{finish, run};
 
@@ -54,6 +55,21 @@ fn a_minimum_hold_outlasts_run_and_status_shows_it() {
         assert!((3_000_000..=3_600_001).contains(&json["expires_in_ms"].as_u64().unwrap()));
         assert!(!text.contains(&servers[0].get("k").unwrap()), "{text}");
     }
+}
+
+#[test]
+fn status_shows_the_label_of_the_holder() {
+    let servers = servers(1);
+    let builder = leasehold::Client::builder().nodes(urls(&servers)).ttl(LONG_TTL);
+    let client = Client::connect_with(builder.connect_timeout(TIMEOUT).label("web-3")).unwrap();
+    let _guard = client.acquire("k").unwrap();
+    let (_, text) = status(&urls(&servers), &[]);
+    assert!(text.starts_with(r#"locked by "web-3" for"#), "{text}");
+    assert!(text.contains(r#" of "web-3", ends in"#), "{text}");
+    let (_, json) = status(&urls(&servers), &["--json"]);
+    let fields: serde_json::Value = serde_json::from_str(&json).unwrap();
+    assert_eq!([&fields["label"], &fields["nodes"][0]["label"]], ["web-3"; 2]);
+    assert!(!(text + &json).contains(&servers[0].get("k").unwrap()[..16]));
 }
 
 #[test]

@@ -1,5 +1,5 @@
 //! What happened to locks, reconstructed from the commands that Redis servers ran. No I/O, and no knowledge
-//! of any lock library.
+//! of any lock library, except for the format of `leasehold`'s labels.
 //!
 //! 1. [`monitor`] reads the output of `MONITOR` as [`Request`]s: a command, or a script with its calls.
 //! 2. `classify` turns a request into operations: acquire, renew, release. A [`Reply`] tells the outcome. Without
@@ -42,6 +42,7 @@ mod classify;
 mod client;
 mod doubt;
 mod judge;
+mod label;
 pub mod monitor;
 mod names;
 mod note;

@@ -6,6 +6,7 @@ use smallvec::SmallVec;
 
 use crate::cause::Clue;
 use crate::classify::MIN_UNIQUE_TOKEN;
+use crate::label::label;
 use crate::request::number;
 
 /// The value that identifies a lease. With it, anyone can release the lock, so it is displayed as a hash:
@@ -17,6 +18,12 @@ impl Token {
     /// The value itself.
     pub fn reveal(&self) -> &[u8] {
         &self.0
+    }
+
+    /// What its holder calls itself, if that uses the `leasehold` library with a label. It is no secret, and
+    /// has no control characters.
+    pub fn label(&self) -> Option<&str> {
+        label(&self.0)
     }
 }
 
@@ -72,8 +79,11 @@ pub(crate) fn core(value: &[u8]) -> Option<&[u8]> {
     parts.rev().max_by_key(|part| part.len()).filter(|part| part.len() >= MIN_UNIQUE_TOKEN)
 }
 
-/// Whether a value looks like a random token: one long word, with letters and digits.
+/// Whether a value looks like a random token: one long word, with letters and digits; or is one with a label.
 pub(crate) fn looks_random(value: &[u8]) -> bool {
+    if label(value).is_some() {
+        return true;
+    }
     (16..=64).contains(&value.len())
         && core(value).is_some_and(|core| core.len() + 1 >= value.len())
         && value.iter().any(u8::is_ascii_digit)
@@ -92,6 +102,8 @@ pub(crate) fn near_miss(stored: &[u8], presented: &[u8]) -> Option<Clue> {
     match (process_and_thread(stored), process_and_thread(presented)) {
         _ if stored == presented => None,
         _ if presented.is_empty() => Some(Clue::EmptyToken),
+        // Different holders have the marker in common, and may have the same label.
+        _ if label(stored).or(label(presented)).is_some() => None,
         (Some(stored), Some(presented)) => (stored.0 == presented.0).then_some(Clue::OtherThread),
         _ => core(stored)?.eq_ignore_ascii_case(core(presented)?).then_some(Clue::OtherEncoding),
     }

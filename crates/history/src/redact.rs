@@ -2,13 +2,15 @@
 //!
 //! Commands, keys, options and TTLs stay. Any other word becomes a salted hash that keeps what `classify` asks
 //! of it: what it equals, which token it contains or resembles, whether it is short or long, and whether it is
-//! a number, a time, a plain word or a document. Of a deadline that a client stores, it keeps the time.
+//! a number, a time, a plain word or a document. Of a deadline that a client stores, it keeps the time, and of
+//! a token with a label, the label.
 
 use crate::classify::access::{Access, accesses, is_any};
 use crate::classify::answered::ttl_argument;
 use crate::classify::script::{is_time, looks_like_token};
 use crate::classify::text::outline;
 use crate::classify::{MAX_TOKEN, MIN_UNIQUE_TOKEN};
+use crate::label::{label, with_hashed_token};
 use crate::monitor::write;
 use crate::names::{DEADLINE, DEADLINE_UNIT, core, deadline, process_and_thread};
 use crate::request::{Command, Request, number};
@@ -197,6 +199,8 @@ impl Redactor {
         let digits = || self.digest(word).bytes().map(|byte| b'0' + byte % 10)[..7].to_vec();
         if word.len() > MAX_TOKEN {
             self.hash_whole(word)
+        } else if let Some(label) = label(word) {
+            with_hashed_token(self.digest(word), label)
         } else if let Some(at) = self.deadlines.get(&fingerprint(word)) {
             [format!("{DEADLINE}{:x}-", at / DEADLINE_UNIT).into_bytes(), digits()].concat()
         } else if let Some((process, _)) = process_and_thread(word) {

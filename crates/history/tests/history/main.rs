@@ -7,6 +7,7 @@ mod causes;
 mod doubts;
 mod forms;
 mod homemade;
+mod labels;
 mod not_locks;
 mod parser;
 mod primaries;
