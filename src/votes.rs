@@ -150,7 +150,7 @@ pub struct Votes {
 impl Votes {
     /// Those of an adoption that was not started.
     pub(crate) fn before_adoption(node_names: Arc<[String]>, votes: Box<[Vote]>) -> Votes {
-        let shortfall = Shortfall::NoQuorum;
+        let shortfall = Box::new(Shortfall::NoQuorum);
         Votes { node_names, votes, shortfall, is_attempt: false, refusal: None, holder: None }
     }
 
