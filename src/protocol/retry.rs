@@ -104,6 +104,10 @@ impl<I: Instant> Attempts<I> {
 /// How often in a row a request repeats an attempt after a split vote.
 const SPLIT_VOTES_MAX: u32 = 6;
 
+/// It does so twice more while the delays stay below this, in microseconds. A short attempt says little about
+/// how long the keys of a rival stay.
+const SHORT_SPLIT_DELAY: Span = 500_000;
+
 /// The delay after a split vote: each of several clients has set the key on a minority of the nodes,
 /// so none has the lock, although it is free. `votes` is how many there were in a row, and `took` the
 /// duration of the last attempt. Without any, or after too many, it returns `None`, and the normal
@@ -111,10 +115,11 @@ const SPLIT_VOTES_MAX: u32 = 6;
 ///
 /// The range of delays doubles each time, so soon one client is ahead of the others.
 fn delay_after_split_vote(votes: u32, took: Span, jitter: u32) -> Option<Span> {
-    if !(1..=SPLIT_VOTES_MAX).contains(&votes) {
+    let range = took.max(1).checked_shl(votes)?;
+    let most = SPLIT_VOTES_MAX + if range <= SHORT_SPLIT_DELAY { 2 } else { 0 };
+    if !(1..=most).contains(&votes) {
         return None;
     }
-    let range = took.max(1).checked_shl(votes)?;
     Some(((i128::from(range) * i128::from(jitter)) >> 32) as Span)
 }
 
@@ -127,7 +132,8 @@ mod tests {
     fn the_delays_after_split_votes_double_and_end() {
         let longest = |votes| delay_after_split_vote(votes, 1_000, u32::MAX);
         assert_eq!([longest(1), longest(2), longest(6)], [1_999, 3_999, 63_999].map(Some));
-        assert_eq!([longest(0), longest(7)], [None; 2]);
+        assert_eq!([longest(0), longest(8), longest(9)], [None, Some(255_999), None]);
+        assert_eq!(delay_after_split_vote(7, 10_000, 0), None);
         assert_eq!(delay_after_split_vote(1, 1_000, 0), Some(0));
     }
 
