@@ -1,13 +1,22 @@
 //! A backup that only one machine runs at a time, with the blocking API.
 //!
 //! `cargo run --example backup -- redis://10.0.0.1 redis://10.0.0.2 redis://10.0.0.3`
-#![allow(clippy::print_stdout, reason = "an example prints what it does")]
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "an example prints what it does")]
 
+use std::process::ExitCode;
 use std::time::Duration;
 
 use leasehold::blocking::Client;
 
-fn main() -> Result<(), Box<dyn std::error::Error>> {
+fn main() -> ExitCode {
+    if let Err(error) = run() {
+        eprintln!("error: {error}");
+        return ExitCode::FAILURE;
+    }
+    ExitCode::SUCCESS
+}
+
+fn run() -> Result<(), Box<dyn std::error::Error>> {
     let client = Client::connect(std::env::args().skip(1))?;
     println!("waiting for the lock");
     let guard = client.acquire_within("backup", Duration::from_secs(60))?;

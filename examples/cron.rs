@@ -5,8 +5,9 @@
 //! The hosts do not start at exactly the same moment. If a job took one second, a host that starts
 //! two seconds later would run it again. So the lock stays taken for as long as the start
 //! times may differ, even if this process has exited by then.
-#![allow(clippy::print_stdout, reason = "an example prints what it does")]
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "an example prints what it does")]
 
+use std::process::ExitCode;
 use std::time::Duration;
 
 use leasehold::Client;
@@ -15,7 +16,15 @@ use leasehold::Client;
 const MAX_START_DIFFERENCE: Duration = Duration::from_secs(60);
 
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> Result<(), Box<dyn std::error::Error>> {
+async fn main() -> ExitCode {
+    if let Err(error) = run().await {
+        eprintln!("error: {error}");
+        return ExitCode::FAILURE;
+    }
+    ExitCode::SUCCESS
+}
+
+async fn run() -> Result<(), Box<dyn std::error::Error>> {
     let client = Client::connect(std::env::args().skip(1)).await?;
     let lock = client.lock("cron:nightly-report").min_hold(MAX_START_DIFFERENCE);
     let guard = match lock.try_acquire().await {

@@ -3,8 +3,9 @@
 //!
 //! `cargo run --example deposit -- redis://10.0.0.1 redis://10.0.0.2 redis://10.0.0.3`. The account is on
 //! the first server. `fencing/deposit.sh` does the same with PostgreSQL.
-#![allow(clippy::print_stdout, reason = "an example prints what it does")]
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "an example prints what it does")]
 
+use std::process::ExitCode;
 use std::time::Duration;
 
 use leasehold::Client;
@@ -25,7 +26,15 @@ return redis.call('HGET', KEYS[1], 'cents') or 0
 ";
 
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> Result<(), Box<dyn std::error::Error>> {
+async fn main() -> ExitCode {
+    if let Err(error) = run().await {
+        eprintln!("error: {error}");
+        return ExitCode::FAILURE;
+    }
+    ExitCode::SUCCESS
+}
+
+async fn run() -> Result<(), Box<dyn std::error::Error>> {
     let nodes: Vec<String> = std::env::args().skip(1).collect();
     let storage = nodes.first().ok_or("usage: deposit URL...")?.as_str();
     let mut storage = redis::Client::open(storage)?.get_connection()?;

@@ -2,9 +2,10 @@
 //! opposite directions cannot deadlock.
 //!
 //! `cargo run --example transfer -- redis://10.0.0.1 redis://10.0.0.2 redis://10.0.0.3`
-#![allow(clippy::print_stdout, reason = "an example prints what it does")]
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "an example prints what it does")]
 
 use std::cell::Cell;
+use std::process::ExitCode;
 use std::time::Duration;
 
 use leasehold::{Client, Loss, WithLockError};
@@ -18,7 +19,15 @@ struct Account {
 }
 
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> Result<(), Box<dyn std::error::Error>> {
+async fn main() -> ExitCode {
+    if let Err(error) = run().await {
+        eprintln!("error: {error}");
+        return ExitCode::FAILURE;
+    }
+    ExitCode::SUCCESS
+}
+
+async fn run() -> Result<(), Box<dyn std::error::Error>> {
     let client = Client::connect(std::env::args().skip(1)).await?;
     let [ann, bob] = ["ann", "bob"].map(|name| Account { name, cents: Cell::new(1_000) });
     let (there, back) =

@@ -3,8 +3,9 @@
 //!
 //! `cargo run --example web -- redis://10.0.0.1 redis://10.0.0.2 redis://10.0.0.3`, then
 //! `curl -X POST http://127.0.0.1:8080/orders/42`. The variable `LISTEN` sets another address.
-#![allow(clippy::print_stdout, reason = "an example prints what it does")]
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "an example prints what it does")]
 
+use std::process::ExitCode;
 use std::time::Duration;
 
 use axum::Router;
@@ -15,7 +16,15 @@ use leasehold::{Client, WithLockError};
 use tokio::signal::unix::{SignalKind, signal};
 
 #[tokio::main]
-async fn main() -> Result<(), Box<dyn std::error::Error>> {
+async fn main() -> ExitCode {
+    if let Err(error) = run().await {
+        eprintln!("error: {error}");
+        return ExitCode::FAILURE;
+    }
+    ExitCode::SUCCESS
+}
+
+async fn run() -> Result<(), Box<dyn std::error::Error>> {
     // One client is enough for the whole service: it can hold any number of locks.
     let client = Client::connect(std::env::args().skip(1)).await?;
     let app = Router::new().route("/orders/{id}", post(pay)).with_state(client.clone());

@@ -84,7 +84,7 @@ fn a_cron_job_without_servers_fails() {
     let output = Command::new(example("cron")).arg(&url).output().unwrap();
     let text = String::from_utf8_lossy(&output.stderr);
     assert!(!output.status.success() && output.stdout.is_empty(), "{output:?}");
-    assert!(text.contains("Unreachable"), "{text}");
+    assert!(text.contains("error: 0 of 1 nodes can be used"), "{text}");
 }
 
 /// Without a word, a new user would think that it hangs.
@@ -107,10 +107,11 @@ const WAITING: &str = "waiting to become the leader";
 #[test]
 fn another_process_becomes_the_leader_when_the_first_one_stops() {
     let nodes = one_server();
-    let mut first = Running::start("leader", &nodes, &[]);
+    let mut first = Running::start("leader", &nodes, &[("HOSTNAME", "web-3")]);
     assert_eq!([first.line(), first.line()], [WAITING, "now the leader"]);
     let mut second = Running::start("leader", &nodes, &[]);
     assert_eq!(second.line(), WAITING);
+    assert_eq!(second.line(), format!("the leader is web-3 pid {}", first.child.id()));
     signal(first.child.id(), "INT");
     first.end();
     assert_eq!(second.line(), "now the leader");
