@@ -244,9 +244,9 @@ impl Plan {
         self.deployment.as_ref().map_or(self.nodes, |it| it.sentinels().end)
     }
 
-    /// Whether the clients must set a lost key again.
+    /// Whether the clients must set a lost key again, as they do by default.
     pub(crate) fn repairs(&self) -> bool {
-        self.repair == Some(true)
+        self.repair != Some(false)
     }
 
     pub(crate) fn is_cluster(&self) -> bool {

@@ -6,7 +6,7 @@ use crate::fault::{Fault, FaultKind};
 use crate::plan::{ClientPlan, Plan, Request, draw_repair, longest_delay_ms};
 use crate::rng::Rng;
 
-/// When the last fault begins. Runs are short, because clients ask each Sentinel every second.
+/// When the last fault begins. Runs are short, because clients ask each Sentinel all the time.
 const DURATION_MS: u64 = 20_000;
 
 impl Plan {

@@ -46,6 +46,8 @@ impl Stage<'_> {
                 nodes.server(new, |server, _| server.set_state(State::NoReplicas));
             }
             let result = self.gives_up(deployment, *number, events, &missing).await;
+            // The renewal of the other lease may be refused later.
+            sleep(2 * plan.round_trip()).await;
             nodes.server(new, |server, _| server.set_state(State::Normal));
             result
         };

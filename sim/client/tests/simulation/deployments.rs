@@ -9,6 +9,8 @@ const SENTINEL: &str = r#""topology":{"sentinels":1},"replicas":2"#;
 const CLUSTER: &str = r#""topology":{"shards":2},"replicas":1"#;
 const LAG: &str = r#"{"kind":"replica_lag","node":1,"at_ms":500,"lasts_ms":2000}"#;
 const CRASH: &str = r#"{"kind":"unplanned_failover","node":1,"at_ms":1500,"lasts_ms":10}"#;
+/// Keeps client 0 from the new primary, which would tell it at once that its lease is gone.
+const CUT: &str = r#"{"kind":"partition","node":1,"client":0,"at_ms":500,"lasts_ms":12000}"#;
 const EARLY_FAILOVER: &str = r#"{"kind":"planned_failover","node":1,"at_ms":990,"lasts_ms":10000}"#;
 const NO_NEWS: &str = r#"{"kind":"partition","node":3,"client":0,"at_ms":500,"lasts_ms":9000}"#;
 
@@ -35,10 +37,11 @@ fn causes(plan: &Plan) -> Vec<Cause> {
 #[test]
 fn only_waiting_for_all_replicas_protects_against_lag() {
     let cluster = r#""topology":{"shards":1},"replicas":2"#;
-    let mut plans = [0, 1, 2].map(|awaited| plan(cluster, awaited, &[LAG, CRASH]));
+    let mut plans = [0, 1, 2].map(|awaited| plan(cluster, awaited, &[LAG, CRASH, CUT]));
     assert_eq!(causes(&plans[0]), [Cause::NotReplicated]);
     assert_eq!(causes(&plans[1]), [Cause::SomeReplicas]);
     assert_eq!(causes(&plans[2]), []);
+    assert_eq!(causes(&plan(cluster, 0, &[LAG, CRASH])), [], "the holder finds out in time");
     plans[0].faults[1].kind = FaultKind::PlannedFailover;
     assert_eq!(causes(&plans[0]), [], "a cluster hands over without a loss");
 }
@@ -51,19 +54,18 @@ fn a_client_without_sentinels_stays_with_the_old_primary() {
 
 #[test]
 fn a_replica_whose_clock_is_ahead_ends_a_lock_early() {
-    let cut = r#"{"kind":"partition","node":1,"client":0,"at_ms":500,"lasts_ms":12000}"#;
     for (ahead_ms, expected) in [(90, &[][..]), (1_000, &[Cause::ClockAhead])] {
         let cluster =
             format!(r#""topology":{{"shards":1}},"replicas":1,"clocks_ahead_ms":[0,{ahead_ms}]"#);
-        assert_eq!(causes(&plan(&cluster, 1, &[CRASH, cut])), expected);
+        assert_eq!(causes(&plan(&cluster, 1, &[CRASH, CUT])), expected);
     }
 }
 
 #[test]
 fn a_migration_waits_for_no_replica() {
     let slot_move = r#"{"kind":"slot_move","node":0,"key":0,"at_ms":1200,"lasts_ms":100}"#;
-    assert_eq!(causes(&plan(CLUSTER, 1, &[LAG, slot_move, CRASH])), [Cause::Migration]);
-    assert_eq!(causes(&plan(CLUSTER, 1, &[slot_move, CRASH])), []);
+    assert_eq!(causes(&plan(CLUSTER, 1, &[LAG, slot_move, CRASH, CUT])), [Cause::Migration]);
+    assert_eq!(causes(&plan(CLUSTER, 1, &[slot_move, CRASH, CUT])), []);
 }
 
 #[test]
@@ -76,8 +78,11 @@ fn a_failover_that_lost_nothing_excuses_nothing() {
 
 #[test]
 fn a_predicted_overlap_is_shrunk_to_its_cause() {
-    let plan =
-        plan(r#""topology":{"shards":1},"replicas":2,"clocks_ahead_ms":[3,5]"#, 0, &[LAG, CRASH]);
+    let plan = plan(
+        r#""topology":{"shards":1},"replicas":2,"clocks_ahead_ms":[3,5]"#,
+        0,
+        &[LAG, CRASH, CUT],
+    );
     let shrunk =
         shrink_predicted(&plan, ViolationKind::Overlap, Cause::NotReplicated, &mut |_| true);
     assert_eq!(causes(&shrunk), [Cause::NotReplicated]);
