@@ -199,7 +199,10 @@ fn hand_over_in_a_circle(mut old: OldClient, [plain, labelled]: &[Client; 2]) {
             let guard = plain.adopt(&ticket).unwrap();
             tokens.push(guard.fencing_token());
 
-            let adopted = old.ask(&format!("adopt {}", guard.hand_over().unwrap()));
+            let ticket = guard.hand_over().unwrap().to_string();
+            // The release must ignore this mark of a fenced giver.
+            assert!(ticket.split(':').nth(2).unwrap().starts_with('+'), "{ticket}");
+            let adopted = old.ask(&format!("adopt {ticket}"));
             tokens.push(adopted.parse().unwrap_or_else(|_| panic!("{adopted}")));
             assert_eq!(old.ask("extend"), "ok");
             assert!(plain.try_acquire().is_err() && labelled.try_acquire().is_err());
