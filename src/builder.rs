@@ -357,7 +357,8 @@ impl Builder {
     /// for `leasehold conform`. Default: no recording, unless the environment variable
     /// `LEASEHOLD_RECORD` names a folder; it applies to all clients of the process.
     ///
-    /// The file contains the tokens of the leases. On Unix only its owner can read it.
+    /// The file contains the tokens of the leases. On Unix only its owner can read it. The client's task
+    /// writes it, so a file system that hangs delays renewals.
     #[cfg(feature = "record")]
     pub fn record(mut self, folder: impl Into<std::path::PathBuf>) -> Builder {
         self.recording_folder = Some(folder.into());

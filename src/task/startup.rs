@@ -115,10 +115,8 @@ fn announce_wait(nodes: &[Node], needed: u8, now: Micros) {
     if tracing::enabled!(tracing::Level::WARN) {
         tracing::warn!("{text}");
     } else {
-        #[expect(clippy::print_stderr, reason = "the program would seem to hang")]
-        {
-            eprintln!("{text}");
-        }
+        // Or the program would seem to hang. `eprintln!` would panic if the stream is closed.
+        let _ = std::io::Write::write_all(&mut std::io::stderr(), (text + "\n").as_bytes());
     }
 }
 
