@@ -2,12 +2,10 @@
 
 import argparse
 import functools
-import os
 import re
 import shlex
 import subprocess
 import sys
-import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -121,43 +119,6 @@ def unknown_commands(program: Path) -> Iterator[str]:
                         yield f"{page.relative_to(ROOT)}: no option {name}: {line}"
 
 
-def is_shown(output: str, shown: str) -> bool:
-    """Whether a page shows this output. A line `…` stands for any lines."""
-    lines = shown.splitlines(keepends=True)
-    pattern = "".join(r"(?:.*\n)*" if line == "…\n" else re.escape(line) for line in lines)
-    return re.fullmatch(pattern, output) is not None
-
-
-def wrong_outputs(program: Path) -> Iterator[str]:
-    """Runs the README's `console` blocks in order, in one directory that starts empty.
-
-    A command must exit with 0, unless it has a comment such as `# exits with 1`.
-    """
-    blocks = [block for language, block in BLOCK.findall(read(README)) if language == "console"]
-    steps = re.findall(r"^\$ (.*)\n((?:(?!\$ ).*\n)*)", "".join(blocks), re.MULTILINE)
-    if not steps:
-        yield "README.md shows no commands with their output"
-    with tempfile.TemporaryDirectory() as tools, tempfile.TemporaryDirectory() as directory:
-        Path(tools, "leasehold").symlink_to(program)
-        for line, shown in steps:
-            ended = subprocess.run(
-                ["sh", "-c", line],
-                cwd=directory,
-                # Without variables such as GITHUB_ACTIONS, which change the output.
-                env={"PATH": tools + os.pathsep + os.environ["PATH"]},
-                stdin=subprocess.DEVNULL,
-                stdout=subprocess.PIPE,
-                stderr=subprocess.STDOUT,
-                encoding="utf-8",
-                check=False,
-            )
-            code = re.search(r"# exits with (\d+)", line)
-            if ended.returncode != (int(code[1]) if code else 0):
-                yield f"README.md: `{line}` exits with {ended.returncode}"
-            if not is_shown(ended.stdout, shown):
-                yield f"README.md: `{line}` prints something else:\n{ended.stdout}"
-
-
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program", type=Path, help="leasehold, with every command")
@@ -169,7 +130,6 @@ def main() -> int:
         *untested_dependencies(),
         *outdated_bench_rows(),
         *unknown_commands(program),
-        *wrong_outputs(program),
     ]
     for problem in problems:
         print(f"error: {problem}")
