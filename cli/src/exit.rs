@@ -189,6 +189,11 @@ pub(crate) fn print_line(text: impl std::fmt::Display) {
     print_styled(&printable_lines(&text.to_string()));
 }
 
+/// Like [`print_line`], but never wraps a line: for JSON and the text of files.
+pub(crate) fn print_verbatim(text: impl std::fmt::Display) {
+    print_styled(&printable_lines(&text.to_string()));
+}
+
 /// Like [`print_line`], for text with colours. The caller makes the user's part of it [`printable`].
 pub(crate) fn print_styled(text: &str) {
     note_output(writeln!(anstream::stdout(), "{text}"));

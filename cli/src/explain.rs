@@ -6,7 +6,7 @@ use leasehold_sim::{Explanation, explain, root_cause};
 use leasehold_world::{ReplayError, Trace, replay};
 use serde_json::json;
 
-use crate::layout::WIDTH;
+use crate::layout::width;
 
 /// Draws `trace` as an SVG diagram with its root cause.
 pub(crate) fn diagram(trace: &Trace) -> Result<String, ReplayError> {
@@ -43,7 +43,7 @@ pub(crate) fn text(explained: &[Explanation]) -> String {
 
 fn wrapped(text: &str, first_indent: &str, indent: &str) -> Vec<String> {
     let options =
-        textwrap::Options::new(WIDTH).initial_indent(first_indent).subsequent_indent(indent);
+        textwrap::Options::new(width()).initial_indent(first_indent).subsequent_indent(indent);
     textwrap::wrap(text, options).into_iter().map(String::from).collect()
 }
 

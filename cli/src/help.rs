@@ -19,6 +19,11 @@ pub(crate) const VERSION: &str = concat!(
     ")"
 );
 
+/// The heading of the options that say what is printed and written.
+pub(crate) const OUTPUT: &str = "Output";
+/// The heading of the options that users do not need for their own lock. They come last.
+pub(crate) const RESEARCH: &str = "For research and for work on Leasehold itself";
+
 /// The commands by task, each task with an example.
 const TASKS: [(&str, &[&str], &str); 6] = [
     ("Test your program", &["test", "fake"], "leasehold test -- ./my-program"),

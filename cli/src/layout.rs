@@ -5,6 +5,11 @@ use indicatif::{ProgressBar, ProgressStyle};
 /// Maximum width of a line, in columns.
 pub(crate) const WIDTH: usize = 100;
 
+/// The width for text on standard output.
+pub(crate) fn width() -> usize {
+    WIDTH
+}
+
 /// Wraps `text` at [`WIDTH`] columns and indents every line but the first by `indent` spaces.
 pub(crate) fn wrapped(text: &str, indent: usize) -> String {
     let indent = " ".repeat(indent);

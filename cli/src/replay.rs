@@ -9,8 +9,9 @@ use leasehold_draw::space_time;
 use leasehold_sim::{Explanation, explain};
 use leasehold_world::{Property, Replay, Trace, counted, replay};
 
-use crate::exit::{ExitStatus, Failure, print_line};
+use crate::exit::{ExitStatus, Failure, print_line, print_verbatim};
 use crate::explain;
+use crate::help::{OUTPUT, RESEARCH};
 use crate::input::read_history;
 #[cfg(servers)]
 use crate::sim::client;
@@ -23,30 +24,30 @@ pub(crate) struct ReplayArgs {
     // First, because the other fields take their values out of the matches.
     #[command(flatten)]
     given: GivenOptions,
-    /// A seed or a file that was saved: a trace, or the plan of `sim --client`
+    /// A file that `check` or `sim` has saved, or a seed of `sim`
     #[arg(value_name = "SEED|FILE")]
     source: String,
-    /// The seed is one of `sim --client`
-    #[cfg(servers)]
-    #[arg(long, conflicts_with_all = crate::sim::OPTION_NAMES)]
-    client: bool,
+    /// Also write a web page to FILE: what failed, why, a picture and the steps
+    #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
+    html: Option<PathBuf>,
+    /// Also write a picture of the run to FILE
+    #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
+    svg: Option<PathBuf>,
+    /// Also write the steps to FILE
+    #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
+    save: Option<PathBuf>,
+    /// Print JSON instead of text
+    #[arg(long, help_heading = OUTPUT)]
+    json: bool,
     #[command(flatten)]
     seed_options: SeedOptions,
-    /// Stop at the step of the seed that violates this property, for instance "no orphan"
-    #[arg(long, value_parser = parse_property)]
+    /// Stop the seed at the step that breaks this rule, such as "no orphan"
+    #[arg(long, value_parser = parse_property, help_heading = RESEARCH)]
     property: Option<Property>,
-    /// Write the trace or the plan to this file
-    #[arg(long, value_name = "FILE")]
-    save: Option<PathBuf>,
-    /// Write a space-time diagram to this file
-    #[arg(long, value_name = "FILE")]
-    svg: Option<PathBuf>,
-    /// Write one web page to this file: the verdict, its causes, the diagram and the steps
-    #[arg(long, value_name = "FILE")]
-    html: Option<PathBuf>,
-    /// Print JSON instead of a timeline
-    #[arg(long)]
-    json: bool,
+    /// The seed is one of `sim --client`
+    #[cfg(servers)]
+    #[arg(long, conflicts_with_all = crate::sim::OPTION_NAMES, help_heading = RESEARCH)]
+    client: bool,
 }
 
 /// Runs the command.
@@ -80,7 +81,7 @@ pub(crate) fn run(args: &ReplayArgs) -> Result<ExitStatus, Failure> {
         }
     }
     if args.json {
-        print_line(json(&trace, &replayed, &explained));
+        print_verbatim(json(&trace, &replayed, &explained));
     } else {
         print(&trace, &replayed);
         if !explained.is_empty() {

@@ -33,6 +33,7 @@ enum Block {
     Heading { depth: usize, text: String },
     Text(String),
     Code(String),
+    Verbatim(String),
     Table { header: Vec<String>, rows: Vec<Vec<String>> },
     Finding { level: Level, text: String, advice: String },
 }
@@ -55,6 +56,11 @@ impl<T: Serialize> Report<T> {
     /// Adds preformatted lines, such as a command to copy.
     pub(crate) fn code(&mut self, text: impl Into<String>) {
         self.blocks.push(Block::Code(shown(text)));
+    }
+
+    /// Adds lines to copy, such as source code. They are never wrapped.
+    pub(crate) fn verbatim(&mut self, text: impl Into<String>) {
+        self.blocks.push(Block::Verbatim(shown(text)));
     }
 
     /// Adds a table, unless it has no rows. Columns of numbers are right-aligned.
@@ -106,7 +112,9 @@ impl<T: Serialize> Report<T> {
                     format!("{gap}{bold}{}{bold:#}", wrapped(heading, 0))
                 }
                 Block::Text(text) => wrapped(text, 0),
-                Block::Code(text) => text.lines().map(|line| format!("    {line}\n")).collect(),
+                Block::Code(text) | Block::Verbatim(text) => {
+                    text.lines().map(|line| format!("    {line}\n")).collect()
+                }
                 Block::Table { header, rows } => grid(header, rows).to_string(),
                 Block::Finding { level, text, advice } => {
                     let arrow = if advice.is_empty() { "" } else { "\n→ " };
@@ -133,7 +141,9 @@ impl<T: Serialize> Report<T> {
             text += &match block {
                 Block::Heading { depth, text } => format!("{} {text}", "#".repeat(*depth)),
                 Block::Text(text) => text.clone(),
-                Block::Code(text) => format!("```text\n{}\n```", text.trim_end()),
+                Block::Code(text) | Block::Verbatim(text) => {
+                    format!("```text\n{}\n```", text.trim_end())
+                }
                 Block::Table { header, rows } => markdown_table(header, rows),
                 Block::Finding { level, text, advice } => {
                     let stop = if advice.is_empty() { "" } else { ". " };

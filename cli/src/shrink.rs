@@ -10,9 +10,10 @@ use leasehold_sim::shrink::{Progress, TraceSize};
 use leasehold_sim::{Shrunk, explain, shrink};
 use leasehold_world::{Property, Trace, counted, replay};
 
-use crate::exit::{ExitStatus, Failure, print_line};
+use crate::exit::{ExitStatus, Failure, print_line, print_verbatim};
 use crate::explain;
-use crate::layout::{bar, printable, wrapped};
+use crate::help::{OUTPUT, RESEARCH};
+use crate::layout::{bar, printable, shell_word, wrapped};
 use crate::progress::stop_on_signal;
 use crate::replay::{GivenOptions, json as timeline, load, print as print_timeline};
 #[cfg(servers)]
@@ -28,30 +29,30 @@ pub(crate) struct ShrinkArgs {
     // First, because the other fields take their values out of the matches.
     #[command(flatten)]
     given: GivenOptions,
-    /// A seed or a file that was saved: a trace, or the plan of `sim --client`
+    /// A file that `check` or `sim` has saved, or a seed of `sim`
     #[arg(value_name = "SEED|FILE")]
     source: String,
-    /// The seed is one of `sim --client`
-    #[cfg(servers)]
-    #[arg(long, conflicts_with_all = crate::sim::OPTION_NAMES)]
-    client: bool,
+    /// Stop after this many attempts to remove something. The result is then marked TRUNCATED
+    #[arg(long, value_name = "N")]
+    attempts: Option<u64>,
+    /// Write the remaining steps to FILE
+    #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
+    save: Option<PathBuf>,
+    /// Write a picture of them to FILE
+    #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
+    svg: Option<PathBuf>,
+    /// Print JSON instead of text
+    #[arg(long, help_heading = OUTPUT)]
+    json: bool,
     #[command(flatten)]
     seed_options: SeedOptions,
-    /// Shrink the violation of this property by the seed, for instance "no orphan"
-    #[arg(long, value_parser = parse_property)]
+    /// Keep the steps with which the seed breaks this rule, such as "no orphan"
+    #[arg(long, value_parser = parse_property, help_heading = RESEARCH)]
     property: Option<Property>,
-    /// Write the reduced trace or plan to this file
-    #[arg(long, value_name = "FILE")]
-    save: Option<PathBuf>,
-    /// Write a space-time diagram of it to this file
-    #[arg(long, value_name = "FILE")]
-    svg: Option<PathBuf>,
-    /// Stop after this many attempts to remove something; the result is then marked TRUNCATED
-    #[arg(long, value_name = "NUMBER")]
-    attempts: Option<u64>,
-    /// Print JSON instead of a timeline
-    #[arg(long)]
-    json: bool,
+    /// The seed is one of `sim --client`
+    #[cfg(servers)]
+    #[arg(long, conflicts_with_all = crate::sim::OPTION_NAMES, help_heading = RESEARCH)]
+    client: bool,
 }
 
 /// Runs the command.
@@ -79,7 +80,7 @@ pub(crate) fn run(args: &ShrinkArgs) -> Result<ExitStatus, Failure> {
     }
     if args.json {
         let explained = explain(&shrunk.trace).map_err(failed)?;
-        print_line(json(&shrunk, timeline(&shrunk.trace, &replayed, &explained)));
+        print_verbatim(json(&shrunk, timeline(&shrunk.trace, &replayed, &explained)));
     } else {
         print_timeline(&shrunk.trace, &replayed);
         print(args, &shrunk);
@@ -144,8 +145,8 @@ fn print(args: &ShrinkArgs, shrunk: &Shrunk) {
     }
     match &args.save {
         Some(save) => {
-            let path = printable(&save.to_string_lossy());
-            print_line(format!("Written to {path}. To replay it:\n    leasehold replay {path}"));
+            let (path, word) = (printable(&save.to_string_lossy()), shell_word(save));
+            print_line(format!("Written to {path}. To replay it:\n    leasehold replay {word}"));
         }
         None => print_line("Not written to a file; use --save FILE to keep the trace."),
     }

@@ -12,6 +12,7 @@ pub(crate) use reports::simulated_states;
 
 use crate::duration::parse_duration;
 use crate::exit::{ExitStatus, Failure, check_writable};
+use crate::help::{OUTPUT, RESEARCH};
 use crate::layout::printable;
 use crate::lock::LockFile;
 use crate::shard::Shard;
@@ -52,92 +53,102 @@ const BUILT_IN: [&str; 12] = [
 /// Options of `leasehold check`.
 #[derive(clap::Args, Debug)]
 pub(crate) struct CheckArgs {
-    /// Descriptions of your locks, as `leasehold init` writes them; without any, the built-in
-    /// searches run
+    /// Descriptions of your locks, as `leasehold init` writes them. Without any, built-in examples
+    /// are checked
     #[arg(value_name = "FILE", conflicts_with_all = BUILT_IN)]
     files: Vec<PathBuf>,
-    /// Print all details: traces and remedies of warnings, harmless violations, all tables
-    #[arg(long, short)]
-    verbose: bool,
-    /// Save the traces and pictures of failures and warnings in DIR [default: those of failures, in
-    /// `counterexamples`]
-    #[arg(long, value_name = "DIR", conflicts_with_all = ["write", "mutants", "sweep"])]
-    save: Option<PathBuf>,
-    /// Also write the results to FILE as JUnit XML
-    #[arg(long, value_name = "FILE")]
-    junit: Option<PathBuf>,
-    /// Instead, check every library that a description can name
+    /// Check every library that a description can name, instead of a FILE
     #[arg(long, conflicts_with_all = BUILT_IN, conflicts_with_all = ["files", "save"])]
     libraries: bool,
+    /// Stop after this time, such as 30s or 10m. The result is then marked TRUNCATED
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    timeout: Option<Duration>,
+    /// Stop a search at this use of memory. The result is then marked TRUNCATED [default: half the
+    /// memory of the machine or container]
+    #[arg(long, value_name = "GIB")]
+    memory: Option<u64>,
+    /// Show everything: the steps and remedies of warnings, harmless findings, and all tables
+    #[arg(long, short, help_heading = OUTPUT)]
+    verbose: bool,
+    /// Save the steps and pictures of failures and warnings in DIR [default: only those of
+    /// failures, in `counterexamples`]
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["write", "mutants", "sweep"])]
+    #[arg(help_heading = OUTPUT)]
+    save: Option<PathBuf>,
+    /// Also write the results to FILE as JUnit XML
+    #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
+    junit: Option<PathBuf>,
+    /// Print JSON instead of text
+    #[arg(long, help_heading = OUTPUT)]
+    json: bool,
     #[arg(long, default_value = "quick", value_name = "SCOPE", help = scope_help())]
+    #[arg(help_heading = RESEARCH)]
     scope: ScopeName,
-    /// Instead, break the rules of the protocol one at a time (mutants), and check that the model
-    /// checker and the simulator find each defect
-    #[arg(long, conflicts_with_all = ["scope", "lifecycle", "extend", "transport", "clients",
-        "nodes", "ttl", "mutant", "expected"])]
-    mutants: bool,
-    /// Instead, search many combinations of a few constants, and show where properties break:
-    /// drift, restart or timeout; topologies shows which servers are safe for a lock
+    /// Search one configuration, given as JSON in FILE, instead of a scope
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["scope", "mutants", "sweep",
+        "lifecycle", "extend", "transport", "clients", "nodes", "ttl", "mutant", "expected"])]
+    #[arg(help_heading = RESEARCH)]
+    settings: Option<PathBuf>,
+    /// Vary one setting and show where locks begin to fail: drift, restart or timeout. `topologies`
+    /// shows which sets of servers are safe for a lock
     #[arg(long, value_name = "SWEEP", value_parser = parse_sweep, conflicts_with_all = ["scope",
         "mutants", "lifecycle", "extend", "transport", "clients", "nodes", "ttl", "mutant",
         "expected", "case_timeout", "memory"])]
+    #[arg(help_heading = RESEARCH)]
     sweep: Option<SweepKind>,
-    /// Instead, search the scope in FILE: the constants of one search in JSON
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["scope", "mutants", "sweep",
-        "lifecycle", "extend", "transport", "clients", "nodes", "ttl", "mutant", "expected"])]
-    settings: Option<PathBuf>,
-    #[arg(long, help = lifecycle_help("Search only this lifecycle of the clients"))]
+    /// Plant bugs in the lock, one at a time, and check that `check` and `sim` find each
+    #[arg(long, conflicts_with_all = ["scope", "lifecycle", "extend", "transport", "clients",
+        "nodes", "ttl", "mutant", "expected"])]
+    #[arg(help_heading = RESEARCH)]
+    mutants: bool,
+    #[arg(long, help = lifecycle_help("Search only clients that stop renewing in this way"))]
+    #[arg(help_heading = RESEARCH)]
     lifecycle: Option<Lifecycle>,
-    /// Search only this extend operation: touch or touch_or_set
-    #[arg(long)]
+    /// Search only this kind of renewal: touch, or touch_or_set, which also sets a missing key
+    #[arg(long, help_heading = RESEARCH)]
     extend: Option<Extend>,
-    /// Search only this transport: fifo (one connection per node) or pooled
-    #[arg(long)]
+    /// Search only this kind of connection: fifo (one per server) or pooled
+    #[arg(long, help_heading = RESEARCH)]
     transport: Option<Transport>,
     /// Search only with this many clients, 1 to 3; 2 and 3 include "any number"
     #[arg(long, value_parser = clap::value_parser!(u8).range(1..=3))]
+    #[arg(value_name = "N", help_heading = RESEARCH)]
     clients: Option<u8>,
-    /// Use this many nodes, 1 to 5; every violation then fails
+    /// Use this many servers, 1 to 5. Every finding is then a failure
     #[arg(long, value_parser = clap::value_parser!(u8).range(1..=5))]
+    #[arg(value_name = "N", help_heading = RESEARCH)]
     nodes: Option<u8>,
-    /// Use this TTL, 1 to 60 ticks; every violation then fails
+    /// Use this TTL, 1 to 60 ticks of the model's clock. Every finding is then a failure
     #[arg(long, value_parser = clap::value_parser!(i64).range(1..=60))]
+    #[arg(value_name = "TICKS", help_heading = RESEARCH)]
     ttl: Option<Span>,
-    /// Break one rule of the protocol on purpose, to see which properties detect it
-    #[arg(long)]
+    /// Plant this bug in the lock, to see which checks find it
+    #[arg(long, help_heading = RESEARCH)]
     mutant: Option<Mutant>,
-    /// Stop after this time: 30s, 10m; the result is then marked TRUNCATED
-    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
-    timeout: Option<Duration>,
-    /// Stop each search after this time and continue with the next; the result is then marked
+    /// Stop each search after this time and go on with the next. The result is then marked
     /// TRUNCATED
-    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, help_heading = RESEARCH)]
     case_timeout: Option<Duration>,
-    /// Stop a search when this program uses more memory than this; the result is then marked
-    /// TRUNCATED [default: half the memory of the machine or container]
-    #[arg(long, value_name = "GIB")]
-    memory: Option<u64>,
-    /// Write the tables, counterexamples and diagrams to DIR, or to `reports`
-    #[arg(long, value_name = "DIR", num_args = 0..=1, default_missing_value = "reports")]
-    write: Option<PathBuf>,
-    /// Compare the verdicts with those in FILE instead of the built-in ones (cli/expected.json)
-    #[arg(long, value_name = "FILE")]
-    expected: Option<PathBuf>,
-    /// Run only part I of N of the scope's searches, from 1/N to N/N; `leasehold merge` joins the
+    /// Run only part I of N of the scope's searches, from 1/N to N/N. `leasehold merge` joins the
     /// outputs of --json
     #[arg(long, value_name = "I/N", conflicts_with_all = ["files", "libraries", "mutants", "sweep",
         "settings", "write"])]
+    #[arg(help_heading = RESEARCH)]
     shard: Option<Shard>,
-    /// Print JSON instead of tables
-    #[arg(long)]
-    json: bool,
+    /// Compare the results with those in FILE instead of the built-in ones
+    #[arg(long, value_name = "FILE", help_heading = RESEARCH)]
+    expected: Option<PathBuf>,
+    /// Write the tables, failing runs and pictures to DIR, or to `reports`
+    #[arg(long, value_name = "DIR", num_args = 0..=1, default_missing_value = "reports")]
+    #[arg(help_heading = RESEARCH)]
+    write: Option<PathBuf>,
 }
 
 fn scope_help() -> String {
     let groups = Group::ALL.map(Group::name).join(", ");
     format!(
-        "The scope to search: quick (seconds), ci (every pair of faults, minutes), nightly (six faults \
-         at once, half an hour), or one group of searches: {groups}"
+        "The built-in searches to run: quick (seconds), ci (every pair of faults, minutes), nightly \
+         (six faults at once), or one group: {groups}"
     )
 }
 
