@@ -11,12 +11,8 @@ jobs:
   build:
     strategy:
       matrix:
-        include:
-          - { runner: ubuntu-22.04, target: x86_64-unknown-linux-gnu }
-          - { runner: ubuntu-22.04-arm, target: aarch64-unknown-linux-gnu }
-          # The commands for servers are tested only on Linux.
-          - { runner: macos-latest, target: aarch64-apple-darwin, options: --no-default-features }
-          - { runner: windows-latest, target: x86_64-pc-windows-msvc, options: --no-default-features }
+        # The oldest Ubuntu, because the program needs the glibc that it was built with.
+        runner: [ubuntu-22.04, ubuntu-22.04-arm, macos-latest, windows-latest]
     runs-on: ${{ matrix.runner }}
     defaults:
       run:
@@ -24,23 +20,28 @@ jobs:
     steps:
       - uses: actions/checkout@v5
 
-      - name: Build and try the program
+      - name: Build the packages
         env:
           CARGO_PROFILE_RELEASE_STRIP: symbols
+        run: ./package.sh
+
+      # The name of the archive has the program's version, which must be that of the tag.
+      - name: Try the archive
         run: |
-          cargo install --locked --path cli --root leasehold ${{ matrix.options }}
+          tar -xzf target/dist/leasehold-"$GITHUB_REF_NAME"-*.tar.gz
           leasehold/bin/leasehold check
 
-      - name: Pack it
+      - name: Try the wheel
+        if: runner.os != 'Windows'
         run: |
-          leasehold/bin/leasehold man leasehold/share/man/man1
-          cp README.md CHANGELOG.md LICENSE-* leasehold
-          tar --exclude '.crates*' -czf "leasehold-$GITHUB_REF_NAME-${{ matrix.target }}.tar.gz" leasehold
+          python3 -m venv venv
+          venv/bin/pip install --no-index target/dist/*.whl
+          venv/bin/leasehold test --help
 
       - uses: actions/upload-artifact@v4
         with:
-          name: ${{ matrix.target }}
-          path: "*.tar.gz"
+          name: ${{ matrix.runner }}
+          path: target/dist
 
   publish:
     needs: build
@@ -57,5 +58,5 @@ jobs:
           GH_TOKEN: ${{ github.token }}
           GH_REPO: ${{ github.repository }}
         run: |
-          sha256sum ./*.tar.gz >SHA256SUMS
-          gh release create "$GITHUB_REF_NAME" --draft --verify-tag --generate-notes ./*.tar.gz SHA256SUMS
+          sha256sum ./*.tar.gz ./*.whl >SHA256SUMS
+          gh release create "$GITHUB_REF_NAME" --draft --verify-tag --generate-notes ./*.tar.gz ./*.whl SHA256SUMS
