@@ -1,3 +1,4 @@
+# Needs a clone of Leasehold as the submodule .github/leasehold; see docs/ci.md.
 name: Simulate the lock on many machines
 
 on:
@@ -12,11 +13,16 @@ jobs:
   build:
     runs-on: ubuntu-latest
     steps:
-      - name: Install leasehold
-        env:
-          LEASEHOLD_GIT: ${{ vars.LEASEHOLD_GIT }}
-          LEASEHOLD_REV: ${{ vars.LEASEHOLD_REV }}
-        run: cargo install --locked --root . --git "${LEASEHOLD_GIT:?}" --rev "${LEASEHOLD_REV:?}" leasehold-cli
+      - uses: actions/checkout@v5
+        with:
+          submodules: true
+
+      - uses: ./.github/leasehold
+        with:
+          install-only: true
+
+      # All shards and the merge need the same build.
+      - run: mkdir bin && cp "$(command -v leasehold)" bin
 
       - uses: actions/upload-artifact@v4
         with:

@@ -1,4 +1,6 @@
-name: Check the lock
+# Needs a clone of Leasehold as the submodule .github/leasehold; see docs/ci.md. It uses no secrets or
+# variables, so it also runs for pull requests from forks.
+name: Test the lock
 
 on: [push, pull_request]
 
@@ -10,27 +12,23 @@ jobs:
     runs-on: ubuntu-latest
     steps:
       - uses: actions/checkout@v5
-
-      - id: cache
-        uses: actions/cache@v4
         with:
-          path: ~/.cargo/bin/leasehold
-          key: leasehold-${{ runner.os }}-${{ vars.LEASEHOLD_REV }}
+          submodules: true
 
-      - name: Install leasehold
-        if: steps.cache.outputs.cache-hit != 'true'
-        env:
-          LEASEHOLD_GIT: ${{ vars.LEASEHOLD_GIT }}
-          LEASEHOLD_REV: ${{ vars.LEASEHOLD_REV }}
-        run: cargo install --locked --git "${LEASEHOLD_GIT:?}" --rev "${LEASEHOLD_REV:?}" leasehold-cli
+      # Set up your language, and build once: the test runs many copies of its command at a time.
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: go.mod
+      - run: go test -c -o jobs.test ./jobs
 
-      - run: leasehold check lock.toml --junit results/check.xml --save results
-
-      - run: leasehold sim lock.toml --seeds 0..20000 --junit results/sim.xml --save results
-        if: ${{ !cancelled() }}
+      - uses: ./.github/leasehold
+        with:
+          test: ./jobs.test -test.v
+          test-options: --work '^charging' --require all
+          check: lock.toml
 
       - uses: actions/upload-artifact@v4
         if: ${{ !cancelled() }}
         with:
           name: lock-results
-          path: results
+          path: leasehold-results
