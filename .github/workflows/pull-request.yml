@@ -1,0 +1,57 @@
+name: Pull request
+
+on: pull_request
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: true
+
+jobs:
+  ci:
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    # .ci/run installs Debian's packages as root. Tests of `run` need an init process that reaps orphans.
+    container:
+      image: rust:1.95-bookworm
+      options: --init --shm-size 1g
+    steps:
+      - name: Install Python, Java and Maven
+        run: |
+          apt-get update -qq
+          apt-get install -y -qq --no-install-recommends default-jdk-headless maven python3-venv shellcheck
+          git config --global --add safe.directory "$GITHUB_WORKSPACE"
+
+      # The tests of upgrades build earlier versions from the history.
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+          cache: false
+
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 20
+
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+
+      - run: .ci/run
+
+  action:
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+
+      - uses: ./
+        with:
+          check: cli/tests/released/b36f5d9/leasehold.toml
