@@ -97,7 +97,7 @@ impl OldLease {
         if key_is_missing && self.config.settings().repair && self.machine.valid_until().is_some() {
             return Err(
                 "the lease repairs a lost key, which the client now does at another step; \
-                        record again, or check the recording with commit 4f57b8e"
+                        record again, or check it with the version that wrote it"
                     .to_owned(),
             );
         }
@@ -118,7 +118,7 @@ impl OldLease {
         let is_waiting = step["after"]["phase"] == "stopping";
         if is_waiting && self.machine.is_handed_over() && !self.machine.pending().is_empty() {
             return Err("the hand-over waits for a renewal, which the client no longer does; \
-                        record again, or check the recording with commit 4f57b8e"
+                        record again, or check it with the version that wrote it"
                 .to_owned());
         }
         if let Some(event) = step.pointer_mut("/output/tell") {
