@@ -137,8 +137,10 @@ pub struct Fencing;
 #[doc = include_str!("../docs/handover.md")]
 pub struct Handover;
 
-/// The examples of the page on deployments, compiled.
+/// The examples of the pages on servers and on monitoring, compiled.
 #[cfg(doctest)]
 #[doc = include_str!("../docs/deployments.md")]
 #[doc = include_str!("../docs/sentinel.md")]
+#[doc = include_str!("../docs/urls.md")]
+#[doc = include_str!("../docs/observability.md")]
 pub struct Deployments;
