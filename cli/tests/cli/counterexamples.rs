@@ -101,17 +101,19 @@ fn every_diagram_is_up_to_date() {
     }
 }
 
-/// The README shows go-redsync #158 as `leasehold shrink` reduces it.
+/// The README's picture is drawn by hand. Each of its parts names the step that it stands for.
 #[test]
-fn the_diagram_in_the_readme_is_up_to_date() {
-    let directory = tempfile::tempdir().unwrap();
-    let current = directory.path().join("issue-158.svg");
+fn the_picture_in_the_readme_follows_the_shrunk_trace() {
     let trace = "counterexamples/hazards-detached-touch-fifo-no-stray-message.trace";
-    let args = [reports().join(trace).into_os_string(), "--svg".into(), current.clone().into()];
-    let output = Command::new(binary()).arg("shrink").args(args).output().unwrap();
+    let output = Command::new(binary()).arg("shrink").arg(reports().join(trace)).output().unwrap();
     assert_eq!(output.status.code(), Some(0), "{output:?}");
-    let committed = fs::read_to_string(reports().join("../docs/issue-158.svg")).unwrap();
-    assert!(committed == fs::read_to_string(current).unwrap());
+    let printed = String::from_utf8(output.stdout).unwrap();
+    let printed = printed.split_whitespace().collect::<Vec<_>>().join(" ");
+    let picture = fs::read_to_string(reports().join("../docs/issue-158.svg")).unwrap();
+    let picture = roxmltree::Document::parse(&picture).unwrap();
+    let steps = picture.descendants().filter_map(|node| node.attribute("data-step"));
+    let places: Vec<usize> = steps.map(|step| printed.find(step).expect(step)).collect();
+    assert!(places.len() == 5 && places.is_sorted(), "{places:?}");
 }
 
 #[test]
