@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
+use leasehold_model::description::read_duration;
+
 /// Parses a duration such as `500ms`, `10s`, `2m` or `1h`.
 pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
     let longest = Duration::from_secs(10 * 365 * 24 * 3_600);
-    let duration = humantime::parse_duration(text).ok().filter(|duration| *duration <= longest);
+    let duration = read_duration(text).filter(|duration| *duration <= longest);
     duration.ok_or_else(|| format!("\"{text}\" is not a duration; write 500ms, 10s, 2m or 1h"))
 }
 

@@ -6,8 +6,9 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use leasehold_model::fencing;
 use leasehold_model::scopes::ScopeName;
-use leasehold_world::counted;
+use leasehold_world::{LockFailure, Property, counted};
 use serde::{Deserialize, Serialize};
 
 use crate::exit::Failure;
@@ -47,6 +48,8 @@ pub(crate) fn read(path: Option<&Path>) -> Result<Vec<Expectation>, Failure> {
     let Some(path) = path else { return Ok(built_in) };
     let mut own: Vec<Expectation> = read_json(path, "expected verdicts", remedy)?;
     for wanted in &mut own {
+        let breaks = std::mem::take(&mut wanted.breaks).into_iter();
+        wanted.breaks = breaks.map(|(name, steps)| (property_name(name), steps)).collect();
         let is_corrected =
             |it: &&Expectation| it.case == wanted.case && it.released_states == Some(wanted.states);
         wanted.states = built_in.iter().find(is_corrected).map_or(wanted.states, |it| it.states);
@@ -57,6 +60,14 @@ pub(crate) fn read(path: Option<&Path>) -> Result<Vec<Expectation>, Failure> {
         }
     }
     Ok(own)
+}
+
+/// The name that verdicts have for a property that a file may call by the identifier of its failure.
+fn property_name(name: String) -> String {
+    if LockFailure::named(&name) == Some(LockFailure::FencingTokenTooSmall) {
+        return fencing::TOKENS_GROW.to_owned();
+    }
+    Property::named(&name).map_or(name, |property| property.name().to_owned())
 }
 
 /// Describes each difference between `verdicts` and the expectations in one sentence. `is_complete`

@@ -1,38 +1,33 @@
 //! Shows the root causes of violated properties, "lock already taken" errors and lost leases: as
 //! text, as JSON and in diagrams.
 
-use leasehold_draw::{Annotations, space_time};
-use leasehold_sim::{Explanation, explain, root_cause};
-use leasehold_world::{ReplayError, Trace, replay};
+use leasehold_draw::space_time;
+use leasehold_sim::{Explanation, Replayed, ReportKind};
+use leasehold_world::{ReplayError, Trace};
 use serde_json::json;
 
 use crate::layout::width;
 
 /// Draws `trace` as an SVG diagram with its root cause.
 pub(crate) fn diagram(trace: &Trace) -> Result<String, ReplayError> {
-    let (replayed, explained) = (replay(trace)?, explain(trace)?);
-    space_time(trace, annotations(root_cause(&explained, trace, &replayed)))
-}
-
-/// Marks the root cause and the steps that prove it in a diagram.
-pub(crate) fn annotations(root_cause: Option<&Explanation>) -> Annotations {
-    let annotate =
-        |root: &Explanation| Annotations { cause: Some(root.sentence()), reasons: root.reasons() };
-    root_cause.map(annotate).unwrap_or_default()
+    space_time(&Replayed::new(trace)?)
 }
 
 /// Every explanation with the steps that prove it.
 pub(crate) fn text(explained: &[Explanation]) -> String {
     let mut lines = Vec::new();
     for explained in explained {
-        let Explanation { reported, client, step, cause, chain } = explained;
+        let Explanation { reported, client, step, failure, chain, .. } = explained;
         let heading = if reported.is_loss() {
             format!("Step {step}: c{client} has lost its lease ({}).", reported.name())
         } else {
             format!("Step {step}: c{client} reads \"{}\".", reported.name())
         };
-        lines.extend(wrapped(&format!("{heading} Cause: {}:", cause.name()), "", ""));
-        lines.extend(wrapped(explained.explanation(), "    ", "    "));
+        lines.extend(wrapped(&heading, "", ""));
+        lines.extend(wrapped(&format!("Cause: {}", failure.labelled()), "    ", "    "));
+        if *reported == ReportKind::LostExpired {
+            lines.extend(wrapped(&format!("Here, {}.", explained.explanation()), "    ", "    "));
+        }
         for reason in chain {
             let number = format!("{:>10}  ", reason.step);
             lines.extend(wrapped(&reason.sentence, &number, &" ".repeat(12)));
@@ -57,6 +52,7 @@ pub(crate) fn json(explained: &[Explanation]) -> serde_json::Value {
             "client": explained.client,
             "reported": explained.reported.name(),
             "cause": explained.cause.name(),
+            "failure": explained.failure.id(),
             "explanation": explained.explanation(),
             "chain": reasons.collect::<Vec<_>>(),
         })

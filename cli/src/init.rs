@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use clap::builder::{PossibleValuesParser, TypedValueParser};
+use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use leasehold_model::description::{Library, template};
 
 use crate::exit::{ExitStatus, Failure, print_line, write};
@@ -14,7 +14,8 @@ use crate::report::Report;
 pub(crate) struct InitArgs {
     /// The lock library that your code uses
     #[arg(long, value_name = "NAME",
-        value_parser = PossibleValuesParser::new(Library::ALL.map(Library::name))
+        ignore_case = true,
+        value_parser = PossibleValuesParser::new(Library::ALL.map(with_aliases))
             .try_map(|name| name.parse::<Library>()))]
     library: Library,
     /// The file to write, which must not exist; - for standard output
@@ -23,6 +24,10 @@ pub(crate) struct InitArgs {
     /// Print JSON instead of text
     #[arg(long)]
     json: bool,
+}
+
+fn with_aliases(library: Library) -> PossibleValue {
+    PossibleValue::new(library.name()).aliases(library.aliases())
 }
 
 /// Runs the command.

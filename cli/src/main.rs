@@ -15,6 +15,7 @@ mod exit;
 mod expected;
 mod explain;
 mod explore;
+mod failures;
 mod help;
 mod init;
 mod input;
@@ -56,6 +57,8 @@ struct Cli {
 enum Command {
     /// Explain the lock failures of any program from the output of `redis-cli monitor`
     Diagnose(Box<diagnose::DiagnoseArgs>),
+    /// Say what a failure is, how it happens, and how to fix it
+    Explain(failures::ExplainArgs),
     /// Write a description of your lock, for check, sim and advise
     Init(init::InitArgs),
     /// Search every interleaving with the model checker and print which properties hold
@@ -101,6 +104,7 @@ fn main() -> ExitCode {
     };
     match cli.command {
         Command::Diagnose(args) => exit::code(diagnose::run(&args)),
+        Command::Explain(args) => exit::code(failures::run(&args)),
         Command::Init(args) => exit::code(init::run(&args)),
         Command::Check(args) => exit::code(check::run(&args)),
         Command::Conform(args) => exit::code(conform::run(&args)),

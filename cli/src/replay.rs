@@ -1,13 +1,14 @@
 //! `leasehold replay`: replays a trace file or a seed, and prints and draws its steps.
 
+mod findings;
 mod ignored;
 mod page;
 
 use std::path::{Path, PathBuf};
 
-use leasehold_draw::space_time;
-use leasehold_sim::{Explanation, explain};
-use leasehold_world::{Property, Replay, Trace, counted, replay};
+use leasehold_draw::{space_time, space_time_in_parts};
+use leasehold_sim::{Explanation, Replayed};
+use leasehold_world::{LockFailure, Named, Property, Replay, Trace, counted, failure_of};
 
 use crate::exit::{ExitStatus, Failure, print_line, print_verbatim};
 use crate::explain;
@@ -16,6 +17,7 @@ use crate::input::read_history;
 #[cfg(servers)]
 use crate::sim::client;
 use crate::sim::{SeedOptions, parse_property};
+pub(crate) use findings::Findings;
 pub(crate) use ignored::GivenOptions;
 
 /// Options of `leasehold replay`.
@@ -60,33 +62,28 @@ pub(crate) fn run(args: &ReplayArgs) -> Result<ExitStatus, Failure> {
     }
     let (path, trace) = load(&args.source, &args.seed_options, args.property)?;
     let failed = |error| Failure::Replay { path: path.clone(), error };
-    let replayed = replay(&trace).map_err(failed)?;
-    let explained = explain(&trace).map_err(failed)?;
+    let replayed = Replayed::new(&trace).map_err(failed)?;
     if let Some(save) = &args.save {
-        crate::exit::write(save, &with_notes(&trace, &replayed).to_string())?;
+        crate::exit::write(save, &replayed.with_notes().to_string())?;
     }
-    if args.svg.is_some() || args.html.is_some() {
-        let root_cause = leasehold_sim::root_cause(&explained, &trace, &replayed);
-        let diagram = space_time(&trace, explain::annotations(root_cause));
-        let diagram = diagram.map_err(failed)?;
-        if let Some(svg) = &args.svg {
-            crate::exit::write(svg, &diagram)?;
-        }
-        if let Some(html) = &args.html {
-            let source = path.to_string_lossy();
-            crate::exit::write(
-                html,
-                &page::page(&source, &trace, &replayed, &explained, &diagram),
-            )?;
-        }
+    if let Some(svg) = &args.svg {
+        crate::exit::write(svg, &space_time(&replayed).map_err(failed)?)?;
     }
+    if let Some(html) = &args.html {
+        let diagram = space_time_in_parts(&replayed).map_err(failed)?;
+        crate::exit::write(html, &page::page(&path.to_string_lossy(), &replayed, &diagram))?;
+    }
+    let Replayed { replay: replayed, explained, .. } = replayed;
     if args.json {
         print_verbatim(json(&trace, &replayed, &explained));
     } else {
-        print(&trace, &replayed);
+        let findings = Findings::of(&trace, &replayed);
+        print(&trace, &replayed, &findings);
         if !explained.is_empty() {
             print_line(explain::text(&explained));
         }
+        findings.report(replayed.frames.len(), &explained).print(false)?;
+        findings.hint(&explained).into_iter().for_each(print_line);
     }
     Ok(if replayed.broken.is_empty() { ExitStatus::Success } else { ExitStatus::Failed })
 }
@@ -118,12 +115,6 @@ pub(crate) fn read(path: &Path) -> Result<Trace, Failure> {
     text.parse().map_err(|error| Failure::Trace { path: path.to_owned(), error })
 }
 
-/// The trace with a note beside each step that says what it did.
-pub(crate) fn with_notes(trace: &Trace, replayed: &Replay) -> Trace {
-    let steps = replayed.frames.iter().map(|frame| frame.line.clone()).collect();
-    Trace { steps, ..trace.clone() }
-}
-
 /// The settings in one line.
 fn settings(trace: &Trace) -> String {
     let settings = trace.scope.settings();
@@ -143,7 +134,7 @@ fn settings(trace: &Trace) -> String {
 }
 
 /// Prints the settings and the timeline.
-pub(crate) fn print(trace: &Trace, replayed: &Replay) {
+pub(crate) fn print(trace: &Trace, replayed: &Replay, findings: &Findings) {
     print_line(settings(trace));
     let states = aligned_states(replayed);
     let state_width = states.iter().map(String::len).fold("state".len(), usize::max);
@@ -165,20 +156,9 @@ pub(crate) fn print(trace: &Trace, replayed: &Replay) {
             continue;
         }
         print_row(&number.to_string(), &time.to_string(), &states[index], &frame.line.note);
-        for (_, property) in replayed.broken.iter().filter(|(at, _)| *at == number) {
-            print_line(format!(
-                "{:>step_width$} violates \"{}\": {}",
-                "***",
-                property.name(),
-                property.verdict()
-            ));
+        for named in findings.in_step(number) {
+            print_line(format!("{:>step_width$} {}", "***", named.failure.id()));
         }
-    }
-    if replayed.broken.is_empty() {
-        print_line(format!(
-            "{}; no property was violated.",
-            counted(replayed.frames.len(), "step")
-        ));
     }
 }
 
@@ -211,7 +191,11 @@ pub(crate) fn json(
     });
     let broken = |(at, property): &(usize, Property)| {
         let (name, verdict) = (property.name(), property.verdict());
-        serde_json::json!({ "step": at, "property": name, "verdict": verdict })
+        let Named { failure, cause } = failure_of(*property, trace);
+        serde_json::json!({
+            "step": at, "property": name, "verdict": verdict,
+            "failure": failure.id(), "cause": cause.map(LockFailure::id),
+        })
     };
     serde_json::json!({
         "unit": trace.unit,

@@ -5,17 +5,16 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use indicatif::ProgressBar;
-use leasehold_draw::space_time;
 use leasehold_sim::shrink::{Progress, TraceSize};
 use leasehold_sim::{Shrunk, explain, shrink};
-use leasehold_world::{Property, Trace, counted, replay};
+use leasehold_world::{Property, Trace, counted, failure_of, replay};
 
 use crate::exit::{ExitStatus, Failure, print_line, print_verbatim};
 use crate::explain;
 use crate::help::{OUTPUT, RESEARCH};
 use crate::layout::{bar, printable, shell_word, wrapped};
 use crate::progress::stop_on_signal;
-use crate::replay::{GivenOptions, json as timeline, load, print as print_timeline};
+use crate::replay::{Findings, GivenOptions, json as timeline, load, print as print_timeline};
 #[cfg(servers)]
 use crate::sim::client;
 use crate::sim::{SeedOptions, parse_property};
@@ -75,15 +74,19 @@ pub(crate) fn run(args: &ShrinkArgs) -> Result<ExitStatus, Failure> {
         crate::exit::write(save, &shrunk.trace.to_string())?;
     }
     if let Some(svg) = &args.svg {
-        let diagram = space_time(&shrunk.trace, explain::annotations(shrunk.explanation.as_ref()));
+        let diagram = explain::diagram(&shrunk.trace);
         crate::exit::write(svg, &diagram.map_err(failed)?)?;
     }
     if args.json {
         let explained = explain(&shrunk.trace).map_err(failed)?;
         print_verbatim(json(&shrunk, timeline(&shrunk.trace, &replayed, &explained)));
     } else {
-        print_timeline(&shrunk.trace, &replayed);
+        let findings = Findings::of(&shrunk.trace, &replayed);
+        let explained = shrunk.explanation.as_slice();
+        print_timeline(&shrunk.trace, &replayed, &findings);
+        findings.report(replayed.frames.len(), explained).print(false)?;
         print(args, &shrunk);
+        findings.hint(explained).into_iter().for_each(print_line);
     }
     Ok(if shrunk.finished { ExitStatus::Success } else { ExitStatus::Truncated })
 }
@@ -125,8 +128,8 @@ fn progress_bar(steps: usize, hidden: bool) -> ProgressBar {
 
 fn print(args: &ShrinkArgs, shrunk: &Shrunk) {
     let Shrunk { trace, property, before, after, .. } = shrunk;
-    print_line(wrapped(&format!("Still violated: {}: {}", property.name(), property.verdict()), 4));
-    if let Some(explained) = &shrunk.explanation {
+    let failure = failure_of(*property, trace).root();
+    if let Some(explained) = shrunk.explanation.as_ref().filter(|root| root.failure != failure) {
         print_line(wrapped(&explained.sentence(), 4));
     }
     let time = |extent: &TraceSize| duration(extent.elapsed, &trace.unit);
@@ -169,6 +172,7 @@ fn json(shrunk: &Shrunk, timeline: serde_json::Value) -> serde_json::Value {
     serde_json::json!({
         "property": shrunk.property.name(),
         "verdict": shrunk.property.verdict(),
+        "failure": failure_of(shrunk.property, &shrunk.trace).failure.id(),
         "cause": shrunk.explanation.as_ref().map(|explained| explained.cause.name()),
         "explanation": shrunk.explanation.as_ref().map(|explained| explained.explanation()),
         "unit": shrunk.trace.unit,

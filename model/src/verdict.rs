@@ -3,7 +3,9 @@
 //! The program and the playground share these rules. Each brings its own [`Searcher`], because only
 //! the program has threads and a clock.
 
-use leasehold_world::{Property, PropertySet, Scope, ScopeError, Settings, Trace, counted};
+use leasehold_world::{
+    Named, Property, PropertySet, Scope, ScopeError, Settings, Trace, counted, failure_of,
+};
 use serde::Serialize;
 
 use crate::Unseen;
@@ -37,13 +39,15 @@ pub enum Status {
 pub struct Violation {
     /// The property.
     pub property: Property,
+    /// The failure and its cause, as all commands name them.
+    pub named: Named,
     /// What it means for the verdict.
     pub severity: Severity,
     /// Whether only abstract rivals are known to cause it, and no real clients.
     pub possible_only: bool,
-    /// What happens.
+    /// The sentence of the failure, and what it means for this lock.
     pub sentence: String,
-    /// What to change.
+    /// The remedy of the failure, and how to apply it to this lock.
     pub remedy: String,
     /// `None` if it is harmless, or if the search for the trace was stopped.
     pub trace: Option<Trace>,
@@ -52,18 +56,26 @@ pub struct Violation {
 impl Violation {
     /// A violation by real clients in `scope`.
     pub fn new(property: Property, trace: Option<Trace>, scope: &Scope, policy: &Policy) -> Self {
+        let named = match &trace {
+            Some(trace) => failure_of(property, trace),
+            None => Named::in_scope(property, scope),
+        };
         Violation {
             property,
+            named,
             severity: policy.severity(property),
             possible_only: false,
-            sentence: crate::description::sentence(property, scope),
-            remedy: crate::description::remedy(property, scope, trace.as_ref(), policy),
+            sentence: crate::description::sentence(property, named, scope),
+            remedy: crate::description::remedy(property, named, scope, trace.as_ref(), policy),
             trace,
         }
     }
 
     fn possible_only(self) -> Self {
-        let sentence = format!("possible only, not seen with two real clients: {}", self.sentence);
+        let sentence = format!(
+            "{} This is only possible: it was not seen with two real clients.",
+            self.sentence
+        );
         Violation { possible_only: true, sentence, ..self }
     }
 }
@@ -144,13 +156,18 @@ impl Verdict {
         }
     }
 
-    /// A sentence for each property that the policy denies, but that was not tested.
+    /// A sentence for each failure that the policy denies, but that was not tested.
     pub fn idle_denials(&self, policy: &Policy) -> Vec<String> {
-        let idle = policy.denied.iter().filter(|it| !self.properties.contains(**it));
-        idle.map(|it| {
-            format!("The file denies {:?}, which does not apply to this lock.", it.name())
-        })
-        .collect()
+        let mut idle: Vec<_> = policy.denied.iter().map(|property| property.failure()).collect();
+        idle.retain(|failure| {
+            self.properties.into_iter().all(|tested| tested.failure() != *failure)
+        });
+        idle.dedup();
+        idle.iter()
+            .map(|failure| {
+                format!("The file denies {}, which cannot happen to this lock.", failure.id())
+            })
+            .collect()
     }
 
     /// Whether a violation already stands for `property`.

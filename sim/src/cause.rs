@@ -1,7 +1,7 @@
-//! The root causes of "lock already taken" errors and lost leases. `docs/causes.md` explains how
+//! The root causes of "lock already taken" errors and lost leases. `docs/root-causes.md` explains how
 //! they are distinguished, with an example trace for each.
 
-use leasehold_world::enum_table;
+use leasehold_world::{LockFailure, enum_table};
 
 use crate::stats::ReportKind;
 
@@ -32,6 +32,21 @@ enum_table! {
 }
 
 impl Cause {
+    /// Its entry in the catalogue of all commands. [`Explanation`](crate::Explanation) can be more precise.
+    pub fn failure(self) -> LockFailure {
+        match self {
+            Cause::StrayRenewalAfterRelease => LockFailure::RenewalAfterOwnRelease,
+            Cause::OwnNextLease => LockFailure::RenewalMeetsNextLease,
+            Cause::TakenByAnother => LockFailure::TakenAfterExpiry,
+            Cause::ExpiredNobodyHolds => LockFailure::ExpiredNobodyHolds,
+            Cause::NodeLostState => LockFailure::RestartedEmpty,
+            Cause::NodeClockAhead => LockFailure::ClockJumped,
+            Cause::LateOrRepeatedCommand => LockFailure::LateOrRepeatedCommand,
+            Cause::RealContention => LockFailure::HeldByAnother,
+            Cause::DeletedByAnother => LockFailure::DeletedByAnothersRelease,
+        }
+    }
+
     /// Whether the lease's own release can contribute to this cause.
     pub(crate) fn may_involve_own_release(self) -> bool {
         match self {
@@ -47,7 +62,7 @@ impl Cause {
         }
     }
 
-    /// Explains in one sentence why a renewal was denied.
+    /// What the model adds to the sentence of the failure: why a renewal was denied.
     pub fn explanation(self) -> &'static str {
         match self {
             Cause::StrayRenewalAfterRelease => {

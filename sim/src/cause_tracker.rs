@@ -3,7 +3,7 @@
 //! The tracker follows every value at every node, and every renewal from sending to result. The
 //! cause of a denied renewal follows from the answers that the client received: what had happened
 //! to the lease's value at each node, and who held the key instead. A single missing node can cost
-//! the quorum, so the first cause that fits is chosen, in the order of `docs/causes.md`. The cause
+//! the quorum, so the first cause that fits is chosen, in the order of `docs/root-causes.md`. The cause
 //! of an expired lease is whatever kept its renewals from succeeding: the client itself, or the
 //! nodes.
 
@@ -117,6 +117,11 @@ impl Renewal {
     fn received_denials(&self) -> impl Iterator<Item = (u8, &Denial)> + Clone {
         let denials = self.denials.iter().zip(0..);
         denials.filter_map(|(denial, n)| denial.as_ref().filter(|it| it.received).map(|it| (n, it)))
+    }
+
+    /// Whether a node has denied it because the lease's own release had run there.
+    pub(crate) fn was_denied_after_release(&self) -> bool {
+        self.received_denials().any(|(_, denial)| denial.state == KeyState::Released)
     }
 
     /// Returns why it was denied.

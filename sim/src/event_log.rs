@@ -211,7 +211,8 @@ impl EventLog {
         from: usize,
         to: usize,
     ) -> impl DoubleEndedIterator<Item = &LogEntry> + Clone {
-        self.entries.iter().filter(move |entry| (from..=to).contains(&entry.step))
+        let up_to = &self.entries[..self.entries.partition_point(|entry| entry.step <= to)];
+        up_to[up_to.partition_point(|entry| entry.step < from)..].iter()
     }
 
     /// Returns the last step up to `to` with a matching event.

@@ -2,7 +2,8 @@
 //! the steps that led to them.
 
 use leasehold_world::{
-    Effects, Observer, Property, Replay, ReplayError, Scope, Step, Trace, World, WorldTime, observe,
+    Effects, LockFailure, Observer, Property, Replay, ReplayError, Scope, Step, Trace, World,
+    WorldTime, observe,
 };
 
 use crate::cause::Cause;
@@ -22,6 +23,8 @@ pub struct Explanation {
     pub step: usize,
     /// The root cause.
     pub cause: Cause,
+    /// The root cause as all commands name it.
+    pub failure: LockFailure,
     /// The steps that led to it, in order. The last one is the step in which it was reported.
     pub chain: Vec<Reason>,
 }
@@ -34,7 +37,7 @@ impl Explanation {
 
     /// Names and explains it as the root cause of a trace.
     pub fn sentence(&self) -> String {
-        format!("Root cause: {}: {}", self.cause.name(), self.explanation())
+        format!("Root cause: {}", self.failure.labelled())
     }
 
     /// The steps that prove it, each with its sentence.
@@ -43,23 +46,14 @@ impl Explanation {
     }
 }
 
-/// The first violation of the property that the trace names, or else the first violation of any.
-/// Steps are counted from 1.
-pub fn violation(trace: &Trace, replayed: &Replay) -> Option<(usize, Property)> {
-    let named = replayed.broken.iter().find(|(_, property)| trace.breaks == Some(*property));
-    named.or(replayed.broken.first()).copied()
-}
-
-/// The explanation of what the client reports in the step of the violation, or else in the last
-/// step of the trace. Without a violation, the last explanation.
-pub fn root_cause<'a>(
-    explained: &'a [Explanation],
-    trace: &Trace,
-    replayed: &Replay,
-) -> Option<&'a Explanation> {
-    let Some((step, _)) = violation(trace, replayed) else { return explained.last() };
-    let explained_in = |step| explained.iter().rfind(|explained| explained.step == step);
-    explained_in(step).or_else(|| explained_in(trace.steps.len()))
+/// The violation to tell a user about first: that of the property which the trace names, or else the
+/// worst. An intermediate step counts only if nothing came of it.
+pub fn main_violation(trace: &Trace, replayed: &Replay) -> Option<(usize, Property)> {
+    replayed.broken.iter().copied().min_by_key(|&(step, property)| {
+        let is_named = trace.breaks == Some(property);
+        let is_158 = property == Property::NoStrayMessage;
+        (!is_named, property.is_intermediate(), !is_158, !property.harms_users(), step)
+    })
 }
 
 /// A step that is part of an explanation.
@@ -121,11 +115,19 @@ impl Observer for Explainer {
                 caused_by_client: causes.caused_by_client(world, client),
             };
             let chain = chain(log, &details);
+            // A renewal that was sent before the stop, and that the release has overtaken.
+            let is_overtaken = cause == Cause::LateOrRepeatedCommand
+                && report == ReportKind::AlreadyTaken
+                && renewal.was_denied_after_release()
+                && !world.clients[usize::from(client)].ghost.extended_after_release.is_empty();
+            let failure =
+                if is_overtaken { LockFailure::RenewalAfterOwnRelease } else { cause.failure() };
             explained.push(Explanation {
                 reported: report,
                 client,
                 step: details.step,
                 cause,
+                failure,
                 chain,
             });
         }

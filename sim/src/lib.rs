@@ -27,6 +27,7 @@ mod options;
 mod outcome;
 mod plan;
 mod quantiles;
+mod replayed;
 mod rng;
 mod run_stats;
 pub mod shrink;
@@ -40,7 +41,7 @@ pub use campaign::{
 pub use cause::Cause;
 pub use coverage::not_covered;
 pub use described::DescribedLock;
-pub use explain::{Explanation, Reason, cause_of, explain, root_cause, violation};
+pub use explain::{Explanation, Reason, cause_of, explain, main_violation};
 pub use fault::{Fault, FaultPlan, FaultRate, Profile, UnknownProfile};
 pub use lease_stats::LeaseStats;
 pub use mutation::{Kill, MutantCampaign, mutant_campaigns};
@@ -48,6 +49,7 @@ pub use options::{MAX_CLIENTS, MAX_NODES, Options};
 pub use outcome::{Broken, Outcome};
 pub use plan::{Clocks, Latency, LongRun, Plan, Workload};
 pub use quantiles::{Quantiles, QuantilesError};
+pub use replayed::{Replayed, TraceFailure, failures};
 pub use shrink::{ShrinkError, Shrunk, shrink};
 pub use stats::{Count, Counter, ReportKind, Stats};
 

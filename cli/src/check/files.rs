@@ -7,7 +7,7 @@ use indicatif::{HumanCount, ProgressBar, ProgressFinish};
 use leasehold_model::description::{Description, Policy, TickMapping};
 use leasehold_model::verdict::{self, Explored, Searched, Searcher};
 use leasehold_model::{Control, search_case, with_real_rival};
-use leasehold_world::{Property, Scope, Trace, counted};
+use leasehold_world::{LockFailure, Property, Scope, Trace, counted};
 use serde::Serialize;
 
 use super::search::Limits;
@@ -60,14 +60,15 @@ pub(super) fn run(
     for Checked { outcome, .. } in &results {
         outcome.add_to(&mut report, args.verbose);
         if args.verbose {
-            let names: Vec<&str> = outcome.properties.map(Property::name).collect();
-            report.text(format!("Properties: {}.", names.join(", ")));
+            let names: Vec<&str> = outcome.looked_for().into_iter().map(LockFailure::id).collect();
+            report.text(format!("Looked for: {}.", names.join(", ")));
         }
     }
     if results.len() > 1 {
         let passed = results.iter().filter(|it| it.outcome.passed).count();
         report.heading(1, format!("Files that pass: {passed} of {}", results.len()));
     }
+    Outcome::add_hint(results.iter().map(|checked| &checked.outcome), &mut report);
     report.print(args.json)?;
     saved?;
     Ok(results.iter().map(|it| it.outcome.status()).fold(ExitStatus::Success, ExitStatus::and))

@@ -71,11 +71,9 @@ fn report(rows: &[Row]) -> Report<serde_json::Value> {
     let cells = rows.iter().map(|Row { library, usage, confirmed, checked }| {
         let names = |severity| {
             let names = checked.outcome.with(severity).map(|finding| {
-                let name = finding.property.name();
-                format!(
-                    "{name} ({})",
-                    if confirmed.contains(&name) { "confirmed" } else { "model only" }
-                )
+                let is_confirmed = confirmed.contains(&finding.property.name());
+                let evidence = if is_confirmed { "confirmed" } else { "model only" };
+                format!("{} ({evidence})", finding.named.failure.id())
             });
             names.collect::<Vec<_>>().join(", ")
         };
@@ -89,7 +87,7 @@ fn report(rows: &[Row]) -> Report<serde_json::Value> {
             states.to_string(),
         ]
     });
-    report.table(["library", "usage", "verdict", "violates", "known limits", "states"], cells);
+    report.table(["library", "usage", "verdict", "failures", "known limits", "states"], cells);
     let presets = Library::ALL.map(Library::preset);
     report.table(
         ["the model follows", "not checked, and can give two holders", "also left out"],

@@ -1,7 +1,7 @@
 //! What a bare `leasehold check` shows first: go-redsync #158, and the ways in which people try to fix it.
 
 use leasehold_model::description::Severity;
-use leasehold_world::Property;
+use leasehold_world::{LockFailure, Property};
 use serde::Serialize;
 
 use super::files::{Checked, check_built_in};
@@ -9,6 +9,9 @@ use super::search::Limits;
 use crate::exit::{ExitStatus, Failure};
 use crate::lock::story;
 use crate::report::Report;
+
+/// The failure of the issue.
+pub(super) const ISSUE_158: LockFailure = LockFailure::RenewalAfterOwnRelease;
 
 const LOCK: &str = "nodes = 3\nttl = '8s'\nrenew_every = '2s'";
 
@@ -115,6 +118,7 @@ impl Overview {
                 .into_iter()
                 .skip_while(|line| !line.contains("wakes up") && !line.contains("stops"));
             report.code(race.collect::<Vec<_>>().join("\n"));
+            report.text(ISSUE_158.labelled());
         }
         let rows = self.0.iter().map(|row| {
             let has_two_holders =

@@ -5,7 +5,7 @@ use leasehold_model::scopes::{Case, ScopeName};
 use leasehold_model::verdict::ticks;
 use leasehold_world::counted;
 
-use super::overview::{NEXT, Overview};
+use super::overview::{ISSUE_158, NEXT, Overview};
 use super::results::Results;
 use super::search::{Limits, search_all};
 use super::{CheckArgs, mismatches, reports};
@@ -97,6 +97,7 @@ pub(super) fn run(
         results.save(args.save.as_deref())?.iter().for_each(|text| say(text));
     }
     if is_bare && args.shard.is_none() {
+        say(&ISSUE_158.hint());
         say(NEXT);
     }
     results.exit_status()

@@ -1,10 +1,9 @@
 //! A description for `check`: that of `init`, with what the log shows filled in.
 
-use leasehold_history::{Cause, KeyStats, Meaning};
+use leasehold_history::{Cause, KeyStats, Meaning, Summary};
 use leasehold_model::description::{Description, Library, format_duration, template};
 use leasehold_world::counted;
 
-use super::summary::Summary;
 use super::words::{duration, key_name};
 
 /// The most that `check` takes.
@@ -12,16 +11,19 @@ const MAX_NODES: usize = 5;
 const REMEDY: &str = "choose a lock with --key, or start from `leasehold init --library NAME`";
 
 /// The key with the worst finding or the most holds, and its description.
-pub(super) fn of(summary: &Summary<'_>) -> Result<(String, String), String> {
+pub(super) fn of(
+    summary: &Summary<'_>,
+    named: Option<Library>,
+) -> Result<(String, String), String> {
     let stats = summary.keys.iter().find(|it| it.ttls.count > 0);
     let stats = stats.ok_or_else(|| format!("no lease with a TTL was seen; {REMEDY}"))?;
     let key = key_name(&stats.key, stats.database);
-    let library = summary.args.library.unwrap_or(Library::GoRedsync);
+    let library = named.unwrap_or(Library::GoRedsync);
     let is_fixed = library.preset().built_in.as_ref().is_some_and(|it| it.has_fixed_schedule);
     let late_renewal = late_renewal(summary, stats);
     let renews = stats.renewals.count > 0 || late_renewal.is_some();
     let fill_in = |line: &str| match line.trim_start_matches("# ").split(" = ").next() {
-        Some("library") if summary.args.library.is_none() => {
+        Some("library") if named.is_none() => {
             format!("{line}    # ASSUMED; name yours with --library")
         }
         Some("nodes") => nodes(summary, stats),
@@ -65,7 +67,7 @@ pub(super) fn of(summary: &Summary<'_>) -> Result<(String, String), String> {
 }
 
 fn nodes(summary: &Summary<'_>, stats: &KeyStats) -> String {
-    let nodes = if stats.is_redlock { summary.observation.names.len() } else { 1 };
+    let nodes = if stats.is_redlock { summary.reading.names.len() } else { 1 };
     if nodes > MAX_NODES {
         format!("nodes = {MAX_NODES}    # observed: {nodes}, which is more than `check` takes")
     } else {
@@ -96,7 +98,7 @@ fn interval(stats: &KeyStats, late_renewal: Option<i64>) -> String {
 /// If a renewal followed a release: how long after the acquisition, or 0 if that is not in the log.
 fn late_renewal(summary: &Summary<'_>, stats: &KeyStats) -> Option<i64> {
     let wanted = (Cause::RenewalAfterOwnRelease, &stats.key, stats.database);
-    let mut findings = summary.observation.report.findings.iter();
+    let mut findings = summary.reading.report.findings.iter();
     let Some(finding) = findings.find(|it| (it.cause, &it.key, it.database) == wanted) else {
         return (stats.late_renewals_at_minority > 0).then_some(0);
     };

@@ -4,16 +4,15 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
-use leasehold_history::{NO_TRACE, advice};
+use leasehold_history::{Group, KEY_COLUMNS, NO_TRACE, Summary, advice};
 use leasehold_world::counted;
 use quick_xml::escape::escape;
 
-use super::summary::{Group, KEY_COLUMNS, Summary, key_row};
 use super::timelines;
 use crate::layout::printable;
 use crate::report::Level;
 
-pub(crate) const STYLE: &str = include_str!("page.css");
+const STYLE: &str = include_str!("page.css");
 const DOCTYPE: &str = "<!doctype html>";
 const LIST_ITEMS: usize = 20;
 const EXAMPLES: usize = 20;
@@ -30,11 +29,11 @@ pub(crate) fn may_replace(path: &Path) -> bool {
 }
 
 pub(super) fn page(summary: &Summary<'_>) -> String {
-    let (level, verdict) = summary.verdict();
-    let level = level.name();
+    let (severity, verdict) = summary.verdict();
+    let level = severity.map_or(Level::Ok, Level::from).name();
     let blind_spots =
         summary.caveats(LIST_ITEMS).into_iter().filter(|caveat| caveat.kind == NO_TRACE);
-    let lines = [summary.observation.report.coverage()]
+    let lines = [summary.reading.report.coverage()]
         .into_iter()
         .chain(blind_spots.map(|caveat| caveat.text));
     let coverage: String = lines.map(|line| element("p", &line)).collect();
@@ -42,8 +41,8 @@ pub(super) fn page(summary: &Summary<'_>) -> String {
     let limits = limits(summary);
     let keys = keys(summary);
     let timelines = timelines::of_keys(summary);
-    let logs = escaped(&summary.observation.names.join(", "));
-    let tokens = if summary.args.show_tokens { "shown in full" } else { "hashed" };
+    let logs = escaped(&summary.reading.names.join(", "));
+    let tokens = if summary.options.shows_tokens { "shown in full" } else { "hashed" };
     let version = env!("CARGO_PKG_VERSION");
     let body = format!(
         r#"<header class="{level}"><h1>{verdict}</h1>{coverage}</header>
@@ -54,15 +53,15 @@ pub(super) fn page(summary: &Summary<'_>) -> String {
     document(&format!("{verdict} · leasehold diagnose"), &body)
 }
 
-/// A page with this markup as its title and its body.
+/// A page with this markup as its title and its body. It is also XML if they are.
 pub(crate) fn document(title: &str, body: &str) -> String {
     format!(
         r#"{DOCTYPE}
 <html lang="en">
 <head>
-<meta charset="utf-8">
-<meta name="viewport" content="width=device-width, initial-scale=1">
-<meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'">
+<meta charset="utf-8"/>
+<meta name="viewport" content="width=device-width, initial-scale=1"/>
+<meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'"/>
 <title>{title}</title>
 <style>{STYLE}</style>
 </head>
@@ -84,7 +83,7 @@ pub(crate) fn element(name: &str, text: &str) -> String {
 }
 
 /// Text in which backticks enclose code.
-fn with_code(text: &str) -> String {
+pub(crate) fn with_code(text: &str) -> String {
     let parts = text.split('`').zip([false, true].into_iter().cycle());
     parts
         .map(|(part, is_code)| if is_code { element("code", part) } else { escaped(part) })
@@ -121,7 +120,7 @@ fn cause(summary: &Summary<'_>, group: &Group<'_>) -> String {
         element("p", &group.extent(LIST_ITEMS)),
         with_code(&advice(group.cause, &group.findings)),
         folded(&examples.collect::<Vec<_>>(), 1, "example", <[String]>::concat),
-        level = group.level().name(),
+        level = Level::from(group.severity()).name(),
     )
 }
 
@@ -150,7 +149,7 @@ fn keys(summary: &Summary<'_>) -> String {
         };
         format!("<tr>{}</tr>\n", KEY_COLUMNS.iter().zip(&cells).map(cell).collect::<String>())
     };
-    let rows: Vec<String> = summary.keys.iter().map(|stats| row(key_row(stats))).collect();
+    let rows: Vec<String> = summary.keys.iter().map(|stats| row(summary.key_row(stats))).collect();
     let header = KEY_COLUMNS.map(|name| element("th", name)).concat();
     let table = |rows: &[String]| {
         format!("<table><thead><tr>{header}</tr></thead><tbody>{}</tbody></table>", rows.concat())

@@ -1,12 +1,10 @@
 //! The diagnosis for programs. Within a version, fields are only added.
 
 use leasehold_history::{
-    Clue, Evidence, Finding, Incident, KeyStats, Spread, Token, Unexplained, advice,
+    Clue, Evidence, Finding, Incident, KeyStats, Spread, Summary, Token, Unexplained, advice,
 };
 use serde::ser::{Serialize, SerializeMap, Serializer};
 use serde_json::{Value, json};
-
-use super::summary::Summary;
 
 const VERSION: u32 = 1;
 /// In the text of a caveat. Other fields have all of them.
@@ -26,9 +24,9 @@ impl<I: Iterator<Item = Value> + Clone> Serialize for List<I> {
 impl Serialize for Document<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let summary = self.0;
-        let report = &summary.observation.report;
+        let report = &summary.reading.report;
         let verdict = match summary.failures() {
-            0 if summary.observation.is_truncated() => "truncated",
+            0 if super::is_truncated(summary.reading) => "truncated",
             0 if report.keys.is_empty() => "no_locks_seen",
             0 => "passed",
             _ => "failed",
@@ -64,7 +62,7 @@ fn finding(summary: &Summary<'_>, finding: &Finding) -> Value {
         "database": finding.database,
         "cause": finding.cause,
         "severity": finding.cause.severity(),
-        "allowed": summary.args.allow.contains(&finding.cause),
+        "allowed": summary.options.allowed.contains(&finding.cause),
         "count": finding.count,
         "seen": finding.seen,
         "inferred": finding.count - finding.seen,
@@ -140,10 +138,10 @@ fn command(summary: &Summary<'_>, command: &Unexplained, name: String) -> Value 
 }
 
 fn log(summary: &Summary<'_>, node: usize) -> Value {
-    let counts = summary.observation.counts[node];
-    let stats = summary.observation.report.nodes[node];
+    let counts = summary.reading.counts[node];
+    let stats = summary.reading.report.nodes[node];
     json!({
-        "name": summary.observation.names[node],
+        "name": summary.reading.names[node],
         "lines": counts.lines,
         "records": counts.records,
         "untimed": counts.untimed,

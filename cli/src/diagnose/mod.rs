@@ -1,6 +1,6 @@
 //! `leasehold diagnose`: explains the lock failures of any program from the output of `MONITOR`.
 //!
-//! `read` turns logs into an [`Observation`]. `summary` puts that into words,
+//! `read` turns logs into a [`Reading`]. A [`Summary`] puts that into words,
 //! and `text`, `json`, `html` and `description` present it.
 
 mod description;
@@ -9,7 +9,6 @@ mod json;
 mod live;
 mod read;
 mod source;
-mod summary;
 mod text;
 pub(crate) mod timelines;
 mod unpack;
@@ -18,87 +17,62 @@ mod words;
 use std::path::{Path, PathBuf};
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use leasehold_history::monitor::{Layout, LineCounts};
-use leasehold_history::{Cause, Options, Report};
+use leasehold_history::monitor::Reading;
+use leasehold_history::{Cause, Options, Summary, SummaryOptions};
 use leasehold_model::description::Library;
 
 use crate::exit::{ExitStatus, Failure, check_writable, write};
+use crate::help::OUTPUT;
 use crate::layout::shell_word;
-use summary::Summary;
-
-const AFTER_HELP: &str = "\
-Capture each server with: redis-cli -h HOST monitor > node0.log
-
-Exit codes:
-  0  no lock failure, apart from those allowed; also for warnings, and if no locks were seen
-  1  a lease was lost, had a second holder, or was renewed after its release
-  2  invalid input, or no command could be read
-  3  no lock failure, but a live capture was cut short
-  4  a file could not be read or written, or a server could not be captured";
 
 /// Options of `leasehold diagnose`.
 #[derive(clap::Args, Debug)]
-#[command(after_help = AFTER_HELP)]
 pub(crate) struct DiagnoseArgs {
-    /// The output of `redis-cli monitor` or `proxy --save`, as files or a directory; - for standard input
+    /// The output of `redis-cli monitor` or `proxy --save`, as files or a directory. - is standard
+    /// input
     #[arg(value_name = "FILE")]
     files: Vec<PathBuf>,
     /// Read a built-in log of go-redsync, whose renewals race with its releases
     #[arg(long, conflicts_with = "files")]
     example: bool,
-    /// Treat these keys as locks, and no others; * is any text, ? one character; repeatable
+    /// Treat only these keys as locks, such as 'orders:*'. * is any text, ? one character. Repeat
+    /// for each pattern
     #[arg(long = "key", value_name = "PATTERN")]
     keys: Vec<String>,
-    /// Report this cause, but do not exit with 1 for it; repeatable
-    #[arg(long, value_name = "CAUSE", value_delimiter = ',',
-        value_parser = PossibleValuesParser::new(Cause::ALL.iter().map(|cause| cause.name()))
-            .try_map(|name| Cause::ALL.iter().copied().find(|it| it.name() == name).ok_or("no cause")))]
+    /// Report this failure, but do not exit with 1 for it. Repeat it, or separate names by commas
+    #[arg(long, value_name = "FAILURE", value_delimiter = ',')]
     allow: Vec<Cause>,
-    /// Also write one self-contained page with timelines
-    #[arg(long, value_name = "FILE")]
+    /// Show all causes, keys and examples
+    #[arg(long, short, help_heading = OUTPUT)]
+    verbose: bool,
+    /// Also write a web page with timelines to FILE
+    #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
     html: Option<PathBuf>,
-    /// Also write a description for `check`, with the observed nodes, TTL and renewal interval
-    #[arg(long, value_name = "FILE")]
+    /// Also write a description for `check`, with the servers, TTL and renewal interval that the
+    /// log shows
+    #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
     description: Option<PathBuf>,
     /// The library for --description, which a log does not show [default: go-redsync]
     #[arg(long, value_name = "NAME", requires = "description",
         value_parser = PossibleValuesParser::new(Library::ALL.map(Library::name))
             .try_map(|name| name.parse::<Library>()))]
+    #[arg(help_heading = OUTPUT)]
     library: Option<Library>,
     /// Show tokens instead of their hashes; whoever has a token can release its lock
-    #[arg(long)]
+    #[arg(long, help_heading = OUTPUT)]
     show_tokens: bool,
-    /// Show all causes, keys and examples
-    #[arg(long, short)]
-    verbose: bool,
     /// Print JSON instead of text
-    #[arg(long)]
+    #[arg(long, help_heading = OUTPUT)]
     json: bool,
     #[command(flatten)]
     live: live::LiveArgs,
 }
 
-/// What some logs show, wherever they come from.
-#[derive(Debug)]
-struct Observation {
-    report: Report,
-    /// One for each node.
-    counts: Vec<LineCounts>,
-    /// The name of each node's log.
-    names: Vec<String>,
-    /// Limits of the verdict that only the source of the logs knows. Each becomes a warning.
-    caveats: Vec<String>,
-    /// Finds the file and the line of a mark.
-    layout: Layout,
-}
-
 /// Begins the caveat of a capture that was cut short.
 const TRUNCATED: &str = "TRUNCATED: ";
 
-impl Observation {
-    fn is_truncated(&self) -> bool {
-        self.caveats.iter().any(|caveat| caveat.starts_with(TRUNCATED))
-    }
+fn is_truncated(reading: &Reading) -> bool {
+    reading.warnings.iter().any(|warning| warning.starts_with(TRUNCATED))
 }
 
 /// Runs the command.
@@ -110,7 +84,7 @@ pub(crate) fn run(args: &DiagnoseArgs) -> Result<ExitStatus, Failure> {
         ..Options::default()
     };
     if let Some(captured) = args.live.capture(options.clone())? {
-        let status = present(args, &captured.observation)?;
+        let status = present(args, &captured.reading)?;
         return captured.saved.map(|()| status);
     }
     if args.example {
@@ -119,25 +93,34 @@ pub(crate) fn run(args: &DiagnoseArgs) -> Result<ExitStatus, Failure> {
     present(args, &read::files(&args.files, options)?)
 }
 
-fn present(args: &DiagnoseArgs, observation: &Observation) -> Result<ExitStatus, Failure> {
-    let summary = Summary::new(args, observation);
+fn present(args: &DiagnoseArgs, reading: &Reading) -> Result<ExitStatus, Failure> {
+    let options = SummaryOptions {
+        allowed: &args.allow,
+        patterns: &args.keys,
+        shows_tokens: args.show_tokens,
+        escape: words::escaped,
+    };
+    let summary = Summary::new(reading, options);
     let mut output = crate::report::Report::new(json::Document(&summary));
-    text::add(&mut output, &summary);
+    text::add(&mut output, &summary, args.verbose);
     // A capture cannot be repeated, so its verdict is printed even if a file cannot be written.
-    let written = write_files(&summary, |line| output.text(line));
+    let written = write_files(args, &summary, |line| output.text(line));
     output.print(args.json)?;
-    written.map(|()| ExitStatus::of(summary.failures() == 0, observation.is_truncated()))
+    written.map(|()| ExitStatus::of(summary.failures() == 0, is_truncated(reading)))
 }
 
-fn write_files(summary: &Summary<'_>, mut say: impl FnMut(String)) -> Result<(), Failure> {
-    if let Some(path) = &summary.args.html {
+fn write_files(
+    args: &DiagnoseArgs,
+    summary: &Summary<'_>,
+    mut say: impl FnMut(String),
+) -> Result<(), Failure> {
+    if let Some(path) = &args.html {
         write(path, &html::page(summary))?;
         say(format!("Wrote {}.", shell_word(path)));
     }
-    if let Some(path) = &summary.args.description {
-        let (key, text) = description::of(summary).map_err(|reason| Failure::Input {
-            path: path.clone(),
-            reason: format!("not written: {reason}"),
+    if let Some(path) = &args.description {
+        let (key, text) = description::of(summary, args.library).map_err(|reason| {
+            Failure::Input { path: path.clone(), reason: format!("not written: {reason}") }
         })?;
         write(path, &text)?;
         let file = shell_word(path);

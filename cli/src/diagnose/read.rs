@@ -9,7 +9,6 @@ use leasehold_history::Options;
 use leasehold_history::monitor::{self, EXAMPLE, Input, Layout, Logs, ReadError, Reading};
 use leasehold_history::words::list;
 
-use super::Observation;
 use super::source::{Source, is_stdin, name};
 use crate::exit::{Failure, print_warning};
 use crate::layout::bar;
@@ -20,14 +19,14 @@ const DOCUMENTS: [&str; 4] = ["html", "md", "svg", "toml"];
 static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
 /// The log with which the tutorial begins.
-pub(super) fn example(options: Options) -> Observation {
+pub(super) fn example(options: Options) -> Reading {
     let (report, counts) = Logs::read(&[EXAMPLE.as_bytes()], options);
     let names = vec!["example.log".to_owned()];
-    Observation { report, counts, names, caveats: Vec::new(), layout: Layout::default() }
+    Reading { report, counts, names, warnings: Vec::new(), layout: Layout::default() }
 }
 
 /// Reads the logs of all servers.
-pub(super) fn files(arguments: &[PathBuf], options: Options) -> Result<Observation, Failure> {
+pub(super) fn files(arguments: &[PathBuf], options: Options) -> Result<Reading, Failure> {
     check_paths(arguments)?;
     let (mut paths, mut skipped) = (Vec::new(), Vec::new());
     for path in arguments {
@@ -55,7 +54,7 @@ pub(super) fn files(arguments: &[PathBuf], options: Options) -> Result<Observati
     });
     let sources: Vec<Source> = sources.collect::<Result<_, _>>()?;
     let inputs: Vec<&dyn Input> = sources.iter().map(|source| source as &dyn Input).collect();
-    let Reading { report, counts, names, warnings: mut caveats, mut layout } =
+    let Reading { report, counts, names, mut warnings, mut layout } =
         monitor::read(&inputs, options)
             .map_err(|ReadError { name, error }| failure(name, error))?;
 
@@ -63,12 +62,12 @@ pub(super) fn files(arguments: &[PathBuf], options: Options) -> Result<Observati
         layout.notes.push(format!("not read: {}", list(skipped, 8)));
     }
     for source in sources.iter().filter(|source| source.is_cut.get()) {
-        caveats.push(format!("{} is cut off: the verdict covers what it has", source.name()));
+        warnings.push(format!("{} is cut off: the verdict covers what it has", source.name()));
     }
     if IS_INTERRUPTED.load(Ordering::Relaxed) {
-        caveats.push("Ctrl-C was pressed: the verdict covers what had arrived".to_owned());
+        warnings.push("Ctrl-C was pressed: the verdict covers what had arrived".to_owned());
     }
-    Ok(Observation { report, counts, names, caveats, layout })
+    Ok(Reading { report, counts, names, warnings, layout })
 }
 
 /// The files of a directory by name, each with whether it may be skipped if it is no log. Adds the names of

@@ -1,27 +1,23 @@
 //! The diagnosis for a terminal: one screen, or everything with `--verbose`.
 
-use leasehold_history::{NO_TRACE, advice};
+use leasehold_history::{KEY_COLUMNS, NO_TRACE, Summary, advice};
 use leasehold_world::counted;
 use serde::Serialize;
 
-use super::summary::{KEY_COLUMNS, Summary, key_row};
-use crate::report::{Report, coloured};
+use crate::report::{Level, Report, coloured};
 
 /// Further causes get one line each.
 const EXPLAINED_CAUSES: usize = 2;
 const TABLE_ROWS: usize = 5;
 const LIST_ITEMS: usize = 3;
 
-pub(super) fn add(output: &mut Report<impl Serialize>, summary: &Summary<'_>) {
+pub(super) fn add(output: &mut Report<impl Serialize>, summary: &Summary<'_>, is_verbose: bool) {
     let limit = |limit| {
-        if summary.args.verbose { usize::MAX } else { limit }
+        if is_verbose { usize::MAX } else { limit }
     };
-    let (level, verdict) = summary.verdict();
-    output.text(format!(
-        "{}: {}",
-        coloured(level, &verdict),
-        summary.observation.report.coverage()
-    ));
+    let (severity, verdict) = summary.verdict();
+    let level = severity.map_or(Level::Ok, Level::from);
+    output.text(format!("{}: {}", coloured(level, &verdict), summary.reading.report.coverage()));
     let (blind_spots, caveats): (Vec<_>, Vec<_>) =
         summary.caveats(limit(LIST_ITEMS)).into_iter().partition(|caveat| caveat.kind == NO_TRACE);
     for caveat in blind_spots {
@@ -30,12 +26,12 @@ pub(super) fn add(output: &mut Report<impl Serialize>, summary: &Summary<'_>) {
     for (index, group) in summary.groups.iter().enumerate() {
         let label = group.label();
         if index >= limit(EXPLAINED_CAUSES) {
-            output.finding(group.level(), format!("[{label}] {}", group.extent(1)), "");
+            output.finding(group.severity().into(), format!("[{label}] {}", group.extent(1)), "");
             continue;
         }
         let extent = group.extent(limit(LIST_ITEMS));
         let text = format!("{} [{label}]\n{extent}", group.cause.description());
-        output.finding(group.level(), text, advice(group.cause, &group.findings));
+        output.finding(group.severity().into(), text, advice(group.cause, &group.findings));
         for (finding, incident) in group.examples().into_iter().take(limit(1)) {
             output.code(summary.caption(finding, incident));
             output.code(aligned(&summary.evidence(incident)));
@@ -43,7 +39,10 @@ pub(super) fn add(output: &mut Report<impl Serialize>, summary: &Summary<'_>) {
     }
     // On two lines, to leave room for long keys.
     let header = KEY_COLUMNS.map(|name| name.replacen(' ', "\n", 1));
-    output.table(header, summary.keys.iter().take(limit(TABLE_ROWS)).map(|it| key_row(it)));
+    output.table(
+        header,
+        summary.keys.iter().take(limit(TABLE_ROWS)).map(|stats| summary.key_row(stats)),
+    );
     for caveat in caveats {
         output.finding(caveat.level.into(), caveat.text, "");
     }
@@ -58,6 +57,9 @@ pub(super) fn add(output: &mut Report<impl Serialize>, summary: &Summary<'_>) {
     }
     if !hidden.is_empty() {
         output.text(format!("--verbose shows {}.", hidden.join(" and ")));
+    }
+    if let Some(worst) = summary.groups.first() {
+        output.text(worst.cause.failure().hint());
     }
 }
 

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, UNIX_EPOCH};
 
-use leasehold_history::{Finding, Incident, LeaseEnd, LeaseSummary, Meaning};
+use leasehold_history::{
+    Evidence, Finding, Incident, LeaseEnd, LeaseSummary, Meaning, Severity, Summary,
+};
 use leasehold_world::counted;
 
 use super::html::{element, escaped, folded};
-use super::summary::Summary;
 use super::words::{duration, key_name};
 use crate::report::Level;
 
@@ -20,9 +21,14 @@ const MAX_LANES: usize = 8;
 const OPEN_ROWS: usize = 3;
 const OPEN_KEYS: usize = 5;
 
-const LEGEND: &str = r#"<p class="legend"><span><i class="held"></i> held</span>
-<span><i class="error"></i> with a failure</span> <span><i class="warning"></i> with another finding</span>
-<span><i class="note"></i> attempt without a majority</span></p>"#;
+/// Each colour has this meaning in every timeline. A lease stays blue also if something goes wrong with it.
+const COLOURS: [(&str, &str); 5] = [
+    ("held", "a lease, or one of its commands"),
+    ("second", "a second holder"),
+    ("note", "no lease, such as an attempt that fails"),
+    ("point error", "the failure"),
+    ("point warning", "a finding that is no failure"),
+];
 
 #[derive(Clone, Copy)]
 pub(crate) struct Scale {
@@ -69,10 +75,17 @@ pub(crate) fn row(label: &str, picture: &str) -> String {
     format!("<div class=\"row\"><div>{label}</div>{picture}</div>\n")
 }
 
+/// Explains those of the `colours`, each a class and its meaning, that `picture` uses.
+pub(crate) fn legend(colours: &[(&str, &str)], picture: &str) -> String {
+    let used = colours.iter().filter(|(class, _)| picture.contains(&format!("{class}\" style=")));
+    let items = used.map(|(class, text)| format!("<span><i class=\"{class}\"></i> {text}</span> "));
+    format!("<p class=\"legend\">{}</p>", items.collect::<String>())
+}
+
 /// When each node stored the lease, and below that the lines that show the incident.
 pub(super) fn of_incident(summary: &Summary<'_>, finding: &Finding, incident: &Incident) -> String {
     let scale = Scale::around(incident.evidence.iter().map(|line| line.mark.at));
-    let leases = summary.observation.report.leases.iter().filter(|it| {
+    let leases = summary.reading.report.leases.iter().filter(|it| {
         (&it.key, it.database) == (&finding.key, finding.database) && it.start <= scale.until
     });
     // Some libraries use a token for many leases.
@@ -82,8 +95,8 @@ pub(super) fn of_incident(summary: &Summary<'_>, finding: &Finding, incident: &I
         .clone()
         .find(|it| Some(&it.token) == incident.second_holder.as_ref() && it.start >= scale.from);
     let mut nodes: BTreeMap<usize, String> = BTreeMap::new();
-    for (lease, class) in [(own, "held"), (second, "second")] {
-        let Some(lease) = lease else { continue };
+    let own = own.map(|lease| (lease, class_of_lease(lease)));
+    for (lease, class) in own.into_iter().chain(second.map(|lease| (lease, "second"))) {
         for node in &lease.nodes {
             let Some(from) = node.stored_from else {
                 continue;
@@ -98,32 +111,60 @@ pub(super) fn of_incident(summary: &Summary<'_>, finding: &Finding, incident: &I
         let label = format!("the key is stored {}", element("code", &summary.log_name(node)));
         html += &row(&label, &track(&bars));
     }
+    let wrong = wrong_lines(incident);
     for (line, cells) in incident.evidence.iter().zip(summary.evidence(incident)) {
         let [place, distance, command, meaning] = cells;
-        let class = match line.meaning {
-            Meaning::Acquired | Meaning::Renewed | Meaning::Released => "point held",
-            Meaning::TakenByAnother => "point second",
-            Meaning::Interrupted | Meaning::Denied | Meaning::Inspected => "point note",
-            Meaning::Removed
-            | Meaning::RenewalFailed
-            | Meaning::ReleaseFailed
-            | Meaning::Asked
-            | Meaning::CountedDown
-            | Meaning::RenewedAnother
-            | Meaning::DeletedAnother
-            | Meaning::DataStored
-            | Meaning::StoredAgain => "point error",
+        let class = if wrong.contains(&line) {
+            class_of_finding(summary, incident)
+        } else {
+            class_of_line(line.meaning).unwrap_or_default()
         };
         let source = element("code", &format!("{place} {command}"));
         let label = format!("{meaning} {}<br>{source}", element("strong", &distance));
         html += &row(&label, &track(&scale.bar(class, line.mark.at, line.mark.at, &meaning)));
     }
-    html + &row("", &scale.axis())
+    html += &row("", &scale.axis());
+    legend(&COLOURS, &html) + &html
+}
+
+fn class_of_lease(lease: &LeaseSummary) -> &'static str {
+    if lease.held_from.is_some() { "held" } else { "note" }
+}
+
+/// `None` for a line in which something goes wrong.
+fn class_of_line(meaning: Meaning) -> Option<&'static str> {
+    match meaning {
+        Meaning::Acquired | Meaning::Renewed | Meaning::Released => Some("point held"),
+        Meaning::TakenByAnother => Some("point second"),
+        Meaning::Interrupted | Meaning::Denied | Meaning::Inspected => Some("point note"),
+        Meaning::Removed
+        | Meaning::RenewalFailed
+        | Meaning::ReleaseFailed
+        | Meaning::Asked
+        | Meaning::CountedDown
+        | Meaning::RenewedAnother
+        | Meaning::DeletedAnother
+        | Meaning::DataStored
+        | Meaning::StoredAgain => None,
+    }
+}
+
+fn class_of_finding(summary: &Summary<'_>, incident: &Incident) -> &'static str {
+    let is_allowed = summary.options.allowed.contains(&incident.cause);
+    let is_failure = incident.cause.severity() == Severity::Error && !is_allowed;
+    if is_failure { "point error" } else { "point warning" }
+}
+
+/// The lines in which something goes wrong, or else the last one.
+fn wrong_lines(incident: &Incident) -> Vec<&Evidence> {
+    let lines = incident.evidence.iter();
+    let wrong: Vec<_> = lines.filter(|line| class_of_line(line.meaning).is_none()).collect();
+    if wrong.is_empty() { Vec::from_iter(incident.evidence.last()) } else { wrong }
 }
 
 /// The leases of each key; first the keys with findings.
 pub(super) fn of_keys(summary: &Summary<'_>) -> String {
-    let report = &summary.observation.report;
+    let report = &summary.reading.report;
     if report.leases.is_empty() {
         return String::new();
     }
@@ -143,7 +184,8 @@ pub(super) fn of_keys(summary: &Summary<'_>) -> String {
         ),
     };
     let timelines = folded(&timelines, OPEN_KEYS, "key", <[String]>::concat);
-    format!("<section id=\"timelines\"><h2>Timelines</h2>{LEGEND}{left_out}{timelines}</section>")
+    let legend = legend(&COLOURS, &timelines);
+    format!("<section id=\"timelines\"><h2>Timelines</h2>{legend}{left_out}{timelines}</section>")
 }
 
 fn of_key(summary: &Summary<'_>, leases: &[&LeaseSummary]) -> String {
@@ -158,30 +200,38 @@ fn of_key(summary: &Summary<'_>, leases: &[&LeaseSummary]) -> String {
 }
 
 fn lanes(summary: &Summary<'_>, leases: &[&LeaseSummary]) -> String {
-    let scale = Scale::around(leases.iter().flat_map(|lease| [lease.start, lease.until]));
+    let findings = leases
+        .iter()
+        .flat_map(|lease| lease.incidents.iter().map(move |incident| time_of(incident, lease)));
+    let ends = leases.iter().flat_map(|lease| [lease.start, lease.until]);
+    let scale = Scale::around(ends.chain(findings));
     // When each lane is free again, and its bars.
     let mut lanes = vec![(i64::MIN, String::new()); MAX_LANES];
     for &lease in leases {
-        let class = match level(summary, &[lease]) {
-            Level::Error => "error",
-            Level::Warning | Level::Note => "warning",
-            Level::Ok if lease.held_from.is_some() => "held",
-            Level::Ok => "note",
-        };
         let free = lanes.iter().position(|(free_from, _)| *free_from <= lease.start);
         let (free_from, bars) = &mut lanes[free.unwrap_or(MAX_LANES - 1)];
         *free_from = lease.until;
-        *bars += &scale.bar(class, lease.start, lease.until, &title(summary, lease));
+        let title = title(summary, lease);
+        *bars += &scale.bar(class_of_lease(lease), lease.start, lease.until, &title);
+        for incident in &lease.incidents {
+            let at = time_of(incident, lease);
+            *bars += &scale.bar(class_of_finding(summary, incident), at, at, &title);
+        }
     }
     let tracks = lanes.iter().filter(|(_, bars)| !bars.is_empty()).map(|(_, bars)| track(bars));
     tracks.chain([scale.axis()]).collect()
+}
+
+/// When something goes wrong. Not every line has a time.
+fn time_of(incident: &Incident, lease: &LeaseSummary) -> i64 {
+    wrong_lines(incident).first().map_or(lease.until, |line| line.mark.at).max(lease.start)
 }
 
 /// That of the worst incident.
 fn level(summary: &Summary<'_>, leases: &[&LeaseSummary]) -> Level {
     let incidents = || leases.iter().flat_map(|lease| &lease.incidents);
     let worst = summary.groups.iter().find(|group| incidents().any(|it| it.cause == group.cause));
-    worst.map_or(Level::Ok, |group| group.level())
+    worst.map_or(Level::Ok, |group| group.severity().into())
 }
 
 fn title(summary: &Summary<'_>, lease: &LeaseSummary) -> String {

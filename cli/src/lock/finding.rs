@@ -6,7 +6,7 @@ use std::time::Duration;
 use leasehold_model::description::{Lines, Origin, Policy, Severity};
 use leasehold_model::verdict::Violation;
 use leasehold_protocol::Micros;
-use leasehold_world::{Property, Trace, WorldTime, counted};
+use leasehold_world::{LockFailure, Named, Property, Trace, WorldTime, counted};
 use serde::{Serialize, Serializer};
 
 use crate::check::{trace_name, write_trace};
@@ -21,6 +21,8 @@ const MOST_LINES: usize = 14;
 pub(crate) struct Finding {
     #[serde(serialize_with = "by_name")]
     pub(crate) property: Property,
+    #[serde(flatten, serialize_with = "by_ids")]
+    pub(crate) named: Named,
     pub(crate) severity: Severity,
     origin: Origin,
     /// Whether only abstract rivals are known to cause it, and no real clients.
@@ -44,12 +46,19 @@ fn by_name<S: Serializer>(property: &Property, serializer: S) -> Result<S::Ok, S
     serializer.serialize_str(property.name())
 }
 
+fn by_ids<S: Serializer>(named: &Named, serializer: S) -> Result<S::Ok, S::Error> {
+    let Named { failure, cause } = *named;
+    serializer.collect_map([("failure", Some(failure.id())), ("cause", cause.map(LockFailure::id))])
+}
+
 impl Finding {
     pub(super) fn new(violation: Violation, policy: &Policy, lines: Option<&Lines>) -> Finding {
-        let Violation { property, severity, possible_only, sentence, remedy, trace } = violation;
+        let Violation { property, named, severity, possible_only, sentence, remedy, trace } =
+            violation;
         let origin = policy.origin(property, trace.as_ref());
         Finding {
             property,
+            named,
             severity,
             origin,
             possible_only,
@@ -87,6 +96,12 @@ impl Finding {
             .collect()
     }
 
+    /// Its sentence and identifier, and on a second line those of its cause.
+    pub(super) fn labelled(&self) -> String {
+        let cause = self.named.cause.map(|cause| format!("\nCause: {}", cause.labelled()));
+        format!("{} [{}]{}", self.sentence, self.named.failure.id(), cause.unwrap_or_default())
+    }
+
     /// Adds it to a report. Only the first error shows its trace, unless `verbose`.
     pub(super) fn add_to<T: Serialize>(
         &self,
@@ -106,11 +121,11 @@ impl Finding {
         };
         let fails = self.severity == Severity::Error;
         let is_detailed = fails || verbose && self.severity != Severity::Harmless;
-        let text = format!("{label}{} [{}]", self.sentence, self.property.name());
+        let text = format!("{label}{}", self.labelled());
         let remedy = match self.origin {
             _ if !is_detailed => String::new(),
             Origin::Library if fails => {
-                format!("{}; if you accept this limit, remove it from deny", self.remedy)
+                format!("{}\nIf you accept this limit, remove it from deny.", self.remedy)
             }
             Origin::Library | Origin::Lifecycle | Origin::Fault | Origin::Step => {
                 self.remedy.clone()

@@ -1,10 +1,11 @@
 //! The verdict on one file, from `check` or `sim`.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use leasehold_model::description::{Caution, Description, Library, Lines, Policy, Severity};
 use leasehold_model::verdict::{Status, Verdict, summary};
-use leasehold_world::{Property, PropertySet, counted};
+use leasehold_world::{LockFailure, PropertySet, counted};
 use serde::Serialize;
 
 use super::{DEFAULT_FOLDER, Finding, story};
@@ -130,7 +131,24 @@ impl Outcome {
         self.scope.iter().for_each(|text| report.text(text));
     }
 
-    /// One test for each property, and one for whether the check was complete.
+    /// Ends a report on some files with the hint for their worst failure, if it shows one.
+    pub(crate) fn add_hint<'a, T: Serialize>(
+        outcomes: impl IntoIterator<Item = &'a Outcome>,
+        report: &mut Report<T>,
+    ) {
+        let findings = outcomes.into_iter().flat_map(|outcome| &outcome.findings);
+        let shown = findings.filter(|finding| finding.severity != Severity::Harmless);
+        if let Some(worst) = shown.min_by_key(|finding| finding.severity) {
+            report.text(worst.named.root().hint());
+        }
+    }
+
+    /// The failures that were looked for.
+    pub(crate) fn looked_for(&self) -> BTreeSet<LockFailure> {
+        self.properties.map(|property| property.for_real_clients().failure()).collect()
+    }
+
+    /// One test for each failure, and one for whether the check was complete.
     pub(crate) fn test_cases(&self) -> Vec<TestCase> {
         let case = |name: &str| TestCase {
             suite: self.file.clone(),
@@ -148,9 +166,13 @@ impl Outcome {
                     Severity::Allowed => TestResult::Passed,
                     Severity::Harmless => continue,
                 },
-                message: format!("{}. Remedy: {}", finding.sentence, finding.remedy),
+                message: format!(
+                    "{} Remedy: {}",
+                    finding.labelled().replace('\n', " "),
+                    finding.remedy
+                ),
                 details: finding.trace.iter().flat_map(story).chain(finding.files()).collect(),
-                ..case(finding.property.name())
+                ..case(finding.named.failure.id())
             });
         }
         cases.extend(self.assumption.iter().chain(&self.cautions).map(|caution| TestCase {
@@ -162,12 +184,11 @@ impl Outcome {
         let mut gaps = self.unchecked.clone();
         gaps.extend(self.truncated.then(|| "stopped before the end".to_owned()));
         if gaps.is_empty() {
-            let holds = |property: &Property| {
-                self.findings
-                    .iter()
-                    .all(|it| it.property.for_real_clients() != property.for_real_clients())
-            };
-            cases.extend(self.properties.filter(holds).map(|property| case(property.name())));
+            let mut absent = self.looked_for();
+            for finding in &self.findings {
+                absent.remove(&finding.property.for_real_clients().failure());
+            }
+            cases.extend(absent.into_iter().map(|failure| case(failure.id())));
         }
         let result = if gaps.is_empty() { TestResult::Passed } else { TestResult::Error };
         cases.push(TestCase { result, message: gaps.join("; "), ..case("the check is complete") });

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use leasehold_rig::Program;
 use leasehold_rig::soak::{KEYS, NODES, Soak, SoakResult, TASKS, TTL, WORKERS};
-use leasehold_world::counted;
+use leasehold_world::{LockFailure, counted};
 
 use crate::duration::positive_duration;
 use crate::exit::{ExitStatus, Failure, check_writable, write};
@@ -137,19 +137,29 @@ fn report<'a>(args: &SoakArgs, result: &'a SoakResult) -> Report<&'a SoakResult>
     report.finding(level(overlaps.is_empty()), text, "");
     for overlap in overlaps.iter().take(20) {
         let ([one, other], us) = (overlap.workers, overlap.duration_us);
-        let text = format!("{} was held by processes {one} and {other} for {us} us", overlap.key);
+        let text = format!(
+            "{} {} was held by processes {one} and {other} for {us} us",
+            LockFailure::TwoHolders.labelled(),
+            overlap.key
+        );
         report.finding(Level::Error, text, "");
     }
-    report.finding(
-        level(result.keys_left == 0),
-        format!("{} left", counted(result.keys_left, "key")),
-        "",
-    );
+    let left = format!("{} left", counted(result.keys_left, "key"));
+    if result.keys_left == 0 {
+        report.finding(Level::Ok, left, "");
+    } else {
+        report.finding(Level::Error, format!("{} {left}", LockFailure::KeyLeft.labelled()), "");
+    }
     for error in result.errors.iter().take(20) {
         report.finding(Level::Error, error, "");
     }
     if !result.complete {
         report.finding(Level::Warning, "TRUNCATED: stopped before the end", "");
+    }
+    if !overlaps.is_empty() {
+        report.text(LockFailure::TwoHolders.hint());
+    } else if result.keys_left > 0 {
+        report.text(LockFailure::KeyLeft.hint());
     }
     report
 }

@@ -1,5 +1,6 @@
 //! The options that determine how a seed is simulated, shared by `sim`, `replay` and `shrink`.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::str::FromStr;
 
@@ -85,9 +86,9 @@ impl SeedOptions {
         let options = self.options()?;
         let Some(property) = property else { return Ok(record(seed, &options).1) };
         record_breaking(seed, &options, property).ok_or_else(|| {
-            let name = property.name();
+            let name = property.failure().id();
             Failure::Argument(format!(
-                "seed {seed} does not violate \"{name}\"; leave --property out to replay it anyway"
+                "seed {seed} does not have {name}; leave --property out to replay it anyway"
             ))
         })
     }
@@ -112,8 +113,11 @@ pub(super) fn command_line(options: &Options) -> String {
 
 pub(crate) fn parse_property(name: &str) -> Result<Property, String> {
     Property::named(name).ok_or_else(|| {
-        let known: Vec<&str> = Property::ALL.into_iter().map(Property::name).collect();
-        format!("not a property; choose one of: {}", known.join(", "))
+        let known = BTreeSet::from(Property::ALL.map(|property| property.failure().id()));
+        format!(
+            "not a failure that a seed can end with; choose one of: {}",
+            Vec::from_iter(known).join(", ")
+        )
     })
 }
 

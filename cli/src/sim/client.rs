@@ -53,9 +53,10 @@ fn report(stamped: &Stamped<Stats>) -> Report<&Stamped<Stats>> {
     report.heading(1, format!("Seeds {}..{} of the complete client", seeds.start, seeds.end));
     count(&mut report, "Faults injected", &stats.faults, FaultKind::name);
     count(&mut report, "Situations covered", &stats.situations, Situation::name);
-    count(&mut report, "Predicted: two holders", &stats.predicted_overlaps, Cause::name);
-    count(&mut report, "Predicted: fencing token too small", &stats.predicted_tokens, Cause::name);
-    count(&mut report, "Violations", &stats.violations, ViolationKind::name);
+    let id = |cause: Cause| cause.failure().id();
+    count(&mut report, "Predicted: two_holders", &stats.predicted_overlaps, id);
+    count(&mut report, "Predicted: fencing_token_too_small", &stats.predicted_tokens, id);
+    count(&mut report, "Failures", &stats.violations, |kind| kind.failure().id());
     let elapsed = Duration::from_millis((*elapsed_ms).max(1)).as_secs_f64();
     let rate = |sum: u64| HumanCount((sum as f64 / elapsed) as u64);
     report.text(format!(
@@ -71,8 +72,11 @@ fn report(stamped: &Stamped<Stats>) -> Report<&Stamped<Stats>> {
     } else {
         let text = format!("{failed} of {} had a violation", counted(results.runs(), "seed"));
         report.finding(Level::Error, text, "replay one of them:");
-        if let Some(seed) = stats.violations.iter().map(|(_, count)| count.first_seed).min() {
-            report.code(format!("leasehold replay --client {seed}"));
+        if let Some((kind, count)) =
+            stats.violations.iter().min_by_key(|(_, count)| count.first_seed)
+        {
+            report.code(format!("leasehold replay --client {}", count.first_seed));
+            report.text(kind.failure().hint());
         }
     }
     report
@@ -169,13 +173,22 @@ fn replay_report(replayed: Replayed<'_>) -> Report<Replayed<'_>> {
     report.heading(1, "Timeline, in seconds");
     report.code(timeline.join("\n"));
     for (kind, cause) in &predicted {
-        report.text(format!("Predicted: {}. {}", kind.name(), cause.description()));
+        report.text(format!(
+            "Predicted: {} Cause: {}\n→ {}",
+            kind.failure().labelled(),
+            cause.failure().labelled(),
+            cause.failure().remedy()
+        ));
     }
     for kind in &kinds {
-        report.finding(Level::Error, format!("{}: {}", kind.name(), kind.description()), "");
+        report.finding(Level::Error, kind.failure().labelled(), kind.failure().remedy());
     }
     if kinds.is_empty() {
         report.finding(Level::Ok, success(!predicted.is_empty()), "");
+    }
+    let worst = kinds.first().map(|kind| kind.failure());
+    if let Some(failure) = worst.or(predicted.first().map(|(_, cause)| cause.failure())) {
+        report.text(failure.hint());
     }
     report
 }

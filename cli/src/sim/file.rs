@@ -180,6 +180,7 @@ fn conclude(
     if verbose {
         report::statistics(&mut report, stats);
     }
+    Outcome::add_hint([&outcome], &mut report);
     report.print(output.json)?;
     saved.map(|()| outcome.status())
 }

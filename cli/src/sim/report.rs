@@ -25,16 +25,19 @@ pub(super) fn report(stamped: &Stamped<Stats>) -> Report<&Stamped<Stats>> {
     if *failed == 0 {
         let level =
             if results.options.mutant.is_some() { Level::Note } else { stamped.level_of_success() };
-        report.finding(level, "no property was violated", "");
+        report.finding(level, "no failure", "");
     } else {
-        let text = format!("{failed} of {} violated a property", counted(results.runs(), "seed"));
-        report.finding(Level::Error, text, "replay one of them:");
+        let text = format!("{failed} of {} had a failure", counted(results.runs(), "seed"));
+        report.finding(Level::Error, text, "");
         let worst = stats
             .broken
             .iter()
             .min_by_key(|(it, _)| (*it != Property::NoStrayMessage, !it.harms_users()));
         worst.into_iter().for_each(|(property, count)| {
-            report.code(replay_command(results, property, count.first_seed))
+            let failure = property.failure();
+            report.finding(Level::Error, failure.labelled(), failure.remedy());
+            report.code(replay_command(results, property, count.first_seed));
+            report.text(failure.hint());
         });
     }
     report
@@ -47,9 +50,18 @@ pub(super) fn statistics<T: Serialize>(report: &mut Report<T>, stats: &Stats) {
     let situation = |property: Property| property.situation().unwrap_or_default();
     count(report, "Situations covered", &stats.coverage, situation);
     let taken = "Root causes of \"lock already taken\"";
-    count(report, taken, &stats.already_taken, Cause::name);
-    count(report, "Root causes of lost leases", &stats.lost, Cause::name);
-    count(report, "Properties violated", &stats.broken, Property::name);
+    count(report, taken, &stats.already_taken, cause_of_taken);
+    count(report, "Root causes of lost leases", &stats.lost, |cause| cause.failure().id());
+    count(report, "Failures", &stats.broken, |property| property.failure().id());
+}
+
+/// The counts do not tell a renewal that its release has overtaken from other late commands.
+fn cause_of_taken(cause: Cause) -> &'static str {
+    if cause == Cause::LateOrRepeatedCommand {
+        "late_or_repeated_command, or renewal_after_own_release sent before the stop"
+    } else {
+        cause.failure().id()
+    }
 }
 
 /// Adds a table of what happened at least once.
@@ -67,9 +79,9 @@ pub(super) fn count<T: Serialize, K: Ord + Copy>(
 
 fn replay_command(results: &Results, property: Property, seed: u64) -> String {
     format!(
-        "leasehold replay {seed}{} --property {:?}",
+        "leasehold replay {seed}{} --property {}",
         command_line(&results.options),
-        property.name()
+        property.failure().id()
     )
 }
 
@@ -78,13 +90,14 @@ pub(super) fn failures(results: &Results) -> impl Iterator<Item = TestCase> {
     results.stats.broken.iter().map(|(property, count)| TestCase {
         suite: "leasehold sim".to_owned(),
         line: None,
-        name: property.name().to_owned(),
+        name: property.failure().id().to_owned(),
         result: TestResult::Failed,
         message: format!(
-            "{} (in {} of {})",
-            property.verdict(),
+            "{} In {} of {}. Remedy: {}",
+            property.failure().labelled(),
             count.times,
-            counted(results.runs(), "seed")
+            counted(results.runs(), "seed"),
+            property.failure().remedy()
         ),
         details: vec![replay_command(results, property, count.first_seed)],
     })

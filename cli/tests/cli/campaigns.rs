@@ -55,7 +55,7 @@ fn the_lifecycle_joined_violates_nothing_and_the_tables_fit() {
         "seeds/s",
         "steps/s",
         "virtual s/s",
-        "no property was violated",
+        "no failure",
     ] {
         assert!(text.contains(expected), "{expected:?} is not in\n{text}");
     }
@@ -84,7 +84,8 @@ fn failing_seeds_of_other_lifecycles_are_saved_only_with_the_option_save() {
         assert!(name.contains(&property.replace(' ', "-")), "{name}: {property}");
         let (code, timeline) = run(folder.path(), &["replay", path.to_str().unwrap()]);
         assert!(
-            code == 1 && timeline.contains(&format!("*** violates \"{property}\": ")),
+            code == 1
+                && timeline.contains(&format!("*** {}\n", trace.breaks.unwrap().failure().id())),
             "{name}: {timeline}"
         );
     }
@@ -106,19 +107,29 @@ fn a_replay_ends_with_the_violation_of_the_given_property() {
     let replay = |property: &str| {
         run(folder.path(), &["replay", "1", "--lifecycle", "detached", "--property", property])
     };
-    for property in ["no renewal after stop", "order at the node", "no stray message"] {
+    for (property, failure) in [
+        ("no renewal after stop", "renewal_after_stop"),
+        ("order at the node", "release_overtakes_renewal"),
+        ("no stray message", "renewal_after_own_release"),
+    ] {
+        assert_eq!(replay(property), replay(failure));
         let (code, text) = replay(property);
         assert_eq!(code, 1);
         let last = text.lines().rfind(|line| line.contains("*** ")).unwrap();
-        // Only the root causes follow.
+        // Only the root causes and the remedy follow.
         let rest = text.split_once(last).unwrap().1;
-        assert!(rest == "\n" || rest.starts_with("\nStep "), "{text}");
-        assert!(text.contains(&format!("*** violates \"{property}\": ")), "{text}");
+        assert!(rest.starts_with("\nerror: ") || rest.starts_with("\nStep "), "{text}");
+        assert!(text.contains(&format!("*** {failure}\n")), "{text}");
     }
     let unbroken = ["replay", "1", "--property", "no orphan"];
-    refused(folder.path(), &unbroken, 2, &["seed 1 does not violate \"no orphan\"", "--property"]);
+    refused(
+        folder.path(),
+        &unbroken,
+        2,
+        &["seed 1 does not have acquired_after_own_release", "--property"],
+    );
     let unknown = ["replay", "1", "--property", "nothing"];
-    refused(folder.path(), &unknown, 2, &["nothing", "no orphan", "window exclusion"]);
+    refused(folder.path(), &unknown, 2, &["nothing", "acquired_after_own_release", "two_holders"]);
     let file = ["replay", "x.trace", "--property", "no orphan"];
     refused(folder.path(), &file, 2, &["--property needs a seed", "x.trace"]);
 }

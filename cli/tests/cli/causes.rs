@@ -28,13 +28,16 @@ fn a_replay_ends_with_the_root_cause_and_the_steps_that_prove_it() {
     assert_eq!(code, 1);
     let end = text.find("Step 13: c0 reads").map(|at| &text[at..]).unwrap();
     let wanted = "\
-Step 13: c0 reads \"lock already taken\". Cause: stray renewal after own release:
-    the renewal was sent after the stop and ran after the release; nobody had taken the lock
+Step 13: c0 reads \"lock already taken\".
+    Cause: A renewal arrived after the release of the same lease. [renewal_after_own_release]
          6  the stop of c0/1 is accepted
          9  c0 sends the renewal of c0/1
         10  n0 runs the release of c0/1
         12  n0 runs the renewal sent in step 9: the key is missing
         13  c0 reports \"lock already taken\"
+error: step 13: A renewal arrived after the release of the same lease. [renewal_after_own_release]
+  → Change the order of calls: cancel the renewer, wait until it has ended, then release.
+More: leasehold explain renewal_after_own_release
 ";
     assert_eq!(end, wanted);
     assert_fits_100_columns(end);
@@ -45,8 +48,8 @@ fn a_lost_lease_is_explained() {
     let path = scenario("loss-renewal-unanswered");
     let (code, text) = leasehold(&["replay", path.to_str().unwrap()]);
     assert_eq!(code, 0);
-    let wanted = "c0 has lost its lease (lost: expired). Cause: late or repeated command:";
-    assert!(text.contains(wanted), "{text}");
+    let wanted = "c0 has lost its lease (lost: expired).\n    Cause: ";
+    assert!(text.contains(wanted) && text.contains("[late_or_repeated_command]"), "{text}");
     let path = scenario("01-renewal-before-release");
     let (_, text) = leasehold(&["replay", path.to_str().unwrap()]);
     assert!(!text.contains("Cause"), "{text}");
@@ -75,18 +78,15 @@ fn a_diagram_shows_the_root_cause_and_marks_the_steps_that_prove_it() {
     for entry in fs::read_dir(scenario("01").parent().unwrap()).unwrap() {
         let (trace, diagram) = (entry.unwrap().path(), folder.path().join("diagram.svg"));
         let file = (trace.to_str().unwrap(), diagram.to_str().unwrap());
-        let (_, text) = leasehold(&["replay", file.0, "--json", "--svg", file.1]);
-        let json: serde_json::Value = serde_json::from_str(&text).unwrap();
+        leasehold(&["replay", file.0, "--svg", file.1]);
         let svg = fs::read_to_string(&diagram).unwrap();
-        let explained = json["explained"].as_array().unwrap();
-        assert_eq!(svg.contains("Root cause: "), !explained.is_empty(), "{trace:?}");
-        let is_root_cause = |one: &&serde_json::Value| {
-            let name = one["cause"].as_str().unwrap().replace('\'', "&apos;");
-            svg.contains(&format!("Root cause: {name}"))
-        };
-        let Some(root) = explained.iter().find(is_root_cause) else { continue };
-        let reasons = root["chain"].as_array().unwrap().len();
-        assert!(svg.matches("WHY: ").count() >= reasons, "{trace:?}");
+        let steps = fs::read_to_string(&trace).unwrap().parse().unwrap();
+        let replayed = leasehold_sim::Replayed::new(&steps).unwrap();
+        assert_eq!(svg.contains("WHY: "), !replayed.explained.is_empty(), "{trace:?}");
+        let Some(root) = replayed.root_cause() else { continue };
+        let cause = replayed.cause().unwrap_or(root.failure);
+        assert!(svg.contains(&format!("[{}]", cause.id())), "{trace:?}");
+        assert!(svg.matches("WHY: ").count() >= root.chain.len(), "{trace:?}");
         diagrams_with_cause += 1;
     }
     assert!(diagrams_with_cause > 10, "{diagrams_with_cause}");
@@ -104,7 +104,7 @@ fn a_campaign_lists_the_first_seed_of_each_cause() {
     assert!(causes.iter().count() > 1, "{json}");
     for (cause, Count { times, first_seed }) in causes.iter() {
         let is_row = |line: &&str| {
-            let words = [cause.name(), &times.to_string(), &first_seed.to_string()];
+            let words = [cause.failure().id(), &times.to_string(), &first_seed.to_string()];
             words.iter().all(|word| line.contains(word))
         };
         assert!(text.lines().any(|line| is_row(&line)), "{cause:?} in {text}");
@@ -113,7 +113,7 @@ fn a_campaign_lists_the_first_seed_of_each_cause() {
         // A replay ends with the first violation. A "lock already taken" with another cause may
         // follow only after that.
         if cause == Cause::StrayRenewalAfterRelease {
-            assert!(replayed.contains(cause.name()), "seed {seed}: {replayed}");
+            assert!(replayed.contains(cause.failure().id()), "seed {seed}: {replayed}");
         }
     }
 }

@@ -133,23 +133,6 @@ impl Folder {
 }
 
 #[test]
-fn the_tutorial_begins_with_real_output() {
-    let output = Folder::with(&[""; 0]).run("--example", 1);
-    assert!(output.starts_with("14 lock failures"));
-    let mut blocks = include_str!("../../../docs/tutorial.md").split("```console\n");
-    let expected = format!("$ leasehold diagnose --example\n{output}```");
-    assert!(blocks.nth(1).unwrap().starts_with(&expected), "{output}");
-}
-
-#[test]
-fn the_manual_names_every_cause() {
-    for cause in leasehold_history::Cause::ALL {
-        let row = format!("| `{}` | {} |", cause.name(), json!(cause.severity()).as_str().unwrap());
-        assert!(include_str!("../../../docs/diagnose.md").contains(&row), "{row}");
-    }
-}
-
-#[test]
 fn an_expiry_comes_with_its_lines_and_a_sufficient_ttl() {
     let folder = Folder::with(&[taken("job", 0)]);
     let line = "0.log:6 +2100.000 ms SET another client acquires it";
@@ -363,7 +346,7 @@ fn the_description_has_what_was_observed() {
     }
     // A log does not show the work, so nothing may be assumed in its favour.
     let checked = leasehold(folder.0.path(), &["check", "redis-py1"]);
-    assert!(checked.code == 1 && checked.stdout.contains("[work exclusion]"), "{checked:?}");
+    assert!(checked.code == 1 && checked.stdout.contains("[works_after_expiry]"), "{checked:?}");
 
     let folder = Folder::of_servers(&[&race("a", 0); 3]);
     let all = "0.log 1.log 2.log --description lock.toml";

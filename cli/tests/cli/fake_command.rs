@@ -118,7 +118,7 @@ fn the_late_watchdog_of_a_reentrant_lock_is_a_note() {
         extend
         on_hash "if r('hexists', ARGV[1]) == 1 and r('hincrby', ARGV[1], -1) == 0 then r('del') end return 0"
         extend"#;
-    let says = "note: seed 0: 1 lease renewed after the release";
+    let says = "note: seed 0: A renewal arrived after the release";
     let report = assert_report(&["--seeds=0..1"], script, 0, &[says]);
     assert!(!report.contains('→'), "{report}");
 }
@@ -128,7 +128,8 @@ fn an_endless_hold_is_a_warning_if_other_leases_are_released() {
     // The last TTL is the one that counts, and must outlast the run.
     let endless = r#"acquire; for _ in {1..8}; do sleep 0.4; ask EVAL "$RENEW" 1 k a 1000; done"#;
     assert_report(&[], endless, 0, &["note: 1 lease of k [long_hold"]);
-    let says = ["warning: 1 lease of k [long_hold", "released its other leases"];
+    let says =
+        ["warning: The lock was held for many TTLs", "[long_hold]", "released its other leases"];
     assert_report(&[], &format!("acquire; release; {endless}"), 0, &says);
 }
 

@@ -52,6 +52,7 @@ fn observe(options: &[&str], steps: &str) -> (i32, String) {
 #[track_caller]
 fn assert_says(options: &[&str], steps: &str, code: i32, says: &str) {
     let (actual, text) = observe(options, steps);
+    let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(actual == code && text.contains(says), "{steps}: exit {actual}\n{text}");
 }
 
@@ -59,8 +60,8 @@ fn assert_says(options: &[&str], steps: &str, code: i32, says: &str) {
 fn a_first_renewal_after_the_release_is_an_error() {
     for release in ["release a", "DEL k"] {
         let steps = format!("a0 acquire a; a0 {release}; a0 renew a");
-        assert_says(&["--nodes=1"], &steps, 1, "error: 1 lease renewed after the release");
-        assert_says(&["--allow=renewal_after_own_release"], &steps, 0, "note: 1 lease renewed");
+        assert_says(&["--nodes=1"], &steps, 1, "own_release] 1 lease renewed after the release");
+        assert_says(&["--allow=renewal_after_own_release"], &steps, 0, "note: A renewal arrived");
     }
 }
 
@@ -97,21 +98,22 @@ fn clean_ups_counters_and_caches_are_no_second_holders() {
 fn a_destroyed_lease_is_only_an_error_with_a_second_holder() {
     for destroy in ["FLUSHDB", "DEL k", "SET k other"] {
         let steps = format!("a0 acquire a; b0 {destroy}; a0 release a");
-        assert_says(&["--nodes=1"], &steps, 0, "warning: 1 lease of k [");
+        assert_says(&["--nodes=1"], &steps, 0, "] 1 lease of k: ");
     }
     let steps = "a0 acquire a; b0 FLUSHDB; b0 acquire b; a0 renew a";
-    for says in ["error: b got k at", "[flushed]", "→ Keep locks on a server that nobody flushes"]
+    for says in
+        ["[two_holders] b got k at", "[flushed]", "→ Keep locks on a server that nobody flushes"]
     {
         assert_says(&["--nodes=1"], steps, 1, says);
     }
-    assert_says(&["--nodes=1", "--allow=flushed"], steps, 0, "note: b got k at");
+    assert_says(&["--nodes=1", "--allow=flushed"], steps, 0, "note: Two clients held");
 }
 
 #[test]
 fn a_late_del_that_frees_anothers_lock_is_an_error() {
     for expiry in ["a0 SET k a NX PX 10; a0 sleep", "a0 acquire a; c0 FAKE ADVANCE 1h"] {
         let steps = format!("{expiry}; b0 acquire b; a0 DEL k");
-        assert_says(&["--nodes=1"], &steps, 1, "[deleted_by_anothers_release;");
+        assert_says(&["--nodes=1"], &steps, 1, "[deleted_by_anothers_release]");
     }
 }
 

@@ -22,6 +22,8 @@ mod doctor;
 mod doctor_advice;
 #[cfg(feature = "servers")]
 mod doctor_lock;
+#[cfg(feature = "servers")]
+mod explain;
 #[cfg(unix)]
 mod explore_page;
 mod fake;

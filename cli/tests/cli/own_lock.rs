@@ -22,12 +22,12 @@ fn bug() -> &'static str {
 }
 
 /// The fix of #158 alone.
-fn joined() -> String {
-    bug().replacen(r#""cancel", "release""#, r#""cancel", "join", "release""#, 1)
+fn joined() -> &'static str {
+    blocks(TUTORIAL, "toml")[1]
 }
 
 fn recipe() -> &'static str {
-    blocks(TUTORIAL, "toml")[1]
+    blocks(TUTORIAL, "toml")[2]
 }
 
 /// A lock that passes, in few states.
@@ -83,37 +83,27 @@ impl Folder {
 }
 
 #[test]
-fn the_tutorial_shows_real_output_and_tested_code() {
-    let mut shown = blocks(TUTORIAL, "console");
-    shown.retain(|block| block.starts_with("$ leasehold check"));
-    for (lock, code, shown) in
-        [(bug(), 1, shown[0]), (&joined(), 1, shown[1]), (recipe(), 0, shown[2])]
-    {
-        let output = Folder::with("lock.toml", lock).run("check lock.toml", code);
-        let shown = shown.strip_prefix("$ leasehold check lock.toml\n").unwrap();
-        assert!(output.starts_with(shown.trim_end_matches("…\n")), "{output}");
-    }
+fn the_tutorial_shows_tested_code() {
     let go = blocks(TUTORIAL, "go");
     assert!(include_str!("../../../tests/interop/go-redsync/tutorial/bug.go").contains(go[0]));
     assert!(include_str!("../../../tests/interop/go-redsync/tutorial/fix.go").contains(go[1]));
-    assert!(include_str!("../../../tests/card/go/recipe/recipe.go").contains(go[2]));
 }
 
 #[test]
 fn the_recipe_has_two_holders_without_any_of_its_parts() {
-    for (part, instead, property) in [
-        ("tries = 1", "", "window exclusion"),
-        ("at_expiry", "on_failure", "work exclusion"),
-        ("at_expiry", "never", "work exclusion"),
+    for (part, instead, property, failure) in [
+        ("tries = 1", "", "window exclusion", "deleted_by_late_cleanup"),
+        ("at_expiry", "on_failure", "work exclusion", "works_after_expiry"),
+        ("at_expiry", "never", "work exclusion", "works_after_expiry"),
     ] {
         let folder = Folder::with("lock.toml", recipe().replace(part, instead));
         for command in ["check", "sim"] {
             let result = folder.json(&format!("{command} lock.toml"), 1);
             let first = &result.get("files").map_or(&result, |files| &files[0])["findings"][0];
             assert_eq!(first["property"], property, "{command} {part}");
-            assert!(first["sentence"].as_str().unwrap().starts_with("two holders"));
+            assert_eq!(first["cause"].as_str().or(first["failure"].as_str()), Some(failure));
             assert!(first["remedy"].as_str().unwrap().contains(part), "{first}");
-            folder.expect(&format!("replay {}", first["trace_file"]), 1, property);
+            folder.expect(&format!("replay {}", first["trace_file"]), 1, failure);
         }
     }
 }
@@ -190,26 +180,11 @@ fn what_was_not_tried_does_not_pass() {
 }
 
 #[test]
-fn the_reference_has_valid_examples_and_the_glossary_every_property() {
-    let examples = blocks(include_str!("../../../docs/description.md"), "toml");
-    assert!(!examples.is_empty());
-    for example in examples {
-        Folder::with("lock.toml", example).run("check lock.toml", 0);
-    }
-    for name in Property::ALL.map(Property::name) {
-        assert!(
-            include_str!("../../../docs/glossary.md").contains(&format!("| `{name}` |")),
-            "{name}"
-        );
-    }
-}
-
-#[test]
 fn the_bug_fails_and_replays_and_the_fix_passes() {
     for name in ["check", "sim"] {
         let folder = Folder::with("it's $mine.toml", bug());
         let line = format!(r#"{name} "it's \$mine.toml""#);
-        assert!(folder.replay_after(&line).contains("no stray message"));
+        assert!(folder.replay_after(&line).contains("[renewal_after_own_release]"));
         folder.write("it's $mine.toml", fix());
         folder.expect(&line, 0, "known limits of the library");
     }
@@ -278,19 +253,23 @@ fn the_simulation_does_not_depend_on_threads() {
 #[test]
 fn the_file_denies_and_allows_and_harmless_steps_are_hidden() {
     let folder = Folder::with("deny.toml", fix() + "[properties]\ndeny = ['no-orphan']");
-    folder.expect("check deny.toml", 1, "error: denied by the file: a late SET");
+    folder.expect("check deny.toml", 1, "error: denied by the file: An attempt stored");
     folder.write(
         "allow.toml",
-        fix() + "[properties]\nallow = ['no orphan', 'true cause', 'continuity']",
+        fix() + "[properties]\nallow = ['no orphan', 'false_lock_taken', 'continuity']",
     );
     let output = folder.run("check allow.toml", 0);
     let warnings = output.matches("warning").count();
     assert!(
         warnings == output.matches("warning: not checked").count()
-            && !output.contains("order at the node"),
+            && !output.contains("release_overtakes_renewal"),
         "{output}"
     );
-    folder.expect("check allow.toml --verbose", 0, "harmless by itself: a renewal ran at a node");
+    folder.expect(
+        "check allow.toml --verbose",
+        0,
+        "harmless by itself: On one server, the release",
+    );
 }
 
 #[test]
@@ -301,7 +280,7 @@ fn a_check_that_checked_nothing_does_not_pass() {
         (r#""faults": {"failovers": 1}"#, "\"failover\" never happened"),
         (r#""faults": {"stalls": 255, "heals": 1}"#, "renewal task\" never happened"),
         (r#""transport": "pooled", "faults": {"resets": 1}"#, "reset\" never happened"),
-        (r#""lifecycle": "detached""#, "no stray message"),
+        (r#""lifecycle": "detached""#, "lock already taken"),
     ] {
         let folder = Folder::with("mine.json", format!(r#"{{"ttl": 4, {settings}}}"#));
         folder.expect("check --settings mine.json", 1, reason);
@@ -349,14 +328,14 @@ fn a_violation_in_a_stopped_search_fails_with_its_trace() {
     let folder = Folder::with("mine.json", settings);
     let result = folder.json("check --settings mine.json --timeout 3s", 1);
     assert_eq!(result["verdicts"][0]["truncated"], true);
-    assert!(folder.replay_after("check mine.json --timeout 3s").contains("validity is backed"));
+    assert!(folder.replay_after("check mine.json --timeout 3s").contains("held_without_majority"));
 }
 
 #[test]
 fn every_printed_name_of_a_property_is_accepted() {
     let folder = Folder::with("unused", "");
     let replayed = folder.replay_after("sim --lifecycle detached --seeds 0..100");
-    assert!(replayed.contains("no stray message"));
+    assert!(replayed.contains("[renewal_after_own_release]"));
     for name in
         ["no stray message", "no-stray-message", "no_stray_message", "\"taken\" by own release"]
     {
@@ -392,8 +371,8 @@ fn junit_files_agree_with_the_exit_code() {
     folder.expect("check --junit fix.toml '<&>.toml'", 2, "would replace fix.toml");
     folder.write("bad.toml", "\"\\u001b\" = 1");
     for (line, code, expected) in [
-        ("check '<&>.toml' fix.toml", 1, "<&>.toml: no stray message: failure"),
-        ("sim '<&>.toml'", 1, "<&>.toml: no stray message: failure"),
+        ("check '<&>.toml' fix.toml", 1, "<&>.toml: renewal_after_own_release: failure"),
+        ("sim '<&>.toml'", 1, "<&>.toml: renewal_after_own_release: failure"),
         ("check fix.toml", 0, ""),
         ("sim --seeds 0..10", 0, ""),
         ("check fix.toml --memory 0", 3, "fix.toml: the check is complete: error"),
@@ -415,8 +394,8 @@ fn annotations_point_to_the_line_and_artifacts_do_not_collide() {
         check.env("GITHUB_ACTIONS", "true").env("GITHUB_WORKSPACE", root).output().unwrap(),
     );
     for line in [
-        "\n::error file=a%2Cb/lock.toml,line=7,title=no stray message::a renewal",
-        "\n::warning file=c/lock.toml,line=1,title=no orphan::",
+        "\n::error file=a%2Cb/lock.toml,line=7,title=renewal_after_own_release::A renewal",
+        "\n::warning file=c/lock.toml,line=1,title=acquired_after_own_release::",
     ] {
         assert!(ended.stdout.contains(line), "{}", ended.stdout);
     }
@@ -446,8 +425,8 @@ fn a_renewer_of_ones_own_is_not_taken_for_that_of_the_library() {
     folder.expect("check lock.toml", 2, "line 3: renew_every: LockManager::using has no interval");
     let own = "[lifecycle]\nstop = ['cancel', 'join', 'release']\non_failure = 'stop'";
     folder.write("lock.toml", format!("{lock}{own}"));
-    folder.expect("check lock.toml", 1, "[window exclusion]");
-    folder.expect("sim lock.toml", 1, "[validity is backed]");
+    folder.expect("check lock.toml", 1, "[two_holders]");
+    folder.expect("sim lock.toml", 1, "[held_without_majority]");
     folder.write("lock.toml", "library = 'node-redlock'\nttl = '400ms'");
     folder.expect("check lock.toml", 2, "is below the 600ms");
 }

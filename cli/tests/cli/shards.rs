@@ -145,7 +145,7 @@ fn ranges_of_seeds_must_cover_what_the_merge_is_told() {
     let (code, merged) = files.json("merge a.json b.json --seeds 0..40");
     let missing = ["0..10", "20..25", "30..40"].map(|gap| format!("seeds {gap} are missing"));
     assert_eq!((code, &merged["missing"], &merged["skipped"]), (3, &json!(missing), &json!(5)));
-    assert_ends(&files, "merge a.json --seeds 10..20", 0, "no property was violated");
+    assert_ends(&files, "merge a.json --seeds 10..20", 0, "no failure");
     assert_ends(&files, "merge a.json --seeds 10..15", 2, "widen the range");
 }
 

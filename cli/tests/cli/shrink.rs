@@ -23,7 +23,7 @@ fn issue_158() -> [&'static str; 5] {
     let folder = tempfile::tempdir().unwrap();
     let shows_issue = |seed: &&str| {
         let arguments = [&["replay", seed][..], &detached].concat();
-        leasehold(folder.path(), &arguments).stdout.contains("*** violates \"no stray message\"")
+        leasehold(folder.path(), &arguments).stdout.contains("*** renewal_after_own_release")
     };
     let seeds = ["0", "1", "2", "3", "4", "5", "6", "7", "8", "9"];
     let seed = seeds.into_iter().find(shows_issue).unwrap();
@@ -43,27 +43,26 @@ fn a_seed_is_shrunk_and_the_written_trace_replays() {
     };
     let (output, text, diagram) = shrink("a.trace", &[]);
     for part in [
-        "Still violated: no stray message: ",
-        "Root cause: stray renewal after own release: ",
+        "A renewal arrived after the release of the same lease. [renewal_after_own_release]",
         "before        after",
         "leasehold replay a.trace",
     ] {
         assert!(output.contains(part), "{output}");
     }
-    let summary = output.lines().skip_while(|line| !line.starts_with("Still violated"));
+    let summary = output.lines().skip_while(|line| !line.starts_with("error: "));
     assert!(summary.clone().all(|line| line.chars().count() <= 100), "{output}");
     let trace: Trace = text.parse().unwrap();
     assert!(trace.steps.len() <= 12, "{text}");
     let row = summary.clone().find(|line| line.trim_start().starts_with("steps")).unwrap();
     assert_eq!(row.split_whitespace().last(), Some(trace.steps.len().to_string().as_str()));
     assert_eq!((trace.scope.clients(), trace.scope.config.nodes()), (1, 1));
-    assert!(diagram.contains("Root cause") && diagram.ends_with("</svg>\n"));
+    assert!(diagram.contains("WHY: ") && diagram.ends_with("</svg>\n"));
 
     let (_, text_with_json, diagram_with_json) = shrink("b.trace", &["--json"]);
     assert_eq!((&text_with_json, &diagram_with_json), (&text, &diagram));
     // The trace replays to the same violation, and shrinking it again changes nothing.
     let replayed = printed(folder, &["replay", "a.trace"], 1);
-    assert!(replayed.contains("*** violates \"no stray message\""), "{replayed}");
+    assert!(replayed.contains("*** renewal_after_own_release"), "{replayed}");
     printed(folder, &["shrink", "a.trace", "--save", "c.trace"], 0);
     assert_eq!(fs::read_to_string(folder.join("c.trace")).unwrap(), text);
 }

@@ -230,7 +230,10 @@ fn a_replay_shows_the_replies_of_the_servers() {
     let output = validate(&[trace]);
     let text = printed(&output);
     assert_eq!(output.status.code(), Some(0), "{output:?}");
-    assert!(text.contains("step 6 violates \"no orphan\""), "{text}");
+    assert!(
+        text.contains("step 6: An attempt") && text.contains("[acquired_after_own_release]"),
+        "{text}"
+    );
     assert!(text.contains("n0 runs SET of c0/1: key set"), "{text}");
     assert!(text.contains("c0/1 5999 ms"), "{text}");
 }

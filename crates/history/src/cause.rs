@@ -1,5 +1,8 @@
 //! What can go wrong with a lease.
 
+use std::str::FromStr;
+
+use leasehold_failures::LockFailure;
 use serde::Serialize;
 
 /// How bad a [`Cause`] is.
@@ -15,25 +18,21 @@ pub enum Severity {
 }
 
 macro_rules! causes {
-    ($($cause:ident $name:literal $severity:ident $text:literal,)*) => {
-        /// What went wrong with a lease. The worst come first.
+    ($($cause:ident $severity:ident,)*) => {
+        /// What went wrong with a lease: the failures that a history can show. The worst come first.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+        #[serde(rename_all = "snake_case")]
         pub enum Cause {
-            $(#[doc = $text] #[serde(rename = $name)] $cause,)*
+            $(#[doc = concat!("[`LockFailure::", stringify!($cause), "`]")] $cause,)*
         }
 
         impl Cause {
             /// All causes.
             pub const ALL: &[Cause] = &[$(Cause::$cause,)*];
 
-            /// The name in JSON and on the command line.
-            pub fn name(self) -> &'static str {
-                match self { $(Cause::$cause => $name,)* }
-            }
-
-            /// What happened, in one sentence.
-            pub fn description(self) -> &'static str {
-                match self { $(Cause::$cause => $text,)* }
+            /// Its entry in the catalogue of all commands.
+            pub fn failure(self) -> LockFailure {
+                match self { $(Cause::$cause => LockFailure::$cause,)* }
             }
 
             /// How bad it is.
@@ -45,49 +44,47 @@ macro_rules! causes {
 }
 
 causes! {
-    TakenAfterExpiry "taken_after_expiry" Error
-        "The lock expired before its holder came back, and another client took it.",
-    DeletedByAnothersRelease "deleted_by_anothers_release" Error
-        "A client without the lease deleted the lock of another holder.",
-    DeletedByLateCleanup "deleted_by_late_cleanup" Error
-        "The late clean-up of a failed try deleted the lock of the next try.",
-    RenewsAnothersLock "renews_anothers_lock" Error "A renewal changed the lock of another holder.",
-    TwoPrimaries "two_primaries" Error "Two servers granted the lock to different clients at the same time.",
-    DeletedByThirdParty "deleted_by_third_party" Error "A command without the token deleted a held lock.",
-    Overwritten "overwritten" Error "A command stored another value in a held lock.",
-    Flushed "flushed" Error "The database was emptied while the lock was held.",
-    RestartedEmpty "restarted_empty" Error "The server restarted or failed over, and the lock was gone.",
-    Evicted "evicted" Error "The server evicted keys for lack of memory, and the lock was gone.",
-    ClockJumped "clock_jumped" Error "The server's clock jumped, so the lock expired early.",
-    GoneEarly "gone_early" Error
-        "The lock was gone before its TTL ended, or the server refused a write. The log does not show which.",
-    ServerStalled "server_stalled" Error "The lock expired while the server ran no commands at all.",
-    ExpiresDespiteRenewals "expires_despite_renewals" Error "Renewals came on time, but did not keep the lock.",
-    ExpiredNobodyHolds "expired_nobody_holds" Error
-        "The lock expired before its holder came back. Nobody else had taken it.",
-    RenewalAfterOwnRelease "renewal_after_own_release" Error
-        "A renewal arrived after the release of the same lease.",
-    NoTtl "no_ttl" Warning "The key has no TTL, so it blocks the lock until someone deletes it.",
-    RenewedByWaiters "renewed_by_waiters" Warning
-        "Denied attempts set the TTL again, so the key stays after its holder has gone.",
-    UnbalancedReentry "unbalanced_reentry" Warning
-        "The holder locked more often than it unlocked, so its releases left the key.",
-    KeyHoldsData "key_holds_data" Warning "The key holds data, so every attempt is denied.",
-    BlockedByOlderKey "blocked_by_older_key" Warning
-        "A key without a holder in the log denied attempts for longer than a TTL.",
-    BlockedByOwnKey "blocked_by_own_key" Warning
-        "A client was denied by its own key, as after a lost reply.",
-    ReleaseRefused "release_refused" Warning
-        "A release named a token that did not hold that key, so it released nothing.",
-    WriteRefused "write_refused" Warning "A renewal or release changed nothing, although the key still had the token.",
-    AcquiredAfterOwnRelease "acquired_after_own_release" Warning
-        "An attempt stored the key after its own release, so it blocked others until it expired.",
-    NeverReleased "never_released" Warning "The holder never came back, so the lock blocked others until it expired.",
-    LongHold "long_hold" Note "The lock was held for many TTLs: a long job, or a renewer that nobody stopped.",
-    Contention "contention" Note "A client was denied again and again, and gave up.",
+    TakenAfterExpiry Error,
+    DeletedByAnothersRelease Error,
+    DeletedByLateCleanup Error,
+    RenewsAnothersLock Error,
+    TwoPrimaries Error,
+    DeletedByThirdParty Error,
+    Overwritten Error,
+    Flushed Error,
+    RestartedEmpty Error,
+    Evicted Error,
+    ClockJumped Error,
+    GoneEarly Error,
+    ServerStalled Error,
+    ExpiresDespiteRenewals Error,
+    ExpiredNobodyHolds Error,
+    RenewalAfterOwnRelease Error,
+    NoTtl Warning,
+    RenewedByWaiters Warning,
+    UnbalancedReentry Warning,
+    KeyHoldsData Warning,
+    BlockedByOlderKey Warning,
+    BlockedByOwnKey Warning,
+    ReleaseRefused Warning,
+    WriteRefused Warning,
+    AcquiredAfterOwnRelease Warning,
+    NeverReleased Warning,
+    LongHold Note,
+    Contention Note,
 }
 
 impl Cause {
+    /// The name in JSON and on the command line.
+    pub fn name(self) -> &'static str {
+        self.failure().id()
+    }
+
+    /// What happened, in one sentence.
+    pub fn description(self) -> &'static str {
+        self.failure().sentence()
+    }
+
     /// Whether a key blocks the lock for longer than any holder needs it, and than its TTL allows.
     pub fn is_stuck(self) -> bool {
         use Cause::*;
@@ -95,6 +92,20 @@ impl Cause {
             self,
             NoTtl | RenewedByWaiters | UnbalancedReentry | KeyHoldsData | BlockedByOlderKey
         )
+    }
+}
+
+impl FromStr for Cause {
+    type Err = String;
+
+    /// Accepts every name of the failure, in any spelling.
+    fn from_str(name: &str) -> Result<Cause, String> {
+        let is_named =
+            |cause: &Cause| LockFailure::all_named(name).any(|named| named == cause.failure());
+        Cause::ALL.iter().copied().find(is_named).ok_or_else(|| {
+            let names: Vec<&str> = Cause::ALL.iter().map(|cause| cause.name()).collect();
+            format!("choose one of {}", names.join(", "))
+        })
     }
 }
 

@@ -9,7 +9,7 @@
 //!    token into leases.
 //! 4. `judge` names what went wrong with a lease, or else checks that it was healthy. `tally` adds that up to
 //!    a [`Report`].
-//! 5. [`advice()`] says what to change, and [`CaveatInput::caveats`] what limits the verdict.
+//! 5. [`advice()`] says what to change, and [`Summary`] puts the findings and their limits into words.
 //!
 //! Caches and rate limiters also use `SET NX`. So a key counts as a lock only if a token is presented again,
 //! if its name says "lock" and it gets deleted, or if [`Options`] say so.
@@ -52,6 +52,7 @@ mod reply;
 mod report;
 mod request;
 mod shadow;
+mod summary;
 mod tally;
 mod verb;
 mod verdict;
@@ -60,6 +61,7 @@ pub mod words;
 pub use advice::{advice, remedy};
 pub use cause::{Cause, Clue, Severity};
 pub use caveats::{Caveat, CaveatInput, NO_TRACE, SAVED_CAVEAT, collect_saved_caveat};
+pub use leasehold_failures::LockFailure;
 pub use names::Token;
 pub use note::Note;
 pub use recording::{RECORDING, RECORDING_VERSION, Recorder};
@@ -71,6 +73,7 @@ pub use report::{
 };
 pub use request::{ChangedKey, Command, Request};
 pub use shadow::{Event, History, MAX_NODES, Options};
+pub use summary::{Group, KEY_COLUMNS, Summary, SummaryOptions};
 
 /// Never iterated where the order shows.
 type Map<K, V> = hashbrown::HashMap<K, V, foldhash::fast::FixedState>;

@@ -19,6 +19,7 @@ mod connections;
 pub mod effects;
 mod enabled;
 mod enum_table;
+mod failure;
 mod hashing;
 pub mod leasehold_client;
 pub mod lifecycle;
@@ -54,7 +55,9 @@ pub use conformance::{
     judge_recording,
 };
 pub use effects::{Effects, Executed, Report, Violation, Violations};
+pub use failure::{Named, failure_of};
 pub use hashing::PortableHasher;
+pub use leasehold_failures::LockFailure;
 pub use lifecycle::Lifecycle;
 pub use message::{Message, Pipe, Value};
 pub use message_tags::MessageTags;

@@ -3,6 +3,7 @@
 //! The checker tests them in every state, the simulator after every step, and the tests in every
 //! trace.
 
+use leasehold_failures::is_same_name;
 use leasehold_protocol::{Command, Drift, Extend, LossCause, NodeSet};
 
 use crate::affected_properties::{Affected, ClientSet};
@@ -208,8 +209,7 @@ enum_table! {
     /// After a hand-over, no command of the giver creates or deletes a key. Assumes that a command runs
     /// at most once.
     QuietHandOver "quiet hand-over", Texts {
-        // What `named` makes of the name.
-        alias: "quiet hand over",
+        alias: "quiet hand-over",
         verdict: "a SET or release ran after its lease was handed over",
         situation: "a hand-over waits for a command",
     };
@@ -248,14 +248,23 @@ enum_table! {
 }
 
 impl Property {
-    /// The property with this name or alias. Hyphens and underscores stand for spaces, as in the
-    /// names of files.
+    /// The property with this name or alias, or else the first whose violation is the failure with this
+    /// identifier. Case, spaces and punctuation do not matter.
     pub fn named(name: &str) -> Option<Property> {
-        let name = name.replace(['-', '_', '\u{a0}'], " ");
-        Property::ALL.into_iter().find(|it| it.name() == name || it.texts().alias == name)
+        Property::all_named(name).next()
     }
 
-    /// What has happened when the property is violated, in one sentence.
+    /// All such properties. Only an identifier can stand for several.
+    pub fn all_named(name: &str) -> impl Iterator<Item = Property> {
+        Property::ALL.into_iter().filter(move |property| {
+            let ids = property.failures().iter().map(|failure| failure.id());
+            let mut names = ids.chain([property.name(), property.texts().alias]);
+            names.any(|known| is_same_name(known, name))
+        })
+    }
+
+    /// What a violation means in the model, for JSON and the tables of our own scopes. Users read the
+    /// sentence of the [`failure`](Self::failure).
     pub fn verdict(self) -> &'static str {
         self.texts().verdict
     }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use leasehold_failures::is_same_name;
 use leasehold_protocol::Span;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
@@ -10,9 +11,26 @@ use toml::de::{DeTable, DeValue};
 const LONGEST: Duration = Duration::from_secs(24 * 3_600);
 
 /// The table of some fields that are easily put elsewhere.
-const HOMES: [(&str, &[&str]); 2] = [
-    ("lifecycle", &["work_ends", "on_failure", "stop", "renewer"]),
-    ("options", &["tries", "token", "renewal", "cancel"]),
+const HOMES: [(&str, &[&str]); 4] = [
+    ("lifecycle", &["work_ends", "on_failure", "stop", "renewer", "sleep"]),
+    ("timeouts", &["command"]),
+    (
+        "options",
+        &[
+            "tries",
+            "token",
+            "renewal",
+            "cancel",
+            "set_nx_on_extend",
+            "fail_fast",
+            "restart_guard",
+            "max_ttl",
+            "repair",
+            "max_hold",
+            "min_validity",
+        ],
+    ),
+    ("properties", &["allow", "deny"]),
 ];
 
 /// Why a file does not describe a lock.
@@ -27,20 +45,27 @@ pub struct InvalidFile {
 
 pub(super) type Result<T> = std::result::Result<T, InvalidFile>;
 
+/// Reads a duration as people write it: `8s`, `8 S`, `1.5 seconds` or, as Java prints it, `PT8S`.
+pub fn read_duration(text: &str) -> Option<Duration> {
+    // In lower case, `M` means minutes as it does in `PT2M`. No lock is held for months.
+    let text = text.trim().to_lowercase();
+    humantime::parse_duration(text.strip_prefix("pt").unwrap_or(&text)).ok()
+}
+
 /// Parses a duration such as `8s` into microseconds.
 ///
 /// # Errors
 /// The rule that the text breaks, and what to do.
 pub fn parse_duration(text: &str) -> std::result::Result<Span, &'static str> {
-    match humantime::parse_duration(text) {
-        Err(_) => Err("is not a positive duration with a unit; write \"500ms\", \"8s\" or \"2m\""),
-        Ok(duration) if duration.is_zero() || duration > LONGEST => {
+    match read_duration(text) {
+        None => Err("is not a positive duration with a unit; write \"500ms\", \"8s\" or \"2m\""),
+        Some(duration) if duration.is_zero() || duration > LONGEST => {
             Err("is out of range; choose 1ms to 24h")
         }
-        Ok(duration) if duration.subsec_nanos() % 1_000_000 != 0 => {
+        Some(duration) if duration.subsec_nanos() % 1_000_000 != 0 => {
             Err("is finer than Redis counts; round it to milliseconds")
         }
-        Ok(duration) => Ok(duration.as_micros() as Span),
+        Some(duration) => Ok(duration.as_micros() as Span),
     }
 }
 
@@ -111,6 +136,11 @@ impl<'a> Field<'a> {
         self.value?.get_ref().as_str()
     }
 
+    /// Whether it has the word that stands in place of a duration.
+    pub(super) fn is_never(&self) -> bool {
+        self.as_str().is_some_and(|text| is_same_name(text, "never"))
+    }
+
     pub(super) fn line(&self) -> usize {
         line_at(self.text, self.offset)
     }
@@ -139,9 +169,11 @@ impl<'a> Field<'a> {
             _ if home.is_some() => {
                 format!("move it below the line [{}]", home.map_or("", |(table, _)| table))
             }
+            _ if super::parse::FIELDS.contains(&key.get_ref().as_ref()) => {
+                "move it above the first [table]".to_owned()
+            }
             (known, _) if known.is_empty() => "this library has none, so remove it".to_owned(),
-            (known, "") => format!("use {known}"),
-            (known, _) => format!("use {known}, or move it above the first [table]"),
+            (known, _) => format!("use {known}"),
         };
         Err(self.get(key.get_ref()).error(format!("unknown field; {remedy}")))
     }
@@ -190,10 +222,9 @@ impl<'a> Field<'a> {
         name: fn(T) -> &'static str,
     ) -> Result<Option<T>> {
         let names: Vec<&str> = known.iter().copied().map(name).collect();
-        let words = |text: &str| text.trim().to_lowercase().replace(['-', '_', '/'], " ");
         self.read(&format!("is not possible here; use one of: {}", names.join(", ")), |value| {
-            let wanted = words(value.as_str()?);
-            known.iter().copied().find(|it| words(name(*it)) == wanted)
+            let wanted = value.as_str()?;
+            known.iter().copied().find(|choice| is_same_name(name(*choice), wanted))
         })
     }
 
@@ -203,11 +234,18 @@ impl<'a> Field<'a> {
         known: &[T],
         name: fn(T) -> &'static str,
     ) -> Result<Option<Vec<T>>> {
+        let choice = |item: &Field<'a>| item.choice(known, name).transpose();
+        self.items()?.map(|items| items.iter().filter_map(choice).collect()).transpose()
+    }
+
+    /// The items of a list.
+    pub(super) fn items(&self) -> Result<Option<Vec<Field<'a>>>> {
         let items = self.read("is not a list; write [\"first\", \"second\"]", DeValue::as_array)?;
-        let choice = |item: &'a Spanned<DeValue<'a>>| {
-            let item = Field { offset: item.span().start, value: Some(item), ..self.clone() };
-            item.choice(known, name).transpose()
+        let field = |item: &'a Spanned<DeValue<'a>>| Field {
+            offset: item.span().start,
+            value: Some(item),
+            ..self.clone()
         };
-        items.map(|items| items.iter().filter_map(choice).collect()).transpose()
+        Ok(items.map(|items| items.iter().map(field).collect()))
     }
 }

@@ -20,7 +20,7 @@ use home_made::HomeMade;
 use preset::Work;
 
 pub use cautions::Caution;
-pub use fields::{InvalidFile, format_duration, parse_duration};
+pub use fields::{InvalidFile, format_duration, parse_duration, read_duration};
 pub use policy::{Origin, Policy, Severity};
 pub use preset::{BuiltIn, Library, Preset};
 pub use remedy::{remedy, sentence};
@@ -106,7 +106,7 @@ pub struct Lines {
 impl Lines {
     /// The line to look at if `property` is violated.
     pub fn of(&self, property: Property, origin: Origin) -> usize {
-        let is_about_calls = policy::EXCLUSION.contains(&property)
+        let is_about_calls = property.is_exclusion()
             || matches!(property, Property::OwnKeysOnly | Property::Residue);
         match origin {
             _ if property == Property::RenewalsRetried => self.on_failure,

@@ -1,5 +1,6 @@
 //! Turns the fields of a description into settings. `docs/description.md` explains them.
 
+use std::collections::BTreeSet;
 use std::str::FromStr;
 
 use leasehold_protocol::{ConfigError, Extend, Span, Transport};
@@ -18,7 +19,7 @@ const MAX_BYTES: usize = 64 << 10;
 /// The library's default for the restart guard.
 const MAX_TTL: Span = 30_000 * MS;
 
-const FIELDS: [&str; 10] = [
+pub(super) const FIELDS: [&str; 10] = [
     "version",
     "library",
     "nodes",
@@ -44,11 +45,7 @@ impl FromStr for Description {
         let rule = format!("is unknown to this program; write {VERSION}, or upgrade leasehold");
         file.get("version").number(VERSION, &rule)?;
         file.has_only(&FIELDS)?;
-        let library =
-            file.get("library").choice(&Library::ALL, Library::name)?.ok_or_else(|| {
-                file.get("library")
-                    .error("is missing; `leasehold init --library NAME` writes a complete file")
-            })?;
+        let library = library(&file.get("library"))?;
         let preset = library.preset();
         let options: Vec<&str> = preset.options.iter().map(String::as_str).collect();
         file.get("options").has_only(&options)?;
@@ -94,6 +91,16 @@ impl FromStr for Description {
     }
 }
 
+fn library(field: &Field<'_>) -> Result<Library> {
+    if !field.is_set() {
+        return Err(
+            field.error("is missing; `leasehold init --library NAME` writes a complete file")
+        );
+    }
+    let name = field.as_str().unwrap_or_default();
+    name.parse().map_err(|remedy| field.invalid(format!("is not possible here; {remedy}")))
+}
+
 /// Whether the file describes a renewer and a stop, and not only the end of the work.
 fn has_lifecycle(file: &Field<'_>) -> bool {
     let table = file.get("lifecycle");
@@ -101,7 +108,7 @@ fn has_lifecycle(file: &Field<'_>) -> bool {
 }
 
 fn renews(file: &Field<'_>) -> bool {
-    file.get("renew_every").as_str() != Some("never")
+    !file.get("renew_every").is_never()
 }
 
 fn basics(file: &Field<'_>, preset: &Preset) -> Result<Settings> {
@@ -173,9 +180,8 @@ fn other_library(
 
     let timeouts = file.get("timeouts");
     timeouts.has_only(&["command", "acquire"])?;
-    let timeout = |field: Field<'_>, default: Option<Span>| match field.as_str() {
-        Some("never") => Ok(None),
-        _ => field.duration().map(|timeout| timeout.or(default)),
+    let timeout = |field: Field<'_>, default: Option<Span>| {
+        if field.is_never() { Ok(None) } else { Ok(field.duration()?.or(default)) }
     };
     let command = timeouts.get("command");
     let usual = preset.acquire_timeout_ms.filter(|_| !command.is_set()).map(|ms| ms * MS);
@@ -306,18 +312,11 @@ fn faults(field: &Field<'_>, settings: &Settings) -> Result<Vec<Fault>> {
 
 fn policy(table: &Field<'_>, preset: &'static Preset) -> Result<Policy> {
     table.has_only(&["deny", "allow"])?;
-    // These two say that the model is wrong, so no verdict would mean anything.
-    let of_model = [Property::RoomForMessages, Property::Contract];
-    let known: Vec<Property> = Property::ALL
-        .into_iter()
-        .filter(|it| !of_model.contains(it) && it.for_real_clients() == *it)
-        .collect();
-    let denied = table.get("deny").list(&known, Property::name)?.unwrap_or_default();
-    let allowed = table.get("allow").list(&known, Property::name)?.unwrap_or_default();
+    let denied = properties(&table.get("deny"))?;
+    let allowed = properties(&table.get("allow"))?;
     if let Some(both) = allowed.iter().find(|property| denied.contains(property)) {
-        return Err(table
-            .get("allow")
-            .error(format!("{:?} is also denied; list it once", both.name())));
+        let id = both.failure().id();
+        return Err(table.get("allow").error(format!("{id} is also denied; list it once")));
     }
     Ok(Policy {
         limits: preset.limits.clone(),
@@ -327,6 +326,28 @@ fn policy(table: &Field<'_>, preset: &'static Preset) -> Result<Policy> {
         one_try: preset.one_try.as_deref(),
         overrun: None,
     })
+}
+
+/// The properties behind a list of failures, which may have their names from any release.
+fn properties(list: &Field<'_>) -> Result<Vec<Property>> {
+    // These two say that the model is wrong, so no verdict would mean anything.
+    let of_model = [Property::RoomForMessages, Property::Contract];
+    let is_choice = |property: &Property| {
+        !of_model.contains(property) && property.for_real_clients() == *property
+    };
+    let mut properties = Vec::new();
+    for item in list.items()?.unwrap_or_default() {
+        let name = item.as_str().unwrap_or_default();
+        let named: Vec<Property> = Property::all_named(name).filter(is_choice).collect();
+        if named.is_empty() {
+            let known = Property::ALL.into_iter().filter(is_choice).flat_map(Property::failures);
+            let ids: BTreeSet<&str> = known.map(|failure| failure.id()).collect();
+            let ids = Vec::from_iter(ids).join(", ");
+            return Err(item.invalid(format!("is not possible here; use one of: {ids}")));
+        }
+        properties.extend(named);
+    }
+    Ok(properties)
 }
 
 /// Finds the field that a rule of the protocol is about.

@@ -3,18 +3,6 @@
 use leasehold_world::{Property, Trace};
 use serde::Serialize;
 
-/// Violations that harm nobody by themselves. Where one leads to harm, that violates another property.
-const INTERMEDIATE_STEPS: [Property; 4] = [
-    Property::NoRenewalAfterStop,
-    Property::OrderAtNode,
-    Property::NothingReportedAfter,
-    Property::NoLeftover,
-];
-
-/// The properties that say that a lock has one holder.
-pub(super) const EXCLUSION: [Property; 3] =
-    [Property::WindowExclusion, Property::ValidityBacked, Property::Continuity];
-
 /// What causes a violation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
@@ -63,9 +51,9 @@ impl Policy {
         let property = property.for_real_clients();
         if self.limits.contains(&property) {
             Origin::Library
-        } else if self.hides_steps && INTERMEDIATE_STEPS.contains(&property) {
+        } else if self.hides_steps && property.is_intermediate() {
             Origin::Step
-        } else if EXCLUSION.contains(&property) && trace.is_some_and(loses_data) {
+        } else if property.is_exclusion() && trace.is_some_and(loses_data) {
             Origin::Fault
         } else {
             Origin::Lifecycle

@@ -3,6 +3,7 @@
 use std::str::FromStr;
 use std::sync::LazyLock;
 
+use leasehold_failures::is_same_name;
 use leasehold_protocol::Span;
 use leasehold_world::lifecycle::Calls;
 use leasehold_world::{Property, enum_table};
@@ -41,13 +42,31 @@ impl Library {
         });
         &PRESETS[self as usize]
     }
+
+    /// What its users also call it. "redlock" is none of these: many libraries have that name.
+    pub fn aliases(self) -> &'static [&'static str] {
+        match self {
+            Library::GoRedsync => {
+                &["redsync", "go-redsync/redsync", "github.com/go-redsync/redsync"]
+            }
+            Library::NodeRedlock => &["mike-marcacci/node-redlock"],
+            Library::RedisPy => &["redis/redis-py"],
+            Library::BsmRedislock => &["redislock", "github.com/bsm/redislock"],
+            Library::Custom => &["home-made"],
+            Library::Leasehold | Library::Rslock | Library::Redisson => &[],
+        }
+    }
 }
 
 impl FromStr for Library {
     type Err = String;
 
     fn from_str(name: &str) -> Result<Library, String> {
-        let known = Library::ALL.into_iter().find(|library| library.name() == name);
+        let is_named = |library: &Library| {
+            let mut names = library.aliases().iter().copied().chain([library.name()]);
+            names.any(|known| is_same_name(known, name))
+        };
+        let known = Library::ALL.into_iter().find(is_named);
         known.ok_or_else(|| format!("use one of {}", Library::ALL.map(Library::name).join(", ")))
     }
 }

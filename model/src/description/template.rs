@@ -62,8 +62,9 @@ ttl = "8s"
 {options}
 [properties]
 # Known limits of the library are warnings. Deny one to fail on it, or allow it to accept it.
-# deny = ["no zombie"]
-# allow = ["no orphan"]
+# `leasehold explain` lists their names.
+# deny = ["renewal_recreates_key"]
+# allow = ["acquired_after_own_release"]
 "#
     )
 }

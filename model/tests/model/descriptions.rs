@@ -281,6 +281,12 @@ fn an_error_names_the_line_the_field_and_a_remedy() {
         ("options.repair = true", "options.repair: unknown field; use tries, set_nx_on_extend"),
         ("work_ends = 'never'", "work_ends: unknown field; move it below the line [lifecycle]"),
         ("options.token = 'unique'", "options.token: unknown field; only other libraries have it"),
+        (
+            "lifecycle.allow = ['no orphan']",
+            "lifecycle.allow: unknown field; move it below the line [properties]",
+        ),
+        ("deny = ['no orphan']", "deny: unknown field; move it below the line [properties]"),
+        ("options.nodes = 3", "options.nodes: unknown field; move it above the first [table]"),
         ("options.tries = 0", "options.tries: 0 is not a number from 1 on"),
         (
             "lifecycle.work_ends = 'soon'",
@@ -300,6 +306,21 @@ fn an_error_names_the_line_the_field_and_a_remedy() {
         assert!(error.starts_with(&format!("line 3: {expected}")), "{error}");
     }
     assert!("".parse::<Description>().unwrap_err().problem.starts_with("library: is missing"));
+}
+
+#[test]
+fn ordinary_spellings_and_all_names_of_a_failure_mean_the_same() {
+    let read = |[library, ttl, never, name]: [&str; 4]| {
+        let text = format!(
+            "library = '{library}'\nttl = '{ttl}'\nrenew_every = '{never}'\n\
+             timeouts.command = '{never}'\nproperties.deny = ['{name}']"
+        );
+        let description: Description = text.parse().unwrap();
+        (description.library, description.with_faults(), description.policy.denied)
+    };
+    let usual = read(["go-redsync", "90s", "never", "no orphan"]);
+    assert_eq!(read(["redsync", "90S", "Never", "acquired_after_own_release"]), usual);
+    assert_eq!(read(["Go_Redsync", "PT1M30S", " NEVER", "[No-Orphan]"]), usual);
 }
 
 proptest! {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use leasehold::testing::{Host, Nodes};
 use leasehold_record::Recorder;
-use leasehold_world::{enum_table, judge_recording};
+use leasehold_world::{LockFailure, enum_table, judge_recording};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -85,6 +85,35 @@ enum_table! {
     TicketWasted "ticket wasted";
     /// A client went on believing in a lease that its new primary lacked.
     LateLoss "loss noticed late";
+}
+
+impl ViolationKind {
+    /// Its entry in the catalogue of all commands.
+    pub fn failure(self) -> LockFailure {
+        match self {
+            ViolationKind::Overlap => LockFailure::TwoHolders,
+            ViolationKind::Validity => LockFailure::HeldWithoutMajority,
+            ViolationKind::Token => LockFailure::FencingTokenTooSmall,
+            ViolationKind::Lost => LockFailure::NeedlessLoss,
+            ViolationKind::Stuck => LockFailure::CallStuck,
+            ViolationKind::NoWinner => LockFailure::NoWinner,
+            ViolationKind::Starved => LockFailure::Starved,
+            ViolationKind::Slow => LockFailure::SlowRelease,
+            ViolationKind::KeyLeft => LockFailure::KeyLeft,
+            ViolationKind::Leak => LockFailure::ResourceLeak,
+            ViolationKind::Retries => LockFailure::TooManyAttempts,
+            ViolationKind::Broken => LockFailure::ClientBroken,
+            ViolationKind::Blame => LockFailure::WrongError,
+            ViolationKind::Model => LockFailure::NotInTheModel,
+            ViolationKind::Unguarded => LockFailure::RestartNotGuarded,
+            ViolationKind::FalseClockStep => LockFailure::FalseClockStep,
+            ViolationKind::FalseOutage => LockFailure::FalseOutage,
+            ViolationKind::NoCause => LockFailure::ExpiryWithoutCause,
+            ViolationKind::Succession => LockFailure::HolderBeforeAdopter,
+            ViolationKind::TicketWasted => LockFailure::TicketWasted,
+            ViolationKind::LateLoss => LockFailure::FailoverNoticedLate,
+        }
+    }
 }
 
 /// Shared by all tasks of a run. Cheap to clone.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use humantime::format_duration;
 use indicatif::HumanBytes;
-use leasehold_history::monitor::Layout;
+use leasehold_history::monitor::{Layout, Reading};
 use leasehold_history::{History, Options};
 use leasehold_world::counted;
 
@@ -21,7 +21,6 @@ use super::save::Saver;
 use super::server::Server;
 use super::watcher::{Coverage, Shared, watch};
 use super::{Captured, LiveArgs};
-use crate::diagnose::Observation;
 use crate::diagnose::TRUNCATED;
 use crate::exit::Failure;
 use crate::layout::{bar, printable};
@@ -78,7 +77,7 @@ pub(super) fn run(args: &LiveArgs, options: Options) -> Result<Captured, Failure
         say(&format!("Saved the lock traffic. To read it again: {command}"));
     }
     Ok(Captured {
-        observation: Observation { report, counts, names, caveats, layout: Layout::default() },
+        reading: Reading { report, counts, names, warnings: caveats, layout: Layout::default() },
         saved,
     })
 }

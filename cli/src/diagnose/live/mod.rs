@@ -41,8 +41,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use leasehold_history::Options;
+use leasehold_history::monitor::Reading;
 
-use super::Observation;
 use crate::duration::positive_duration;
 use crate::exit::Failure;
 
@@ -51,7 +51,7 @@ use crate::exit::Failure;
 #[command(next_help_heading = "Live capture")]
 #[cfg_attr(servers, command(mut_arg("node_timeout", |it| it.help("How long to wait for a reply [default: 1s]"))))]
 pub(super) struct LiveArgs {
-    /// Capture this server with MONITOR instead of reading files; repeat for each node
+    /// Capture these servers with MONITOR instead of reading files
     #[arg(long = "node", value_name = "URL", num_args = 1.., conflicts_with_all = ["files", "example"])]
     nodes: Vec<String>,
     /// How long to capture; Ctrl-C ends it early [default: 1m]
@@ -73,7 +73,7 @@ pub(super) struct LiveArgs {
 
 /// What a capture has shown.
 pub(super) struct Captured {
-    pub(super) observation: Observation,
+    pub(super) reading: Reading,
     /// The verdict is printed even if the logs could not be saved.
     pub(super) saved: Result<(), Failure>,
 }

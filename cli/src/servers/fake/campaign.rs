@@ -133,7 +133,14 @@ impl Campaign {
                 }
             }
         }
-        let Some(repeat) = &self.repeat else { return report };
+        self.add_example(&mut report);
+        verdict::add_hint(self.runs.iter().flat_map(|run| &run.messages), &mut report);
+        report
+    }
+
+    /// Says how to repeat the first seed that failed.
+    fn add_example(&self, report: &mut Report<&Campaign>) {
+        let Some(repeat) = &self.repeat else { return };
         let Run { seed, output, .. } = self.example();
         if !output.is_empty() {
             report.text(format!("The output of seed {seed} ends with:"));
@@ -144,7 +151,6 @@ impl Campaign {
         report.text(format!("Failing seeds: {}{more}. To repeat the first:", seeds.join(", ")));
         report.code(repeat);
         report.text("The program's own timing is not controlled, so that may take a few tries.");
-        report
     }
 
     fn has_no_lock(&self) -> bool {

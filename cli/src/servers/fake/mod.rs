@@ -87,7 +87,7 @@ pub(crate) struct FakeArgs {
     #[arg(long = "key", value_name = "PATTERN")]
     keys: Vec<String>,
     /// Accept a cause, such as expired_nobody_holds; repeat for each
-    #[arg(long, value_name = "CAUSE", value_parser = parse_cause, value_delimiter = ',')]
+    #[arg(long, value_name = "CAUSE", value_delimiter = ',')]
     allow: Vec<Cause>,
     /// Stop after this time: 500ms, 10s, 2m
     #[arg(long = "for", value_name = "TIME", value_parser = parse_duration, conflicts_with = "command")]
@@ -117,12 +117,6 @@ impl FakeArgs {
     fn runs(&self) -> u64 {
         self.seeds.as_ref().map_or(1, |seeds| seeds.0.end - seeds.0.start)
     }
-}
-
-fn parse_cause(text: &str) -> Result<Cause, String> {
-    let names: Vec<&str> = Cause::ALL.iter().map(|cause| cause.name()).collect();
-    let cause = Cause::ALL.iter().copied().find(|cause| cause.name() == text);
-    cause.ok_or_else(|| format!("choose one of {}", names.join(", ")))
 }
 
 /// Runs the command.

@@ -6,7 +6,7 @@ use leasehold_world::counted;
 
 use super::FakeArgs;
 use super::nodes::Observed;
-use super::verdict::Message;
+use super::verdict::{Message, add_hint};
 use crate::exit::{Failure, write};
 use crate::layout::printable;
 use crate::report::Report;
@@ -47,6 +47,7 @@ pub(super) fn report<'a>(observed: &'a Observed, messages: &[Message]) -> Report
         report.text(format!("The last {LINES} are shown; --json has all"));
     }
     messages.iter().for_each(|message| message.add_to(&mut report, ""));
+    add_hint(messages, &mut report);
     report
 }
 

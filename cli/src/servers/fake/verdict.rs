@@ -4,10 +4,10 @@ use leasehold_fake::{
     Finding, KeyLeft, LateRenewal, LeaseEnd, LeaseReport, LockReport, Overlap, Refused,
 };
 use leasehold_history::words::list;
-use leasehold_history::{Cause, Severity};
+use leasehold_history::{Cause, LockFailure, Severity};
 use leasehold_rig::proxy::FaultCount;
 use leasehold_world::counted;
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
 use super::FakeArgs;
 use super::nodes::Observed;
@@ -29,15 +29,26 @@ pub(super) struct Message {
     pub(super) level: Level,
     text: String,
     advice: String,
+    /// The failure to fix, if the message is about one.
+    #[serde(serialize_with = "by_id")]
+    failure: Option<LockFailure>,
     /// Equal in messages that differ only in their keys and figures.
     #[serde(skip)]
     pub(super) kind: String,
 }
 
+fn by_id<S: Serializer>(failure: &Option<LockFailure>, serializer: S) -> Result<S::Ok, S::Error> {
+    failure.map(LockFailure::id).serialize(serializer)
+}
+
 impl Message {
     pub(super) fn new(level: Level, text: impl Into<String>, advice: &str) -> Message {
         let text = text.into();
-        Message { level, kind: text.clone(), text, advice: advice.to_owned() }
+        Message { level, kind: text.clone(), text, advice: advice.to_owned(), failure: None }
+    }
+
+    fn about(self, failure: LockFailure) -> Message {
+        Message { failure: Some(failure), ..self }
     }
 
     fn of_kind(self, kind: &str) -> Message {
@@ -51,6 +62,18 @@ impl Message {
 
 pub(super) fn has_error(messages: &[Message]) -> bool {
     messages.iter().any(|message| message.level == Level::Error)
+}
+
+/// Ends a report with the hint for the worst failure among the messages.
+pub(super) fn add_hint<'a, T: Serialize>(
+    messages: impl IntoIterator<Item = &'a Message>,
+    report: &mut Report<T>,
+) {
+    let failures =
+        messages.into_iter().filter_map(|message| Some((message.level, message.failure?)));
+    if let Some((_, worst)) = failures.min_by_key(|(level, _)| *level) {
+        report.text(worst.hint());
+    }
 }
 
 /// A test that ends like the worst of the messages.
@@ -126,6 +149,7 @@ fn first_of(kind: &str, messages: impl Iterator<Item = Message>) -> Vec<Message>
     messages.sort_by_key(|message| message.level);
     let join = |same: &[Message]| {
         let mut first = Message::new(same[0].level, &same[0].text, &same[0].advice).of_kind(kind);
+        first.failure = same[0].failure;
         if same.len() > 1 {
             first.text += &format!(" (and {} more; --json has all)", same.len() - 1);
         }
@@ -247,20 +271,23 @@ fn overlap(overlap: &Overlap, locks: &LockReport, args: &FakeArgs) -> Message {
         Some(until_ms) => format!("both have it for {:.1} ms", until_ms - from_ms),
         None => "neither has a TTL".to_owned(),
     };
-    let mut text = format!("{other} got {lock} at {from_ms:.1} ms, while {holder} held it; {both}");
+    let after = overlap.fault.as_ref().map(|fault| format!("After {fault}, ")).unwrap_or_default();
+    let mut text = format!(
+        "{} {after}{other} got {lock} at {from_ms:.1} ms, while {holder} held it; {both}.",
+        LockFailure::TwoHolders.labelled()
+    );
     if let Some(cause) = overlap.cause {
-        text += &format!(" [{}]. {}", cause.name(), cause.description());
+        text += &format!(" Cause: {}", cause.failure().labelled());
     }
-    let advice = overlap.cause.map(|cause| advice(cause, locks, args)).unwrap_or_default();
+    let root = overlap.cause.map_or(LockFailure::TwoHolders, Cause::failure);
+    let advice = overlap.cause.map_or(root.remedy().to_owned(), |cause| advice(cause, locks, args));
     let is_allowed = overlap.cause.is_some_and(|cause| args.allow.contains(&cause));
-    match &overlap.fault {
-        _ if is_allowed => Message::new(Level::Note, text, ""),
-        Some(fault) => {
-            let level = if args.seeds.is_some() { Level::Error } else { Level::Warning };
-            Message::new(level, format!("after {fault}, {text}"), &advice)
-        }
-        None => Message::new(Level::Error, text, &advice),
-    }
+    let level = match overlap.fault {
+        _ if is_allowed => Level::Note,
+        Some(_) if args.seeds.is_none() => Level::Warning,
+        Some(_) | None => Level::Error,
+    };
+    Message::new(level, text, &advice).about(root)
 }
 
 fn late_renewals(locks: &LockReport, args: &FakeArgs) -> Vec<Message> {
@@ -272,9 +299,9 @@ fn late_renewals(locks: &LockReport, args: &FakeArgs) -> Vec<Message> {
     let describe = |late: &[&LateRenewal]| {
         let first = late.first()?;
         Some(format!(
-            "{} renewed after the release [{}]; first {} at {:.1} ms, {:.1} ms too late",
+            "{} {} renewed after the release; first {} at {:.1} ms, {:.1} ms too late",
+            cause.failure().labelled(),
             counted(late.len(), "lease"),
-            cause.name(),
             first.lock,
             first.renewed_ms,
             first.renewed_ms - first.released_ms,
@@ -288,13 +315,15 @@ fn late_renewals(locks: &LockReport, args: &FakeArgs) -> Vec<Message> {
                 &format!("; {stored} stored the key again, which blocks the lock until it expires");
         }
         let message = Message::new(level(cause, args), text, &advice(cause, locks, args));
-        messages.push(message.of_kind(cause.name()));
+        messages.push(message.of_kind(cause.name()).about(cause.failure()));
     }
     if let Some(text) = describe(&harmless) {
         let text = format!(
             "{text}. That changed nothing, and is usual for the watchdog of a reentrant lock."
         );
-        messages.push(Message::new(Level::Note, text, "").of_kind("late watchdog"));
+        messages.push(
+            Message::new(Level::Note, text, "").of_kind("late watchdog").about(cause.failure()),
+        );
     }
     messages
 }
@@ -310,10 +339,9 @@ fn cause(findings: &[Finding], observed: &Observed, args: &FakeArgs) -> Message 
         others => format!("{key} and {}", counted(others, "other key")),
     };
     let mut text = format!(
-        "{} of {keys} [{}; {seen} seen, {inferred} inferred]. {}",
+        "{} {} of {keys}: {seen} seen, {inferred} inferred.",
+        cause.failure().labelled(),
         counted(seen + inferred, "lease"),
-        cause.name(),
-        cause.description(),
     );
     let mut level = level(*cause, args);
     let has_overlap = locks.overlaps.iter().any(|overlap| overlap.cause == Some(*cause));
@@ -339,7 +367,7 @@ fn cause(findings: &[Finding], observed: &Observed, args: &FakeArgs) -> Message 
     } else if level == Level::Error {
         advice += &format!(" If a test does this on purpose: `--allow {}`.", cause.name());
     }
-    Message::new(level, text, advice.trim_start()).of_kind(cause.name())
+    Message::new(level, text, advice.trim_start()).of_kind(cause.name()).about(cause.failure())
 }
 
 fn is_expiry(cause: Cause) -> bool {
@@ -382,8 +410,9 @@ fn key_left(key: &KeyLeft) -> Message {
     };
     let text = format!("{lock} of {holder} is still stored on node {nodes}");
     if key.is_released {
-        let text = format!("{text}, although it was released; {expiry}");
-        return Message::new(Level::Warning, text, "");
+        let failure = LockFailure::KeyLeft;
+        let text = format!("{} {text}, although it was released; {expiry}", failure.labelled());
+        return Message::new(Level::Warning, text, failure.remedy()).about(failure);
     }
     Message::new(Level::Note, format!("{text}; {expiry}"), "")
 }

@@ -57,14 +57,19 @@ pub(super) fn report<T: Serialize>(summary: &Summary<'_>, data: T) -> Report<T> 
         };
         report.table(["hazard", "verdict", "why"], others.map(row));
     }
-    if let Some(line) =
-        seen.filter(|_| summary.args.replay.is_none()).find_map(|entry| summary.replay(entry))
+    if let Some(line) = seen
+        .clone()
+        .filter(|_| summary.args.replay.is_none())
+        .find_map(|entry| summary.replay(entry))
     {
         report.text("Each finding has a plan. To replay the first and see its timeline:");
         report.code(line);
     }
     if summary.status() == ExitStatus::Success {
         report.text(ASSUMED);
+    }
+    if let Some(worst) = seen.min_by_key(|entry| entry.level()) {
+        report.text(worst.hazard.failure().hint());
     }
     report
 }

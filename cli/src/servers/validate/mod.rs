@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use leasehold_rig::Program;
 use leasehold_rig::replay::{Replayer, ServerReplay, breaks_a_script};
-use leasehold_world::{Property, Trace, counted};
+use leasehold_world::{Named, Property, Trace, counted, failure_of};
 use serde::Serialize;
 
 use crate::duration::positive_duration;
@@ -227,8 +227,9 @@ fn add_replay<T: Serialize>(report: &mut Report<T>, replayed: &Replayed, trace: 
     });
     report.table(header, rows);
     for (step, property) in &replay.violations {
-        let verdict = Property::named(property).map_or("", Property::verdict);
-        report.finding(Level::Note, format!("step {step} violates \"{property}\": {verdict}"), "");
+        let named = Property::named(property).map(|property| failure_of(property, &trace));
+        let text = named.map_or((*property).to_owned(), Named::labelled);
+        report.finding(Level::Note, format!("step {step}: {text}"), "");
     }
     match &replay.difference {
         Some(difference) if breaks_a_script(&trace.scope) => {

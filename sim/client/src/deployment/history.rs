@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use leasehold::testing::Write;
 use leasehold::testing::server::StoredValue;
-use leasehold_world::enum_table;
+use leasehold_world::{LockFailure, enum_table};
 
 use super::{Deployment, hash_tag};
 use crate::plan::Plan;
@@ -28,6 +28,20 @@ enum_table! {
     ClockAhead "replica clock ahead";
     /// Keys had been migrated to a primary, and not yet to the replica that replaced it.
     Migration "failover after a slot move";
+}
+
+impl Cause {
+    /// Its entry in the catalogue of all commands.
+    pub fn failure(self) -> LockFailure {
+        match self {
+            Cause::NotReplicated => LockFailure::WriteNotReplicated,
+            Cause::TwoPrimaries => LockFailure::TwoPrimaries,
+            Cause::SomeReplicas => LockFailure::NotAllReplicasAwaited,
+            Cause::CutOff => LockFailure::CutOffDuringFailover,
+            Cause::ClockAhead => LockFailure::ReplicaClockAhead,
+            Cause::Migration => LockFailure::FailoverAfterSlotMove,
+        }
+    }
 }
 
 /// How long a client may take to ask a Sentinel without a notification.

@@ -3,19 +3,15 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use leasehold_history::{
+use crate::monitor::Reading;
+use crate::words::{self, counted, duration, list};
+use crate::{
     Cause, Caveat, CaveatInput, Clue, Finding, Incident, KeyStats, Mark, Meaning, Severity, Spread,
     Token,
 };
-use leasehold_world::counted;
 
-use super::words::{duration, escaped, key_name, list};
-use super::{DiagnoseArgs, Observation};
-use crate::layout::printable;
-use crate::report::Level;
-
-/// The columns of [`key_row`].
-pub(super) const KEY_COLUMNS: [&str; 8] = [
+/// The columns of [`Summary::key_row`].
+pub const KEY_COLUMNS: [&str; 8] = [
     "key",
     "holds",
     "longest hold",
@@ -26,35 +22,62 @@ pub(super) const KEY_COLUMNS: [&str; 8] = [
     "closest to expiry",
 ];
 
-pub(super) struct Summary<'a> {
-    pub(super) args: &'a DiagnoseArgs,
-    pub(super) observation: &'a Observation,
+/// What the user has asked for, and how to show text from a log.
+#[derive(Clone, Copy, Debug)]
+pub struct SummaryOptions<'a> {
+    /// The causes that are no failure.
+    pub allowed: &'a [Cause],
+    /// The patterns with which the user has selected keys.
+    pub patterns: &'a [String],
+    /// Whether tokens are shown instead of their hashes.
+    pub shows_tokens: bool,
+    /// Makes a key, a command or the name of a log safe to show.
+    pub escape: fn(&str) -> String,
+}
+
+/// What some logs show, sorted and put into words.
+#[derive(Debug)]
+pub struct Summary<'a> {
+    /// What the user has asked for.
+    pub options: SummaryOptions<'a>,
+    /// What the logs show.
+    pub reading: &'a Reading,
     /// The worst first.
-    pub(super) groups: Vec<Group<'a>>,
+    pub groups: Vec<Group<'a>>,
     /// Those with the worst findings first, then the busiest.
-    pub(super) keys: Vec<&'a KeyStats>,
+    pub keys: Vec<&'a KeyStats>,
 }
 
 /// All findings of one cause.
-pub(super) struct Group<'a> {
-    pub(super) cause: Cause,
-    pub(super) is_allowed: bool,
+#[derive(Debug)]
+pub struct Group<'a> {
+    /// The cause.
+    pub cause: Cause,
+    /// Whether the user accepts it.
+    pub is_allowed: bool,
     /// The most frequent first.
-    pub(super) findings: Vec<&'a Finding>,
+    pub findings: Vec<&'a Finding>,
+    escape: fn(&str) -> String,
 }
 
 impl<'a> Summary<'a> {
-    pub(super) fn new(args: &'a DiagnoseArgs, observation: &'a Observation) -> Summary<'a> {
-        let report = &observation.report;
+    /// Sorts the findings and the keys.
+    pub fn new(reading: &'a Reading, options: SummaryOptions<'a>) -> Summary<'a> {
+        let report = &reading.report;
         let group = |findings: &'a [Finding]| {
             let cause = findings[0].cause;
             let mut findings: Vec<_> = findings.iter().collect();
             findings.sort_by_key(|it| Reverse((it.count, it.seen)));
-            Group { cause, is_allowed: args.allow.contains(&cause), findings }
+            Group {
+                cause,
+                is_allowed: options.allowed.contains(&cause),
+                findings,
+                escape: options.escape,
+            }
         };
         let mut groups: Vec<_> =
             report.findings.chunk_by(|a, b| a.cause == b.cause).map(group).collect();
-        groups.sort_by_key(Group::level);
+        groups.sort_by_key(Group::severity);
         let mut ranks = BTreeMap::new();
         for (rank, finding) in groups.iter().flat_map(|group| &group.findings).enumerate() {
             ranks.entry((&finding.key, finding.database)).or_insert(rank);
@@ -64,38 +87,48 @@ impl<'a> Summary<'a> {
             let rank = ranks.get(&(&it.key, it.database)).copied();
             (rank.unwrap_or(usize::MAX), Reverse(it.holds.count))
         });
-        Summary { args, observation, groups, keys }
+        Summary { options, reading, groups, keys }
     }
 
-    /// How many incidents make the command exit with 1.
-    pub(super) fn failures(&self) -> u64 {
-        self.observation.report.failures(&self.args.allow)
+    /// How many incidents are errors that are not allowed.
+    pub fn failures(&self) -> u64 {
+        self.reading.report.failures(self.options.allowed)
     }
 
-    /// The answer in a few words.
-    pub(super) fn verdict(&self) -> (Level, String) {
-        let (severity, text) = self.observation.report.verdict(&self.args.allow);
-        (severity.map_or(Level::Ok, Level::from), text)
+    /// The answer in a few words, and how bad it is; `None` if nothing is wrong.
+    pub fn verdict(&self) -> (Option<Severity>, String) {
+        self.reading.report.verdict(self.options.allowed)
     }
 
     /// What limits the verdict. Each caveat names up to `limit` logs or keys.
-    pub(super) fn caveats(&self, limit: usize) -> Vec<Caveat> {
-        let Observation { report, counts, names, caveats, layout } = self.observation;
+    pub fn caveats(&self, limit: usize) -> Vec<Caveat> {
+        let Reading { report, counts, names, warnings, layout } = self.reading;
+        let SummaryOptions { patterns, escape, .. } = self.options;
         let input = CaveatInput {
             report,
             keys: &self.keys,
-            patterns: &self.args.keys,
+            patterns,
             counts,
             layout,
-            names: names.iter().map(|name| printable(name)).collect(),
-            of_source: caveats.iter().map(|text| printable(text)).collect(),
-            escape: escaped,
+            names: names.iter().map(|name| escape(name)).collect(),
+            of_source: warnings.iter().map(|text| escape(text)).collect(),
+            escape,
         };
         input.caveats(limit)
     }
 
-    pub(super) fn token(&self, token: &Token) -> String {
-        if self.args.show_tokens {
+    /// A key on one line, with its database unless that is 0.
+    pub fn key_name(&self, key: &str, database: u32) -> String {
+        words::key_name(&self.escaped(key), database)
+    }
+
+    fn escaped(&self, text: &str) -> String {
+        (self.options.escape)(text)
+    }
+
+    /// The token or its hash.
+    pub fn token(&self, token: &Token) -> String {
+        if self.options.shows_tokens {
             token.reveal().escape_ascii().to_string()
         } else {
             token.to_string()
@@ -103,33 +136,34 @@ impl<'a> Summary<'a> {
     }
 
     /// The token, and the label of its holder if it has one.
-    pub(super) fn lease_name(&self, token: &Token) -> String {
+    pub fn lease_name(&self, token: &Token) -> String {
         match token.label() {
             Some(label) => format!("{} ({label:?})", self.token(token)),
             None => self.token(token),
         }
     }
 
-    pub(super) fn log_name(&self, node: usize) -> String {
-        printable(&self.observation.names[node])
+    /// The name of a server's log.
+    pub fn log_name(&self, node: usize) -> String {
+        self.escaped(&self.reading.names[node])
     }
 
     /// `FILE:LINE`
-    pub(super) fn place(&self, mark: Mark) -> String {
-        let Observation { layout, names, .. } = self.observation;
-        printable(&layout.place(mark, &names[usize::from(mark.node)]))
+    pub fn place(&self, mark: Mark) -> String {
+        let Reading { layout, names, .. } = self.reading;
+        self.escaped(&layout.place(mark, &names[usize::from(mark.node)]))
     }
 
     /// The file and the line.
-    pub(super) fn locate(&self, mark: Mark) -> (&str, u64) {
-        let Observation { layout, names, .. } = self.observation;
+    pub fn locate(&self, mark: Mark) -> (&str, u64) {
+        let Reading { layout, names, .. } = self.reading;
         layout.locate(mark, &names[usize::from(mark.node)])
     }
 
     /// Which lease an example is about.
-    pub(super) fn caption(&self, finding: &Finding, incident: &Incident) -> String {
+    pub fn caption(&self, finding: &Finding, incident: &Incident) -> String {
         let basis = if incident.is_seen { "seen" } else { "inferred" };
-        let key = key_name(&finding.key, finding.database);
+        let key = self.key_name(&finding.key, finding.database);
         let has = |meaning| incident.evidence.iter().any(|line| line.meaning == meaning);
         let noun = if has(Meaning::Denied) && !has(Meaning::Acquired) && !has(Meaning::Renewed) {
             "attempt"
@@ -139,12 +173,12 @@ impl<'a> Summary<'a> {
         let mut parts =
             vec![format!("{basis}: {noun} {} of {key}", self.lease_name(&incident.token))];
         parts.extend(incident.ttl.map(|ttl| format!("TTL {}", duration(ttl))));
-        if let nodes @ 2.. = self.observation.names.len() {
+        if let nodes @ 2.. = self.reading.names.len() {
             parts.push(format!("on {} of {nodes} servers", incident.nodes.len()));
         }
-        parts.extend(incident.culprit.iter().map(|it| format!("removed by {}", printable(it))));
+        parts.extend(incident.culprit.iter().map(|it| format!("removed by {}", self.escaped(it))));
         if let Some(Clue::OtherKey(key, database)) = &incident.clue {
-            parts.push(format!("released as {}", key_name(key, *database)));
+            parts.push(format!("released as {}", self.key_name(key, *database)));
         }
         let second = incident.second_holder.iter();
         parts.extend(second.map(|token| {
@@ -158,7 +192,7 @@ impl<'a> Summary<'a> {
     }
 
     /// For each line that shows an incident: place, time since the line before, command and meaning.
-    pub(super) fn evidence(&self, incident: &Incident) -> Vec<[String; 4]> {
+    pub fn evidence(&self, incident: &Incident) -> Vec<[String; 4]> {
         let mut before = None;
         let rows = incident.evidence.iter().map(|line| {
             let has_time = line.mark.at > 0 && line.meaning != Meaning::Interrupted;
@@ -169,34 +203,46 @@ impl<'a> Summary<'a> {
         });
         rows.collect()
     }
-}
 
-impl From<Severity> for Level {
-    fn from(severity: Severity) -> Level {
-        match severity {
-            Severity::Error => Level::Error,
-            Severity::Warning => Level::Warning,
-            Severity::Note => Level::Note,
-        }
+    /// The figures of a key, in the order of [`KEY_COLUMNS`].
+    pub fn key_row(&self, stats: &KeyStats) -> [String; 8] {
+        let optional = |micros: Option<i64>| micros.map_or("-".to_owned(), duration);
+        let longest = |spread: Spread| optional((spread.count > 0).then_some(spread.max));
+        let ttl = match (duration(stats.ttls.min), longest(stats.ttls)) {
+            (min, max) if stats.ttls.count > 0 && min != max => format!("{min}–{max}"),
+            (_, max) => max,
+        };
+        [
+            self.key_name(&stats.key, stats.database),
+            stats.holds.count.to_string(),
+            longest(stats.holds),
+            stats.waits.count.to_string(),
+            longest(stats.waits),
+            stats.denials.to_string(),
+            ttl,
+            optional(stats.closest_to_expiry),
+        ]
     }
 }
 
 impl Group<'_> {
-    pub(super) fn level(&self) -> Level {
-        if self.is_allowed { Level::Note } else { self.cause.severity().into() }
+    /// That of the cause, unless it is allowed.
+    pub fn severity(&self) -> Severity {
+        if self.is_allowed { Severity::Note } else { self.cause.severity() }
     }
 
-    pub(super) fn count(&self) -> u64 {
+    /// The number of incidents.
+    pub fn count(&self) -> u64 {
         self.findings.iter().map(|it| it.count).sum()
     }
 
     /// The name that `--allow` takes, and whether it was given.
-    pub(super) fn label(&self) -> String {
+    pub fn label(&self) -> String {
         format!("{}{}", self.cause.name(), if self.is_allowed { ", allowed" } else { "" })
     }
 
     /// How often it happened, and on which keys.
-    pub(super) fn extent(&self, max_keys: usize) -> String {
+    pub fn extent(&self, max_keys: usize) -> String {
         let seen: u64 = self.findings.iter().map(|it| it.seen).sum();
         let basis = match (seen, self.count() - seen) {
             (_, 0) => "seen".to_owned(),
@@ -204,7 +250,7 @@ impl Group<'_> {
             (seen, inferred) => format!("{seen} seen, {inferred} inferred"),
         };
         let keys = self.findings.iter().map(|it| {
-            let key = key_name(&it.key, it.database);
+            let key = words::key_name(&(self.escape)(&it.key), it.database);
             if self.findings.len() > 1 { format!("{key} ({})", it.count) } else { key }
         });
         let times = counted(self.count(), "time");
@@ -216,7 +262,7 @@ impl Group<'_> {
     }
 
     /// Those that are seen come first.
-    pub(super) fn examples(&self) -> Vec<(&Finding, &Incident)> {
+    pub fn examples(&self) -> Vec<(&Finding, &Incident)> {
         let mut examples = Vec::new();
         for &finding in &self.findings {
             examples.extend(finding.examples.iter().map(|incident| (finding, incident)));
@@ -224,23 +270,4 @@ impl Group<'_> {
         examples.sort_by_key(|(_, incident)| !incident.is_seen);
         examples
     }
-}
-
-pub(super) fn key_row(stats: &KeyStats) -> [String; 8] {
-    let optional = |micros: Option<i64>| micros.map_or("-".to_owned(), duration);
-    let longest = |spread: Spread| optional((spread.count > 0).then_some(spread.max));
-    let ttl = match (duration(stats.ttls.min), longest(stats.ttls)) {
-        (min, max) if stats.ttls.count > 0 && min != max => format!("{min}–{max}"),
-        (_, max) => max,
-    };
-    [
-        key_name(&stats.key, stats.database),
-        stats.holds.count.to_string(),
-        longest(stats.holds),
-        stats.waits.count.to_string(),
-        longest(stats.waits),
-        stats.denials.to_string(),
-        ttl,
-        optional(stats.closest_to_expiry),
-    ]
 }

@@ -1,0 +1,316 @@
+//! The code that `leasehold explain` shows. Its lines fit a terminal of 60 columns.
+
+/// A few lines that fix a failure, or find out more about it.
+#[derive(Clone, Copy)]
+pub(super) struct Fix {
+    pub(super) language: &'static str,
+    pub(super) code: &'static str,
+    /// Whether the recipes have this fix.
+    pub(super) is_in_recipes: bool,
+}
+
+const fn fix(language: &'static str, code: &'static str) -> Fix {
+    Fix { language, code, is_in_recipes: false }
+}
+
+const fn part_of_recipes(code: &'static str) -> Fix {
+    Fix { language: "pseudo-code", code, is_in_recipes: true }
+}
+
+pub(super) const JOIN: Fix = part_of_recipes(
+    "\
+work()
+renewer.cancel()
+renewer.join()      # waits for a renewal in flight
+release(key, token)",
+);
+
+pub(super) const DEADLINE: Fix = part_of_recipes(
+    "\
+# In the renewer:
+sent = clock.now()
+if renew(key, token, ttl):
+    deadline = sent + ttl - margin
+
+# In the work, before each step:
+if clock.now() >= deadline:
+    stop the work",
+);
+
+pub(super) const RELEASE: Fix = fix(
+    "Lua",
+    r#"-- EVAL script 1 KEY TOKEN
+if redis.call("GET", KEYS[1]) == ARGV[1] then
+  return redis.call("DEL", KEYS[1])
+end
+return 0"#,
+);
+
+pub(super) const RENEW: Fix = fix(
+    "Lua",
+    r#"-- EVAL script 1 KEY TOKEN TTL_MS
+if redis.call("GET", KEYS[1]) == ARGV[1] then
+  return redis.call("PEXPIRE", KEYS[1], ARGV[2])
+end
+return 0"#,
+);
+
+pub(super) const ACQUIRE: Fix = fix("Redis commands", "SET lock:orders:42 TOKEN NX PX 8000");
+
+pub(super) const TRIES: Fix = part_of_recipes(
+    "\
+repeat until your time is up:
+    token = random()    # a new one for each try
+    if SET key token NX PX ttl replies OK:
+        return token
+    release(key, token) # it may have been set
+    sleep(random(50 ms, 150 ms))
+fail without doing the work",
+);
+
+pub(super) const FENCE: Fix = fix(
+    "SQL",
+    "\
+-- :token grows with each grant of the lock.
+UPDATE orders SET state = :state, fence = :token
+WHERE id = :id AND fence <= :token;",
+);
+
+pub(super) const FINALLY: Fix = part_of_recipes(
+    "\
+token = acquire(key)
+renewer = start_renewer(key, token)
+try:
+    work()
+finally:
+    renewer.cancel()
+    renewer.join()
+    release(key, token)",
+);
+
+pub(super) const RETRY: Fix = part_of_recipes(
+    "\
+every ttl / 3, until cancelled:
+    sent = clock.now()
+    reply = renew(key, token, ttl)
+    if reply is 1: deadline = sent + ttl - margin
+    if reply is 0: stop the work
+    if reply is an error: try again soon
+# The work also stops at the deadline.",
+);
+
+pub(super) const ONLY_GRANTED: Fix = part_of_recipes(
+    r#"try:
+    granted = acquire(key)
+except RedisError:
+    granted = false
+if not granted:
+    return error("not locked")
+work()"#,
+);
+
+pub(super) const MAJORITY: Fix = fix(
+    "pseudo-code",
+    "\
+sent = clock.now()
+replies = ask all servers at once, wait ttl / 20
+granted = count(replies that are OK) > servers / 2
+if not granted or clock.now() >= sent + ttl - margin:
+    release on all servers, and fail",
+);
+
+pub(super) const WAIT: Fix = fix(
+    "Redis commands",
+    "\
+SET lock:orders:42 TOKEN NX PX 8000
+WAIT 2 400    # on the same connection; 2 replicas
+# Work only if WAIT replies 2. Renew likewise.",
+);
+
+pub(super) const FSYNC: Fix = fix(
+    "configuration",
+    "\
+# redis.conf
+appendonly yes
+appendfsync always",
+);
+
+pub(super) const SLEW: Fix = fix(
+    "configuration",
+    "\
+# chrony.conf: step the clock only at boot
+makestep 1 3",
+);
+
+pub(super) const ERRORS: Fix =
+    fix("Redis commands", "INFO errorstats    # OOM, READONLY, MISCONF, ...");
+
+pub(super) const MIN_REPLICAS: Fix = fix(
+    "configuration",
+    "\
+# redis.conf
+min-replicas-to-write 1",
+);
+
+pub(super) const KEY_PERMISSIONS: Fix = fix(
+    "Redis commands",
+    "\
+# Other users get no access to lock:*
+ACL SETUSER cleaner resetkeys ~cache:*",
+);
+
+pub(super) const NO_FLUSH: Fix =
+    fix("Redis commands", "ACL SETUSER app -flushall -flushdb -swapdb");
+
+pub(super) const NO_EVICTION: Fix = fix(
+    "configuration",
+    "\
+# redis.conf
+maxmemory-policy noeviction",
+);
+
+pub(super) const SERVER_HISTORY: Fix = fix(
+    "Redis commands",
+    "\
+INFO stats         # evicted_keys
+INFO server        # uptime_in_seconds
+INFO errorstats    # refused writes",
+);
+
+pub(super) const SLOW_LOG: Fix = fix(
+    "Redis commands",
+    "\
+SLOWLOG GET 10
+LATENCY DOCTOR",
+);
+
+pub(super) const BALANCED: Fix = fix(
+    "pseudo-code",
+    "\
+lock.lock()
+try:
+    work()
+finally:
+    lock.unlock()    # once for each lock()",
+);
+
+pub(super) const INSPECT_KEY: Fix = fix(
+    "Redis commands",
+    "\
+PTTL lock:orders:42    # -1: it has no TTL
+TYPE lock:orders:42",
+);
+
+pub(super) const CHECKED_RELEASE: Fix = fix(
+    "pseudo-code",
+    r#"token = acquire(key)
+work()
+if release(key, token) != 1:    # same key, same token
+    report("the lock was not ours")"#,
+);
+
+pub(super) const ONE_CONNECTION: Fix = fix(
+    "pseudo-code",
+    "\
+connection.send(SET key token NX PX ttl)
+if no reply comes in time:
+    # One connection keeps the order of commands.
+    connection.send(release(key, token))",
+);
+
+pub(super) const SHORT_HOLD: Fix = fix(
+    "pseudo-code",
+    "\
+data = prepare()    # outside the lock
+with lock(key, wait = 30 s):
+    commit(data)",
+);
+
+pub(super) const DEADLINE_AND_FENCE: Fix = part_of_recipes(
+    "\
+# In the renewer:
+sent = clock.now()
+if renew(key, token, ttl):
+    deadline = sent + ttl - margin
+
+# In the work, before each step:
+if clock.now() >= deadline:
+    stop the work
+
+# In the storage, for the step in flight:
+if write.token < greatest token seen:
+    reject the write",
+);
+
+pub(super) const CHECKED_GRANT: Fix = part_of_recipes(
+    "\
+sent = clock.now()    # before the request
+granted = acquire(key, token, ttl)
+deadline = sent + ttl - margin
+if not granted or clock.now() >= deadline:
+    release(key, token), and fail",
+);
+
+pub(super) const EVAL_AGAIN: Fix = fix(
+    "pseudo-code",
+    "\
+reply = EVALSHA sha 1 key token
+if reply is the error NOSCRIPT:
+    reply = EVAL script 1 key token",
+);
+
+pub(super) const MARGIN: Fix = fix(
+    "pseudo-code",
+    "\
+# The margin covers clocks that differ by 1%.
+margin = ttl * 0.01 + 2 ms
+deadline = sent + ttl - margin",
+);
+
+pub(super) const LATE_REPLY: Fix = part_of_recipes(
+    "\
+reply = renew(key, token, ttl)
+if clock.now() >= deadline:
+    stop the work    # whatever the reply says
+else if reply is 1:
+    deadline = sent + ttl - margin",
+);
+
+pub(super) const LEASE_LOST: Fix = fix(
+    "pseudo-code",
+    r#"if renew(key, token, ttl) is refused:
+    log("lease lost")    # taken, expired or gone
+    stop the work"#,
+);
+
+pub(super) const JOIN_UNLOCKED: Fix = part_of_recipes(
+    "\
+renewer.cancel()
+renewer.join()      # with no mutex held
+release(key, token)",
+);
+
+pub(super) const TIMEOUT: Fix = fix(
+    "Python",
+    "\
+# With redis-py, for a TTL of 8 s:
+redis.Redis(host, socket_timeout=0.4)",
+);
+
+pub(super) const ODD_SERVERS: Fix = fix("pseudo-code", "servers = [a, b, c]    # 1, 3 or 5");
+
+pub(super) const RELEASE_EVERYWHERE: Fix = fix(
+    "pseudo-code",
+    "\
+if the try failed or the work has ended:
+    for server in all servers:    # also silent ones
+        release(server, key, token)",
+);
+
+pub(super) const COMPARE_CLOCKS: Fix = fix(
+    "shell",
+    "\
+# The results must agree:
+redis-cli -h primary TIME
+redis-cli -h replica TIME",
+);

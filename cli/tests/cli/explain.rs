@@ -1,0 +1,243 @@
+//! One name per failure: `leasehold explain`, and the page that is generated from it.
+
+use std::fs;
+use std::path::Path;
+
+use leasehold_adversary::Hazard;
+use leasehold_client_sim::ViolationKind;
+use leasehold_failures::LockFailure;
+use leasehold_history::Cause;
+use leasehold_model::fencing::TOKENS_GROW;
+use leasehold_tests::command::{Ended, leasehold};
+use leasehold_world::{Property, Trace, failure_of};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+#[derive(Deserialize)]
+struct Entry {
+    failure: String,
+    sentence: String,
+    remedy: String,
+    steps: Vec<String>,
+    found_by: Vec<String>,
+    language: Option<String>,
+    code: Option<String>,
+    in_recipes: bool,
+    aliases: Vec<String>,
+}
+
+fn root() -> &'static Path {
+    Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))
+}
+
+fn run(folder: &Path, line: &str) -> Ended {
+    leasehold(folder, &line.split(' ').collect::<Vec<_>>())
+}
+
+fn entries(words: &str) -> Vec<Entry> {
+    let (_, output) = run(root(), format!("explain --json {words}").trim_end()).quiet();
+    serde_json::from_value(serde_json::from_str::<Value>(&output).unwrap()["failures"].take())
+        .unwrap()
+}
+
+fn in_one_line(text: &str) -> String {
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn every_failure_that_a_command_can_print_has_an_entry() {
+    let entries = entries("");
+    // Its name in tables and its name in JSON must both lead to the entry.
+    let check = |failure: LockFailure, names: [String; 2], commands: &[&str]| {
+        let entry = entries.iter().find(|entry| entry.failure == failure.id()).unwrap();
+        assert!(entry.steps.len() >= 2, "{failure:?}");
+        assert_eq!(
+            entry.code.is_none(),
+            entry.remedy.contains("Leasehold") || entry.failure == "model_too_small",
+            "{failure:?}"
+        );
+        let is_listed = entry.found_by.iter().any(|command| commands.contains(&command.as_str()));
+        assert!(is_listed, "{failure:?} is found by one of {commands:?}");
+        for name in names {
+            assert!(LockFailure::all_named(&name).any(|named| named == failure), "{name}");
+        }
+    };
+    fn names(name: &str, value: impl Serialize) -> [String; 2] {
+        [name.to_owned(), json!(value).as_str().unwrap().to_owned()]
+    }
+    for &cause in Cause::ALL {
+        assert_eq!(json!(cause), cause.name());
+        check(cause.failure(), names(cause.name(), cause), &["diagnose", "fake"]);
+    }
+    for &hazard in Hazard::ALL {
+        check(hazard.failure(), names(hazard.name(), hazard), &["test"]);
+    }
+    for property in Property::ALL {
+        check(property.failure(), names(property.name(), property), &["check"]);
+        for &failure in property.failures() {
+            check(failure, names(failure.id(), failure.id()), &["check"]);
+            assert!(Property::all_named(failure.id()).any(|named| named == property));
+        }
+    }
+    for cause in leasehold_sim::Cause::ALL {
+        check(cause.failure(), names(cause.name(), cause), &["sim"]);
+    }
+    for kind in ViolationKind::ALL {
+        check(kind.failure(), names(kind.name(), kind), &["sim --client"]);
+    }
+    for cause in leasehold_client_sim::Cause::ALL {
+        check(cause.failure(), names(cause.name(), cause), &["sim --client"]);
+    }
+    check(LockFailure::FencingTokenTooSmall, names(TOKENS_GROW, TOKENS_GROW), &["check"]);
+}
+
+#[test]
+fn any_spelling_is_explained_and_a_mistake_gets_suggestions() {
+    for words in
+        ["no stray message", "[Renewal-After-Own-Release]", "stray renewal after own release"]
+    {
+        assert_eq!(entries(words)[0].failure, "renewal_after_own_release");
+    }
+    assert_eq!(entries("own keys only").len(), 3);
+    for (words, suggestion) in
+        [("no orfan", "acquired_after_own_release"), ("pause", "works_after_pause")]
+    {
+        let ended = run(root(), &format!("explain {words}"));
+        assert!(ended.code == 2 && ended.stderr.contains(suggestion), "{ended:?}");
+    }
+    assert!(run(root(), "explain redsync").quiet().1.contains("func WithLock"));
+}
+
+#[test]
+fn commands_agree_on_issue_158() {
+    let folder = tempfile::tempdir().unwrap();
+    let lock = "library = 'go-redsync'\nnodes = 1\nttl = '8s'\noptions.tries = 1\n\
+                lifecycle.stop = ['cancel', 'release']";
+    fs::write(folder.path().join("lock.toml"), lock).unwrap();
+    for (name, scenario) in [
+        ("late", "03-tick-wins-tie-with-cancel"),
+        ("overtaken", "02-release-overtakes-renewal-in-flight"),
+    ] {
+        let from = root().join(format!("tests/scenarios/{scenario}.trace"));
+        let text = fs::read_to_string(from).unwrap();
+        let text = text.replacen("\n   1 ", "\nbreaks renewal_after_own_release\n   1 ", 1);
+        fs::write(folder.path().join(format!("{name}.trace")), text).unwrap();
+    }
+    let failure = LockFailure::RenewalAfterOwnRelease;
+    for line in [
+        "check lock.toml",
+        "sim lock.toml --seeds 0..300",
+        "sim --lifecycle detached --seeds 0..300",
+        "replay late.trace",
+        "replay overtaken.trace",
+        "shrink late.trace",
+    ] {
+        let output = in_one_line(&run(folder.path(), line).stdout);
+        for text in
+            [failure.sentence(), failure.remedy(), "[renewal_after_own_release]", &failure.hint()]
+        {
+            assert!(output.contains(text), "{line} lacks {text}: {output}");
+        }
+        assert!(!output.contains("stray ") && !output.contains("late or repeated"), "{output}");
+    }
+}
+
+#[test]
+fn a_cause_is_named_only_if_the_trace_shows_it() {
+    for (scenario, cause) in [
+        ("13-restart-while-held", Some(LockFailure::RestartedEmpty)),
+        ("19-shared-object-deletes-the-others-lease", Some(LockFailure::DeletedByAnothersRelease)),
+        ("node-clock-runs-ahead", None),
+    ] {
+        let path = root().join(format!("tests/scenarios/{scenario}.trace"));
+        let trace: Trace = fs::read_to_string(path).unwrap().parse().unwrap();
+        assert_eq!(failure_of(Property::ValidityBacked, &trace).cause, cause, "{scenario}");
+    }
+}
+
+/// Compares a file with what it must contain, or rewrites it.
+fn assert_generated(path: &str, text: &str) {
+    let file = root().join(path);
+    if std::env::var_os("LEASEHOLD_UPDATE_DOCS").is_some_and(|value| value == "1") {
+        fs::write(&file, text).unwrap();
+    }
+    let is_current = fs::read_to_string(file).unwrap().replace("\r\n", "\n") == text;
+    assert!(is_current, "{path} is outdated; run this test with LEASEHOLD_UPDATE_DOCS=1");
+}
+
+#[test]
+fn the_generated_page_of_recipes_in_the_program_is_up_to_date() {
+    let page = fs::read_to_string(root().join("docs/recipes.md")).unwrap().replace("\r\n", "\n");
+    for library in ["go-redsync", "redis-py", "node-redlock", "Redisson"] {
+        let (_, section) = page.split_once(&format!("\n## {library}\n")).unwrap();
+        let blocks = section.split("```").skip(1).step_by(2);
+        for (block, suffix) in blocks.zip(["", "-use"]) {
+            let path = format!("cli/src/failures/recipes/{}{suffix}.txt", library.to_lowercase());
+            assert_generated(&path, block.split_once('\n').unwrap().1);
+        }
+    }
+}
+
+const INTRODUCTION: &str = "\
+# Failures and their fixes
+
+<!-- Generated from `leasehold explain --json` by cli/tests/cli/explain.rs. Do not edit. -->
+
+Each failure has one name, which every command prints in brackets. Look it up here, or in the terminal:
+
+```sh
+leasehold explain renewal_after_own_release
+```
+
+`replay` and `shrink` show the failures that `check` and `sim` have found. Where a command gives a failure a fixed severity, it stands
+beside the command. In a [description](description.md), that depends on the library, and on `allow` and `deny`.
+
+Some failures have other names in JSON, in the names of saved files, and in the output of version 0.1.0. `explain` accepts all of them,
+and files and options that took them still do.
+";
+
+fn section(entry: &Entry) -> String {
+    let failure = LockFailure::named(&entry.failure).unwrap();
+    let in_logs = Cause::ALL.iter().find(|cause| cause.failure() == failure);
+    let in_test = entry.failure.parse::<Hazard>().ok();
+    let found_by = entry.found_by.iter().map(|command| {
+        let severity = match command.as_str() {
+            "diagnose" => in_logs.map(|cause| cause.severity()),
+            "test" => in_test.map(Hazard::severity),
+            _ => None,
+        };
+        let severity = severity.map(|severity| format!(" ({})", json!(severity).as_str().unwrap()));
+        format!("`{command}`{}", severity.unwrap_or_default())
+    });
+    let steps = (1..).zip(&entry.steps).map(|(number, step)| format!("{number}. {step}\n"));
+    let mut text = format!(
+        "\n### {}\n\n{}\n\n{}\n**Fix.** {}\n",
+        entry.failure,
+        entry.sentence,
+        steps.collect::<String>(),
+        entry.remedy
+    );
+    if let Some((language, code)) = entry.language.as_ref().zip(entry.code.as_ref()) {
+        text += &format!("\nIn {language}:\n\n```text\n{code}\n```\n");
+    }
+    if entry.in_recipes {
+        text += "\nThe [recipes](recipes.md) have this fix, in whole functions to copy.\n";
+    }
+    text += &format!("\nFound by {}.", found_by.collect::<Vec<_>>().join(", "));
+    if !entry.aliases.is_empty() {
+        text += &format!(" Other names: `{}`.", entry.aliases.join("`, `"));
+    }
+    text + "\n"
+}
+
+#[test]
+fn the_generated_page_of_failures_is_up_to_date() {
+    let (yours, ours): (Vec<Entry>, Vec<Entry>) =
+        entries("").into_iter().partition(|entry| entry.code.is_some());
+    let mut page = INTRODUCTION.to_owned();
+    page += "\n## Failures of a lock\n\nA, B and C are clients that want the same lock.\n";
+    page.extend(yours.iter().map(section));
+    page += "\n## Defects in Leasehold itself\n\nThe tests of Leasehold's own client and model look for these.\n";
+    page.extend(ours.iter().map(section));
+    assert_generated("docs/causes.md", &page);
+}

@@ -1,0 +1,105 @@
+//! One identifier, one sentence and one remedy for each way in which a lock fails.
+//!
+//! The lock history, `test`, the model and the simulators each find failures in their own way, and
+//! map them to a [`LockFailure`] to talk about them. The long texts of `leasehold explain` are in
+//! `cli/src/explain`, so that editing them rebuilds only the program.
+
+mod table;
+
+pub use table::LockFailure;
+
+macro_rules! failures {
+    ($($failure:ident $id:literal [$($alias:literal),*] $sentence:literal $remedy:expr;)*) => {
+        /// A way in which a lock fails.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+        pub enum LockFailure {
+            $(#[doc = $sentence] $failure,)*
+        }
+
+        impl LockFailure {
+            /// All of them.
+            pub const ALL: &[LockFailure] = &[$(LockFailure::$failure,)*];
+
+            /// Its name in all output, files and options.
+            pub fn id(self) -> &'static str {
+                match self { $(LockFailure::$failure => $id,)* }
+            }
+
+            /// The other names that it has had in a release, or still has in JSON.
+            pub fn aliases(self) -> &'static [&'static str] {
+                match self { $(LockFailure::$failure => &[$($alias),*],)* }
+            }
+
+            /// What went wrong, in one sentence.
+            pub fn sentence(self) -> &'static str {
+                match self { $(LockFailure::$failure => $sentence,)* }
+            }
+
+            /// What to change.
+            pub fn remedy(self) -> &'static str {
+                match self { $(LockFailure::$failure => $remedy,)* }
+            }
+        }
+    };
+}
+use failures;
+
+impl LockFailure {
+    /// The failure with this identifier or alias, in [any spelling](is_same_name).
+    pub fn named(name: &str) -> Option<LockFailure> {
+        LockFailure::all_named(name).next()
+    }
+
+    /// All failures with this name. A few aliases stand for several; no identifier does.
+    pub fn all_named(name: &str) -> impl Iterator<Item = LockFailure> {
+        let has_name =
+            move |failure: &LockFailure| failure.names().any(|known| is_same_name(known, name));
+        LockFailure::ALL.iter().copied().filter(has_name)
+    }
+
+    /// Its identifier, and then its aliases.
+    pub fn names(self) -> impl Iterator<Item = &'static str> {
+        [self.id()].into_iter().chain(self.aliases().iter().copied())
+    }
+
+    /// The sentence, followed by the identifier in brackets.
+    pub fn labelled(self) -> String {
+        format!("{} [{}]", self.sentence(), self.id())
+    }
+
+    /// The line that ends the output of a command that has found it.
+    pub fn hint(self) -> String {
+        format!("More: leasehold explain {}", self.id())
+    }
+}
+
+/// Whether two names differ only in case, spaces and punctuation.
+pub fn is_same_name(one: &str, other: &str) -> bool {
+    letters(one).eq(letters(other))
+}
+
+/// The letters and digits of a name, in lower case.
+pub fn letters(name: &str) -> impl Iterator<Item = char> {
+    name.chars().filter(|letter| letter.is_alphanumeric()).flat_map(char::to_lowercase)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_identifier_names_one_failure() {
+        for &failure in LockFailure::ALL {
+            assert_eq!(LockFailure::all_named(failure.id()).collect::<Vec<_>>(), [failure]);
+            assert!(failure.sentence().ends_with('.') && failure.remedy().ends_with('.'));
+        }
+    }
+
+    #[test]
+    fn spelling_does_not_matter() {
+        for name in ["[no stray message]", "Renewal-After-Own-Release", "NoStrayMessage"] {
+            assert_eq!(LockFailure::named(name), Some(LockFailure::RenewalAfterOwnRelease));
+        }
+        assert_eq!(LockFailure::named("[]"), None);
+    }
+}
