@@ -72,14 +72,24 @@ async fn is_exclusive(topology: &Topology, fault: Fault, guard: bool, ttl: Durat
     let _other_replicas: Vec<Replica> = others.map(start_replica).collect();
 
     let urls: Vec<String> = servers.iter().map(Server::url).collect();
-    let connect = async || {
-        let builder = Client::builder().nodes(&urls).connect_timeout(TIMEOUT).ttl(ttl).max_ttl(ttl);
+    let connect = async |urls: &[String]| {
+        let builder = Client::builder().nodes(urls).connect_timeout(TIMEOUT).ttl(ttl).max_ttl(ttl);
         let builder = builder.node_timeout(ms(500)).restart_guard(guard).replicas(confirmations);
         builder.connect().await.unwrap()
     };
-    let (holder, second) = (connect().await, connect().await);
+    let links = tempfile::tempdir().unwrap();
+    let link = |(number, server): (usize, &Server)| {
+        let path = links.path().join(number.to_string());
+        symlink(server.socket(), &path).unwrap();
+        format!("unix://{}", path.display())
+    };
+    let holder = connect(&Vec::from_iter(servers.iter().enumerate().map(link))).await;
+    let second = connect(&urls).await;
     let awaited = replicas[..confirmations.into()].iter().map(Replica::server);
     let held = acquire_on_all(&holder, &servers.iter().chain(awaited).collect::<Vec<_>>()).await;
+    // The holder cannot connect again. Otherwise it would notice a lost key at once, and only chance would
+    // show that the lock had two holders.
+    drop(links);
     // A majority of the servers is enough for a lock. The others may have missed it.
     for server in &servers[servers.len() / 2 + 1..] {
         done(server.query::<()>(&["DEL", KEY]));
@@ -107,7 +117,7 @@ async fn is_exclusive(topology: &Topology, fault: Fault, guard: bool, ttl: Durat
     }
     servers.iter().for_each(|server| done(clock(server).run(0)));
 
-    let third = connect().await;
+    let third = connect(&urls).await;
     let other = tokio::select! {
         other = second => other.unwrap(),
         other = third.acquire_within(KEY, TIMEOUT) => other,
