@@ -26,6 +26,10 @@ fi
 
 rm -rf target/manual
 python3 docs/collect.py target/manual ${playground:+"$playground"}
+if [ -n "$playground" ]; then
+    # Its header links every page to the playground.
+    export MDBOOK_OUTPUT__HTML__THEME=docs/theme
+fi
 mdbook build
 if [ -n "$playground" ]; then
     crates/playground/build.sh target/site/playground

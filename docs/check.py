@@ -12,7 +12,12 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parent.parent
 README = ROOT / "README.md"
 SUMMARY = ROOT / "docs/SUMMARY.md"
-MANUAL = [README, *sorted((ROOT / "docs").rglob("*.md")), ROOT / "reports/README.md"]
+MANUAL = [
+    README,
+    ROOT / "CONTRIBUTING.md",
+    *sorted((ROOT / "docs").rglob("*.md")),
+    ROOT / "reports/README.md",
+]
 # These also name commands and options that are gone, or in code blocks, deprecated.
 HISTORY = [ROOT / "CHANGELOG.md", ROOT / "docs/upgrading.md"]
 
@@ -94,9 +99,6 @@ def command_lines(page: Path) -> Iterator[str]:
     if page not in HISTORY:
         for code in re.findall(r"`([^`]+)`", BLOCK.sub("", text)):
             yield code.replace("\n", " ")
-    if page.name == "commands.md":
-        for code in re.findall(r"^\| `([^`]+)`", text, re.MULTILINE):
-            yield f"leasehold {code}"
 
 
 def unknown_commands(program: Path) -> Iterator[str]:

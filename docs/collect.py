@@ -15,6 +15,8 @@ ROOT = Path(__file__).resolve().parent.parent
 SUMMARY = ROOT / "docs/SUMMARY.md"
 PICTURES = {".svg", ".png"}
 UNLISTED = {"target", "node_modules", "__pycache__"}
+# In the built site, this link opens the playground itself instead of the page about it.
+INVITATION = "[playground](playground.md)"
 
 # The targets of `[text](target)`, `[name]: target` and HTML attributes. Code matches first,
 # so that it is left alone.
@@ -84,6 +86,8 @@ def collect(directory: Path, has_playground: bool) -> None:
             write(directory / place(path), path.read_bytes())
             continue
         page = relink(path, place(path).parent, linked)
+        if has_playground:
+            page = page.replace(INVITATION, "[playground](playground/index.html)")
         if has_playground and path == ROOT / "docs/playground.md":
             link = "**[Open the playground](playground/index.html)**"
             page = page.replace("\n", f"\n\n{link}\n", 1)

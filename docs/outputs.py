@@ -32,6 +32,8 @@ SERVER = re.compile(r"\b(?:rediss?|unix)[+\w]*://|\bredis-cli\b")
 OMISSION = "…\n"
 # An excerpt that shares less of its words with every part of the output is no longer in it.
 LEAST_SIMILARITY = 0.4
+# The program wraps its lines at about 100 columns.
+FULL_LINE = 85
 
 
 def is_shown(output: str, shown: str) -> bool:
@@ -51,6 +53,12 @@ def similarity(one: str, other: str) -> float:
     return 2 * (words & other_words).total() / max(1, (words + other_words).total())
 
 
+def is_continued(line: str, following: str) -> bool:
+    """Whether two lines belong to one message, which an excerpt should not cut."""
+    is_wrapped = len(line) > FULL_LINE and not line.endswith((".\n", "]\n"))
+    return is_wrapped or re.match(r"  \S", following) is not None
+
+
 def abridged(output: str, shown: str) -> str:
     r"""The output, without the parts that `shown` left out of an earlier one.
 
@@ -58,6 +66,8 @@ def abridged(output: str, shown: str) -> str:
     '2 errors\nthe lock\nis lost\n…\n'
     >>> abridged("new\nold\nstep 1 of 3\ntook 3 s\n", "…\nstep 1 of 2\n…\n")
     '…\nstep 1 of 3\n…\n'
+    >>> abridged("the lock is gone\n  → renew it\ntook 3 s\n", "the lock is lost\n…\n")
+    'the lock is gone\n  → renew it\n…\n'
 
     If an excerpt is not found again, nothing is left out:
 
@@ -66,6 +76,7 @@ def abridged(output: str, shown: str) -> str:
     """
     lines = output.splitlines(keepends=True)
     excerpts = re.split(f"(?m)^{OMISSION}", shown)
+    cuts = [cut for cut in range(1, len(lines)) if not is_continued(lines[cut - 1], lines[cut])]
     result = ""
     done = 0
     for number, excerpt in enumerate(excerpts):
@@ -75,7 +86,8 @@ def abridged(output: str, shown: str) -> str:
         candidates = [
             (similarity(excerpt, "".join(lines[start:end])), start, end)
             for start in ([0] if number == 0 else range(done, len(lines)))
-            for end in ([len(lines)] if is_last else range(start + 1, len(lines) + 1))
+            for end in ([len(lines)] if is_last else [*cuts, len(lines)])
+            if end > start
         ]
         score, start, end = max(candidates, key=lambda candidate: candidate[0], default=(0, 0, 0))
         if score < LEAST_SIMILARITY:

@@ -1,6 +1,5 @@
 //! `leasehold advise`: arguments, recommendations and output.
 
-use std::fs;
 use std::path::Path;
 
 use leasehold_tests::command::{Ended, leasehold};
@@ -80,16 +79,4 @@ fn the_same_seed_gives_the_same_output() {
     assert_eq!(ended, usual(&lossy));
     assert!(ended.stdout.lines().all(|line| line.chars().count() <= 100), "{}", ended.stdout);
     assert_ne!(ended.stdout, usual(&lossy[..4]).stdout);
-}
-
-#[test]
-fn the_example_in_the_documentation_is_up_to_date() {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/advise.md");
-    let page = fs::read_to_string(page).unwrap();
-    let (_, example) = page.split_once("```console\n$ leasehold advise ").unwrap();
-    let (example, _) = example.split_once("```").unwrap();
-    let (command, printed) = example.split_once("\n\n").unwrap();
-    let arguments: Vec<&str> =
-        command.split([' ', '\\', '\n']).filter(|it| !it.is_empty()).collect();
-    assert_eq!(printed, advise(&arguments).stdout);
 }

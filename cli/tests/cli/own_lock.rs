@@ -425,7 +425,7 @@ fn a_renewer_of_ones_own_is_not_taken_for_that_of_the_library() {
     folder.expect("check lock.toml", 2, "line 3: renew_every: LockManager::using has no interval");
     let own = "[lifecycle]\nstop = ['cancel', 'join', 'release']\non_failure = 'stop'";
     folder.write("lock.toml", format!("{lock}{own}"));
-    folder.expect("check lock.toml", 1, "[two_holders]");
+    folder.expect("check lock.toml", 1, "[two_holders] Cause: A renewal failed, and the library");
     folder.expect("sim lock.toml", 1, "[held_without_majority]");
     folder.write("lock.toml", "library = 'node-redlock'\nttl = '400ms'");
     folder.expect("check lock.toml", 2, "is below the 600ms");
