@@ -27,7 +27,7 @@ const COLOURS: [(&str, &str); 5] = [
     ("second", "a second holder"),
     ("note", "no lease, such as an attempt that fails"),
     ("point error", "the failure"),
-    ("point warning", "a finding that is no failure"),
+    ("point warning", "a warning or a note"),
 ];
 
 #[derive(Clone, Copy)]

@@ -14,13 +14,16 @@ const MEASURE: &str = r"<script>onload = () => {
     const isShort = page.scrollHeight < 3000;
     all('summary').forEach(summary => summary.click());
     const isDrawn = bar => bar.checkVisibility() && bar.offsetWidth >= 3 && bar.offsetHeight >= 10;
-    const bars = all('#timelines .track i').filter(isDrawn);
-    const isBeside = bar => !bar.previousSibling || bar.offsetLeft > bar.previousSibling.offsetLeft;
+    const bars = all('#timelines .track .held').filter(isDrawn);
+    const isBeside = (bar, index) =>
+      bars[index - 1]?.parentNode !== bar.parentNode || bar.offsetLeft > bars[index - 1].offsetLeft;
+    const legend = part => [...page.querySelector(`${part} .legend`).children].map(item => item.innerHTML);
     return {
       verdict: all('h1')[0].textContent,
       keys: [all('td')[0].textContent, all('h3')[0].textContent],
       bars: bars.filter(isBeside).length,
-      failures: bars.filter(bar => bar.matches('.error')).length,
+      failures: all('#timelines .track .error').filter(isDrawn).length,
+      colours: legend('#timelines').filter(item => legend('figure').includes(item)).length,
       foreign: all('script, [src], [href]').length,
       fits: isShort && page.scrollWidth <= page.clientWidth,
     };
@@ -48,7 +51,7 @@ fn the_page_shows_one_or_thousands_of_leases_on_wide_and_narrow_screens() {
             frames += &format!("<iframe width={width} height=800 srcdoc=\"{page}\"></iframe>");
             expected.push(json!({
                 "verdict": verdict, "keys": [key, key], "bars": bars, "failures": failures,
-                "foreign": 0, "fits": true,
+                "colours": 2, "foreign": 0, "fits": true,
             }));
         }
     }

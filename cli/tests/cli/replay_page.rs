@@ -1,5 +1,6 @@
 //! `leasehold replay --html`.
 
+use leasehold_world::LockFailure;
 use roxmltree::Document;
 
 use crate::released_files::Files;
@@ -14,19 +15,20 @@ fn text(page: &Document<'_>) -> String {
 }
 
 #[test]
-fn the_page_has_verdict_cause_diagram_and_steps_and_loads_nothing() {
+fn the_page_has_sentence_remedy_picture_legend_and_steps_and_loads_nothing() {
     let files = Files::new();
     files.write("a.trace", include_str!("../first_release/stray-message.trace"));
-    let (code, replayed) = files.json("replay a.trace --html a.html --svg a.svg");
+    let (code, replayed) = files.json("replay a.trace --html a.html");
     assert_eq!(code, 1);
     let page = files.read("a.html");
-    assert!(page.contains(&files.read("a.svg")));
     let page = parse(&page);
     let rows = page.descendants().filter(|node| node.has_tag_name("tr")).count();
     assert_eq!(rows, replayed["steps"].as_array().unwrap().len() + 1);
-    for part in ["violates \"no stray message\"", "Cause: stray renewal after own release"] {
-        assert!(text(&page).contains(part), "{part}");
-    }
+    let (text, failure) = (text(&page), LockFailure::RenewalAfterOwnRelease);
+    let parts = [failure.sentence(), failure.remedy(), "FAILURE: ", "stores the key", "Settings: "];
+    let places = parts.map(|part| text.find(part).expect(part));
+    assert!(places.is_sorted(), "{places:?}");
+    assert!(!text.contains("no stray message") && !text.contains("violates"), "{text}");
     for node in page.descendants() {
         assert!(!node.has_tag_name("script") && !node.has_attribute("src"), "{node:?}");
         if let Some(link) = node.attribute("href") {
@@ -41,7 +43,7 @@ fn a_seed_without_a_violation_has_a_page() {
     let files = Files::new();
     assert_eq!(files.run("replay 1 --profile calm --html a.html").quiet().0, 0);
     let text = text(&parse(&files.read("a.html")));
-    assert!(text.contains("no property was violated") && text.contains("from seed 1"));
+    assert!(text.contains("no failure in this run") && text.contains("from seed 1"));
 }
 
 #[cfg(unix)]

@@ -1,55 +1,78 @@
-//! Optional additions to a diagram: the root cause of the failure, and the steps that show it.
+//! What a diagram says about the failure: its name, its root cause, and the steps that show it.
 
+use leasehold_sim::{Explanation, Replayed};
+use leasehold_world::counted;
 use svg::node::element::{Group, Polygon};
 
-use crate::header::HEADER_HEIGHT;
-use crate::layout::Layout;
 use crate::scene::Scene;
-use crate::shapes::{Anchor, PURPLE, Point, bold, polygon, text_at, wrapped};
+use crate::shapes::{Anchor, DARK, PURPLE, Point, RED, bold, polygon, text_at, wrapped};
 
-const LINE_HEIGHT: f64 = 15.0;
-/// The width of the widest character.
-const CHARACTER_WIDTH: f64 = 7.9;
+const MARGIN: f64 = 14.0;
+const HEADLINE_SIZE: f64 = 15.0;
+const CAUSE_SIZE: f64 = 12.5;
+const LINE_HEIGHT: f64 = 19.0;
 
-/// The root cause to show in a diagram.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Annotations {
-    /// The root cause, in one sentence, shown below the title.
-    pub cause: Option<String>,
+/// The words about the failure.
+#[derive(Clone, Debug)]
+pub(crate) struct Annotations {
+    /// The main failure, or that there is none.
+    pub(crate) headline: String,
+    cause: Option<String>,
     /// The steps that show the cause, counted from 1, each with the sentence shown next to it.
-    pub reasons: Vec<(usize, String)>,
+    pub(crate) reasons: Vec<(usize, String)>,
 }
 
 impl Annotations {
+    pub(crate) fn new(replayed: &Replayed<'_>) -> Annotations {
+        let headline = match replayed.failures.first() {
+            Some(main) => format!("Step {}: {}", main.step, main.named.failure.labelled()),
+            None => format!("No failure in {}", counted(replayed.trace.steps.len(), "step")),
+        };
+        Annotations {
+            headline,
+            cause: replayed.cause().map(|cause| format!("Root cause: {}", cause.labelled())),
+            reasons: replayed.root_cause().map(Explanation::reasons).unwrap_or_default(),
+        }
+    }
+
     /// Returns the sentence for `step`, counted from 0.
     pub(crate) fn reason(&self, step: usize) -> Option<&str> {
         self.reasons.iter().find(|(at, _)| *at == step + 1).map(|(_, text)| text.as_str())
     }
 
-    fn cause_lines(&self, width: f64) -> Vec<String> {
-        let cause = self.cause.as_deref().unwrap_or("");
-        wrapped(cause, ((width - 40.0) / CHARACTER_WIDTH) as usize)
+    /// The lines of the headline and of the cause. A bold character is about 0.6 times as wide as its size.
+    fn lines(&self, width: f64) -> [Vec<String>; 2] {
+        let columns = |size: f64| ((width - 2.0 * MARGIN) / (0.6 * size)) as usize;
+        [
+            wrapped(&self.headline, columns(HEADLINE_SIZE)),
+            wrapped(self.cause.as_deref().unwrap_or(""), columns(CAUSE_SIZE)),
+        ]
     }
 
     /// Returns the y coordinate at which the heading ends in a diagram of this width.
-    pub(crate) fn heading(&self, width: f64) -> f64 {
-        HEADER_HEIGHT + LINE_HEIGHT * self.cause_lines(width).len() as f64
+    pub(crate) fn height(&self, width: f64) -> f64 {
+        MARGIN + LINE_HEIGHT * self.lines(width).concat().len() as f64
     }
 }
 
-/// Draws the root cause, if there is one.
-pub(crate) fn cause(scene: &Scene, layout: &Layout) -> Option<Group> {
-    scene.annotations.cause.as_ref()?;
-    let mut group = Group::new().add(diamond((20.0, HEADER_HEIGHT + 3.0)));
-    for (line, text) in scene.annotations.cause_lines(layout.width).into_iter().enumerate() {
-        let at = (32.0, HEADER_HEIGHT + 7.0 + LINE_HEIGHT * line as f64);
-        group = group.add(bold(text_at(&text, at, Anchor::Start, 11.5, PURPLE)));
-    }
-    Some(group)
+/// Draws the headline and the root cause.
+pub(crate) fn heading(scene: &Scene, width: f64) -> Group {
+    let [headline, cause] = scene.annotations.lines(width);
+    let color = if scene.main_step.is_some() { RED } else { DARK };
+    let headline = headline.iter().map(|text| (text, HEADLINE_SIZE, color));
+    let lines = headline.chain(cause.iter().map(|text| (text, CAUSE_SIZE, PURPLE)));
+    lines.zip(0..).fold(Group::new(), |group, ((text, size, color), line)| {
+        let at = (MARGIN, 26.0 + LINE_HEIGHT * f64::from(line));
+        group.add(bold(text_at(text, at, Anchor::Start, size, color)))
+    })
 }
 
-/// Marks the root cause and every step that shows it.
+/// Marks a step that shows the root cause.
 pub(crate) fn diamond((x, y): Point) -> Polygon {
     polygon(&[(x, y - 6.0), (x + 5.0, y), (x, y + 6.0), (x - 5.0, y)], PURPLE)
-        .set("class", "reason")
+}
+
+/// Marks the step of the main failure.
+pub(crate) fn marker((x, y): Point) -> Polygon {
+    polygon(&[(x - 5.0, y - 6.0), (x + 5.0, y), (x - 5.0, y + 6.0)], RED)
 }

@@ -4,8 +4,9 @@ use leasehold_protocol::{Answer, Command};
 use svg::node::element::Group;
 
 use crate::bars::stub;
+use crate::layer::Layer;
 use crate::layout::{BAR_HALF_WIDTH, LINE_HEIGHT, Layout};
-use crate::scene::{Bar, Execution, Lane, LaneState, Message, Scene};
+use crate::scene::{Execution, Lane, Message, Scene};
 use crate::shapes::{
     Anchor, DARK, GREY, RED, Stroke, TEXT_SIZE, arrow, bold, colors, dot, line, outlined, text_at,
 };
@@ -20,8 +21,8 @@ const LABEL_COLUMNS: usize = 15;
 const BEND_PER_NODE: f64 = 7.0;
 
 /// Draws replies below commands, and a stub for each message that was never executed.
-pub(crate) fn arrows(scene: &Scene, layout: &Layout) -> Group {
-    let mut group = Group::new();
+pub(crate) fn arrows(scene: &Scene, layout: &Layout) -> Layer {
+    let mut group = Layer::default();
     let executed = || {
         let messages = scene.messages.iter();
         messages.filter_map(|message| message.execution.map(|execution| (message, execution)))
@@ -65,7 +66,7 @@ fn reply(message: &Message, execution: Execution, scene: &Scene, layout: &Layout
         let to = (from.0 - inward * (BAR_HALF_WIDTH + 3.0), y + 7.0);
         return no_reply.add(stub(from, to, GREY, message.dropped.is_some()));
     };
-    let edge = if believes(scene, message.client, replied) { BAR_HALF_WIDTH } else { 0.0 };
+    let edge = if scene.believes(message.client, replied) { BAR_HALF_WIDTH } else { 0.0 };
     let to = (layout.x(Lane::Client(message.client)) + inward * (edge + 1.0), layout.y(replied));
     let red = scene.breaks_in(replied);
     let stroke = Stroke {
@@ -77,25 +78,14 @@ fn reply(message: &Message, execution: Execution, scene: &Scene, layout: &Layout
     arrow(from, to, stroke).set("class", "answer")
 }
 
-fn believes(scene: &Scene, client: u8, step: usize) -> bool {
-    let covers = |bar: &Bar| {
-        matches!(bar.state, LaneState::Belief { .. })
-            && bar.lane == Lane::Client(client)
-            && bar.from <= step
-            && bar.to.is_none_or(|to| step <= to)
-    };
-    scene.bars.iter().any(covers)
-}
-
 /// Draws a stub for each message that was sent in `step` and never executed.
 fn never_executed(step: usize, scene: &Scene, layout: &Layout) -> Group {
     let mut group = Group::new();
-    let undelivered: Vec<&Message> = (scene.messages.iter())
-        .filter(|message| message.sent == step && message.execution.is_none())
-        .collect();
+    let undelivered: Vec<&Message> =
+        scene.sent_in(step).iter().filter(|message| message.execution.is_none()).collect();
     let Some(first) = undelivered.first() else { return group };
     let inward = layout.inward(first.client);
-    let edge = if believes(scene, first.client, step) { BAR_HALF_WIDTH } else { 0.0 };
+    let edge = if scene.believes(first.client, step) { BAR_HALF_WIDTH } else { 0.0 };
     let from = (layout.x(Lane::Client(first.client)) + inward * edge, layout.y(step));
     let color = if scene.breaks_in(step) { RED } else { GREY };
     let end = from.0 + inward * STUB_LENGTH;
@@ -137,8 +127,8 @@ fn anchor(inward: f64) -> Anchor {
 }
 
 /// Draws a dot for each executed command, labelled with the answer.
-pub(crate) fn executions(scene: &Scene, layout: &Layout) -> Group {
-    let mut group = Group::new();
+pub(crate) fn executions(scene: &Scene, layout: &Layout) -> Layer {
+    let mut group = Layer::default();
     for message in &scene.messages {
         let Some(execution) = message.execution else { continue };
         let (x, y) = (layout.x(Lane::Node(message.node)), layout.y(execution.step));
@@ -181,7 +171,7 @@ pub(crate) fn lines_at(scene: &Scene, step: usize) -> usize {
         let execution = message.execution.filter(|execution| execution.step == step)?;
         Some(execution_label(message, execution).len())
     };
-    scene.messages.iter().filter_map(lines).max().unwrap_or(0)
+    scene.delivered_in(step).and_then(lines).unwrap_or(0)
 }
 
 /// The label next to the client that receives the reply.
@@ -202,8 +192,8 @@ fn answer_text(answer: Answer) -> &'static str {
 }
 
 /// Draws lost and new connections.
-pub(crate) fn connections(scene: &Scene, layout: &Layout) -> Group {
-    let mut group = Group::new();
+pub(crate) fn connections(scene: &Scene, layout: &Layout) -> Layer {
+    let mut group = Layer::default();
     for (index, step) in scene.steps.iter().enumerate() {
         let Some(change) = step.connection else { continue };
         let y = layout.y(index);

@@ -2,6 +2,7 @@
 
 use svg::node::element::Group;
 
+use crate::layer::Layer;
 use crate::layout::{BAR_HALF_WIDTH, Layout};
 use crate::scene::{Bar, Lane, LaneState, Scene};
 use crate::shapes::{
@@ -27,8 +28,8 @@ pub(crate) fn lanes(scene: &Scene, layout: &Layout) -> Group {
 }
 
 /// Draws all bars, without their labels.
-pub(crate) fn bars(scene: &Scene, layout: &Layout) -> Group {
-    scene.bars.iter().fold(Group::new(), |group, bar| group.add(draw(bar, scene, layout)))
+pub(crate) fn bars(scene: &Scene, layout: &Layout) -> Layer {
+    scene.bars.iter().fold(Layer::default(), |group, bar| group.add(draw(bar, scene, layout)))
 }
 
 fn draw(bar: &Bar, scene: &Scene, layout: &Layout) -> Group {
@@ -73,8 +74,8 @@ fn draw(bar: &Bar, scene: &Scene, layout: &Layout) -> Group {
 }
 
 /// Labels the bars, and repeats the label on long ones: `c0/2` is the second lease of client c0.
-pub(crate) fn labels(scene: &Scene, layout: &Layout) -> Group {
-    let mut group = Group::new();
+pub(crate) fn labels(scene: &Scene, layout: &Layout) -> Layer {
+    let mut group = Layer::default();
     for bar in &scene.bars {
         let (from, to) = (layout.y(bar.from), layout.end(bar.to));
         let (text, color, background) = match (bar.state, bar.lane) {
@@ -118,7 +119,9 @@ fn overlaps(scene: &Scene, layout: &Layout) -> Vec<Overlap> {
         .collect();
     let mut found = Vec::new();
     for (index, &(one, from, to)) in beliefs.iter().enumerate() {
-        for &(other, other_from, other_to) in &beliefs[index + 1..] {
+        // Bars are ordered by their start.
+        let later = beliefs[index + 1..].iter().take_while(|(_, other_from, _)| *other_from < to);
+        for &(other, other_from, other_to) in later {
             let (from, to) = (from.max(other_from), to.min(other_to));
             if one != other && from < to {
                 found.push(Overlap { from, to, clients: [one, other] });
@@ -129,8 +132,8 @@ fn overlaps(scene: &Scene, layout: &Layout) -> Vec<Overlap> {
 }
 
 /// Colors the area between two clients that both believe that they hold the lock.
-pub(crate) fn overlap_areas(scene: &Scene, layout: &Layout) -> Group {
-    let mut group = Group::new();
+pub(crate) fn overlap_areas(scene: &Scene, layout: &Layout) -> Layer {
+    let mut group = Layer::default();
     for Overlap { from, to, clients } in overlaps(scene, layout) {
         let [one, other] = clients.map(|c| layout.x(Lane::Client(c)));
         let area = rectangle((one.min(other), from), (one.max(other), to), RED);
@@ -140,8 +143,8 @@ pub(crate) fn overlap_areas(scene: &Scene, layout: &Layout) -> Group {
 }
 
 /// Colors the overlapping parts of their bars.
-pub(crate) fn overlap_bars(scene: &Scene, layout: &Layout) -> Group {
-    let mut group = Group::new();
+pub(crate) fn overlap_bars(scene: &Scene, layout: &Layout) -> Layer {
+    let mut group = Layer::default();
     for Overlap { from, to, clients } in overlaps(scene, layout) {
         let mut overlap = Group::new().set("class", "overlap");
         for c in clients {

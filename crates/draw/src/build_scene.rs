@@ -1,8 +1,9 @@
 //! Replays a trace and collects what the diagram shows.
 
+use leasehold_sim::Replayed;
 use leasehold_world::{
-    Effects, ReplayError, Report, Scope, Step, Trace, Transition, Visitor, World, WorldTime,
-    narrate, visit,
+    Effects, ReplayError, Report, Scope, Step, Transition, Visitor, World, WorldTime, narrate,
+    visit,
 };
 
 use crate::annotations::Annotations;
@@ -11,11 +12,11 @@ use crate::messages::MessageTracker;
 use crate::scene::{Bar, ConnectionChange, Label, Lane, LaneState, Scene, SceneStep};
 use crate::step_labels::step_labels;
 
-pub(crate) fn build_scene(trace: &Trace) -> Result<Scene, ReplayError> {
-    visit(&trace.scope, &trace.unit, SceneBuilder(trace))?
+pub(crate) fn build_scene(replayed: &Replayed<'_>) -> Result<Scene, ReplayError> {
+    visit(&replayed.trace.scope, &replayed.trace.unit, SceneBuilder(replayed))?
 }
 
-struct SceneBuilder<'a>(&'a Trace);
+struct SceneBuilder<'a>(&'a Replayed<'a>);
 
 impl Visitor for SceneBuilder<'_> {
     type Output = Result<Scene, ReplayError>;
@@ -24,22 +25,25 @@ impl Visitor for SceneBuilder<'_> {
         self,
         world: World<I, N, C>,
     ) -> Self::Output {
-        let trace = self.0;
+        let trace = self.0.trace;
         let mut messages = MessageTracker::<N, C>::new();
-        let mut bars = Vec::new();
+        let mut bars = Bars::default();
+        let mut has_begun = false;
         let mut steps: Vec<SceneStep> = Vec::with_capacity(trace.steps.len());
         for transition in world.replay(trace) {
             let transition = transition?;
-            messages.follow(steps.len(), &transition);
-            let Transition { step, effects, after, broken, .. } = transition;
-            let ended = update_bars(&mut bars, steps.len(), &lane_states(&after, &trace.scope));
+            let delivered = messages.follow(steps.len(), &transition);
+            let Transition { step, effects, after, number, .. } = transition;
+            let states = lane_states(&after, &trace.scope);
+            let ended = bars.update(steps.len(), &states);
             let passed = if let Step::Advance { clients, .. } = &step {
                 Some(clients[0].offset())
             } else {
                 None
             };
             let mut labels = step_labels(&trace.scope, &step, &effects, &after);
-            if !I::IN_TICKS && passed.is_some() && steps.iter().all(|step| step.passed.is_some()) {
+            has_begun |= passed.is_none();
+            if !I::IN_TICKS && !has_begun {
                 // A simulated run begins with steps that only set the clocks.
                 labels.clear();
             }
@@ -51,23 +55,22 @@ impl Visitor for SceneBuilder<'_> {
                 passed,
                 sentence: sentence(&step, &effects),
                 labels,
+                delivered,
+                believers: states.iter().filter_map(believer).collect(),
                 connection: connection_change(&step),
-                broken,
+                failures: self.0.failures_in(number).collect(),
             });
         }
-        // A trace that was edited by hand may no longer break the property named in its header.
-        let breaks =
-            trace.breaks.filter(|property| steps.iter().any(|step| step.broken.contains(property)));
         Ok(Scene {
             clients: trace.scope.clients() as u8,
             nodes: trace.scope.config.nodes(),
             in_ticks: I::IN_TICKS,
             ttl: trace.scope.config.ttl(),
-            breaks,
+            main_step: self.0.failures.first().map(|main| main.step - 1),
             steps,
             messages: messages.into_messages(),
-            bars,
-            annotations: Annotations::default(),
+            bars: bars.all,
+            annotations: Annotations::new(self.0),
         })
     }
 }
@@ -127,27 +130,43 @@ fn lane_states<I: WorldTime, const N: usize, const C: usize>(
     states
 }
 
-/// Ends the bars of states that no longer apply, starts bars for new states, and returns the ended
-/// ones.
-fn update_bars(
-    bars: &mut Vec<Bar>,
-    step: usize,
-    states: &[(Lane, LaneState)],
-) -> Vec<(Lane, LaneState)> {
-    let mut ended = Vec::new();
-    for bar in bars.iter_mut().filter(|bar| bar.to.is_none()) {
-        if !states.contains(&(bar.lane, bar.state)) {
-            bar.to = Some(step);
-            ended.push((bar.lane, bar.state));
-        }
+fn believer((lane, state): &(Lane, LaneState)) -> Option<u8> {
+    match (lane, state) {
+        (Lane::Client(client), LaneState::Belief { .. }) => Some(*client),
+        _ => None,
     }
-    for &(lane, state) in states {
-        let continues = |bar: &Bar| bar.to.is_none() && (bar.lane, bar.state) == (lane, state);
-        if !bars.iter().any(continues) {
-            bars.push(Bar { lane, state, from: step, to: None });
+}
+
+/// All bars so far.
+#[derive(Default)]
+struct Bars {
+    all: Vec<Bar>,
+    /// The indices of those that have not ended.
+    open: Vec<usize>,
+}
+
+impl Bars {
+    /// Ends the bars of states that no longer apply, starts bars for new states, and returns the
+    /// ended ones.
+    fn update(&mut self, step: usize, states: &[(Lane, LaneState)]) -> Vec<(Lane, LaneState)> {
+        let Bars { all, open } = self;
+        let mut ended = Vec::new();
+        open.retain(|&index| {
+            let bar = &mut all[index];
+            if !states.contains(&(bar.lane, bar.state)) {
+                bar.to = Some(step);
+                ended.push((bar.lane, bar.state));
+            }
+            bar.to.is_none()
+        });
+        for &(lane, state) in states {
+            if !open.iter().any(|&index| (all[index].lane, all[index].state) == (lane, state)) {
+                open.push(all.len());
+                all.push(Bar { lane, state, from: step, to: None });
+            }
         }
+        ended
     }
-    ended
 }
 
 /// The label of a state that ended because time passed.

@@ -2,21 +2,22 @@
 
 use leasehold_world::Trace;
 use svg::Document;
-use svg::node::element::{Description, Group, Title};
+use svg::node::element::Title;
 
-use crate::layout::{BAR_HALF_WIDTH, CaptionKind, LINE_HEIGHT, Layout, STEP_X};
+use crate::layer::Layer;
+use crate::layout::{BAR_HALF_WIDTH, CaptionKind, Frame, LINE_HEIGHT, Layout, STEP_X};
 use crate::scene::{Label, Lane, Scene};
 use crate::shapes::{
     Anchor, BROWN, DARK, FAINT, FONT, GREY, PALE, PURPLE, RED, TEXT_SIZE, WHITE, bold, line,
-    outlined, polygon, rectangle, rounded, text_at,
+    outlined, rectangle, rounded, text_at,
 };
-use crate::{annotations, arrows, bars, header};
+use crate::{annotations, arrows, bars, header, legend};
 
 /// Draws `scene`, which was built from `trace`.
-pub(crate) fn diagram(trace: &Trace, scene: &Scene) -> (Document, Layout) {
+pub(crate) fn diagram(trace: &Trace, scene: &Scene, frame: Frame) -> (String, Layout) {
     let labels: Vec<Vec<Label>> =
         (0..scene.steps.len()).map(|step| labels_at(scene, step)).collect();
-    let layout = Layout::new(scene, |step| {
+    let layout = Layout::new(scene, frame, |step| {
         most_in_one_lane(&labels[step]).max(arrows::lines_at(scene, step))
     });
     let (width, height) = (rounded(layout.width), rounded(layout.height));
@@ -26,11 +27,7 @@ pub(crate) fn diagram(trace: &Trace, scene: &Scene) -> (Document, Layout) {
         .set("height", height)
         .set("role", "img")
         .set("font-family", FONT)
-        .add(Title::new(header::title(trace)));
-    if let Some(verdict) = header::verdict(scene) {
-        document = document.add(Description::new().add(svg::node::Text::new(verdict)));
-    }
-    document = document
+        .add(Title::new(&scene.annotations.headline))
         .add(rectangle((0.0, 0.0), (layout.width, layout.height), WHITE))
         .add(backgrounds(scene, &layout))
         .add(bars::overlap_areas(scene, &layout))
@@ -43,23 +40,25 @@ pub(crate) fn diagram(trace: &Trace, scene: &Scene) -> (Document, Layout) {
         .add(arrows::executions(scene, &layout))
         .add(lane_labels(&labels, scene, &layout))
         .add(margins(scene, &layout))
-        .add(header::names(scene, &layout))
-        .add(header::heading(trace, scene, &layout))
-        .add(header::legend(scene, &layout));
-    if let Some(cause) = annotations::cause(scene, &layout) {
-        document = document.add(cause);
+        .add(header::names(scene, &layout));
+    if frame == Frame::Complete {
+        document = document.add(annotations::heading(scene, layout.width)).add(legend::legend(
+            scene,
+            &layout,
+            &header::settings(trace),
+        ));
     }
-    (document, layout)
+    (format!("{document}\n"), layout)
 }
 
-/// Returns the labels next to the lanes at one step, replies first.
+/// Returns the labels next to the lanes at one step, the reply first.
 fn labels_at(scene: &Scene, step: usize) -> Vec<Label> {
-    let replies = scene.messages.iter().filter(|message| message.replied == Some(step));
-    let replies = replies.filter_map(|message| {
+    let reply = scene.delivered_in(step).filter(|message| message.replied == Some(step));
+    let reply = reply.and_then(|message| {
         let text = arrows::reply_label(message, message.execution?);
         Some(Label { lane: Lane::Client(message.client), text, bold: false })
     });
-    replies.chain(scene.steps[step].labels.iter().cloned()).collect()
+    reply.into_iter().chain(scene.steps[step].labels.iter().cloned()).collect()
 }
 
 fn most_in_one_lane(labels: &[Label]) -> usize {
@@ -67,16 +66,16 @@ fn most_in_one_lane(labels: &[Label]) -> usize {
     labels.iter().map(in_lane).max().unwrap_or(0)
 }
 
-/// Draws a line for each tick or step, and a colored background where a property breaks.
-fn backgrounds(scene: &Scene, layout: &Layout) -> Group {
+/// Draws a line for each tick or step, and a colored background where something fails.
+fn backgrounds(scene: &Scene, layout: &Layout) -> Layer {
     let (left, right) = layout.background;
-    let mut group = Group::new();
+    let mut group = Layer::default();
     if scene.in_ticks {
         let top = layout.lanes.0 + 4.0;
         group = group.add(line((left, top), (right, top), PALE, 1.0));
     }
     for (index, (step, row)) in scene.steps.iter().zip(&layout.rows).enumerate() {
-        if !step.broken.is_empty() {
+        if !step.failures.is_empty() {
             let (from, to) = ((4.0, row.top), (layout.width - 4.0, row.bottom));
             let class = if scene.breaks_in(index) { "broken" } else { "broken-too" };
             group = group.add(rectangle(from, to, scene.background(index)).set("class", class));
@@ -90,8 +89,8 @@ fn backgrounds(scene: &Scene, layout: &Layout) -> Group {
     group
 }
 
-fn lane_labels(labels: &[Vec<Label>], scene: &Scene, layout: &Layout) -> Group {
-    let mut group = Group::new();
+fn lane_labels(labels: &[Vec<Label>], scene: &Scene, layout: &Layout) -> Layer {
+    let mut group = Layer::default();
     for (step, labels) in labels.iter().enumerate() {
         for (index, label) in labels.iter().enumerate() {
             let above = labels[..index].iter().filter(|other| other.lane == label.lane).count();
@@ -117,8 +116,8 @@ fn lane_labels(labels: &[Vec<Label>], scene: &Scene, layout: &Layout) -> Group {
 }
 
 /// Draws step numbers and clock readings left of the lanes, sentences and captions right of them.
-fn margins(scene: &Scene, layout: &Layout) -> Group {
-    let mut group = Group::new();
+fn margins(scene: &Scene, layout: &Layout) -> Layer {
+    let mut group = Layer::default();
     if scene.in_ticks {
         let at = (layout.clock_x, layout.lanes.0 + 8.0);
         group = group.add(bold(text_at("0", at, Anchor::End, 11.0, DARK)));
@@ -133,17 +132,16 @@ fn margins(scene: &Scene, layout: &Layout) -> Group {
             let reading = text_at(clock, (layout.clock_x, y), Anchor::End, TEXT_SIZE, DARK);
             group = group.add(if scene.in_ticks { bold(reading) } else { reading });
         }
-        let broken = !step.broken.is_empty();
+        let broken = !step.failures.is_empty();
         let reason = scene.annotations.reason(index).is_some();
         if step.passed.is_none() || broken || reason {
             let number = (index + 1).to_string();
             group = group.add(text_at(&number, (STEP_X, y), Anchor::End, TEXT_SIZE, GREY));
         }
         if scene.breaks_in(index) {
-            let corners = [(6.0, row.y - 6.0), (16.0, row.y), (6.0, row.y + 6.0)];
-            group = group.add(polygon(&corners, RED).set("class", "marker"));
+            group = group.add(annotations::marker((11.0, row.y)).set("class", "marker"));
         } else if reason {
-            group = group.add(annotations::diamond((11.0, row.y)));
+            group = group.add(annotations::diamond((11.0, row.y)).set("class", "reason"));
         }
         let sentence = row.sentence.iter().map(|text| (text, None));
         let captions = row.captions.iter().map(|caption| (&caption.text, Some(caption.kind)));

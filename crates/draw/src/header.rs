@@ -1,20 +1,17 @@
-//! Draws what is above and below the lanes: title, lane names and legend.
+//! The names of the lanes, the settings and clock readings.
 
 use leasehold_world::{Trace, counted};
 use svg::node::element::Group;
 
-use crate::bars;
+use crate::layer::Layer;
 use crate::layout::{Layout, STEP_X};
 use crate::scene::{Lane, Scene};
 use crate::shapes::{
-    Anchor, DARK, GREY, PALE, Point, RED, Stroke, TEXT_SIZE, WHITE, arrow, bold, colors, dot, line,
-    rectangle, text_at,
+    Anchor, DARK, GREY, Point, TEXT_SIZE, WHITE, bold, colors, rectangle, text_at,
 };
 
-pub(crate) const HEADER_HEIGHT: f64 = 56.0;
-
 /// Lists the settings of the trace.
-pub(crate) fn title(trace: &Trace) -> String {
+pub(crate) fn settings(trace: &Trace) -> String {
     let settings = trace.scope.settings();
     let mut parts = vec![
         format!("lifecycle {}", trace.scope.describe_lifecycle()),
@@ -29,17 +26,6 @@ pub(crate) fn title(trace: &Trace) -> String {
     parts.extend(settings.mutant.iter().map(|mutant| format!("injected bug: {mutant}")));
     parts.extend(trace.seed.iter().map(|seed| format!("seed {seed}")));
     parts.join(" \u{b7} ")
-}
-
-/// Says which property breaks and in which step; `None` if none does.
-pub(crate) fn verdict(scene: &Scene) -> Option<String> {
-    let (step, property) = scene.main_violation()?;
-    Some(format!(
-        "Step {} violates \u{201c}{}\u{201d}: {}",
-        step + 1,
-        property.name(),
-        property.verdict()
-    ))
 }
 
 fn duration(span: i64, trace: &Trace) -> String {
@@ -60,24 +46,9 @@ pub(crate) fn clock(at: i64, in_ticks: bool) -> String {
     format!("{sign}{}.{:03}", at / 1000, at % 1000)
 }
 
-/// Draws the verdict and the settings.
-pub(crate) fn heading(trace: &Trace, scene: &Scene, layout: &Layout) -> Group {
-    let (verdict, color) = match verdict(scene) {
-        Some(verdict) => (verdict, RED),
-        None => {
-            (format!("No property is violated in {}", counted(scene.steps.len(), "step")), DARK)
-        }
-    };
-    // A long verdict gets a smaller font. A bold character is about 0.6 times as wide as its size.
-    let size = ((layout.width - 28.0) / (0.6 * verdict.chars().count() as f64)).floor().min(15.0);
-    Group::new()
-        .add(bold(text_at(&verdict, (14.0, 26.0), Anchor::Start, size, color)))
-        .add(text_at(&title(trace), (14.0, 45.0), Anchor::Start, 11.5, GREY))
-}
-
 /// Draws the names of lanes and columns, repeated in long diagrams.
-pub(crate) fn names(scene: &Scene, layout: &Layout) -> Group {
-    let mut group = Group::new();
+pub(crate) fn names(scene: &Scene, layout: &Layout) -> Layer {
+    let mut group = Layer::default();
     for &y in &layout.names {
         let at = |x: f64| (x, y + 4.0);
         let clock = if scene.in_ticks { "tick" } else { "ms" };
@@ -102,36 +73,4 @@ fn name(text: &str, (x, y): Point, background: &str, color: &str) -> Group {
         .set("rx", 4)
         .set("stroke", if background == WHITE { GREY } else { background });
     Group::new().add(plate).add(bold(text_at(text, (x, y + 4.0), Anchor::Middle, 11.0, color)))
-}
-
-/// Draws the legend, in two rows.
-pub(crate) fn legend(scene: &Scene, layout: &Layout) -> Group {
-    let (first, second) = (layout.lanes.1 + 24.0, layout.lanes.1 + 46.0);
-    let left = 14.0;
-    let [bars_x, arrows_x, dots_x, stubs_x] = [0.0, 270.0, 520.0, 690.0].map(|x| left + x);
-    let stroke = |dashed| Stroke { color: GREY, width: 1.4, dashed, bend: 0.0 };
-    let edge = line((left, first - 16.0), (layout.width - left, first - 16.0), PALE, 1.0);
-    let clock = if scene.in_ticks { "ticks" } else { "milliseconds" };
-    let mut group = Group::new()
-        .add(edge)
-        .add(bars::sample_belief((bars_x + 14.0, first)))
-        .add(bars::sample_key((bars_x + 14.0, second)))
-        .add(arrow((arrows_x, first), (arrows_x + 30.0, first), stroke(false)))
-        .add(arrow((arrows_x, second), (arrows_x + 30.0, second), stroke(true)))
-        .add(dot((dots_x + 8.0, first), GREY, true))
-        .add(dot((dots_x + 8.0, second), GREY, false))
-        .add(bars::stub((stubs_x, first), (stubs_x + 22.0, first), GREY, true));
-    for (x, y, text) in [
-        (bars_x + 36.0, first, "c0 believes that it holds its first lease"),
-        (bars_x + 36.0, second, "the node stores the key of that lease"),
-        (arrows_x + 38.0, first, "command, or reply (thin)"),
-        (arrows_x + 38.0, second, "stray: its connection had failed"),
-        (dots_x + 20.0, first, "node executes it"),
-        (dots_x + 20.0, second, "node rejects it"),
-        (stubs_x + 32.0, first, "not executed (\u{d7}: it was dropped)"),
-        (stubs_x, second, &format!("time: the clock of c0, in {clock}")),
-    ] {
-        group = group.add(text_at(text, (x, y + 4.0), Anchor::Start, TEXT_SIZE, GREY));
-    }
-    group
 }

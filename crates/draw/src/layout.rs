@@ -3,9 +3,10 @@
 //! Time runs downwards, so every step has room for text. The clients are on both sides of the
 //! nodes, so the direction of an arrow shows which client a message belongs to.
 
-use leasehold_world::Property;
+use leasehold_world::LockFailure;
 
 use crate::header::clock;
+use crate::legend;
 use crate::scene::{Lane, Scene};
 use crate::shapes::wrapped;
 
@@ -31,8 +32,15 @@ const NAMES_EVERY: f64 = 1000.0;
 const NAMES_HEIGHT: f64 = 34.0;
 /// The lanes continue this far below the last step.
 const LANE_TAIL: f64 = 40.0;
-const LEGEND_HEIGHT: f64 = 64.0;
-const LEGEND_WIDTH: f64 = 980.0;
+
+/// What is around the lanes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Frame {
+    /// A heading and a legend.
+    Complete,
+    /// Nothing.
+    Bare,
+}
 
 /// The position and text of one step.
 #[derive(Clone, Debug)]
@@ -57,9 +65,9 @@ pub(crate) struct Caption {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CaptionKind {
-    /// The step breaks the property that the trace is about.
+    /// The main failure.
     Breaks,
-    /// The step breaks another property.
+    /// Another failure.
     AlsoBreaks,
     /// The step is part of the root cause.
     Reason,
@@ -91,7 +99,7 @@ pub(crate) struct Layout {
 impl Layout {
     /// Lays out `scene`. `label_lines` returns the largest number of labels that a lane has at a
     /// step.
-    pub(crate) fn new(scene: &Scene, label_lines: impl Fn(usize) -> usize) -> Layout {
+    pub(crate) fn new(scene: &Scene, frame: Frame, label_lines: impl Fn(usize) -> usize) -> Layout {
         let clock_x = STEP_X + if scene.in_ticks { 38.0 } else { 74.0 };
         let left = clock_x + 14.0;
         let mut x = left;
@@ -113,13 +121,18 @@ impl Layout {
             gap = CLIENT_LABEL_WIDTH + BAR_HALF_WIDTH;
         }
         x += BAR_HALF_WIDTH + if scene.clients > 1 { CLIENT_LABEL_WIDTH } else { CLIENT_GAP - 8.0 };
-        let width = (x + SENTENCE_WIDTH).max(LEGEND_WIDTH);
-        let heading = scene.annotations.heading(width);
+        let (width, heading, legend) = match frame {
+            Frame::Complete => {
+                let width = (x + SENTENCE_WIDTH).max(legend::WIDTH);
+                (width, scene.annotations.height(width), legend::height(scene))
+            }
+            Frame::Bare => (x + SENTENCE_WIDTH, 0.0, 0.0),
+        };
         let Rows { rows, names, idle_gaps } = Rows::new(scene, heading, label_lines);
         let bottom = rows.last().map_or(heading + NAMES_HEIGHT, |row| row.bottom) + LANE_TAIL;
         Layout {
             width,
-            height: bottom + LEGEND_HEIGHT,
+            height: bottom + legend,
             clock_x,
             background: (left, x),
             sentence_x: x + 10.0,
@@ -246,22 +259,16 @@ impl Row {
     }
 }
 
-/// The captions of a step: broken properties, with that of the trace first, and its part in the
-/// root cause. Properties are only named: the heading explains the one that matters.
+/// The captions of a step: its failures, and its part in the root cause. Failures are only named: the
+/// heading explains the one that matters.
 fn captions(scene: &Scene, index: usize) -> Vec<Caption> {
-    let step = &scene.steps[index];
-    let is_own = |property: &&Property| scene.breaks.is_none_or(|own| own == **property);
-    let caption = |verb: &str, properties: Vec<&Property>, kind| {
-        let names: Vec<String> = properties
-            .iter()
-            .map(|property| format!("\u{201c}{}\u{201d}", property.name()))
-            .collect();
-        (!names.is_empty()).then(|| (format!("{verb} {}", names.join(", ")), kind))
+    let caption = |lead: &str, failures: &[LockFailure], kind| {
+        let names: Vec<&str> = failures.iter().map(|failure| failure.id()).collect();
+        (!names.is_empty()).then(|| (format!("{lead}: {}", names.join(", ")), kind))
     };
-    let (own, others) = step.broken.iter().partition(is_own);
-    let own = caption("VIOLATES", own, CaptionKind::Breaks);
-    let verb = if own.is_some() { "also violates" } else { "violates" };
-    let others = caption(verb, others, CaptionKind::AlsoBreaks);
+    let (own, others) = scene.steps[index].failures.split_at(scene.breaks_in(index).into());
+    let own = caption("FAILURE", own, CaptionKind::Breaks);
+    let others = caption("also", others, CaptionKind::AlsoBreaks);
     let reason = scene.annotations.reason(index).into_iter();
     let reason = reason.map(|reason| (format!("WHY: {reason}"), CaptionKind::Reason));
     let lines = |(text, kind): (String, CaptionKind)| {

@@ -17,16 +17,23 @@ impl<const N: usize, const C: usize> MessageTracker<N, C> {
         MessageTracker { messages: Vec::new(), in_transit: MessageTags::default() }
     }
 
-    /// Records a transition, number `index` of the trace.
-    pub(crate) fn follow<I>(&mut self, index: usize, transition: &Transition<I, N, C>) {
+    /// Records a transition, number `index` of the trace. Returns the index of the message that it
+    /// delivers.
+    pub(crate) fn follow<I>(
+        &mut self,
+        index: usize,
+        transition: &Transition<I, N, C>,
+    ) -> Option<usize> {
         let Transition { step, effects, before, after, .. } = transition;
         let sent_before: Vec<usize> = self.in_transit.iter().flatten().collect();
+        let mut delivered = None;
         if let Step::Run { client, node, index: place }
         | Step::MeetRival { client, node, index: place }
         | Step::Reply { client, node, index: place } = *step
             && let Some(number) = *self.in_transit.get(client, node, place.into())
         {
             let message = &mut self.messages[number];
+            delivered = Some(number);
             let current = after.clients[usize::from(client)].generation;
             match effects.executed {
                 Some(executed) => {
@@ -71,6 +78,7 @@ impl<const N: usize, const C: usize> MessageTracker<N, C> {
                 }
             }
         }
+        delivered
     }
 
     /// Returns all messages in sending order.

@@ -2,7 +2,7 @@
 //! clients.
 
 use leasehold_protocol::{Answer, Command};
-use leasehold_world::Property;
+use leasehold_world::LockFailure;
 
 use crate::annotations::Annotations;
 use crate::shapes::{BROWN_BACKGROUND, RED_BACKGROUND, WHITE};
@@ -22,8 +22,8 @@ pub(crate) struct Scene {
     /// Whether time is in the model checker's ticks instead of microseconds.
     pub(crate) in_ticks: bool,
     pub(crate) ttl: i64,
-    /// The property that the trace is about, if it breaks.
-    pub(crate) breaks: Option<Property>,
+    /// The step of the main failure.
+    pub(crate) main_step: Option<usize>,
     pub(crate) steps: Vec<SceneStep>,
     /// In sending order.
     pub(crate) messages: Vec<Message>,
@@ -33,21 +33,32 @@ pub(crate) struct Scene {
 }
 
 impl Scene {
-    /// Whether `step` breaks the property that the trace is about, or any property if the trace
-    /// names none.
+    /// Whether the main failure happens in `step`.
     pub(crate) fn breaks_in(&self, step: usize) -> bool {
-        let Some(step) = self.steps.get(step) else { return false };
-        self.breaks.map_or(!step.broken.is_empty(), |property| step.broken.contains(&property))
+        self.main_step == Some(step)
     }
 
-    /// The step and the property that the heading explains.
-    pub(crate) fn main_violation(&self) -> Option<(usize, Property)> {
-        let step = (0..self.steps.len()).find(|&step| self.breaks_in(step))?;
-        Some((step, self.breaks.or_else(|| self.steps[step].broken.first().copied())?))
+    /// The messages that are sent in `step`.
+    pub(crate) fn sent_in(&self, step: usize) -> &[Message] {
+        let start = self.messages.partition_point(|message| message.sent < step);
+        let end = self.messages.partition_point(|message| message.sent <= step);
+        &self.messages[start..end]
+    }
+
+    /// The message whose command or reply arrives in `step`.
+    pub(crate) fn delivered_in(&self, step: usize) -> Option<&Message> {
+        self.steps[step].delivered.map(|index| &self.messages[index])
+    }
+
+    /// Whether `client` believes that it holds the lock, before or after `step`.
+    pub(crate) fn believes(&self, client: u8, step: usize) -> bool {
+        self.steps[step.saturating_sub(1)..=step]
+            .iter()
+            .any(|step| step.believers.contains(&client))
     }
 
     pub(crate) fn background(&self, step: usize) -> &'static str {
-        let broken = self.steps.get(step).is_some_and(|step| !step.broken.is_empty());
+        let broken = self.steps.get(step).is_some_and(|step| !step.failures.is_empty());
         match (self.breaks_in(step), broken) {
             (true, _) => RED_BACKGROUND,
             (false, true) => BROWN_BACKGROUND,
@@ -65,9 +76,13 @@ pub(crate) struct SceneStep {
     /// What the step did.
     pub(crate) sentence: String,
     pub(crate) labels: Vec<Label>,
+    /// The index of the message whose command or reply arrives.
+    pub(crate) delivered: Option<usize>,
+    /// The clients that believe afterwards that they hold the lock.
+    pub(crate) believers: Vec<u8>,
     pub(crate) connection: Option<ConnectionChange>,
-    /// The properties that break for the first time.
-    pub(crate) broken: Vec<Property>,
+    /// What fails for the first time; the main failure comes first.
+    pub(crate) failures: Vec<LockFailure>,
 }
 
 /// A short text next to a lane.

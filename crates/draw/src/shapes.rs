@@ -10,10 +10,10 @@ pub(crate) const GREY: &str = "#57606a";
 pub(crate) const PALE: &str = "#d8dee4";
 pub(crate) const FAINT: &str = "#f0f2f4";
 pub(crate) const WHITE: &str = "#ffffff";
-/// For the broken property that the trace is about.
+/// For the main failure.
 pub(crate) const RED: &str = "#c8102e";
 pub(crate) const RED_BACKGROUND: &str = "#fde8ea";
-/// For other properties that break in the same trace.
+/// For other failures of the same trace.
 pub(crate) const BROWN: &str = "#8a3b12";
 pub(crate) const BROWN_BACKGROUND: &str = "#fbf3ea";
 /// For the root cause.

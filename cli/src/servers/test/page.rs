@@ -4,13 +4,19 @@ use leasehold_adversary::{MomentKind, Timeline, Verdict};
 use leasehold_history::words::duration;
 
 use super::summary::{ASSUMED, Entry, Summary};
-use crate::diagnose::html::{document, element, escaped};
-use crate::diagnose::timelines::{Scale, row, track};
+use crate::diagnose::html::{document, element, escaped, with_code};
+use crate::diagnose::timelines::{Scale, legend, row, track};
+use crate::report::Level;
 use crate::servers::command;
 
-const LEGEND: &str = r#"<p class="legend"><span><i class="held"></i> the program</span>
-<span><i class="second"></i> a rival</span> <span><i class="warning"></i> an injected fault</span>
-<span><i class="error"></i> what is wrong</span></p>"#;
+/// As in the pages of `diagnose`.
+const COLOURS: [(&str, &str); 5] = [
+    ("held", "your program"),
+    ("second", "a rival"),
+    ("point fault", "an injected fault"),
+    ("point error", "the failure"),
+    ("point warning", "a warning or a note"),
+];
 
 pub(super) fn of(summary: &Summary<'_>) -> String {
     let (level, verdict) = summary.verdict();
@@ -49,17 +55,18 @@ fn finding(summary: &Summary<'_>, entry: &Entry<'_>) -> Option<String> {
         summary.replay(entry).map(|line| format!("<p>Replay: {}</p>", element("code", &line)));
     Some(format!(
         "<section class=\"cause {level}\"><p class=\"level\">{label} · {}</p>{}\
-         <p><strong>What to change.</strong> {}</p><figure>{LEGEND}{}</figure>{}</section>\n",
+         <p><strong>What to change.</strong> {}</p><figure>{}</figure>{}</section>\n",
         element("code", entry.hazard.name()),
         element("h2", entry.hazard.description()),
-        escaped(&entry.remedy()),
-        picture(&found.timeline),
+        with_code(&entry.remedy()),
+        picture(&found.timeline, entry.level()),
         replay.unwrap_or_default(),
     ))
 }
 
 /// Who had the lock and when the program worked, and below that each moment.
-fn picture(timeline: &Timeline) -> String {
+fn picture(timeline: &Timeline, level: Level) -> String {
+    let wrong = if level == Level::Error { "error" } else { "warning" };
     let until = timeline.moments.last().map_or(0, |last| last.at);
     let scale = Scale { from: 0, until };
     let leases =
@@ -75,26 +82,27 @@ fn picture(timeline: &Timeline) -> String {
     if !timeline.steps.is_empty() {
         let steps = timeline.steps.iter().map(|(at, is_covered)| {
             let (class, title) =
-                if *is_covered { ("held", "with a lease") } else { ("error", "without a lease") };
+                if *is_covered { ("held", "with a lease") } else { (wrong, "without a lease") };
             scale.bar(class, *at, *at, title)
         });
         html += &row(&element("strong", "Steps of work"), &track(&steps.collect::<String>()));
     }
     for moment in &timeline.moments {
         let class = match moment.kind {
-            MomentKind::Program => "point held",
-            MomentKind::Fault => "point warning",
-            MomentKind::Rival => "point second",
-            MomentKind::Finding => "point error",
+            MomentKind::Program => "held",
+            MomentKind::Fault => "fault",
+            MomentKind::Rival => "second",
+            MomentKind::Finding => wrong,
         };
         let time = element("code", &format!("{:.3}s", moment.at as f64 / 1e6));
-        let point = scale.bar(class, moment.at, moment.at, &moment.text);
+        let point = scale.bar(&format!("point {class}"), moment.at, moment.at, &moment.text);
         html += &row(&format!("{time} {}", escaped(&moment.text)), &track(&point));
     }
-    html + &row(
+    html += &row(
         "",
         &format!("<div class=\"axis\"><span>0</span><span>+{}</span></div>", duration(until)),
-    )
+    );
+    legend(&COLOURS, &html) + &html
 }
 
 /// The hazards that were not seen, by verdict.

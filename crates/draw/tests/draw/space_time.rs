@@ -4,13 +4,13 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use leasehold_draw::{Annotations, space_time};
+use leasehold_draw::{space_time, space_time_in_parts};
 use leasehold_model::case::shortest;
 use leasehold_model::control::Control;
 use leasehold_model::scopes::{Group, Overrides, ScopeName};
-use leasehold_sim::{Options, record};
+use leasehold_sim::{Options, Replayed, record};
 use leasehold_world::{
-    Faults, Lifecycle, Property, ReplayError, Role, Scope, Settings, Trace, replay,
+    Faults, Lifecycle, Property, ReplayError, Role, Scope, Settings, Trace, failure_of, replay,
 };
 use roxmltree::{Document, Node};
 
@@ -32,7 +32,7 @@ fn counterexamples() -> Vec<(String, Trace)> {
 }
 
 fn draw(trace: &Trace) -> Result<String, ReplayError> {
-    space_time(trace, Annotations::default())
+    space_time(&Replayed::new(trace)?)
 }
 
 fn has_class(node: &Node<'_, '_>, class: &str) -> bool {
@@ -93,8 +93,9 @@ fn check_diagram(name: &str, trace: &Trace) {
     let captions = document.descendants().filter(|node| has_class(node, "caption"));
     let captions: Vec<&str> = captions.filter_map(|node| node.text()).map(str::trim).collect();
     let captions = captions.join(" ");
-    assert!(captions.contains(&format!("VIOLATES “{}”", property.name())), "{name}: {captions}");
-    assert!(texts(&document).iter().any(|text| text.ends_with(property.verdict())), "{name}");
+    let failure = failure_of(property, trace).failure;
+    assert!(captions.contains(&format!("FAILURE: {}", failure.id())), "{name}: {captions}");
+    assert!(texts(&document).join(" ").contains(&failure.labelled()), "{name}");
 }
 
 #[test]
@@ -112,14 +113,12 @@ fn every_message_of_a_counterexample_is_drawn() {
 }
 
 #[test]
-fn the_title_lists_the_settings() {
+fn the_last_line_lists_the_settings() {
     let (_, trace) = &counterexamples()[0];
     let settings = trace.scope.settings();
     let svg = draw(trace).unwrap();
     let document = Document::parse(&svg).unwrap();
-    let title = document.descendants().find(|node| node.has_tag_name("title")).unwrap();
-    let title = title.text().unwrap();
-    assert!(texts(&document).iter().any(|text| text == title), "the title is not drawn");
+    let line = texts(&document).pop().unwrap();
     for part in [
         settings.lifecycle.clone(),
         settings.extend.clone(),
@@ -127,7 +126,7 @@ fn the_title_lists_the_settings() {
         format!("{} node", settings.nodes),
         format!("TTL {} ticks", settings.ttl),
     ] {
-        assert!(title.contains(&part), "{part:?} is missing in {title:?}");
+        assert!(line.contains(&part), "{part:?} is missing in {line:?}");
     }
 }
 
@@ -236,29 +235,34 @@ fn traces_that_cannot_be_replayed_are_refused() {
 }
 
 #[test]
-fn the_root_cause_is_shown() {
-    let (_, trace) = counterexamples().remove(0);
-    let last = trace.steps.len();
-    let reasons = vec![(1, "it begins".to_owned()), (last, "and ends".to_owned())];
-    let cause = Some("because ".repeat(40));
-    let annotations = Annotations { cause, reasons };
-    let svg = space_time(&trace, annotations).unwrap();
-    let document = Document::parse(&svg).unwrap();
-    // The cause and the first step have a diamond; the last step has the marker of the broken
-    // property instead.
-    assert_eq!((count(&document, "reason"), count(&document, "marker")), (2, 1));
-    let texts = texts(&document);
-    for text in ["WHY: it begins", "WHY: and ends"] {
-        assert!(texts.iter().any(|word| word == text), "{text}: {texts:?}");
+fn the_root_cause_is_shown_unless_it_is_the_failure_itself() {
+    for (property, has_cause) in [("no-stray-message", false), ("true-cause", true)] {
+        let name = format!("hazards-detached-touch-fifo-{property}.trace");
+        let (_, trace) = counterexamples().into_iter().find(|(file, _)| *file == name).unwrap();
+        let reasons = Replayed::new(&trace).unwrap().root_cause().unwrap().reasons();
+        let svg = draw(&trace).unwrap();
+        assert_eq!(svg.contains("Root cause: "), has_cause, "{name}");
+        assert_eq!(svg.matches("WHY: ").count(), reasons.len());
+        // The last step has the marker of the failure instead of a diamond.
+        let document = Document::parse(&svg).unwrap();
+        assert_eq!(
+            (count(&document, "reason"), count(&document, "marker")),
+            (reasons.len() - 1, 1)
+        );
+        check_text_fits(&document);
     }
-    assert_eq!(texts.iter().map(|text| text.matches("because").count()).sum::<usize>(), 40);
-    let plain = draw(&trace).unwrap();
-    let height = |svg: &str| {
-        let document = Document::parse(svg).unwrap();
-        document.root_element().attribute("height").unwrap().parse::<f64>().unwrap()
-    };
-    assert!(height(&svg) > height(&plain));
-    check_text_fits(&document);
+}
+
+#[test]
+fn a_page_gets_the_legend_apart_and_only_for_symbols_that_occur() {
+    let trace = with_steps(Faults::default(), &["start c0", "run c0 n0 #0"]);
+    let diagram = space_time_in_parts(&Replayed::new(&trace).unwrap()).unwrap();
+    let complete = draw(&trace).unwrap();
+    for (_, meaning) in &diagram.legend {
+        assert!(complete.contains(meaning) && !diagram.svg.contains(meaning), "{meaning}");
+    }
+    let explains = |word| diagram.legend.iter().any(|(_, meaning)| meaning.contains(word));
+    assert!(explains("stores the key") && !explains("believes") && !explains("failure"));
 }
 
 /// Checks that no text starts beyond the right edge of the diagram.
