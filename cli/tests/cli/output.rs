@@ -120,8 +120,8 @@ fn a_diagram_has_one_unit_and_short_captions() {
     files.run("replay micros.trace --svg a.svg");
     let svg = files.read("a.svg");
     assert!(svg.contains("9898.000 ms") && !svg.contains("9898000"), "{svg}");
-    assert!(svg.contains("VIOLATES “no stray message”"), "{svg}");
-    assert!(svg.contains("also violates “nothing reported after”, “true cause”"), "{svg}");
+    assert!(svg.contains("FAILURE: renewal_after_own_release"), "{svg}");
+    assert!(!svg.contains("also: "), "{svg}");
 }
 
 #[test]

@@ -134,7 +134,7 @@ fn a_finding_saves_its_plan_and_reaches_junit_annotations_and_the_page() {
     let page = escape(read("r.html"));
     let measure = "<script>onload = () => document.body.textContent = JSON.stringify([...document.querySelectorAll('iframe')]\
         .map(frame => frame.contentDocument.documentElement).map(page => [page.scrollWidth <= page.clientWidth, \
-        page.querySelectorAll('figure').length, page.querySelectorAll('.point.error').length]))</script>";
+        page.querySelectorAll('figure').length, page.querySelectorAll('.track .point:is(.error, .warning)').length]))</script>";
     let frames = [1400, 390]
         .map(|width| format!("<iframe width={width} srcdoc=\"{page}\"></iframe>"))
         .concat();
