@@ -24,14 +24,7 @@ const LATENCY: &str = "1ms,20ms,500ms";
 
 /// Options of `leasehold advise`.
 #[derive(clap::Args, Debug)]
-#[command(
-    allow_negative_numbers = true,
-    after_help = "\
-Exit codes:
-  0  a setting is recommended
-  1  every setting tried loses more leases than --target-loss-per-day
-  2  an argument is invalid"
-)]
+#[command(allow_negative_numbers = true)]
 pub(crate) struct AdviseArgs {
     /// The description of your lock, as `leasehold init` writes it
     #[arg(conflicts_with_all = ["ttl", "renew_every", "node_timeout", "nodes"])]
@@ -42,40 +35,45 @@ pub(crate) struct AdviseArgs {
     /// The renewal interval to start from [default: a third of the TTL]
     #[arg(long, value_name = "TIME", value_parser = microseconds)]
     renew_every: Option<Span>,
-    /// How long a renewal waits for nodes that do not answer [default: that of the library]
+    /// How long a renewal waits for servers that do not answer [default: that of the library]
     #[arg(long, value_name = "TIME", value_parser = microseconds)]
     node_timeout: Option<Span>,
-    /// Number of nodes
+    /// The number of servers
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=9))]
+    #[arg(value_name = "N")]
     nodes: u8,
-    /// Round-trip time to a node: median, 99th percentile and maximum, or one constant [default
+    /// How many locks may be lost per day of holding one
+    #[arg(long, value_name = "N", default_value_t = 1.0, value_parser = positive)]
+    target_loss_per_day: f64,
+    /// Print JSON instead of text
+    #[arg(long)]
+    json: bool,
+    /// The round trip to a server: median, 99th percentile and maximum, or one constant [default
     /// with FILE: 1ms,20ms,500ms]
     #[arg(long, value_name = "P50,P99,MAX", value_parser = distribution,
         allow_hyphen_values = true, required_unless_present = "file")]
+    #[arg(help_heading = "Your network and your pauses")]
     latency: Option<Quantiles>,
     /// Lost messages per million, for instance because a firewall has forgotten the connection
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u32).range(0..=500_000))]
+    #[arg(value_name = "PPM", help_heading = "Your network and your pauses")]
     loss_ppm: u32,
     /// How long a pause of the client lasts, for instance for garbage collection
     #[arg(long, value_name = "P50,P99,MAX", value_parser = distribution, allow_hyphen_values = true,
         requires = "pauses_per_hour")]
+    #[arg(help_heading = "Your network and your pauses")]
     pause: Option<Quantiles>,
     /// Number of pauses of the client per hour
     #[arg(long, value_name = "N", value_parser = positive, requires = "pause")]
+    #[arg(help_heading = "Your network and your pauses")]
     pauses_per_hour: Option<f64>,
-    /// Acceptable number of lost leases per day of holding a lock
-    #[arg(long, value_name = "N", default_value_t = 1.0, value_parser = positive)]
-    target_loss_per_day: f64,
     /// Simulate each setting for this many hours at most, rounded up to eight runs
     /// [default: enough to prove the target]
-    #[arg(long, value_name = "HOURS", value_parser = positive)]
+    #[arg(long, value_name = "HOURS", value_parser = positive, help_heading = "Simulation")]
     max_hours: Option<f64>,
     /// The seed of the simulation; the same seed and options give the same result
-    #[arg(long, default_value_t = 0)]
+    #[arg(long, default_value_t = 0, help_heading = "Simulation")]
     seed: u64,
-    /// Print JSON instead of a table
-    #[arg(long)]
-    json: bool,
 }
 
 /// Runs the command.

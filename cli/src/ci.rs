@@ -1,11 +1,12 @@
 //! Results for continuous integration: JUnit files, and annotations for GitHub Actions.
 
+use std::io::Write;
 use std::path::Path;
 
 use quick_xml::Writer;
 use quick_xml::events::BytesText;
 
-use crate::exit::{ExitStatus, Failure, check_writable, print_line, write};
+use crate::exit::{ExitStatus, Failure, check_writable, print_unchanged, write};
 use crate::input::read_text;
 use crate::layout::printable;
 
@@ -67,7 +68,7 @@ pub(crate) fn publishing(
     if std::env::var_os("GITHUB_ACTIONS").is_some_and(|value| value == "true") {
         for line in cases.iter().filter_map(annotation) {
             // The runner reads both streams.
-            if json { anstream::eprintln!("{line}") } else { print_line(line) }
+            if json { drop(writeln!(std::io::stderr(), "{line}")) } else { print_unchanged(&line) }
         }
     }
     if let Some(path) = junit {
@@ -76,6 +77,25 @@ pub(crate) fn publishing(
         write(path, &xml)?;
     }
     status
+}
+
+/// Escapes what GitHub Actions would execute: `::name::` at the start of a line, even after spaces,
+/// and `##[name]` anywhere. The escapes are those of JSON. This does not depend on `GITHUB_ACTIONS`,
+/// which a container within a job lacks.
+pub(crate) fn without_workflow_commands(text: &str) -> String {
+    let is_command = |line: &str| {
+        let plain = anstream::adapter::strip_str(line).to_string();
+        plain.trim_start().strip_prefix("::").is_some_and(|rest| rest.contains("::"))
+    };
+    let mut harmless = String::with_capacity(text.len());
+    for line in text.split_inclusive('\n') {
+        if line.contains("::") && is_command(line) {
+            harmless += &line.replacen(':', "\\u003a", 1);
+        } else {
+            harmless += line;
+        }
+    }
+    harmless.replace("##[", "##\\u005b")
 }
 
 fn whole_command(command: &str, status: &Result<ExitStatus, Failure>) -> TestCase {

@@ -15,24 +15,11 @@ use crate::report::{Level, Report};
 
 /// Options of `leasehold conform`.
 #[derive(clap::Args, Debug)]
-#[command(after_help = "\
-To record clients, compile them with the feature `record`. Builder::record(DIR) records one client;
-the environment variable LEASEHOLD_RECORD=DIR records all clients of a process.
-
-Every lease is replayed through the state machine that the model checker searches, which must give
-the same outputs. The recorded inputs must also be possible in the checker's model of servers,
-network and clocks. The manual has a page on recordings.
-
-Exit codes:
-  0  all recordings conform
-  1  a recording does not conform
-  2  a file is not a recording
-  4  a file cannot be read")]
 pub(crate) struct ConformArgs {
     /// A recording, or a directory with recordings
     #[arg(value_name = "FILE|DIR", required = true)]
     paths: Vec<PathBuf>,
-    /// Print JSON
+    /// Print JSON instead of text
     #[arg(long)]
     json: bool,
 }

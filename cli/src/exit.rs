@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::OnceLock;
 
+use clap::error::ErrorKind;
 use leasehold_model::case::CaseError;
 use leasehold_model::description::InvalidFile;
 use leasehold_model::inclusion::InclusionError;
@@ -13,19 +14,10 @@ use leasehold_record::RecordingError;
 use leasehold_sim::{MergeError, ShrinkError};
 use leasehold_world::{ReplayError, ScopeError, TraceError};
 
-use crate::layout::{printable, printable_lines};
-
-/// Shown by `--help`.
-pub(crate) const EXIT_CODES: &str = "\
-Exit codes:
-  0  everything is as expected; doctor: the servers are suitable for locks
-  1  not as expected: a property is violated, nothing was checked, a verdict has changed, or a
-     recording or a server does not conform
-  2  invalid input: an argument or a file
-  3  stopped before the end without a violation; partial results are marked TRUNCATED
-  4  a file or the output could not be read or written, or a server could not be started
-  5  doctor: the servers are not suitable for locks
-`run` and `status` have their own; see `leasehold run --help` and `leasehold status --help`.";
+use crate::ci::without_workflow_commands;
+use crate::help;
+use crate::layout::{Stream, printable, printable_lines};
+use crate::secrets::masked;
 
 /// The outcome of a command that ran without an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -157,17 +149,23 @@ pub(crate) fn code(result: Result<ExitStatus, Failure>) -> ExitCode {
     ExitCode::from(4)
 }
 
-/// Prints the help, the version or the error with which the parser `P` has answered the command
-/// line, and returns the exit code.
-pub(crate) fn usage<P: clap::Parser>(answer: &clap::Error, arguments: &[OsString]) -> ExitCode {
+/// Prints the help, the version or the error with which the parser has answered the command line,
+/// and returns the exit code.
+pub(crate) fn usage(answer: &clap::Error, arguments: &[OsString]) -> ExitCode {
     if !answer.use_stderr() {
-        note_output(answer.print());
+        print_styled(&help::shown(answer));
         return code(Ok(ExitStatus::Success));
     }
-    // The parser quotes arguments between its own escape sequences, so it needs harmless ones.
+    // The parser quotes arguments and parts of them between its own escape sequences, so it needs
+    // arguments without control characters and passwords.
     let arguments = arguments.iter().map(|argument| printable(&argument.to_string_lossy()));
-    match P::try_parse_from(arguments) {
-        Err(error) if error.use_stderr() => drop(error.print()),
+    match help::command().try_get_matches_from(arguments) {
+        Err(error) if error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
+            print_to_stderr(&help::shown(&error));
+        }
+        Err(error) if error.use_stderr() => {
+            print_to_stderr(error.render().ansi().to_string().trim_end());
+        }
         Ok(_) | Err(_) => print_error(&printable_lines(answer.to_string().trim_end())),
     }
     ExitCode::from(2)
@@ -179,14 +177,23 @@ pub(crate) fn print_warning(text: &str) {
 }
 
 fn print_error(text: &str) {
-    // `eprintln!` would panic if standard error cannot be written.
-    let _ = writeln!(io::stderr(), "leasehold: {text}");
+    print_to_stderr(&format!("leasehold: {text}"));
 }
 
-/// Prints lines to standard output, with control characters escaped. After a failed write, [`code`]
-/// returns 4. A closed pipe is not an error.
+/// Prints a line about the command's progress to standard error.
+pub(crate) fn print_notice(text: &str) {
+    print_to_stderr(&printable(text));
+}
+
+fn print_to_stderr(text: &str) {
+    // `eprintln!` would panic if standard error cannot be written.
+    let _ = writeln!(anstream::stderr(), "{}", guarded(&Stream::Error.fitted(text)));
+}
+
+/// Prints lines to standard output, with control characters escaped, and wrapped if a terminal is
+/// too narrow for them. After a failed write, [`code`] returns 4. A closed pipe is not an error.
 pub(crate) fn print_line(text: impl std::fmt::Display) {
-    print_styled(&printable_lines(&text.to_string()));
+    print_styled(&Stream::Output.fitted(&printable_lines(&text.to_string())));
 }
 
 /// Like [`print_line`], but never wraps a line: for JSON and the text of files.
@@ -194,17 +201,25 @@ pub(crate) fn print_verbatim(text: impl std::fmt::Display) {
     print_styled(&printable_lines(&text.to_string()));
 }
 
-/// Like [`print_line`], for text with colours. The caller makes the user's part of it [`printable`].
+/// Like [`print_verbatim`], for text with colours. The caller makes the user's part of it
+/// [`printable`].
 pub(crate) fn print_styled(text: &str) {
-    note_output(writeln!(anstream::stdout(), "{text}"));
+    print_unchanged(&guarded(text));
 }
 
-fn note_output(written: io::Result<()>) {
-    if let Err(error) = written.and_then(|()| io::stdout().flush())
+/// Prints lines that are meant for another program, such as workflow commands.
+pub(crate) fn print_unchanged(text: &str) {
+    let written = writeln!(anstream::stdout(), "{text}").and_then(|()| io::stdout().flush());
+    if let Err(error) = written
         && error.kind() != io::ErrorKind::BrokenPipe
     {
         OUTPUT_ERROR.get_or_init(|| error);
     }
+}
+
+/// The last step for finished lines, before they leave the program.
+pub(crate) fn guarded(text: &str) -> String {
+    without_workflow_commands(&masked(text))
 }
 
 /// Checks that files can be written to `folder`, which need not exist yet. Commands call it before
@@ -219,9 +234,10 @@ pub(crate) fn check_writable(folder: &std::path::Path) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Writes `text` to `path` atomically. If the file already has this content, it keeps its
-/// modification time, so that build tools do not rebuild what depends on it.
+/// Writes `text` to `path` atomically, without passwords. If the file already has this content, it
+/// keeps its modification time, so that build tools do not rebuild what depends on it.
 pub(crate) fn write(path: &std::path::Path, text: &str) -> Result<(), Failure> {
+    let text = masked(text);
     if std::fs::read(path).is_ok_and(|bytes| bytes == text.as_bytes()) {
         return Ok(());
     }

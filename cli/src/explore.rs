@@ -34,24 +34,25 @@ const STYLE: &str = "<style>
 /// Options of `leasehold explore`.
 #[derive(clap::Args, Debug)]
 pub(crate) struct ExploreArgs {
-    #[arg(long, default_value = "detached",
-        help = lifecycle_help("How the client stops renewing and releases"))]
-    lifecycle: Lifecycle,
-    /// The extend operation: touch or touch_or_set
-    #[arg(long, default_value = "touch")]
-    extend: Extend,
-    /// The transport: fifo (one connection per node) or pooled
-    #[arg(long, default_value = "fifo")]
-    transport: Transport,
-    /// Number of nodes, 1 to 5
-    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=5))]
-    nodes: u8,
-    /// Break one rule of the protocol on purpose
-    #[arg(long)]
-    mutant: Option<Mutant>,
     /// The address to open in the browser
     #[arg(long, default_value = "127.0.0.1:3000", value_name = "ADDRESS")]
     address: SocketAddr,
+    #[arg(long, default_value = "detached",
+        help = lifecycle_help("How the client stops renewing and releases"))]
+    lifecycle: Lifecycle,
+    /// The kind of renewal: touch, or touch_or_set, which also sets a missing key
+    #[arg(long, default_value = "touch")]
+    extend: Extend,
+    /// The kind of connection: fifo (one per server) or pooled
+    #[arg(long, default_value = "fifo")]
+    transport: Transport,
+    /// The number of servers, 1 to 5
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=5))]
+    #[arg(value_name = "N")]
+    nodes: u8,
+    /// Plant this bug in the lock
+    #[arg(long)]
+    mutant: Option<Mutant>,
 }
 
 /// Runs the command until it is interrupted.

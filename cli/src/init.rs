@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use leasehold_model::description::{Library, template};
 
-use crate::exit::{ExitStatus, Failure, print_line, write};
+use crate::exit::{ExitStatus, Failure, print_verbatim, write};
 use crate::layout::shell_word;
 use crate::report::Report;
 
@@ -37,7 +37,7 @@ pub(crate) fn run(args: &InitArgs) -> Result<ExitStatus, Failure> {
     let mut report =
         Report::new(serde_json::json!({ "file": args.file.to_string_lossy(), "text": text }));
     if args.file.as_os_str() == "-" {
-        print_line(if args.json { report.json()? } else { text.trim_end().to_owned() });
+        print_verbatim(if args.json { report.json()? } else { text.trim_end().to_owned() });
         return Ok(ExitStatus::Success);
     }
     if args.file.symlink_metadata().is_ok() {

@@ -27,6 +27,7 @@ mod progress;
 mod released_flags;
 mod replay;
 mod report;
+mod secrets;
 #[cfg(servers)]
 mod servers;
 mod shard;
@@ -45,7 +46,7 @@ use clap::{FromArgMatches, Parser, Subcommand};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// A testbed for Redis locks: explains their failures, model-checks and simulates them
+/// A testbed for Redis locks: finds their bugs, explains them, and checks the fix
 #[derive(Parser, Debug)]
 #[command(name = "leasehold", version = help::VERSION)]
 struct Cli {
@@ -61,21 +62,21 @@ enum Command {
     Explain(failures::ExplainArgs),
     /// Write a description of your lock, for check, sim and advise
     Init(init::InitArgs),
-    /// Search every interleaving with the model checker and print which properties hold
+    /// Try every order of events for your lock, and show how it can fail
     Check(check::CheckArgs),
-    /// Replay recorded client sessions through the state machine
+    /// Check that recorded clients of the library have followed its rules
     Conform(conform::ConformArgs),
-    /// Explore the states of a small scope in a browser
+    /// Step through a small model of a lock in a browser
     Explore(explore::ExploreArgs),
-    /// Simulate clients and servers under random faults, one run per seed
+    /// Simulate your lock many times, under random faults
     Sim(sim::SimArgs),
-    /// Join the results of a campaign that ran on many machines, with --shard
+    /// Join the results of check or sim from many machines
     Merge(merge::MergeArgs),
-    /// Replay a trace file or a seed and explain each step
+    /// Show a run of check or sim step by step, with the cause of its failure
     Replay(replay::ReplayArgs),
-    /// Reduce a failing trace or seed to the steps that cause the failure
+    /// Reduce a failing run to the steps that cause the failure
     Shrink(shrink::ShrinkArgs),
-    /// Estimate how often leases are lost, and recommend TTL, renewal interval and node timeout
+    /// Recommend a TTL, a renewal interval and a timeout, so that locks are rarely lost
     Advise(Box<advise::AdviseArgs>),
     /// Print the script that completes commands and options in a shell
     Completions(help::CompletionsArgs),
@@ -92,15 +93,23 @@ enum Command {
     Servers(Vec<OsString>),
 }
 
+/// Reads the command line, or answers it and returns the exit code.
+fn parse() -> Result<Cli, ExitCode> {
+    let arguments: Vec<_> = std::env::args_os().collect();
+    secrets::remember(&arguments);
+    let failed = |failure| exit::code(Err(failure));
+    let arguments = compat::translate(arguments).map_err(failed)?;
+    let answered = |answer| exit::usage(&answer, &arguments);
+    let mut command = help::command();
+    let matches = command.try_get_matches_from_mut(&arguments).map_err(answered)?;
+    secrets::refuse_misplaced(&command, &matches).map_err(failed)?;
+    Cli::from_arg_matches(&matches).map_err(answered)
+}
+
 fn main() -> ExitCode {
-    let arguments = match compat::translate(std::env::args_os().collect()) {
-        Ok(arguments) => arguments,
-        Err(failure) => return exit::code(Err(failure)),
-    };
-    let matches = help::command().try_get_matches_from(&arguments);
-    let cli = match matches.and_then(|it| Cli::from_arg_matches(&it)) {
+    let cli = match parse() {
         Ok(cli) => cli,
-        Err(answer) => return exit::usage::<Cli>(&answer, &arguments),
+        Err(code) => return code,
     };
     match cli.command {
         Command::Diagnose(args) => exit::code(diagnose::run(&args)),

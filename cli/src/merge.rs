@@ -9,6 +9,7 @@ use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 
 use crate::exit::{ExitStatus, Failure};
+use crate::help::RESEARCH;
 use crate::input::{parse_json, read_text};
 use crate::shard::{FORMAT, Shard, Stamp};
 use crate::sim::{Output, Seeds};
@@ -20,18 +21,20 @@ const REMEDY: &str = "merge takes what `sim --json` prints, or `check` and `sim 
 /// Options of `leasehold merge`.
 #[derive(clap::Args, Debug)]
 pub(crate) struct MergeArgs {
-    /// The results of all shards, in any order; or those of `sim --json` for adjacent ranges of seeds
+    /// The outputs of --json for all parts of --shard, in any order; or those of `sim` for adjacent
+    /// ranges of seeds
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
-    /// The seeds that the files must cover together; shards know this themselves
+    /// The seeds that the files must cover together. Parts of --shard know this themselves
     #[arg(long, value_name = "A..B")]
     pub(crate) seeds: Option<Seeds>,
-    /// For `check`: write the tables, counterexamples and diagrams to DIR, or to `reports`
-    #[arg(long, value_name = "DIR", num_args = 0..=1, default_missing_value = "reports",
-        conflicts_with_all = ["save", "seeds"])]
-    pub(crate) write: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) output: Output,
+    /// For `check`: write the tables, failing runs and pictures to DIR, or to `reports`
+    #[arg(long, value_name = "DIR", num_args = 0..=1, default_missing_value = "reports",
+        conflicts_with_all = ["save", "seeds"])]
+    #[arg(help_heading = RESEARCH)]
+    pub(crate) write: Option<PathBuf>,
 }
 
 /// The command that wrote a file.

@@ -33,6 +33,11 @@ pub(crate) fn now() -> Instant {
 
 /// A progress bar over `total` searches or similar items.
 pub(crate) fn progress_bar(total: u64, hidden: bool) -> ProgressBar {
-    let template = "{bar:20} {pos}/{len}  {prefix}  {elapsed} (about {eta} left)  {msg}";
-    bar(total, template, hidden)
+    bar(total, "{bar:10} {pos}/{len}  {time}  {prefix}  {msg}", hidden)
+}
+
+/// A progress bar over `total` units of work that mean nothing to the user. Its prefix says how far
+/// the work is.
+pub(crate) fn work_bar(total: u64, hidden: bool) -> ProgressBar {
+    bar(total, "{bar:10} {prefix}  {time}  {msg}", hidden)
 }

@@ -2,11 +2,13 @@
 //! program.
 
 use anstyle::{AnsiColor, Style};
-use comfy_table::{CellAlignment, ContentArrangement, Table as Grid, presets};
+use comfy_table::{
+    CellAlignment, ColumnConstraint, ContentArrangement, Table as Grid, Width, presets,
+};
 use serde::Serialize;
 
-use crate::exit::{Failure, print_line, print_styled};
-use crate::layout::{WIDTH, printable_lines, wrapped};
+use crate::exit::{Failure, print_styled, print_verbatim};
+use crate::layout::{Stream, WIDTH, fitted, printable_lines, wrapped_for};
 
 /// How serious a finding is. The order is that in which findings are sorted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -53,7 +55,8 @@ impl<T: Serialize> Report<T> {
         self.blocks.push(Block::Text(shown(text)));
     }
 
-    /// Adds preformatted lines, such as a command to copy.
+    /// Adds preformatted lines, such as the steps of a run. A narrow terminal wraps them, except
+    /// for the commands of this program.
     pub(crate) fn code(&mut self, text: impl Into<String>) {
         self.blocks.push(Block::Code(shown(text)));
     }
@@ -90,9 +93,9 @@ impl<T: Serialize> Report<T> {
     /// Prints the report to standard output.
     pub(crate) fn print(&self, json: bool) -> Result<(), Failure> {
         if json {
-            print_line(self.json()?);
+            print_verbatim(self.json()?);
         } else {
-            print_styled(&self.terminal());
+            print_styled(&self.terminal(Stream::Output.columns()));
         }
         Ok(())
     }
@@ -101,8 +104,11 @@ impl<T: Serialize> Report<T> {
         serde_json::to_string_pretty(&self.data).map_err(Failure::Json)
     }
 
-    /// The report as text with colours, wrapped at [`WIDTH`] columns.
-    fn terminal(&self) -> String {
+    /// The report as text with colours, for a terminal with so many columns, or else for a pipe.
+    fn terminal(&self, columns: Option<usize>) -> String {
+        let wrapped = |text: &str, indent| wrapped_for(columns, text, indent);
+        let indented =
+            |text: &str| text.lines().map(|line| format!("    {line}\n")).collect::<String>();
         let mut text = String::new();
         for block in &self.blocks {
             let lines = match block {
@@ -112,10 +118,13 @@ impl<T: Serialize> Report<T> {
                     format!("{gap}{bold}{}{bold:#}", wrapped(heading, 0))
                 }
                 Block::Text(text) => wrapped(text, 0),
-                Block::Code(text) | Block::Verbatim(text) => {
-                    text.lines().map(|line| format!("    {line}\n")).collect()
-                }
-                Block::Table { header, rows } => grid(header, rows).to_string(),
+                Block::Code(text) => columns
+                    .map_or_else(|| indented(text), |columns| fitted(&indented(text), columns)),
+                Block::Verbatim(text) => indented(text),
+                Block::Table { header, rows } => match columns {
+                    Some(columns) => fitted_table(header, rows, columns.min(WIDTH)),
+                    None => grid(header, rows).to_string(),
+                },
                 Block::Finding { level, text, advice } => {
                     let arrow = if advice.is_empty() { "" } else { "\n→ " };
                     let word = coloured(*level, level.name());
@@ -236,6 +245,34 @@ fn grid(header: &[String], rows: &[Vec<String>]) -> Grid {
     grid
 }
 
+/// A table in which no word is broken. If there is no room for that, each cell gets a line.
+fn fitted_table(header: &[String], rows: &[Vec<String>], width: usize) -> String {
+    let longest_word = |column: usize| {
+        let cells = rows.iter().filter_map(|row| row.get(column)).chain([&header[column]]);
+        let words = cells.flat_map(|cell| cell.split([' ', '\n']));
+        words.map(|word| console::measure_text_width(&word.replace(MARKS, ""))).max().unwrap_or(0)
+    };
+    let mut grid = grid(header, rows);
+    grid.set_width(width as u16);
+    for (index, column) in grid.column_iter_mut().enumerate() {
+        let least = longest_word(index).min(width) as u16 + column.padding_width();
+        column.set_constraint(ColumnConstraint::LowerBoundary(Width::Fixed(least)));
+    }
+    let table = grid.to_string();
+    if table.lines().next().is_some_and(|border| border.chars().count() <= width) {
+        return table;
+    }
+    let paragraph = |row: &Vec<String>| {
+        let cells = header.iter().zip(row).filter(|(_, cell)| !cell.is_empty());
+        let cells = cells.map(|(name, cell)| match name.as_str() {
+            "" => cell.replace('\n', " "),
+            name => format!("{name}: {cell}").replace('\n', " "),
+        });
+        wrapped_for(Some(width), &cells.collect::<Vec<_>>().join("\n"), 2) + "\n"
+    };
+    rows.iter().map(paragraph).collect()
+}
+
 fn markdown_table(header: &[String], rows: &[Vec<String>]) -> String {
     let line = |cells: &[String]| format!("| {} |", cells.join(" | "));
     let alignment = |column| if is_numeric(rows, column) { "---:" } else { "---" }.to_owned();
@@ -265,7 +302,7 @@ mod tests {
 
     #[test]
     fn colours_do_not_change_the_layout_of_terminal_output() {
-        let plain = anstream::adapter::strip_str(&report().terminal()).to_string();
+        let plain = anstream::adapter::strip_str(&report().terminal(None)).to_string();
         let expected = "\
 Servers
 Two servers were checked.
@@ -280,7 +317,7 @@ warning: one is slow
 ok: all answer";
         assert_eq!(plain, expected);
         let green = Level::Ok.style();
-        assert!(report().terminal().contains(&format!("{green}all{green:#}")));
+        assert!(report().terminal(None).contains(&format!("{green}all{green:#}")));
     }
 
     #[test]
@@ -308,7 +345,7 @@ Two servers were checked.
         report.text("word ".repeat(60));
         report.table(["cell"], [[coloured(Level::Error, &"word ".repeat(60))]]);
         report.table(["nothing"], [[""; 1]; 0]);
-        let text = anstream::adapter::strip_str(&report.terminal()).to_string();
+        let text = anstream::adapter::strip_str(&report.terminal(None)).to_string();
         assert!(text.lines().all(|line| line.chars().count() <= WIDTH), "{text}");
         assert!(!text.contains("nothing"), "{text}");
     }

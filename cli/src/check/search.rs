@@ -1,7 +1,7 @@
 //! Runs searches with a progress bar, and stops them at the limits that the options set.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use leasehold_model::scopes::{Case, ModelKind, ScopeName};
@@ -10,7 +10,7 @@ use leasehold_world::{Property, Scope, Trace};
 
 use super::{CheckArgs, unsearched};
 use crate::exit::Failure;
-use crate::progress::{now, progress_bar, stop_on_signal};
+use crate::progress::{now, stop_on_signal, work_bar};
 use crate::verdict::{BrokenProperty, Verdict};
 
 /// How long the search for the traces of known violations may go on after a limit was reached.
@@ -118,15 +118,18 @@ pub(super) fn search_all(
     limits: &Limits,
     cases: &[Case],
 ) -> Result<Vec<Verdict>, Failure> {
-    let bar = progress_bar(cases.len() as u64, args.json);
-    let before = AtomicUsize::new(0);
+    let sizes = sizes(args, cases)?;
+    let bar = work_bar(sizes.iter().sum(), args.json);
+    let mut done = 0;
     let mut verdicts = Vec::with_capacity(cases.len());
-    for case in cases {
+    for (case, size) in cases.iter().zip(sizes) {
         let mut verdict = unsearched(args, case);
+        bar.set_prefix(format!("search {}/{}", verdicts.len() + 1, cases.len()));
         bar.set_message(verdict.case.clone());
         let scope = Scope::new(case.settings.clone())?;
         let on_progress = |states: usize| {
-            bar.set_prefix(format!("{} states", before.load(Ordering::Relaxed) + states));
+            // A second, exact search counts from 0 again.
+            bar.set_position(bar.position().max(done + (states as u64).min(size - 1)));
             bar.tick();
         };
         let started = now();
@@ -142,12 +145,24 @@ pub(super) fn search_all(
             }
         }
         verdict.seconds = started.elapsed().as_secs_f64();
-        before.fetch_add(verdict.states, Ordering::Relaxed);
         verdicts.push(verdict);
-        bar.inc(1);
+        done += size;
+        bar.set_position(done);
     }
     bar.finish_and_clear();
     Ok(verdicts)
+}
+
+/// The work of each search, for the time left: its known number of states, or else 1 for all.
+fn sizes(args: &CheckArgs, cases: &[Case]) -> Result<Vec<u64>, Failure> {
+    let expected = crate::expected::read(None)?;
+    let states = |case: &Case| {
+        let name = case.name();
+        expected.iter().find(|known| known.case == name).map(|known| known.states.max(1) as u64)
+    };
+    let is_built_in = !args.changes_constants() && args.mutant.is_none();
+    let sizes = cases.iter().map(states).collect::<Option<_>>().filter(|_| is_built_in);
+    Ok(sizes.unwrap_or_else(|| vec![1; cases.len()]))
 }
 
 fn search_leases(

@@ -44,7 +44,7 @@ pub(super) fn files(arguments: &[PathBuf], options: Options) -> Result<Reading, 
         outlive_first_interrupt();
     }
     let template = match size {
-        Some(_) => "reading {wide_bar} {bytes} in {elapsed}",
+        Some(_) => "reading {bar:10} {bytes} of {total_bytes}  {time}",
         None => "reading: {bytes} in {elapsed}",
     };
     let progress =

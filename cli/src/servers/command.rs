@@ -72,6 +72,6 @@ pub(super) fn cannot_execute(command: &[OsString], reason: &str) -> Failure {
 /// The command as it can be copied into a shell.
 pub(super) fn for_shell(command: &[OsString]) -> String {
     let program = command.iter().take(1).map(|program| shell_word(Path::new(program)));
-    let arguments = command.iter().skip(1).map(|word| shell_argument(&word.to_string_lossy()));
+    let arguments = command.iter().skip(1).map(shell_argument);
     program.chain(arguments).collect::<Vec<_>>().join(" ")
 }

@@ -9,6 +9,7 @@ use leasehold::{Builder, Client, Endpoint};
 pub(super) use tls::TlsArgs;
 
 use crate::duration::positive_duration;
+use crate::help::CONNECTION;
 
 /// The default of the library.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -18,14 +19,14 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) struct ConnectionArgs {
     /// How long an attempt or a renewal waits for a server [default: a twentieth of the TTL, from
     /// 50ms to 500ms]
-    #[arg(long, value_name = "TIME", value_parser = positive_duration)]
+    #[arg(long, value_name = "TIME", value_parser = positive_duration, help_heading = CONNECTION)]
     pub(crate) node_timeout: Option<Duration>,
     /// How long to wait for connections to a majority of the servers [default: 3s]
-    #[arg(long, value_name = "TIME", value_parser = positive_duration)]
+    #[arg(long, value_name = "TIME", value_parser = positive_duration, help_heading = CONNECTION)]
     pub(super) connect_timeout: Option<Duration>,
     /// Connect to REACHABLE where Sentinels or a cluster announce ANNOUNCED, as behind NAT. Each is
     /// host:port or a host; repeat for each server
-    #[arg(long = "map-address", value_name = "ANNOUNCED=REACHABLE")]
+    #[arg(long = "map-address", value_name = "ANNOUNCED=REACHABLE", help_heading = CONNECTION)]
     mappings: Vec<String>,
     #[command(flatten)]
     tls: TlsArgs,

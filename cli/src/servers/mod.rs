@@ -27,7 +27,7 @@ use crate::exit::{self, Failure};
 pub(crate) enum Command {
     /// Find the lock bugs of your own program, in any language, by playing faults against it
     Test(Box<test::TestArgs>),
-    /// Test the library against your Redis servers, or replay traces on servers started for that
+    /// Test Leasehold's library on your servers, or repeat saved runs on real ones
     Validate(validate::ValidateArgs),
     /// Check whether Redis servers are suitable for locks
     Doctor(doctor::DoctorArgs),
@@ -39,7 +39,7 @@ pub(crate) enum Command {
     Run(Box<run::RunArgs>),
     /// Tell whether a key is locked and for how long, without taking it
     Status(status::StatusArgs),
-    /// Run many clients on real servers under random faults and check that no lock has two holders
+    /// Run many clients of Leasehold's library on real servers, under random faults
     Soak(soak::SoakArgs),
     /// Run a worker process of another command
     #[command(hide = true)]

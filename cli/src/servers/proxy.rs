@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use leasehold::Endpoint;
 use leasehold_history::MAX_NODES;
-use leasehold_rig::proxy::{Counts, FaultCount, Route, Rule, SYNTAX, Upstream};
+use leasehold_rig::proxy::{Counts, FaultCount, Route, Rule, Upstream};
 use leasehold_rig::{Proxy, RigError};
 use leasehold_world::counted;
 use redis::ConnectionAddr;
@@ -23,33 +23,17 @@ use tracing_subscriber::fmt::time::uptime;
 use super::connection::TlsArgs;
 use super::saved_logs;
 use crate::duration::parse_duration;
-use crate::exit::{ExitStatus, Failure};
+use crate::exit::{ExitStatus, Failure, guarded, print_notice};
+use crate::help::OUTPUT;
 use crate::layout::{counted_as, printable, shell_argument};
 use crate::report::Report;
 use save::{Log, Saved};
 
-const HELP: &str = "\
-Examples:
-  leasehold proxy --listen 127.0.0.1:6390 --to redis://10.0.0.1 --fault 'delay 50ms SET'
-  leasehold proxy --to unix:///run/redis.sock --fault 'reply_loss EVALSHA #3' --fault 'reset 1%'
-  leasehold proxy --to redis://10.0.0.1 --fault 'partition @10s..20s' --seed 7 --for 1m --json
-  leasehold proxy --listen 127.0.0.1:6390 --to rediss://10.0.0.1 --save logs
-
-The proxy runs until Ctrl-C or SIGTERM, and then prints how often each fault was injected. See
-the manual's page on the proxy.
-
-Exit codes:
-  0  stopped by Ctrl-C, SIGTERM or --for
-  2  an argument is invalid
-  4  the address is in use, or a recording could not be written";
-
 /// Options of `leasehold proxy`.
 #[derive(clap::Args, Debug)]
-#[command(after_help = HELP, after_long_help = format!("{SYNTAX}\n\n{HELP}"))]
 pub(crate) struct ProxyArgs {
-    /// The Redis server: redis://host:port, rediss://host:port or unix:///path; repeat for each
-    /// server of Redlock
-    #[arg(long, value_name = "URL", required = true)]
+    /// The Redis servers, each as redis://host:port, rediss://host:port or unix:///path
+    #[arg(long, value_name = "URL", num_args = 1.., required = true)]
     to: Vec<String>,
     /// The address to listen on, and the next ports for further servers; port 0 selects free ports
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:0")]
@@ -65,19 +49,20 @@ pub(crate) struct ProxyArgs {
     duration: Option<Duration>,
     /// Record the lock traffic with its replies for `diagnose`, in this new or empty directory;
     /// tokens and values are hashed
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", help_heading = OUTPUT)]
     save: Option<PathBuf>,
-    /// Record these keys as locks, and no others; * is any text, ? one character; repeatable
-    #[arg(long = "key", value_name = "PATTERN", requires = "save")]
+    /// Record only these keys as locks, such as 'orders:*'. * is any text, ? one character. Repeat
+    /// for each pattern
+    #[arg(long = "key", value_name = "PATTERN", requires = "save", help_heading = OUTPUT)]
     keys: Vec<String>,
+    /// Do not log a line for each injected fault
+    #[arg(long, help_heading = OUTPUT)]
+    quiet: bool,
+    /// Print JSON instead of text
+    #[arg(long, help_heading = OUTPUT)]
+    json: bool,
     #[command(flatten)]
     tls: TlsArgs,
-    /// Do not log a line for each injected fault
-    #[arg(long)]
-    quiet: bool,
-    /// Print JSON
-    #[arg(long)]
-    json: bool,
 }
 
 /// What is printed as JSON.
@@ -137,7 +122,7 @@ pub(crate) fn run(args: &ProxyArgs) -> Result<ExitStatus, Failure> {
     };
     for (proxy, to) in proxies.iter().zip(&names) {
         let (url, to, seed) = (proxy.url(), printable(to), args.seed);
-        anstream::eprintln!("leasehold proxy: {url} forwards to {to}, seed {seed}");
+        print_notice(&format!("leasehold proxy: {url} forwards to {to}, seed {seed}"));
     }
     runtime.block_on(wait(signals, args.duration.unwrap_or(Duration::MAX)));
 
@@ -226,12 +211,26 @@ pub(crate) fn parse_rules(faults: &[String]) -> Result<Vec<Rule>, Failure> {
 
 /// Logs a line to standard error for each injected fault, and what scripts of `leasehold fake` log.
 pub(crate) fn log_faults() {
-    let logger = tracing_subscriber::fmt().with_writer(io::stderr).with_timer(uptime());
+    let logger = tracing_subscriber::fmt().with_writer(|| GuardedStderr).with_timer(uptime());
     let logger = logger.with_ansi(io::stderr().is_terminal()).with_level(false);
     let logger =
         logger.with_target(false).with_env_filter("off,leasehold_rig=info,leasehold_fake=info");
     // This fails only if a logger is already set.
     let _ = logger.try_init();
+}
+
+/// The writer for `tracing`, which passes each event in one call.
+struct GuardedStderr;
+
+impl io::Write for GuardedStderr {
+    fn write(&mut self, event: &[u8]) -> io::Result<usize> {
+        io::stderr().write_all(guarded(&String::from_utf8_lossy(event)).as_bytes())?;
+        Ok(event.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 /// The signals that end a command.

@@ -43,68 +43,17 @@ const SILENT_WAIT: Duration = Duration::from_secs(1);
 
 /// Options of `leasehold run`.
 #[derive(clap::Args, Debug)]
-#[command(after_help = "\
-Exit codes:
-  the exit code of CMD, or 128 + n if signal n ended it; otherwise:
-    2  an argument is invalid
-   69  fewer than a majority of the nodes are reachable
-   73  the lock was not acquired (--timeout, --no-wait), or an enclosing `run` holds it
-   75  the lock was lost or about to expire, and CMD was stopped; or a process cannot be stopped
-  126  CMD cannot be executed
-  127  CMD does not exist
-  128 + n  `run` received signal n while it waited for the lock, or stopped CMD because of it
-
-When renewals fail, CMD and all processes that it has started receive SIGTERM at --grace before the
-lock expires, and SIGKILL just before it expires. If the lock is lost without warning, SIGKILL
-follows at most 100ms after SIGTERM. `run` names the processes that it could not stop.
-
-SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGUSR1 and SIGUSR2 are forwarded to CMD. If CMD is interrupted,
-the processes that it leaves behind are stopped before the lock is released. If it ends by itself,
-they are only reported, unless you pass --stop-leftovers. After any other signal that would end
-`run`, such as SIGALRM or SIGXCPU, it stops CMD and its processes, and releases the lock.
-
-Ctrl-Z suspends the renewals, too. Unless the job is continued in time, it is stopped as above.
-
-On Linux, CMD is killed when `run` is killed with SIGKILL. Exceptions are the processes that CMD has
-started, and a CMD that changes its user, like sudo. The lock then expires after its TTL.
-
-If `run` waits for more than a second, it says why, and who holds the lock. RUST_LOG=leasehold=debug
-shows everything that the client does. If standard error is blocked, `run` still renews the lock and
-stops CMD in time; at its end, it waits at most 3s to write the rest.
-
-A LOCK CANNOT STOP LATE WRITES. While `run` or the whole machine is paused or suspended, the lock
-expires and another holder may start; CMD keeps running until `run` continues and stops it. A write
-that CMD has already sent may also arrive late. If that matters, use --fenced: CMD sends its fencing
-token with each read and write, and the storage rejects a smaller token than it has seen, and an
-equal one from another holder.")]
 pub(crate) struct RunArgs {
-    /// A Redis server, redis://host:port or unix:///path; repeat for each server, usually 3 or 5.
-    /// Set the password in the variable REDISCLI_AUTH: other users can see the arguments of a
-    /// process
-    #[arg(long = "node", value_name = "URL", required = true)]
+    /// The Redis servers of the lock, each as redis://host:port or unix:///path. Redlock usually
+    /// has 3 or 5
+    #[arg(long = "node", value_name = "URL", num_args = 1.., required = true)]
     nodes: Vec<String>,
     /// The key of the lock
     #[arg(long, value_parser = parse_key)]
     key: String,
     /// The time after which the lock expires if it is not renewed: 500ms, 10s, 2m
-    #[arg(long, default_value = "10s", value_parser = parse_duration)]
+    #[arg(long, default_value = "10s", value_parser = parse_duration, value_name = "TIME")]
     ttl: Duration,
-    /// The longest TTL that any client uses. With three or more servers, the restart guard ignores
-    /// servers that have been up for less than this time
-    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = parse_duration)]
-    max_ttl: Duration,
-    /// Use the restart guard with one or two servers, too; all clients must do the same
-    #[arg(long)]
-    restart_guard: bool,
-    /// From the first release: count servers that have just restarted, which is only safe in tests
-    #[arg(long, hide = true, conflicts_with = "restart_guard")]
-    no_restart_guard: bool,
-    /// How many replicas of a server must store the lock; all clients should wait for the same number
-    #[arg(long, value_name = "COUNT", default_value_t = 0)]
-    replicas: u8,
-    /// No lock has been held on these servers yet, so the first one need not wait
-    #[arg(long)]
-    fresh_servers: bool,
     /// Wait for the lock without a time limit; this is the default
     #[arg(long, conflicts_with_all = ["timeout", "no_wait"])]
     wait: bool,
@@ -114,32 +63,6 @@ pub(crate) struct RunArgs {
     /// Do not wait if another client holds the lock
     #[arg(long)]
     no_wait: bool,
-    /// The time before the expiry of the lock at which CMD receives SIGTERM [default: a quarter of
-    /// the TTL or of --max-hold, at most 2s]
-    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
-    grace: Option<Duration>,
-    /// Set the variable FENCING_TOKEN for CMD: a number that grows from holder to holder. After a
-    /// failover or a loss of data it can repeat or be smaller; docs/fencing.md says when
-    #[arg(long)]
-    fenced: bool,
-    /// Each server runs the commands of a connection in order, which saves --fenced a round trip.
-    /// True of Redis and Valkey; NOT safe with a proxy that hides several shards
-    #[arg(long, requires = "fenced")]
-    ordered_commands: bool,
-    /// The counter of --fenced is the key <PREFIX>fencing. Another prefix starts a new counter, so
-    /// all clients must use the same [default: leasehold:]
-    #[arg(long, value_name = "PREFIX")]
-    internal_prefix: Option<String>,
-    /// Keep the key locked for at least this time from the start of CMD; `run` still exits when CMD
-    /// does. With --no-wait, hosts that start a little later skip the job
-    #[arg(long, value_name = "TIME", value_parser = positive_duration)]
-    min_hold: Option<Duration>,
-    /// Hold the lock for at most this time; CMD receives SIGTERM at --grace before that
-    #[arg(long, value_name = "TIME", value_parser = positive_duration)]
-    max_hold: Option<Duration>,
-    /// When CMD ends by itself, stop the processes that it leaves behind before releasing the lock
-    #[arg(long)]
-    stop_leftovers: bool,
     /// Tell others who holds the lock, in at most 64 bytes; `status` and a denied `run` show it
     /// [default: the host and the process id, such as "web-3 pid 4711"]
     #[arg(long, value_name = "TEXT")]
@@ -147,18 +70,66 @@ pub(crate) struct RunArgs {
     /// Store no label with the lock
     #[arg(long, conflicts_with = "label")]
     no_label: bool,
+    /// The command and its arguments
+    #[arg(last = true, required = true, value_name = "COMMAND")]
+    command: Vec<OsString>,
+    /// How long before the lock expires the command receives SIGTERM [default: a quarter of the TTL
+    /// or of --max-hold, at most 2s]
+    #[arg(long, value_name = "TIME", value_parser = parse_duration, help_heading = "The command")]
+    grace: Option<Duration>,
+    /// Keep the key locked for at least this time from the start of the command; `run` still exits
+    /// when the command does. With --no-wait, hosts that start a little later skip the job
+    #[arg(long, value_name = "TIME", value_parser = positive_duration)]
+    #[arg(help_heading = "The command")]
+    min_hold: Option<Duration>,
+    /// Hold the lock for at most this time; the command receives SIGTERM at --grace before that
+    #[arg(long, value_name = "TIME", value_parser = positive_duration)]
+    #[arg(help_heading = "The command")]
+    max_hold: Option<Duration>,
+    /// When the command ends by itself, stop the processes that it leaves behind before releasing
+    /// the lock
+    #[arg(long, help_heading = "The command")]
+    stop_leftovers: bool,
+    /// Set the variable FENCING_TOKEN for the command: a number that grows from holder to holder.
+    /// After a failover or a loss of data it can repeat or be smaller; the manual says when
+    #[arg(long, help_heading = "Fencing tokens")]
+    fenced: bool,
+    /// Each server runs the commands of a connection in order, which saves --fenced a round trip.
+    /// True of Redis and Valkey; NOT safe with a proxy that hides several shards
+    #[arg(long, requires = "fenced", help_heading = "Fencing tokens")]
+    ordered_commands: bool,
+    /// The counter of --fenced is the key <PREFIX>fencing. Another prefix starts a new counter, so
+    /// all clients must use the same [default: leasehold:]
+    #[arg(long, value_name = "PREFIX", help_heading = "Fencing tokens")]
+    internal_prefix: Option<String>,
+    /// The longest TTL that any client uses. With three or more servers, the restart guard ignores
+    /// servers that have been up for less than this time
+    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = parse_duration)]
+    #[arg(help_heading = "Servers that fail or restart")]
+    max_ttl: Duration,
+    /// Use the restart guard with one or two servers, too; all clients must do the same
+    #[arg(long, help_heading = "Servers that fail or restart")]
+    restart_guard: bool,
+    /// From 0.1.0: count servers that have just restarted, which is only safe in tests
+    #[arg(long, hide = true, conflicts_with = "restart_guard")]
+    #[arg(help_heading = "Servers that fail or restart")]
+    no_restart_guard: bool,
+    /// No lock has been held on these servers yet, so the first one need not wait
+    #[arg(long, help_heading = "Servers that fail or restart")]
+    fresh_servers: bool,
+    /// How many replicas of a server must store the lock; all clients should wait for the same number
+    #[arg(long, value_name = "COUNT", default_value_t = 0)]
+    #[arg(help_heading = "Servers that fail or restart")]
+    replicas: u8,
     /// With each renewal, set the key again on servers that lack it, so that the job survives the
     /// failure of another server; this is the default
-    #[arg(long)]
+    #[arg(long, help_heading = "Servers that fail or restart")]
     repair: bool,
     /// Do not set the key again on servers that lack it
-    #[arg(long, conflicts_with = "repair")]
+    #[arg(long, conflicts_with = "repair", help_heading = "Servers that fail or restart")]
     no_repair: bool,
     #[command(flatten)]
     connection: ConnectionArgs,
-    /// The command and its arguments
-    #[arg(last = true, required = true, value_name = "CMD")]
-    command: Vec<OsString>,
 }
 
 pub(super) fn parse_key(key: &str) -> Result<String, &'static str> {

@@ -15,17 +15,8 @@ use crate::progress::stop_on_signal;
 use crate::report::{Level, Report};
 use crate::servers::worker::{WorkerKind, worker_command};
 
-const HELP: &str = "\
-Starts 5 Redis servers and 8 processes, in which 64 tasks compete for 8 locks. Meanwhile servers and
-processes are paused and killed, connections fail, and the servers' clocks drift, within the drift
-allowance. The test fails if two tasks hold the same lock at the same time, if a key is left, if
-anything hangs, or if the recording of a client does not conform.
-
-Exit codes: 0 passed; 1 failed; 3 stopped by Ctrl-C; 4 a server could not be started.";
-
 /// Options of `leasehold soak`.
 #[derive(clap::Args, Debug)]
-#[command(after_help = HELP)]
 pub(crate) struct SoakArgs {
     /// Duration of the test: 30s, 10m
     #[arg(long = "for", value_name = "TIME", default_value = "2m",
@@ -45,13 +36,13 @@ pub(crate) struct SoakArgs {
     /// Write the report to DIR, or to `reports`
     #[arg(long, value_name = "DIR", num_args = 0..=1, default_missing_value = "reports")]
     write: Option<PathBuf>,
-    /// From the first release: write the report to FILE
+    /// From 0.1.0: write the report to FILE
     #[arg(long, value_name = "FILE", hide = true)]
     report: Option<PathBuf>,
     /// Save recordings that do not conform in DIR
     #[arg(long, value_name = "DIR")]
     save: Option<PathBuf>,
-    /// Print JSON
+    /// Print JSON instead of text
     #[arg(long)]
     json: bool,
 }
@@ -69,7 +60,7 @@ pub(crate) fn run(args: &SoakArgs) -> Result<ExitStatus, Failure> {
     let failed = |error| Failure::Write { path: directory.clone(), error };
     std::fs::create_dir_all(&directory).map_err(failed)?;
     let stop = stop_on_signal();
-    let bar = bar(args.duration.as_secs(), "{bar:40} {pos}/{len} s, {eta} left", args.json);
+    let bar = bar(args.duration.as_secs(), "{bar:10} {pos}/{len} s  {time}", args.json);
     let soak = Soak {
         duration: args.duration,
         seed: args.seed,

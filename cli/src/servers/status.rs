@@ -8,7 +8,7 @@ use leasehold::{ConnectError, KeyAtNode, KeyState, NodeError};
 use serde::Serialize;
 
 use crate::duration::positive_duration;
-use crate::exit::{self, ExitStatus, Failure, print_line};
+use crate::exit::{self, ExitStatus, Failure, print_line, print_verbatim};
 use crate::layout::printable;
 use crate::servers::connection::{ConnectionArgs, with_shell_remedy};
 use crate::servers::endpoints;
@@ -19,36 +19,27 @@ const TTL: Duration = Duration::from_secs(10);
 
 /// Options of `leasehold status`.
 #[derive(clap::Args, Debug)]
-#[command(after_help = "\
-Exit codes:
-   0  free: a majority of the servers does not have the key
-   2  an argument is invalid
-   4  the output could not be written, or another error of this system
-  69  unknown: it depends on servers that did not answer, or may have forgotten the key
-  73  locked: so many servers have the key that the others are no majority
-
-The answer may be out of date at once. To act if the key is free, use `leasehold run --no-wait`.")]
 pub(crate) struct StatusArgs {
-    /// A Redis server, redis://host:port or unix:///path; repeat for each server of the lock. Set
-    /// the password in the variable REDISCLI_AUTH: other users can see the arguments of a process
-    #[arg(long = "node", value_name = "URL", required = true)]
+    /// The Redis servers of the lock, each as redis://host:port or unix:///path
+    #[arg(long = "node", value_name = "URL", num_args = 1.., required = true)]
     nodes: Vec<String>,
     /// The key of the lock
     #[arg(long, value_parser = parse_key)]
     key: String,
+    /// Print JSON instead of text
+    #[arg(long)]
+    json: bool,
     /// The longest TTL that any client uses. With three or more servers, the restart guard assumes
     /// that one that has been up for less may have forgotten the key
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = positive_duration)]
+    #[arg(help_heading = "Servers that restart")]
     max_ttl: Duration,
     /// Use the restart guard with one or two servers, too
-    #[arg(long)]
+    #[arg(long, help_heading = "Servers that restart")]
     restart_guard: bool,
     /// The servers are new and have not restarted, so they cannot have forgotten the key
-    #[arg(long)]
+    #[arg(long, help_heading = "Servers that restart")]
     fresh_servers: bool,
-    /// Print JSON
-    #[arg(long)]
-    json: bool,
     #[command(flatten)]
     connection: ConnectionArgs,
 }
@@ -104,7 +95,7 @@ fn not_asked(error: Option<&NodeError>) -> KeyAtNode {
 fn print(args: &StatusArgs, state: &KeyState, nodes: &Answers) -> Result<(), Failure> {
     if args.json {
         let json = StatusJson::new(&args.key, state, nodes);
-        print_line(serde_json::to_string_pretty(&json).map_err(Failure::Json)?);
+        print_verbatim(serde_json::to_string_pretty(&json).map_err(Failure::Json)?);
         return Ok(());
     }
     print_line(state);

@@ -9,29 +9,33 @@ use leasehold_sim::{Fault, Options, Profile, record, record_breaking};
 use leasehold_world::{Lifecycle, Property, Trace};
 
 use crate::exit::Failure;
+use crate::help::RESEARCH;
 
 /// Options that determine, together with a seed, one simulated run.
 #[derive(clap::Args, Debug)]
 pub(crate) struct SeedOptions {
-    #[arg(long, default_value_t, help = profile_help())]
+    #[arg(long, default_value_t, help = profile_help(), help_heading = RESEARCH)]
     profile: Profile,
     #[arg(long, default_value = "joined",
         help = lifecycle_help("How clients stop renewing and release"))]
+    #[arg(help_heading = RESEARCH)]
     lifecycle: Lifecycle,
-    /// The extend operation of the clients: touch or touch_or_set
-    #[arg(long, default_value = "touch")]
+    /// The kind of renewal: touch, or touch_or_set, which also sets a missing key
+    #[arg(long, default_value = "touch", help_heading = RESEARCH)]
     extend: Extend,
-    /// The transport of the clients: fifo (one connection per node) or pooled
-    #[arg(long, default_value = "fifo")]
+    /// The kind of connection: fifo (one per server) or pooled
+    #[arg(long, default_value = "fifo", help_heading = RESEARCH)]
     transport: Transport,
-    /// Number of nodes, 1 to 9 [default: chosen by the seed]
+    /// The number of servers, 1 to 9 [default: chosen by the seed]
     #[arg(long, value_parser = clap::value_parser!(u8).range(1..=9))]
+    #[arg(value_name = "N", help_heading = RESEARCH)]
     nodes: Option<u8>,
-    /// Number of clients, 1 to 64 [default: chosen by the seed]
+    /// The number of clients, 1 to 64 [default: chosen by the seed]
     #[arg(long, value_parser = clap::value_parser!(u8).range(1..=64))]
+    #[arg(value_name = "N", help_heading = RESEARCH)]
     clients: Option<u8>,
-    /// Break one rule of the protocol on purpose, to see which properties detect it
-    #[arg(long)]
+    /// Plant this bug in the lock, to see which checks find it
+    #[arg(long, help_heading = RESEARCH)]
     mutant: Option<Mutant>,
 }
 

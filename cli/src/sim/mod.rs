@@ -25,48 +25,52 @@ pub(crate) use args::{SeedOptions, Seeds, lifecycle_help, parse_property};
 use crate::ci::{self, TestCase};
 use crate::duration::positive_duration;
 use crate::exit::{ExitStatus, Failure, check_writable, print_line, write};
-use crate::layout::bar;
+use crate::help::{OUTPUT, RESEARCH};
 use crate::merge::{Kind, MergeArgs, Parts};
-use crate::progress::{now, stop_on_signal};
+use crate::progress::{now, stop_on_signal, work_bar};
 use crate::shard::{Shard, Stamp};
 use results::Stamped;
 
 /// Where failing seeds are saved without --save.
 const DEFAULT_FOLDER: &str = "reports/seeds";
 
+/// The progress is measured in so many parts of the whole.
+const PARTS: u64 = 1_000_000;
+
 /// Options of `leasehold sim`.
 #[derive(clap::Args, Debug)]
 #[command(args_conflicts_with_subcommands = true)]
 pub(crate) struct SimArgs {
-    /// The description of your lock, as `leasehold init` writes it; without one, each seed draws
-    /// its own settings
+    /// The description of your lock, as `leasehold init` writes it. Without one, each run draws its
+    /// own settings
     #[arg(conflicts_with_all = args::OPTION_NAMES)]
     file: Vec<PathBuf>,
-    /// Print all details for FILE: traces and remedies of warnings, and statistics
-    #[arg(long, short, requires = "file")]
-    verbose: bool,
-    /// The seeds to simulate, from A to B - 1 [default: 0..1000]
+    /// Simulate one run for each seed from A to B - 1 [default: 0..1000]
     #[arg(long, value_name = "A..B")]
     seeds: Option<Seeds>,
-    /// Stop after this time: 30s, 10m; without --seeds, simulate as many seeds as possible, and otherwise
-    /// mark the result TRUNCATED
+    /// Stop after this time, such as 30s or 10m. Without --seeds, simulate as many runs as
+    /// possible; with it, the result is then marked TRUNCATED
     #[arg(long = "for", value_name = "TIME", value_parser = positive_duration)]
     duration: Option<Duration>,
-    /// Simulate only part I of N of the seeds, from 1/N to N/N; `leasehold merge` joins the outputs
+    /// Simulate only part I of N of the seeds, from 1/N to N/N. `leasehold merge` joins the outputs
     /// of --json
     #[arg(long, value_name = "I/N")]
     shard: Option<Shard>,
-    /// Simulate the complete library on simulated Redis nodes, not the model of the model checker
-    #[cfg(servers)]
-    #[arg(long, conflicts_with_all = OPTION_NAMES, conflicts_with = "file")]
-    client: bool,
-    #[command(flatten)]
-    seed_options: SeedOptions,
-    /// Number of threads; the results don't depend on it [default: one per core]
-    #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1024))]
+    /// The number of threads, which does not change the results [default: one per core]
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1024), value_name = "N")]
     threads: Option<u16>,
+    /// Show everything for FILE: the steps and remedies of warnings, and statistics
+    #[arg(long, short, requires = "file", help_heading = OUTPUT)]
+    verbose: bool,
     #[command(flatten)]
     output: Output,
+    #[command(flatten)]
+    seed_options: SeedOptions,
+    /// Simulate Leasehold's complete library, with simulated servers, instead of a model of it
+    #[cfg(servers)]
+    #[arg(long, conflicts_with_all = OPTION_NAMES, conflicts_with = "file")]
+    #[arg(help_heading = RESEARCH)]
+    client: bool,
     #[command(subcommand)]
     merge: Option<Merge>,
 }
@@ -74,22 +78,23 @@ pub(crate) struct SimArgs {
 #[derive(clap::Subcommand, Debug)]
 enum Merge {
     /// The same as `leasehold merge`
+    #[command(hide = true)]
     Merge(MergeArgs),
 }
 
 /// Options for the output.
 #[derive(clap::Args, Debug)]
 pub(crate) struct Output {
-    /// Save the first seed that violated each property in DIR, reduced to what causes the violation.
-    /// Without this option, violations that must not occur are saved in reports/seeds, and the
-    /// failures of a FILE in `counterexamples`
-    #[arg(long, value_name = "DIR")]
+    /// Save the first run with each failure in DIR, reduced to the steps that cause it [default:
+    /// `counterexamples` for the failures of a FILE, and `reports/seeds` for those of Leasehold
+    /// itself]
+    #[arg(long, value_name = "DIR", help_heading = OUTPUT)]
     pub(crate) save: Option<PathBuf>,
     /// Also write the results to FILE as JUnit XML
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
     pub(crate) junit: Option<PathBuf>,
-    /// Print JSON instead of tables
-    #[arg(long)]
+    /// Print JSON instead of text
+    #[arg(long, help_heading = OUTPUT)]
     pub(crate) json: bool,
 }
 
@@ -184,10 +189,14 @@ fn simulate<S: Statistics>(
     let limit = args.duration.unwrap_or(Duration::MAX);
     let cores = || std::thread::available_parallelism().map_or(1, usize::from);
     let threads = args.threads.map_or_else(cores, usize::from);
-    let template = "{elapsed}  {human_pos} seeds  {per_sec}  {msg}";
-    let (bar, started) = (bar(seeds.end - seeds.start, template, args.output.json), now());
+    let (bar, started) = (work_bar(PARTS, args.output.json), now());
+    let count = seeds.end - seeds.start;
+    let total = if all.end == u64::MAX { String::new() } else { format!("/{}", HumanCount(count)) };
     let mut results = campaign(seeds.clone(), threads, &|runs, failed| {
-        bar.set_position(runs);
+        // The seeds or the time may end first.
+        let share = (runs as f64 / count as f64).max(started.elapsed().div_duration_f64(limit));
+        bar.set_position((share * PARTS as f64) as u64);
+        bar.set_prefix(format!("{}{total} seeds", HumanCount(runs)));
         bar.set_message(format!("{} failed", HumanCount(failed)));
         !stop.load(Ordering::Relaxed) && started.elapsed() < limit
     });

@@ -57,6 +57,8 @@ mod simulator_within_model;
 mod soak;
 mod status;
 #[cfg(all(feature = "servers", target_os = "linux"))]
+mod terminal;
+#[cfg(all(feature = "servers", target_os = "linux"))]
 mod test_command;
 #[cfg(all(feature = "servers", target_os = "linux"))]
 mod test_hazards;

@@ -1,6 +1,5 @@
 //! One capture, from the statement of its cost to its observation.
 
-use std::io::Write;
 use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
@@ -23,7 +22,7 @@ use super::watcher::{Coverage, Shared, watch};
 use super::{Captured, LiveArgs};
 use crate::diagnose::TRUNCATED;
 use crate::exit::Failure;
-use crate::layout::{bar, printable};
+use crate::layout::bar;
 use crate::servers::saved_logs;
 
 const DEFAULT_DURATION: Duration = Duration::from_secs(60);
@@ -92,7 +91,7 @@ fn record(
     let Shared { control, roster, first_nodes } = shared;
     let first = servers[0].sample.clone();
     let mut queue = Queue::new();
-    let progress = bar(duration.as_secs(), "capturing {wide_bar} {pos} of {len} s", false);
+    let progress = bar(duration.as_secs(), "capturing {bar:10} {pos} of {len} s", false);
     thread::scope(|scope| {
         let mut watchers = Vec::new();
         let mut newcomers = servers;
@@ -153,5 +152,5 @@ fn state_cost(servers: &[Server], duration: Duration) {
 
 /// Standard output is for the verdict, which does not depend on whether this can be written.
 fn say(line: &str) {
-    let _ = writeln!(std::io::stderr(), "{}", printable(line));
+    crate::exit::print_notice(line);
 }

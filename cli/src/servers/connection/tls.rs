@@ -1,5 +1,6 @@
 //! TLS files on the command line.
 
+use crate::help::CONNECTION;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -13,13 +14,15 @@ use rustls::{ClientConfig, RootCertStore};
 #[derive(clap::Args, Debug)]
 pub(crate) struct TlsArgs {
     /// Trust the certificate authorities in this PEM file instead of those of the system
-    #[arg(long = "tls-ca", value_name = "FILE")]
+    #[arg(long = "tls-ca", value_name = "FILE", help_heading = CONNECTION)]
     authorities: Option<PathBuf>,
     /// A PEM file with the client certificate and its chain
     #[arg(long = "tls-cert", value_name = "FILE", requires = "private_key")]
+    #[arg(help_heading = CONNECTION)]
     certificate: Option<PathBuf>,
     /// A PEM file with the unencrypted private key of the client certificate
     #[arg(long = "tls-key", value_name = "FILE", requires = "certificate")]
+    #[arg(help_heading = CONNECTION)]
     private_key: Option<PathBuf>,
 }
 

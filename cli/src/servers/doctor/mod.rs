@@ -25,6 +25,7 @@ use trial::Trial;
 
 use crate::duration::positive_duration;
 use crate::exit::{ExitStatus, Failure};
+use crate::help::CONNECTION;
 use crate::report::{Level, Report, coloured};
 use crate::servers::connection::{ConnectionArgs, with_shell_remedy};
 use crate::servers::endpoints;
@@ -37,71 +38,58 @@ const DEFAULT_KEY: &str = "leasehold-doctor";
 
 /// Options of `leasehold doctor`.
 #[derive(clap::Args, Debug)]
-#[command(after_help = "\
-Exit codes:
-  0  the servers are suitable for locks, perhaps with warnings
-  2  an argument is invalid
-  5  not suitable: a server is unreachable, listed twice or a replica, evicts keys, has a clock
-     that is faster than the drift allowance covers, or loses locks in a crash while the clients do
-     not use the restart guard; or the client cannot acquire, renew and release a lock
-
-The command takes a real lock on a random key (see --prefix) and releases it. Only small scripts stay
-in the servers' script cache. The counter for fencing tokens is neither created nor changed.
-
-To compare clocks, the command also connects to the replicas and the other servers of a cluster, at
-the addresses that the primary announces and with the same login.
-
-The command cannot detect whether servers share a machine, a disk or a power supply, or whether all
-clients use the same nodes and the same --max-ttl.")]
 pub(crate) struct DoctorArgs {
-    /// A Redis server, redis://host:port or unix:///path; repeat for each server. Set the password
-    /// in the variable REDISCLI_AUTH: other users can see the arguments of a process
-    #[arg(long = "node", value_name = "URL", required = true)]
+    /// The Redis servers of the lock, each as redis://host:port or unix:///path
+    #[arg(long = "node", value_name = "URL", num_args = 1.., required = true)]
     nodes: Vec<String>,
-    /// The TTL of the leases: 500ms, 10s, 2m
-    #[arg(long, value_name = "TIME", default_value = "10s", value_parser = positive_duration)]
-    ttl: Duration,
-    /// The longest TTL that any client uses; the restart guard ignores servers that started within
-    /// this time
-    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = positive_duration)]
-    max_ttl: Duration,
-    /// Clients use the restart guard; the default with 3 or more nodes
-    #[arg(long, conflicts_with = "no_restart_guard")]
-    restart_guard: bool,
-    /// Clients do not use the restart guard; the default with 1 or 2 nodes
-    #[arg(long)]
-    no_restart_guard: bool,
-    /// How many replicas the clients wait for (`Builder::replicas`)
-    #[arg(long, value_name = "COUNT", default_value_t = 0)]
-    replicas: u8,
-    /// The drift allowance of the clients, in millionths of the TTL; they add 2 ms to it
-    #[arg(long, value_name = "PPM", default_value_t = 10_000,
-        value_parser = clap::value_parser!(u32).range(0..=900_000))]
-    drift_ppm: u32,
     /// How long to measure the servers' clocks; at most 10m
     #[arg(long = "for", value_name = "TIME", default_value = "3s",
         value_parser = positive_duration)]
     sample_for: Duration,
+    /// Print JSON instead of text
+    #[arg(long)]
+    json: bool,
+    /// The TTL of their locks, such as 500ms, 10s or 2m
+    #[arg(long, value_name = "TIME", default_value = "10s", value_parser = positive_duration)]
+    #[arg(help_heading = "How your clients lock")]
+    ttl: Duration,
+    /// The longest TTL that any client uses; the restart guard ignores servers that started within
+    /// this time
+    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = positive_duration)]
+    #[arg(help_heading = "How your clients lock")]
+    max_ttl: Duration,
+    /// Clients use the restart guard; the default with 3 or more servers
+    #[arg(long, conflicts_with = "no_restart_guard", help_heading = "How your clients lock")]
+    restart_guard: bool,
+    /// Clients do not use the restart guard; the default with 1 or 2 servers
+    #[arg(long, help_heading = "How your clients lock")]
+    no_restart_guard: bool,
+    /// How many replicas the clients wait for (`Builder::replicas`)
+    #[arg(long, value_name = "COUNT", default_value_t = 0, help_heading = "How your clients lock")]
+    replicas: u8,
+    /// The drift allowance of the clients, in millionths of the TTL; they add 2 ms to it
+    #[arg(long, value_name = "PPM", default_value_t = 10_000,
+        value_parser = clap::value_parser!(u32).range(0..=900_000))]
+    #[arg(help_heading = "How your clients lock")]
+    drift_ppm: u32,
+    /// The clients' prefix for the counter of fencing tokens [default: leasehold:]
+    #[arg(long, value_name = "PREFIX", help_heading = "How your clients lock")]
+    internal_prefix: Option<String>,
+    /// A key that clients lock. It is not written
+    #[arg(long, help_heading = "For a Redis user that may only access certain keys")]
+    key: Option<String>,
+    /// The beginning of the key that is locked as a trial; a random part follows [default: --key
+    /// and a colon, or nothing]
+    #[arg(long, value_name = "TEXT")]
+    #[arg(help_heading = "For a Redis user that may only access certain keys")]
+    prefix: Option<String>,
     /// How long to wait for each answer about settings and clocks [default: 2s, or more if
     /// --node-timeout or --connect-timeout allow it]
     #[arg(long, value_name = "TIME", value_parser = positive_duration)]
+    #[arg(help_heading = CONNECTION)]
     timeout: Option<Duration>,
-    /// A key that clients lock, in case their Redis user may only access certain keys; it is not
-    /// written
-    #[arg(long)]
-    key: Option<String>,
-    /// The beginning of the key that is locked as a trial, for a Redis user that may only access
-    /// certain keys; a random part follows [default: --key and a colon, or nothing]
-    #[arg(long, value_name = "TEXT")]
-    prefix: Option<String>,
-    /// The clients' prefix for the counter of fencing tokens [default: leasehold:]
-    #[arg(long, value_name = "PREFIX")]
-    internal_prefix: Option<String>,
     #[command(flatten)]
     connection: ConnectionArgs,
-    /// Print JSON
-    #[arg(long)]
-    json: bool,
 }
 
 /// What is printed as JSON.

@@ -53,7 +53,7 @@ pub(super) async fn run(
     let mut signals =
         Signals::listen().map_err(|error| RigError::System { what: "signals", error })?;
     let first = args.seeds.as_ref().map_or(args.seed, |seeds| seeds.0.start);
-    let template = "{bar:30} {pos}/{len} seeds, {eta} left{msg}";
+    let template = "{bar:10} {pos}/{len} seeds  {time}{msg}";
     let progress = bar(args.runs(), template, args.quiet || args.runs() == 1);
     progress.tick();
     let mut campaign = Campaign { version: 1, ..Campaign::default() };

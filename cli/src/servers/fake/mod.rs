@@ -13,11 +13,12 @@ use std::time::Duration;
 use clap::builder::ArgPredicate::IsPresent;
 use leasehold_history::Cause;
 use leasehold_rig::RigError;
-use leasehold_rig::proxy::{Rule, SYNTAX};
+use leasehold_rig::proxy::Rule;
 
 use crate::ci::{TestCase, publishing};
 use crate::duration::{parse_duration, positive_duration};
 use crate::exit::{ExitStatus, Failure, check_writable};
+use crate::help::OUTPUT;
 use crate::servers::proxy::{Signals, log_faults, parse_rules, wait};
 use crate::sim::Seeds;
 use nodes::Nodes;
@@ -26,90 +27,59 @@ const DEFAULT_NODES: u16 = 3;
 /// For each run of a campaign.
 const DEFAULT_TIMEOUT: &str = "5m";
 
-const HELP: &str = "\
-These servers need no Redis, but have only some of its commands, and races happen by chance.
-`leasehold test -- COMMAND` runs a program on real servers, and forces each hazard.
-
-Examples:
-  leasehold fake --seeds 0..20 -- ./my-tests     20 runs with delays that provoke lock races
-  leasehold fake --nodes 1 -- pytest             one run that is only observed
-  leasehold fake                                 three servers, at the ports 7000, 7001 and 7002
-  leasehold fake --nodes 1 --port 6379           for libraries that use one server
-  leasehold fake --fault 'delay 1ms..5ms' --fault 'reply_loss SET 5%' --svg locks.svg
-
-The command finds all servers in REDIS_URLS, separated by commas, and the first in REDIS_URL, or
-REDIS_HOST and REDIS_PORT. A seed decides the faults; the program's own timing is not controlled.
-
-Any client can cause faults while the servers run, for instance with redis-cli -p 7000:
-  FAKE JUMP 10s   the clocks of all servers jump, so keys expire
-  FAKE AMNESIA 0  the first server restarts without its data
-  FAKE HELP       the other commands
-
-The servers run in real time, and the clocks of the clients stay as they are: after FAKE JUMP a
-client may still believe that it holds a lock. Without a command, the servers run until Ctrl-C,
-SIGTERM or --for, and then print who has held which lock.
-
-Exit codes:
-  0  no error
-  1  two holders without a FAKE command, a renewal after the release, a release of another's lock,
-     a command on a lock that these servers lack, or the command failed or timed out; with --seeds
-     also a lost lease, no lock or no fault
-  2  an argument is invalid, or the command cannot be run
-  3  the command was interrupted before any error
-  4  a port is in use, or a file cannot be written";
-
 /// Options of `leasehold fake`.
 #[derive(clap::Args, Debug)]
-#[command(after_help = HELP, after_long_help = format!("{SYNTAX}\n\n{HELP}"))]
 pub(crate) struct FakeArgs {
     /// The number of servers
     #[arg(long, default_value_t = DEFAULT_NODES, value_parser = clap::value_parser!(u16).range(1..=99))]
+    #[arg(value_name = "N")]
     nodes: u16,
-    /// The port of the first server; the others have the ports after it. 0 selects free ports, and
-    /// is the default with a command
-    #[arg(default_value_if("command", IsPresent, "0"))]
-    #[arg(long, default_value_t = 7000, value_parser = clap::value_parser!(u16).range(..=65_000))]
-    port: u16,
+    /// Run the command once for each seed from A to B - 1, with short delays or else with --fault
+    #[arg(long, value_name = "A..B", requires = "command", conflicts_with_all = ["seed", "duration"])]
+    seeds: Option<Seeds>,
     /// A network fault, such as 'delay 50ms SET'; repeat for each. --help shows the syntax
     #[arg(long = "fault", value_name = "FAULT")]
     faults: Vec<String>,
     /// The seed for faults with a probability or a time range
     #[arg(long, default_value_t = 0)]
     seed: u64,
-    /// Run the command once for each seed from A to B-1, with short delays or else with --fault
-    #[arg(long, value_name = "A..B", requires = "command", conflicts_with_all = ["seed", "duration"])]
-    seeds: Option<Seeds>,
+    /// The port of the first server; the others have the ports after it. 0 selects free ports, and
+    /// is the default with a command
+    #[arg(default_value_if("command", IsPresent, "0"))]
+    #[arg(long, default_value_t = 7000, value_parser = clap::value_parser!(u16).range(..=65_000))]
+    port: u16,
+    /// Stop after this time: 500ms, 10s, 2m
+    #[arg(long = "for", value_name = "TIME", value_parser = parse_duration, conflicts_with = "command")]
+    duration: Option<Duration>,
     /// Fail if a run of the command takes longer [default: 5m with --seeds]
     #[arg(long, value_name = "TIME", value_parser = positive_duration, requires = "command")]
     #[arg(default_value_if("seeds", IsPresent, DEFAULT_TIMEOUT), conflicts_with = "duration")]
     timeout: Option<Duration>,
-    /// Treat these keys as locks, and no others; * is any text, ? one character; repeatable
+    /// Treat only these keys as locks, such as 'orders:*'. * is any text, ? one character. Repeat
+    /// for each pattern
     #[arg(long = "key", value_name = "PATTERN")]
     keys: Vec<String>,
-    /// Accept a cause, such as expired_nobody_holds; repeat for each
-    #[arg(long, value_name = "CAUSE", value_delimiter = ',')]
+    /// Report this failure, but do not exit with 1 for it. Repeat it, or separate names by commas
+    #[arg(long, value_name = "FAILURE", value_delimiter = ',')]
     allow: Vec<Cause>,
-    /// Stop after this time: 500ms, 10s, 2m
-    #[arg(long = "for", value_name = "TIME", value_parser = parse_duration, conflicts_with = "command")]
-    duration: Option<Duration>,
-    /// Draw who has held which lock, as SVG; with --seeds, in the first run that failed
-    #[arg(long, value_name = "FILE")]
-    svg: Option<PathBuf>,
-    /// Write the results as JUnit XML, with a test for each seed
-    #[arg(long, value_name = "FILE")]
-    junit: Option<PathBuf>,
-    /// Do not show progress, injected faults and what scripts log
-    #[arg(long)]
-    quiet: bool,
-    /// Show the tokens of the command's locks instead of their hashes
-    #[arg(long, requires = "command")]
-    show_tokens: bool,
-    /// Print JSON
-    #[arg(long)]
-    json: bool,
     /// A program or test suite to run on the servers, and its arguments
     #[arg(last = true, value_name = "COMMAND")]
     command: Vec<OsString>,
+    /// Draw who has held which lock, as SVG; with --seeds, in the first run that failed
+    #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
+    svg: Option<PathBuf>,
+    /// Write the results as JUnit XML, with a test for each seed
+    #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
+    junit: Option<PathBuf>,
+    /// Do not show progress, injected faults and what scripts log
+    #[arg(long, help_heading = OUTPUT)]
+    quiet: bool,
+    /// Show the tokens of the command's locks instead of their hashes
+    #[arg(long, requires = "command", help_heading = OUTPUT)]
+    show_tokens: bool,
+    /// Print JSON instead of text
+    #[arg(long, help_heading = OUTPUT)]
+    json: bool,
 }
 
 impl FakeArgs {

@@ -23,7 +23,7 @@ pub(crate) struct ChildArgs {
     #[arg(long)]
     parent: u32,
     /// The command and its arguments
-    #[arg(last = true, required = true, value_name = "CMD")]
+    #[arg(last = true, required = true, value_name = "COMMAND")]
     command: Vec<OsString>,
 }
 

@@ -18,6 +18,9 @@ use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::layer::Identity;
 use tracing_subscriber::prelude::*;
 
+use crate::exit::guarded;
+use crate::layout::{Stream, printable_lines};
+
 /// How long the process waits at its end for standard error to accept the rest.
 const EXIT_WAIT: Duration = Duration::from_secs(3);
 
@@ -70,7 +73,8 @@ pub(super) fn start_log() {
 }
 
 fn line(message: impl fmt::Display) -> Vec<u8> {
-    format!("leasehold run: {}\n", crate::layout::printable_lines(&message.to_string())).into()
+    let text = format!("leasehold run: {}\n", printable_lines(&message.to_string()));
+    guarded(&Stream::Error.fitted(&text)).into()
 }
 
 /// The lines that have not been written yet.
@@ -151,7 +155,8 @@ struct Log;
 
 impl Write for Log {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        change_queue(|queue| queue.push_or_drop(line));
+        let text = guarded(&String::from_utf8_lossy(line));
+        change_queue(|queue| queue.push_or_drop(text.as_bytes()));
         Ok(line.len())
     }
 

@@ -24,6 +24,7 @@ use crate::ci::publishing;
 use crate::diagnose::html::may_replace;
 use crate::duration::positive_duration;
 use crate::exit::{ExitStatus, Failure, check_writable, print_warning, write};
+use crate::help::OUTPUT;
 use crate::input::read_text;
 use crate::servers::command;
 use logs::Keeper;
@@ -37,27 +38,8 @@ const DEFAULT_PATIENCE: &str = "10s";
 const DEFAULT_TIMEOUT: &str = "5m";
 const DEFAULT_FOLDER: &str = "counterexamples";
 
-const HELP: &str = "\
-Examples:
-  leasehold test -- python3 job.py                     a program that takes a lock, works and ends
-  leasehold test --nodes 3 -- go test -count=1 -v      Redlock, on three servers
-  leasehold test --work '^charging' -- pytest -s       say which lines are steps of work
-  leasehold test --replay counterexamples/no_ttl.toml -- python3 job.py
-
-The command runs many times, also in parallel, and is paused and killed: let it touch nothing that
-matters. It finds all servers in REDIS_URLS, separated by commas, and the first in REDIS_URL, or
-REDIS_HOST and REDIS_PORT. It needs redis-server or valkey-server.
-
-Exit codes:
-  0  no error was found
-  1  an error was found, nothing was checked, or a required hazard was not
-  2  an argument or a plan is invalid, or the command cannot be run
-  3  a hazard is inconclusive, or the test was interrupted
-  4  there is no server, a port is in use, or a file cannot be written";
-
 /// Options of `leasehold test`.
 #[derive(clap::Args, Debug)]
-#[command(after_help = HELP)]
 pub(crate) struct TestArgs {
     /// The number of servers: 3 or 5 for Redlock [default: 1]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=MAX_NODES as i64))]
@@ -65,17 +47,19 @@ pub(crate) struct TestArgs {
     /// Lines of output that are steps of work; a group may name the key [default: learned]
     #[arg(long, value_name = "REGEX", value_parser = parse_work)]
     work: Option<String>,
-    /// Disturb only these locks, such as 'orders:*'; repeat for each
+    /// Disturb only these locks, such as 'orders:*'. * is any text, ? one character. Repeat for
+    /// each pattern
     #[arg(long = "key", value_name = "PATTERN", conflicts_with = "replay")]
     keys: Vec<String>,
-    /// Accept a hazard, such as works_after_pause; repeat for each
-    #[arg(long, value_name = "HAZARD", value_delimiter = ',')]
+    /// Report this failure, but do not exit with 1 for it. Repeat it, or separate names by commas
+    #[arg(long, value_name = "FAILURE", value_delimiter = ',')]
     allow: Vec<Hazard>,
-    /// Fail if this hazard was not checked, or any of them with `all`; repeat for each
-    #[arg(long, value_name = "HAZARD|all", value_parser = parse_required, value_delimiter = ',')]
+    /// Exit with 1 if this failure could not be checked for, or any of them with `all`. Repeat it,
+    /// or separate names by commas
+    #[arg(long, value_name = "FAILURE|all", value_parser = parse_required, value_delimiter = ',')]
     #[arg(conflicts_with = "replay")]
     require: Vec<Required>,
-    /// Also try every plan of up to so many faults; 2 takes some minutes
+    /// Also try every combination of up to so many faults; 2 takes some minutes
     #[arg(long, value_name = "DEPTH", value_parser = clap::value_parser!(u8).range(1..=4))]
     explore: Option<u8>,
     /// Play only the plan that a finding has saved, and show the timeline if it recurs
@@ -96,29 +80,30 @@ pub(crate) struct TestArgs {
     #[arg(long, value_name = "TIME", value_parser = positive_duration, default_value = DEFAULT_TIMEOUT)]
     #[arg(help_heading = "Runs")]
     timeout: Duration,
-    /// The server program [default: redis-server or valkey-server from PATH]
+    /// The server to start: redis, valkey, or the name or path of a program [default: redis-server
+    /// or valkey-server from PATH]
     #[arg(long, value_name = "PROGRAM", help_heading = "Runs")]
     server: Option<PathBuf>,
+    /// Show every hazard, and the timeline of each finding
+    #[arg(long, short, help_heading = OUTPUT)]
+    verbose: bool,
     /// Where to save the plan of each finding [default: counterexamples]
-    #[arg(long, value_name = "DIR", help_heading = "Output")]
+    #[arg(long, value_name = "DIR", help_heading = OUTPUT)]
     save: Option<PathBuf>,
     /// Write a page with a timeline for each finding
-    #[arg(long, value_name = "FILE", help_heading = "Output")]
+    #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
     html: Option<PathBuf>,
     /// Write the results as JUnit XML, with a test for each hazard
-    #[arg(long, value_name = "FILE", help_heading = "Output")]
+    #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
     junit: Option<PathBuf>,
     /// Keep the logs of each run, with what really happened, to measure `diagnose`
     #[arg(long, value_name = "DIR", hide = true)]
     keep_logs: Option<PathBuf>,
-    /// Print JSON
-    #[arg(long, help_heading = "Output")]
+    /// Print JSON instead of text
+    #[arg(long, help_heading = OUTPUT)]
     json: bool,
-    /// Show every hazard, and the timeline of each finding
-    #[arg(long, help_heading = "Output")]
-    verbose: bool,
     /// Do not show progress
-    #[arg(long, help_heading = "Output")]
+    #[arg(long, help_heading = OUTPUT)]
     quiet: bool,
     /// A program or test suite that takes a lock and then ends, and its arguments
     #[arg(last = true, required = true, value_name = "COMMAND")]

@@ -14,7 +14,7 @@ use leasehold_rig::RigError;
 use super::TestArgs;
 use super::logs::Keeper;
 use super::worker::{self, Message};
-use crate::exit::Failure;
+use crate::exit::{Failure, print_notice};
 use crate::layout::bar;
 use crate::progress::stop_on_signal;
 use crate::servers::run::this_program;
@@ -40,7 +40,7 @@ impl<'a> Workers<'a> {
         if !args.quiet {
             say(&format!("the command will run many times, {manner}, and be paused and killed"));
         }
-        let progress = bar(0, "{bar:20} {pos}/{len} {msg}, {elapsed}", args.quiet);
+        let progress = bar(0, "{bar:10} {pos}/{len}  {time}  {msg}", args.quiet);
         Workers { args, servers, keeper, stop: stop_on_signal(), progress }
     }
 
@@ -110,7 +110,7 @@ impl Player for Workers<'_> {
         let Progress::Phase(name, tasks) = progress else { return self.progress.inc(1) };
         if io::stderr().is_terminal() {
             self.progress.set_length(tasks as u64);
-            self.progress.set_position(0);
+            self.progress.reset();
             self.progress.set_message(name.to_owned());
             self.progress.enable_steady_tick(Duration::from_secs(1));
         } else if !self.args.quiet {
@@ -126,6 +126,5 @@ impl Drop for Workers<'_> {
 }
 
 fn say(text: &str) {
-    // `eprintln!` would panic if standard error cannot be written.
-    let _ = writeln!(io::stderr(), "leasehold test: {text}");
+    print_notice(&format!("leasehold test: {text}"));
 }

@@ -19,6 +19,11 @@ const INSTALL: [(&str, &str); 7] = [
 
 pub(super) fn find(chosen: Option<&Path>) -> Result<PathBuf, Failure> {
     if let Some(path) = chosen {
+        let path = match path.to_str() {
+            Some("redis") => Path::new("redis-server"),
+            Some("valkey") => Path::new("valkey-server"),
+            Some(_) | None => path,
+        };
         let invalid = |why: String| {
             let path = path.display();
             Failure::Argument(format!("--server {path}: {why}; name redis-server or valkey-server"))

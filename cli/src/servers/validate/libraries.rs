@@ -1,13 +1,13 @@
 //! `leasehold validate --libraries`: runs this library and other lock libraries under the same
 //! faults.
 
-use indicatif::ProgressBar;
 use leasehold_rig::libraries::{
     Counts, Library, LibraryComparison, Options, Paths, Trial, Workload, compare_libraries,
 };
 
 use super::{ValidateArgs, write_report};
 use crate::exit::{ExitStatus, Failure, check_writable};
+use crate::progress::progress_bar;
 use crate::report::Report;
 use crate::servers::worker::{WorkerKind, worker_command};
 
@@ -29,9 +29,16 @@ pub(super) fn run(args: &ValidateArgs) -> Result<ExitStatus, Failure> {
         libraries: Library::ALL.to_vec(),
         all_required: std::env::var("REQUIRE_ALL").is_ok_and(|all| all == "1"),
     };
-    let bar = if args.json { ProgressBar::hidden() } else { ProgressBar::new_spinner() };
+    // Each library is built, and then has its trials.
+    let steps = options.libraries.iter().map(|library| 1 + library.trials().len() as u64);
+    let bar = progress_bar(steps.sum(), args.json);
+    let mut started = 0;
     bar.enable_steady_tick(std::time::Duration::from_millis(200));
-    let comparison = compare_libraries(&options, &mut |trial| bar.set_message(trial.to_owned()));
+    let comparison = compare_libraries(&options, &mut |step| {
+        bar.set_position(started);
+        bar.set_message(step.to_owned());
+        started += 1;
+    });
     bar.finish_and_clear();
     let comparison = comparison?;
     let report = report(&comparison);

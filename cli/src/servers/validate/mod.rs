@@ -17,6 +17,7 @@ use serde::Serialize;
 
 use crate::duration::positive_duration;
 use crate::exit::{ExitStatus, Failure, check_writable, print_line, write};
+use crate::help::RESEARCH;
 use crate::progress::stop_on_signal;
 use crate::report::{Level, Report};
 use crate::servers::connection::ConnectionArgs;
@@ -27,27 +28,17 @@ const NOT_WITH_NODES: [&str; 7] =
 
 /// Options of `leasehold validate`.
 #[derive(clap::Args, Debug)]
-#[command(after_help = "\
-With --node, all keys are under a random prefix and are removed at the end. Nothing is flushed,
-reconfigured or restarted, and no connection of another client is closed.
-
-Exit codes:
-  0  the servers behaved as expected
-  1  they did not, or every trace was skipped
-  2  an argument or a trace is invalid
-  3  stopped before the end
-  4  a file could not be read, or a server could not be started or used")]
 #[command(mut_arg("node_timeout", |arg| arg.help(
     "With --node: how long an attempt or a renewal waits for a server [default: --timeout]")))]
 #[command(mut_arg("connect_timeout", |arg| arg.help(
     "With --node: how long to wait for connections [default: three times --timeout]")))]
 pub(crate) struct ValidateArgs {
-    /// Trace files, or directories with them [default: the built-in traces; without --node, all
-    /// traces of a checkout if run in one, and schedules that violate an assumption of the lock]
+    /// Runs that `check` or `sim` has saved, as files or directories [default: the built-in ones;
+    /// without --node, all those of a checkout if run in one, and runs that break an assumption of
+    /// the lock]
     #[arg(value_name = "TRACE")]
     traces: Vec<PathBuf>,
-    /// Test this running server instead of starting servers; give a URL for each node of the lock.
-    /// Set the password in the variable REDISCLI_AUTH: other users can see the arguments of a process
+    /// Test these running servers of a lock, instead of starting servers. Several URLs may follow
     #[arg(long = "node", value_name = "URL")]
     #[arg(conflicts_with_all = NOT_WITH_NODES)]
     nodes: Vec<String>,
@@ -61,39 +52,42 @@ pub(crate) struct ValidateArgs {
     #[arg(long, value_name = "TIME", value_parser = positive_duration)]
     #[arg(requires = "nodes", conflicts_with_all = NOT_WITH_NODES)]
     timeout: Option<Duration>,
+    /// Without --node, the server to start: redis or valkey [default: redis; without TRACE also
+    /// valkey, if it is installed]
+    #[arg(long, value_name = "PROGRAM", value_parser = parse_program)]
+    server: Option<Program>,
+    /// Print JSON instead of text
+    #[arg(long)]
+    json: bool,
     #[command(flatten)]
     connection: ConnectionArgs,
-    /// The kind of server [default: redis; without trace files also valkey, if it is installed]
-    #[arg(long, value_name = "redis|valkey", value_parser = parse_program)]
-    server: Option<Program>,
     /// The directory `reports` of a checkout, to replay all traces of that checkout
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", help_heading = RESEARCH)]
     from: Option<PathBuf>,
     /// Write the report to DIR, or to `reports`
     #[arg(long, value_name = "DIR", num_args = 0..=1, default_missing_value = "reports",
         conflicts_with = "traces")]
+    #[arg(help_heading = RESEARCH)]
     write: Option<PathBuf>,
-    /// Instead, run this library and other lock libraries under the same faults
-    #[arg(long, conflicts_with_all = ["traces", "server"])]
+    /// Run this library and other lock libraries under the same faults, instead of replaying runs
+    #[arg(long, conflicts_with_all = ["traces", "server"], help_heading = RESEARCH)]
     libraries: bool,
     /// With --libraries: the duration of each trial
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = positive_duration)]
+    #[arg(help_heading = RESEARCH)]
     trial: Duration,
     /// With --libraries: the directory with the programs that use the other libraries
-    #[arg(long, value_name = "DIR", default_value = "tests/interop")]
+    #[arg(long, value_name = "DIR", default_value = "tests/interop", help_heading = RESEARCH)]
     interop: PathBuf,
     /// With --libraries: the directory in which these programs are built
-    #[arg(long, value_name = "DIR", default_value = "target/interop")]
+    #[arg(long, value_name = "DIR", default_value = "target/interop", help_heading = RESEARCH)]
     built: PathBuf,
-    /// Print JSON
-    #[arg(long)]
-    json: bool,
 }
 
 fn parse_program(name: &str) -> Result<Program, &'static str> {
     match name {
-        "redis" => Ok(Program::Redis),
-        "valkey" => Ok(Program::Valkey),
+        "redis" | "redis-server" => Ok(Program::Redis),
+        "valkey" | "valkey-server" => Ok(Program::Valkey),
         _ => Err("unknown server; choose redis or valkey"),
     }
 }

@@ -66,7 +66,7 @@ impl Library {
     }
 
     /// The trials in which this configuration makes a difference.
-    pub(super) fn trials(self) -> &'static [(Workload, Faults)] {
+    pub fn trials(self) -> &'static [(Workload, Faults)] {
         match self {
             Library::LeaseholdUnguarded => &ALL_TRIALS[6..],
             Library::GoRedsyncSetNx => &ALL_TRIALS[..2],
