@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds the playground's static files into OUT_DIR. Needs only Rust and gzip.
+# Builds the playground's static files into OUT_DIR. Needs Rust and gzip, and uses Node.js 20 if it is there.
 set -euo pipefail
 
 if [ $# -ne 1 ]; then
@@ -17,12 +17,18 @@ fi
 cargo build --locked --profile wasm --target $target -p leasehold-playground
 
 web=crates/playground/web
-files=("${CARGO_TARGET_DIR:-target}/$target/wasm/leasehold-playground.wasm"
-    "$web"/index.html "$web"/style.css "$web"/src/*.js)
+engine=${CARGO_TARGET_DIR:-target}/$target/wasm/leasehold-playground.wasm
+files=("$engine" "$web"/index.html "$web"/style.css "$web"/src/*.js)
+
+opening=$out/opening.json
+if ! node $web/precompute.js "$engine" >"$opening"; then
+    echo null >"$opening"
+    echo "The first result was not computed, which needs Node.js 20. The page will search for it at each visit." >&2
+fi
 
 limit=1000000
 size=0
-for file in "${files[@]}"; do
+for file in "${files[@]}" "$opening"; do
     size=$((size + $(gzip -c <"$file" | wc -c)))
 done
 if [ "$size" -ge $limit ]; then

@@ -1,18 +1,15 @@
 //! Judges `MONITOR` logs as `leasehold diagnose` does.
 
 use leasehold_draw::{Timeline, TimelineBar, TimelineColor, TimelineRow, timeline};
-use leasehold_history::monitor::{self, Input, Layout, Reading, Text};
+use leasehold_history::monitor::{self, Input, Text};
 use leasehold_history::{
-    CaveatInput, Finding, MAX_NODES, Meaning, Options, Report, Severity, advice, words,
+    Group, KeyStats, MAX_NODES, Meaning, Options, Severity, Summary, SummaryOptions, advice,
 };
-use leasehold_world::counted;
 use serde::Serialize;
 
 use crate::Error;
 
-/// The page shows no more findings.
-const MAX_FINDINGS: usize = 50;
-/// A caveat names no more logs or keys.
+/// A finding or a caveat names no more logs or keys.
 const MAX_ITEMS: usize = 5;
 /// So many leases with a finding are drawn, and as many without.
 const MAX_LEASES: usize = 200;
@@ -22,12 +19,10 @@ const MAX_ROWS: usize = 20;
 /// What some logs show.
 #[derive(Serialize)]
 pub(crate) struct Diagnosis {
-    /// The number of incidents that are errors.
-    failures: u64,
-    /// The verdict, if there is no failure and yet no pass.
-    doubt: Option<String>,
-    /// The number of keys that are locks. Without any, nothing was checked.
-    locks: usize,
+    /// The answer in a few words.
+    verdict: String,
+    /// How bad it is; `None` if nothing is wrong.
+    severity: Option<Severity>,
     /// What the verdict is based on.
     coverage: String,
     findings: Vec<Diagnosed>,
@@ -38,19 +33,17 @@ pub(crate) struct Diagnosis {
     timeline: Option<String>,
 }
 
-/// One cause on one key.
+/// All findings of one cause.
 #[derive(Serialize)]
 struct Diagnosed {
-    cause: &'static str,
+    failure: &'static str,
     severity: Severity,
     sentence: &'static str,
-    key: String,
-    count: u64,
-    /// How many of them the log proves. The others are inferred.
-    seen: u64,
+    /// How often it happened, and on which keys.
+    extent: String,
     remedy: String,
-    /// The place, the command and the meaning of each line that shows the first example.
-    evidence: Vec<[String; 3]>,
+    /// Which lease the first example is about, and the lines that show it.
+    example: Option<(String, Vec<[String; 4]>)>,
 }
 
 /// Judges the logs of all servers. If there are patterns in `keys`, only those keys are locks.
@@ -65,43 +58,25 @@ pub(crate) fn diagnose(logs: &[String], keys: &[String]) -> Result<Diagnosis, Er
     let texts: Vec<Text<'_>> = texts.collect();
     let inputs: Vec<&dyn Input> = texts.iter().map(|text| text as &dyn Input).collect();
     let options = Options { keys: keys.to_vec(), leases: MAX_LEASES, ..Options::default() };
-    let Reading { report, counts, names, warnings: saved, layout } =
-        monitor::read(&inputs, options).map_err(|refusal| {
-            Error::new(visible(&format!("{}: {}", refusal.name, refusal.error)))
-        })?;
-    let (severity, verdict) = report.verdict(&[]);
-    let input = CaveatInput {
-        report: &report,
-        keys: &report.keys.iter().collect::<Vec<_>>(),
-        patterns: keys,
-        counts: &counts,
-        layout: &layout,
-        names: names.iter().map(|name| visible(name)).collect(),
-        of_source: saved.iter().map(|text| visible(text)).collect(),
-        escape: visible,
-    };
+    let reading = monitor::read(&inputs, options)
+        .map_err(|refusal| Error::new(visible(&format!("{}: {}", refusal.name, refusal.error))))?;
+    let options =
+        SummaryOptions { allowed: &[], patterns: keys, shows_tokens: false, escape: visible };
+    let summary = Summary::new(&reading, options);
+    let (severity, verdict) = summary.verdict();
     let (mut warnings, mut notes) = (Vec::new(), Vec::new());
-    for caveat in input.caveats(MAX_ITEMS) {
+    for caveat in summary.caveats(MAX_ITEMS) {
         let list = if caveat.level == Severity::Note { &mut notes } else { &mut warnings };
         list.push(caveat.text);
     }
-    if let more @ 1.. = report.findings.len().saturating_sub(MAX_FINDINGS) {
-        notes.push(format!("not shown: {}; select fewer keys", counted(more, "further finding")));
-    }
     Ok(Diagnosis {
-        failures: report.failures(&[]),
-        doubt: (severity == Some(Severity::Warning)).then_some(verdict),
-        locks: report.keys.len(),
-        coverage: report.coverage(),
-        findings: report
-            .findings
-            .iter()
-            .take(MAX_FINDINGS)
-            .map(|finding| diagnosed(finding, &layout, &names))
-            .collect(),
+        verdict,
+        severity,
+        coverage: reading.report.coverage(),
+        findings: summary.groups.iter().map(|group| diagnosed(&summary, group)).collect(),
         warnings,
         notes,
-        timeline: (!report.leases.is_empty()).then(|| timeline(&leases(&report))),
+        timeline: (!reading.report.leases.is_empty()).then(|| timeline(&leases(&summary))),
     })
 }
 
@@ -114,39 +89,30 @@ fn visible(text: &str) -> String {
     text.chars().map(visible).collect()
 }
 
-fn diagnosed(finding: &Finding, layout: &Layout, names: &[String]) -> Diagnosed {
-    let evidence = finding.examples.iter().take(1).flat_map(|it| &it.evidence).map(|it| {
-        let (log, line) = layout.locate(it.mark, &names[usize::from(it.mark.node)]);
-        let place = format!("{log}, line {line}");
-        [place, it.mark.command(), it.meaning.words().to_owned()]
+fn diagnosed(summary: &Summary<'_>, group: &Group<'_>) -> Diagnosed {
+    let example = group.examples().first().map(|(finding, incident)| {
+        (summary.caption(finding, incident), summary.evidence(incident))
     });
     Diagnosed {
-        cause: finding.cause.name(),
-        severity: finding.cause.severity(),
-        sentence: finding.cause.description(),
-        key: words::key_name(&visible(&finding.key), finding.database),
-        count: finding.count,
-        seen: finding.seen,
-        remedy: advice(finding.cause, &[finding]),
-        evidence: evidence.collect(),
+        failure: group.cause.name(),
+        severity: group.severity(),
+        sentence: group.cause.description(),
+        extent: group.extent(MAX_ITEMS),
+        remedy: advice(group.cause, &group.findings),
+        example,
     }
 }
 
 /// A row for each key, first for those with findings.
-fn leases(report: &Report) -> Timeline {
-    let origin = report.leases.iter().map(|it| it.start).min().unwrap_or(0);
+fn leases(summary: &Summary<'_>) -> Timeline {
+    let report = &summary.reading.report;
+    let origin = report.leases.iter().map(|lease| lease.start).min().unwrap_or(0);
     let millis = |at: i64| (at - origin) as f64 / 1e3;
-    let found = report.findings.iter().map(|it| (&it.key, it.database));
-    let mut keys = Vec::new();
-    for key in found.chain(report.keys.iter().map(|it| (&it.key, it.database))) {
-        if keys.len() < MAX_ROWS && !keys.contains(&key) {
-            keys.push(key);
-        }
-    }
-    let is_partial = report.leases_left_out > 0 || report.keys.len() > keys.len();
-    let row = |key: (&String, u32)| {
+    let is_partial = report.leases_left_out > 0 || summary.keys.len() > MAX_ROWS;
+    let row = |stats: &&KeyStats| {
+        let key = (&stats.key, stats.database);
         let mut row =
-            TimelineRow { name: words::key_name(&visible(key.0), key.1), ..TimelineRow::default() };
+            TimelineRow { name: summary.key_name(key.0, key.1), ..TimelineRow::default() };
         for lease in report.leases.iter().filter(|it| (&it.key, it.database) == key) {
             let color = match (lease.incidents.is_empty(), lease.held_from) {
                 (false, _) => TimelineColor::Wrong,
@@ -164,6 +130,6 @@ fn leases(report: &Report) -> Timeline {
     let which = if is_partial { "Some of the leases" } else { "All leases" };
     Timeline {
         title: format!("{which}; red ones have a finding"),
-        rows: keys.into_iter().map(row).collect(),
+        rows: summary.keys.iter().take(MAX_ROWS).map(row).collect(),
     }
 }

@@ -102,7 +102,7 @@ fn answer() -> Result<Reply<'static>, Error> {
         Request::Simulate { description, from, to } => {
             Reply::Outcome(simulate::simulate(&parse(&description)?, from..to)?)
         }
-        Request::View { trace } => Reply::View(view::view(view::parse(&trace)?)?),
+        Request::View { trace } => Reply::View(view::view(&view::parse(&trace)?)?),
         Request::Choices { trace, after } => {
             Reply::Choices(choices::choices(view::parse(&trace)?, after)?)
         }

@@ -2,7 +2,7 @@
 
 use leasehold_model::description::{Caution, Description, Severity};
 use leasehold_model::verdict::{Searched, Status, Verdict, Violation, premises, summary};
-use leasehold_world::Trace;
+use leasehold_world::{Named, Trace};
 use serde::Serialize;
 
 /// The verdict with its reasons.
@@ -32,21 +32,46 @@ struct Finding {
     property: &'static str,
     severity: Severity,
     possible_only: bool,
-    sentence: String,
-    remedy: String,
+    #[serde(flatten)]
+    failure: Failure,
     trace: Option<String>,
+}
+
+/// A failure in words.
+#[derive(Serialize)]
+pub(crate) struct Failure {
+    /// Its identifier.
+    failure: &'static str,
+    sentence: String,
+    /// The identifier and the sentence of its cause.
+    cause: Option<(&'static str, &'static str)>,
+    remedy: String,
+}
+
+impl Failure {
+    pub(crate) fn new(named: Named) -> Failure {
+        Failure {
+            failure: named.failure.id(),
+            sentence: named.failure.sentence().to_owned(),
+            cause: named.cause.map(|cause| (cause.id(), cause.sentence())),
+            remedy: named.remedy().to_owned(),
+        }
+    }
 }
 
 impl Outcome {
     /// What is known while more is searched. It can fail, but not pass.
     pub(crate) fn partial(verdict: &Verdict, description: &Description) -> Outcome {
-        let finding = |it: &Violation| Finding {
-            property: it.property.name(),
-            severity: it.severity,
-            possible_only: it.possible_only,
-            sentence: it.sentence.clone(),
-            remedy: it.remedy.clone(),
-            trace: it.trace.as_ref().map(Trace::to_string),
+        let finding = |violation: &Violation| Finding {
+            property: violation.property.name(),
+            severity: violation.severity,
+            possible_only: violation.possible_only,
+            failure: Failure {
+                sentence: violation.sentence.clone(),
+                remedy: violation.remedy.clone(),
+                ..Failure::new(violation.named)
+            },
+            trace: violation.trace.as_ref().map(Trace::to_string),
         };
         let has_failed = verdict.status() == Status::Fails;
         Outcome {

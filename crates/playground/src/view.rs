@@ -1,11 +1,12 @@
 //! Replays a trace for the page: its steps as sentences, and its diagram.
 
-use leasehold_draw::{Annotations, space_time_with_rows};
-use leasehold_sim::{Explanation, explain, root_cause, violation};
-use leasehold_world::{Trace, replay};
+use leasehold_draw::{space_time, space_time_in_parts};
+use leasehold_sim::Replayed;
+use leasehold_world::{LockFailure, Trace};
 use serde::Serialize;
 
 use crate::Error;
+use crate::outcome::Failure;
 
 /// A longer diagram would stall a phone.
 const MAX_STEPS: usize = 2_000;
@@ -17,12 +18,17 @@ pub(crate) struct View {
     text: String,
     /// The same without comments, for a link.
     bare: String,
+    /// The diagram as a file, with its heading and legend.
+    picture: String,
+    /// The diagram for the page.
     svg: String,
+    /// A picture of each symbol, and its meaning.
+    legend: Vec<(String, &'static str)>,
     /// The width and height of the diagram.
     size: (f64, f64),
     steps: Vec<ViewedStep>,
-    /// The root cause of the violation, if one is known.
-    cause: Option<String>,
+    /// The main failure.
+    failure: Option<Failure>,
 }
 
 #[derive(Serialize)]
@@ -30,8 +36,8 @@ struct ViewedStep {
     note: String,
     /// What each node stores afterwards, and who believes that it holds the lock.
     state: String,
-    /// The properties that this step is the first to violate, and what that means.
-    violates: Vec<(&'static str, &'static str)>,
+    /// The identifier and the sentence of each failure that first happens here.
+    failures: Vec<(&'static str, &'static str)>,
     /// Its top and bottom in the diagram.
     row: (f64, f64),
 }
@@ -49,29 +55,32 @@ pub(crate) fn parse(text: &str) -> Result<Trace, Error> {
 }
 
 /// Replays `trace`. Its comments and the violation that it claims are not believed.
-pub(crate) fn view(mut trace: Trace) -> Result<View, Error> {
-    let replayed = replay(&trace)?;
-    let explained = explain(&trace)?;
-    let root = root_cause(&explained, &trace, &replayed);
-    let last = trace.steps.len();
-    trace.breaks = violation(&trace, &replayed)
-        .filter(|(step, _)| *step == last)
-        .map(|(_, property)| property);
+pub(crate) fn view(trace: &Trace) -> Result<View, Error> {
+    let replayed = Replayed::new(trace)?;
+    let diagram = space_time_in_parts(&replayed)?;
+    let main = replayed.failures.first();
 
-    let cause = root.map(Explanation::sentence);
-    let reasons = root.map(Explanation::reasons).unwrap_or_default();
-    let annotations = Annotations { cause: cause.clone(), reasons };
-    let diagram = space_time_with_rows(&trace, annotations)?;
+    let breaks = main.filter(|main| main.step == trace.steps.len()).map(|main| main.property);
+    let mut file = Trace { breaks, ..replayed.with_notes() };
+    let text = file.to_string();
+    file.steps.iter_mut().for_each(|line| line.note.clear());
 
-    trace.steps.iter_mut().for_each(|line| line.note.clear());
-    let bare = trace.to_string();
-    trace.steps = replayed.frames.iter().map(|frame| frame.line.clone()).collect();
-    let frames = replayed.frames.into_iter().zip(diagram.rows).zip(1..);
-    let steps = frames.map(|((frame, row), number)| {
-        let broken = replayed.broken.iter().filter(|(step, _)| *step == number);
-        let violates = broken.map(|(_, it)| (it.name(), it.verdict())).collect();
-        ViewedStep { note: frame.line.note, state: frame.state, violates, row }
+    let words = |failure: LockFailure| (failure.id(), failure.sentence());
+    let frames = replayed.replay.frames.iter().zip(diagram.rows).zip(1..);
+    let steps = frames.map(|((frame, row), number)| ViewedStep {
+        note: frame.line.note.clone(),
+        state: frame.state.clone(),
+        failures: replayed.failures_in(number).map(words).collect(),
+        row,
     });
-    let steps = steps.collect();
-    Ok(View { text: trace.to_string(), bare, svg: diagram.svg, size: diagram.size, steps, cause })
+    Ok(View {
+        text,
+        bare: file.to_string(),
+        picture: space_time(&replayed)?,
+        svg: diagram.svg,
+        legend: diagram.legend,
+        size: diagram.size,
+        steps: steps.collect(),
+        failure: main.map(|main| Failure::new(main.named)),
+    })
 }

@@ -16,5 +16,5 @@ export default [
       ],
     },
   },
-  { files: ["tests/**/*.js"], languageOptions: { globals: { ...globals.node, ...globals.browser } } },
+  { files: ["tests/**/*.js", "precompute.js"], languageOptions: { globals: { ...globals.node, ...globals.browser } } },
 ];

@@ -1,34 +1,13 @@
 // The description of a lock, its searches, and their verdict.
 
-import { byId, counted, element, messageOf, showVerdict } from "./dom.js";
+import { byId, capitalised, counted, element, messageOf, showVerdict } from "./dom.js";
 import { Cancelled, Engine, EngineError } from "./engine.js";
-import { closeTrace, openTrace } from "./stepper.js";
+import { describeFailure } from "./failure.js";
+import { fixFor, hideFix, isFixed, showFix, whatRemains } from "./fix.js";
+import { OPENING } from "./opening.js";
+import { closeTrace, openTrace, showTrace } from "./stepper.js";
 
-/** @import { Finding, Outcome, Reply } from "./types.js" */
-
-const OPENING = `# A goroutine renews the lock.
-# After the work, the program
-# cancels it and calls Unlock.
-library = "go-redsync"
-nodes = 3
-ttl = "8s"
-renew_every = "2s"
-# faults = ["pause"]
-
-[lifecycle]
-renewer = ["extend"]
-stop = ["cancel", "release"]
-work_ends = "never"
-
-[options]
-tries = 32
-`;
-/** @type {[field: string, line: RegExp][]} What a remedy may name, and the line that this replaces. */
-const FIXES = [
-  ['stop = ["cancel", "join", "release"]', /^([ \t]*)stop\s*=\s*\[[^\]]*\]/m],
-  ['work_ends = "at_expiry"', /^([ \t]*)work_ends\s*=.*/m],
-  ["tries = 1", /^([ \t]*)(?:# )?tries\s*=.*/m],
-];
+/** @import { Finding, Fix, Opening, Origin, Outcome, Reply } from "./types.js" */
 
 const library = byId("library", HTMLSelectElement);
 const editor = byId("description", HTMLTextAreaElement);
@@ -38,7 +17,6 @@ const running = byId("running", HTMLElement);
 const progress = byId("progress", HTMLProgressElement);
 const progressText = byId("progress-text", HTMLElement);
 const findings = byId("findings", HTMLElement);
-const repaired = byId("repaired", HTMLElement);
 const cautions = byId("cautions", HTMLElement);
 const coverage = byId("coverage", HTMLElement);
 const limit = byId("limit", HTMLSelectElement);
@@ -50,6 +28,8 @@ const engine = new Engine();
 const templates = new Map([["158", OPENING]]);
 /** Counts searches and edits, so that a search can tell that it is outdated. */
 let generation = 0;
+/** @type {Finding[]} Those on the page. */
+let listed = [];
 
 /** Fills the menu of libraries. */
 export async function listLibraries() {
@@ -59,11 +39,24 @@ export async function listLibraries() {
   }
 }
 
-/** Checks go-redsync #158. */
-export function showOpening() {
+/** Shows go-redsync #158, with the result that the build has computed if it is there. */
+export async function showOpening() {
+  showUnchecked(OPENING, "");
+  showVerdict(verdict, "running", "Loading…", "");
   library.value = "158";
-  editor.value = OPENING;
-  return check();
+  const own = generation;
+  /** @type {Opening | undefined} */
+  const opening = await fetch(new URL("opening.json", import.meta.url))
+    .then((response) => response.json())
+    .catch(() => undefined);
+  if (own !== generation) return;
+  const first = opening?.outcome.findings[0];
+  if (opening?.description !== OPENING || !first) return void check();
+  const { outcome, view } = opening;
+  const origin = "This result was computed when the page was built; Check repeats it.";
+  showFindings({ ...outcome, scope: [...outcome.scope, origin] }, OPENING);
+  showVerdict(verdict, outcome.status, ...conclusion(outcome, undefined));
+  showTrace(view, originOf(first, OPENING));
 }
 
 /**
@@ -86,43 +79,52 @@ function forget(reason) {
   generation += 1;
   engine.cancel();
   running.hidden = true;
-  repaired.replaceChildren();
+  hideFix();
   findings.replaceChildren();
   cautions.replaceChildren();
   coverage.replaceChildren();
   showVerdict(verdict, "none", "Not checked.", reason);
 }
 
-/** @param {Finding} [toFix] The error that the last edit was meant to remove. */
-function check(toFix) {
+/** @param {Fix} [fix] The edit that has led to this check. */
+function check(fix) {
   const max_states = Number(limit.value);
-  return search(undefined, async (description, onUpdate) => {
-    const outcome = await engine.ask("check", { description, max_states }, onUpdate);
-    const remains = outcome.findings.some(({ property }) => property === toFix?.property);
-    if (toFix && !remains && !outcome.truncated) {
-      repaired.textContent = `Fixed: ${toFix.sentence}.`;
-    }
-    return outcome;
-  });
+  return search({ fix }, (description, onUpdate) =>
+    engine.ask("check", { description, max_states }, onUpdate),
+  );
+}
+
+/** @param {Fix} fix */
+function applyFix(fix) {
+  editor.value = fix.after;
+  library.value = "";
+  verdict.focus();
+  check(fix);
 }
 
 function simulate() {
   if (!firstSeed.reportValidity() || !seeds.reportValidity()) return;
   const from = firstSeed.valueAsNumber;
   const count = seeds.valueAsNumber;
-  return search(count, (description, onUpdate) =>
+  return search({ seedCount: count }, (description, onUpdate) =>
     engine.ask("simulate", { description, from, to: from + count }, onUpdate),
   );
 }
 
 /**
  * Runs the checker or the simulator, and shows what it finds as soon as it does.
- * @param {number | undefined} seedCount Only for the simulator.
+ * @param {{seedCount?: number, fix?: Fix | undefined}} occasion `seedCount` is only for the simulator.
  * @param {(description: string, onUpdate: (reply: Reply) => void) => Promise<Outcome>} ask
  */
-async function search(seedCount, ask) {
+async function search({ seedCount, fix }, ask) {
+  const earlier = listed;
   forget("");
-  closeTrace();
+  if (fix) {
+    showFix(fix, "One line is changed.", "The check will tell whether that helps.");
+    openFinding(fix.finding, { title: "Before the fix", description: fix.before, lead: [] });
+  } else {
+    closeTrace();
+  }
   const own = generation;
   const description = editor.value;
   showVerdict(verdict, "running", seedCount ? "Simulating…" : "Checking…", "No verdict yet.");
@@ -141,13 +143,15 @@ async function search(seedCount, ask) {
     const worst = outcome.findings[0];
     if (worst?.severity === "error" && !opened) {
       opened = worst;
-      openFinding(worst, description);
+      openFinding(worst, originOf(worst, description));
     }
   };
   try {
     const outcome = await ask(description, (reply) => {
-      if (reply.partial) update(reply.partial);
-      if (reply.partial?.status === "fails") {
+      // After a fix, other failures wait until it is known what the fix has done.
+      if (reply.partial && fix) known = reply.partial;
+      else if (reply.partial) update(reply.partial);
+      if (reply.partial?.status === "fails" && !fix) {
         showVerdict(verdict, "running-fails", "Fails.", reply.partial.lock);
       }
       if (!reply.progress) return;
@@ -158,8 +162,11 @@ async function search(seedCount, ask) {
     });
     update(outcome);
     showVerdict(verdict, outcome.status, ...conclusion(outcome, seedCount));
+    if (fix) concludeFix(fix, outcome, earlier);
   } catch (error) {
     if (own !== generation) return;
+    if (known) update(known);
+    if (fix) showFix(fix, "One line is changed.", "Whether that helps is not known.");
     const reason = error instanceof Cancelled ? "The search was cancelled" : messageOf(error);
     if (known?.status === "fails") {
       showVerdict(verdict, "fails", "Fails.", `${reason}, so more violations may be missing.`);
@@ -181,7 +188,7 @@ async function search(seedCount, ask) {
  */
 function conclusion({ status, lock, unchecked, findings }, seedCount) {
   const warnings = findings.filter(({ severity }) => severity === "warning").length;
-  const limits = warnings > 0 ? `, with ${counted(warnings, "known limit")} of the library` : "";
+  const limits = warnings > 0 ? `, with ${counted(warnings, "known limit")} of the library (below)` : "";
   switch (status) {
     case "fails":
       return ["Fails.", lock];
@@ -202,6 +209,24 @@ function conclusion({ status, lock, unchecked, findings }, seedCount) {
   }
 }
 
+/**
+ * Says what a fix has done, and what remains.
+ * @param {Fix} fix
+ * @param {Outcome} outcome
+ * @param {Finding[]} earlier The findings before it.
+ */
+function concludeFix(fix, outcome, earlier) {
+  const { sentence, property } = fix.finding;
+  if (isFixed(fix, outcome)) {
+    showFix(fix, "Fixed:", sentence);
+    if (outcome.status === "fails") showVerdict(verdict, "improved", ...whatRemains(outcome, earlier));
+  } else if (outcome.findings.some((finding) => finding.property === property)) {
+    showFix(fix, "This change is not enough.", `Still possible: ${sentence}`);
+  } else {
+    showFix(fix, "One line is changed.", "Whether that helps is not known.");
+  }
+}
+
 /** How to get a verdict that needs more states. */
 function waysOn() {
   const program = "save the description as lock.toml and run: leasehold check lock.toml";
@@ -217,15 +242,16 @@ function waysOn() {
 function showFindings(outcome, description) {
   // An unchanged finding keeps its node, and so the focus.
   const existing = new Map([...findings.children].map((item) => [item.id, item]));
-  const listed = outcome.findings.filter(({ severity }) => severity !== "harmless");
+  listed = outcome.findings.filter(({ severity }) => severity !== "harmless");
   listed.forEach((finding, index) => {
     const item = existing.get(idOf(finding)) ?? findingItem(finding, description);
     const place = findings.children[index] ?? null;
     if (place !== item) findings.insertBefore(item, place);
   });
 
+  const risks = outcome.cautions.map(({ text }) => element("li", {}, `${capitalised(text)}.`));
   cautions.replaceChildren(
-    ...outcome.cautions.map(({ text }) => element("p", { className: "muted" }, `Warning: ${text}.`)),
+    ...(risks.length > 0 ? [element("h2", {}, "Outside this check"), element("ul", {}, ...risks)] : []),
   );
 
   const searches = outcome.searches.map(({ name, states, truncated }) => {
@@ -235,7 +261,7 @@ function showFindings(outcome, description) {
   const lines = [
     ...searches,
     ...outcome.scope,
-    ...harmless.map(({ sentence, property }) => `Harmless by itself: ${sentence} [${property}].`),
+    ...harmless.map(({ sentence, failure }) => `Harmless by itself: ${sentence} [${failure}]`),
     ...(outcome.digest ? [`Digest of the runs: ${outcome.digest}.`] : []),
   ];
   coverage.replaceChildren(
@@ -254,55 +280,56 @@ function idOf({ property }) {
  * @param {string} description
  */
 function findingItem(finding, description) {
-  const { severity, sentence, property, remedy, trace } = finding;
-  const isError = severity === "error";
-  const fix = FIXES.find(([field]) => remedy.includes(field));
-  const fixed = fix ? description.replace(fix[1], `$1${fix[0]}`) : description;
-  const canFix = isError && fixed !== description;
-  const applyFix = () => {
-    editor.value = fixed;
-    library.value = "";
-    verdict.focus();
-    check(finding);
+  const show = async () => {
+    await openFinding(finding, originOf(finding, description));
+    byId("trace", HTMLElement).scrollIntoView();
+    byId("step", HTMLInputElement).focus({ preventScroll: true });
   };
-  const showTrace = async () => {
-    await openFinding(finding, description);
-    byId("step", HTMLInputElement).focus();
-  };
-  const text = element(
-    "div",
-    {},
-    element(
-      "p",
-      {},
-      element("strong", { className: "severity" }, `${severity}: `),
-      `${sentence} `,
-      element("span", { className: "muted" }, `[${property}]`),
-    ),
-    element("p", { className: "remedy" }, `→ ${remedy}`),
-    !trace && element("p", { className: "muted" }, "Its trace lies beyond the limit of states."),
-  );
   const actions = element(
     "div",
     { className: "row" },
-    canFix && element("button", { className: "primary", onclick: applyFix }, "Apply the fix"),
-    trace !== null && element("button", { onclick: showTrace }, "Show trace"),
+    fixButton(finding, description, ""),
+    finding.trace === null
+      ? element("p", { className: "muted" }, "Its steps lie beyond the limit of states.")
+      : element("button", { onclick: show }, "Show the steps"),
   );
-  return element("li", { id: idOf(finding), className: severity }, text, actions);
+  return element("li", { id: idOf(finding) }, describeFailure(finding.severity, finding), actions);
 }
 
 /**
  * @param {Finding} finding
  * @param {string} description
+ * @param {string} className
  */
-async function openFinding({ trace, property }, description) {
-  if (!trace) return;
+function fixButton(finding, description, className) {
+  const fix = fixFor(finding, description);
+  return fix ? element("button", { className, onclick: () => applyFix(fix) }, "Apply the fix") : null;
+}
+
+/**
+ * What stands above the trace of a finding.
+ * @param {Finding} finding
+ * @param {string} description
+ * @returns {Origin}
+ */
+function originOf(finding, description) {
+  const button = fixButton(finding, description, "primary");
+  const lead = [describeFailure(finding.severity, finding), ...(button ? [button] : [])];
+  return { title: "How it happens", description, lead };
+}
+
+/**
+ * @param {Finding} finding
+ * @param {Origin} origin
+ */
+async function openFinding({ trace, failure }, origin) {
+  if (!trace) return closeTrace();
   try {
-    await openTrace(trace, { title: `Counterexample to “${property}”`, description });
+    await openTrace(trace, origin);
   } catch (error) {
     if (error instanceof Cancelled) return;
-    const text = `The trace of “${property}” cannot be shown: ${messageOf(error)}`;
-    findings.append(element("li", { className: "warning" }, text));
+    closeTrace();
+    findings.append(element("li", {}, `The steps of ${failure} cannot be shown: ${messageOf(error)}`));
   }
 }
 

@@ -1,7 +1,8 @@
 // Pasted MONITOR logs, and what they show.
 
-import { byId, counted, element, messageOf, pointAt, showVerdict } from "./dom.js";
+import { byId, capitalised, element, messageOf, pointAt, showVerdict } from "./dom.js";
 import { Cancelled, Engine } from "./engine.js";
+import { describeFailure } from "./failure.js";
 
 /** @import { Diagnosis } from "./types.js" */
 
@@ -54,17 +55,14 @@ async function diagnose() {
 
 /** @param {Diagnosis} diagnosis */
 function show(diagnosis) {
-  const { failures, locks, coverage, warnings, notes } = diagnosis;
-  if (failures > 0) {
-    showVerdict(verdict, "fails", `${counted(failures, "lock failure")}.`, coverage);
-  } else if (locks === 0) {
-    showVerdict(verdict, "not_checked", "No locks seen, so nothing was checked.", coverage);
-  } else if (diagnosis.doubt !== null) {
-    showVerdict(verdict, "incomplete", `${diagnosis.doubt}.`, coverage);
+  const { severity, coverage, warnings, notes } = diagnosis;
+  const headline = capitalised(diagnosis.verdict);
+  if (severity !== null) {
+    showVerdict(verdict, severity === "error" ? "fails" : "incomplete", `${headline}.`, coverage);
   } else if (warnings.length > 0) {
-    showVerdict(verdict, "incomplete", "No lock failure found, but see the warnings.", coverage);
+    showVerdict(verdict, "incomplete", `${headline}, but see the warnings.`, coverage);
   } else {
-    showVerdict(verdict, "passes", "No lock failure found.", coverage);
+    showVerdict(verdict, "passes", `${headline}.`, coverage);
   }
   findings.replaceChildren(
     ...diagnosis.findings.map(findingItem),
@@ -78,27 +76,21 @@ function show(diagnosis) {
 /**
  * @param {string} severity
  * @param {string} text
- * @param {HTMLElement[]} details
  */
-function item(severity, text, ...details) {
+function item(severity, text) {
   const label = element("strong", { className: "severity" }, `${severity}: `);
-  const body = element("div", {}, element("p", {}, label, text), ...details);
-  return element("li", { className: severity }, body);
+  return element("li", { className: severity }, element("p", {}, label, text));
 }
 
 /** @param {Diagnosis["findings"][number]} finding */
-function findingItem({ severity, sentence, cause, key, count, seen, remedy, evidence }) {
-  const basis = seen === count ? "seen" : `${seen} seen, ${count - seen} inferred`;
-  const rows = evidence.map((cells) =>
-    element("tr", {}, ...cells.map((cell) => element("td", {}, cell))),
-  );
-  return item(
-    severity,
-    `${sentence} [${cause}]`,
-    element("p", {}, `${counted(count, "time")} (${basis}) on `, element("code", {}, key)),
-    element("p", { className: "remedy" }, `→ ${remedy}`),
-    element("table", {}, ...rows),
-  );
+function findingItem(finding) {
+  const body = describeFailure(finding.severity, finding, finding.extent);
+  if (finding.example) {
+    const [caption, lines] = finding.example;
+    const rows = lines.map((cells) => element("tr", {}, ...cells.map((cell) => element("td", {}, cell))));
+    body.append(element("table", {}, element("caption", {}, caption), ...rows));
+  }
+  return element("li", {}, body);
 }
 
 async function showExample() {

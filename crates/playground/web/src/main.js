@@ -36,7 +36,9 @@ async function openLocation() {
 byId("lock-tab", HTMLButtonElement).onclick = () => showPanel("lock");
 byId("log-tab", HTMLButtonElement).onclick = () => showPanel("log");
 window.onhashchange = openLocation;
-listLibraries().catch((error) => {
-  problem.textContent = `The playground cannot run: ${messageOf(error)}.`;
-});
-openLocation();
+// The first picture must not wait for the download of the engine.
+openLocation()
+  .then(listLibraries)
+  .catch((error) => {
+    problem.textContent = `The playground cannot run: ${messageOf(error)}.`;
+  });

@@ -2,15 +2,19 @@
 
 import { byId, element, messageOf, pointAt } from "./dom.js";
 import { Cancelled, Engine } from "./engine.js";
+import { describeFailure } from "./failure.js";
 import { encode } from "./link.js";
 
-/** @import { Choice, View } from "./types.js" */
-/** @typedef {{title: string, description: string, view: View, step: number}} Shown */
+/** @import { Choice, Origin, View } from "./types.js" */
+/** @typedef {Origin & {view: View, step: number}} Shown */
 
 const section = byId("trace", HTMLElement);
+const lead = byId("lead", HTMLElement);
+const legend = byId("legend", HTMLElement);
 const title = byId("trace-title", HTMLElement);
 const slider = byId("step", HTMLInputElement);
 const current = byId("current", HTMLElement);
+const state = byId("state", HTMLElement);
 const viewport = byId("viewport", HTMLElement);
 const sheet = byId("sheet", HTMLElement);
 const diagram = byId("diagram", HTMLImageElement);
@@ -30,14 +34,23 @@ let shown;
 let earlier = [];
 
 /**
- * Shows a trace at a step, by default its last.
+ * Replays a trace and shows it.
  * @param {string} trace
- * @param {{title: string, description: string, step?: number}} origin
+ * @param {Origin} origin
  */
-export async function openTrace(trace, { title, description, step }) {
-  const view = await viewer.ask("view", { trace });
+export async function openTrace(trace, origin) {
+  // The buttons of the old trace are for another description.
+  lead.replaceChildren();
+  showTrace(await viewer.ask("view", { trace }), origin);
+}
+
+/**
+ * @param {View} view
+ * @param {Origin} origin
+ */
+export function showTrace(view, origin) {
   earlier = [];
-  show({ title, description, view, step: step ?? view.steps.length });
+  show({ ...origin, view, step: origin.step ?? view.steps.length });
   // On a narrow screen, the lanes matter more than the margin with the numbers of steps.
   viewport.scrollLeft = viewport.clientWidth < 600 ? 95 : 0;
 }
@@ -55,15 +68,22 @@ function show(next) {
   shown = next;
   const { view } = next;
   section.hidden = false;
+  lead.replaceChildren(...(next.lead ?? (view.failure ? [describeFailure("error", view.failure)] : [])));
   title.textContent = next.title;
   undo.hidden = earlier.length === 0;
   slider.max = String(view.steps.length);
   pointAt(diagram, view.svg, "image/svg+xml");
-  diagram.alt = `Space-time diagram of the trace. ${view.cause ?? ""}`;
+  diagram.alt = `The steps of the clients and servers. ${view.failure?.sentence ?? ""}`;
+  legend.replaceChildren(
+    ...view.legend.map(([svg, meaning]) => {
+      const src = `data:image/svg+xml,${encodeURIComponent(svg)}`;
+      return element("li", {}, element("img", { src, alt: "" }), meaning);
+    }),
+  );
   sheet.style.setProperty("--width", String(view.size[0]));
   sheet.style.setProperty("--height", String(view.size[1]));
   pointAt(byId("save-trace", HTMLAnchorElement), view.text, "text/plain");
-  pointAt(byId("save-diagram", HTMLAnchorElement), view.svg, "image/svg+xml");
+  pointAt(byId("save-diagram", HTMLAnchorElement), view.picture, "image/svg+xml");
   byId("trace-text", HTMLElement).textContent = view.text;
   goTo(next.step);
 }
@@ -71,20 +91,22 @@ function show(next) {
 /** @param {number} wanted The number of steps taken. */
 function goTo(wanted) {
   if (!shown) return;
-  const { steps, size } = shown.view;
+  const { steps, size, failure } = shown.view;
   shown.step = Math.max(0, Math.min(steps.length, wanted));
   const step = steps[shown.step - 1];
   const position = `Step ${shown.step} of ${steps.length}`;
   const note = step?.note ?? "nothing has happened yet";
   slider.value = String(shown.step);
   slider.setAttribute("aria-valuetext", position);
+  const failures = step?.failures ?? [];
+  const isExplainedAbove = lead.hasChildNodes() && failures.some(([id]) => id === failure?.failure);
+  const words = failures.map(([id, sentence]) => `${sentence} [${id}]`).join(" ");
   current.replaceChildren(
-    element("p", {}, element("strong", {}, `${position}: `), note),
-    ...(step?.violates ?? []).map(([property, meaning]) =>
-      element("p", { className: "violation" }, `Violates “${property}”: ${meaning}`),
-    ),
-    element("p", { className: "muted" }, step ? describeState(step.state) : ""),
+    element("strong", {}, `${position}: `),
+    `${note}. `,
+    element("span", { className: "violation" }, isExplainedAbove ? "This is the failure." : words),
   );
+  state.textContent = step ? describeState(step.state) : "";
   link.hidden = true;
   message.textContent = "";
 
@@ -155,7 +177,7 @@ async function take(choice) {
   const before = { ...shown };
   const view = await viewer.ask("view", { trace: choice.trace });
   earlier.push(before);
-  show({ ...before, title: "Your own trace", view, step: view.steps.length });
+  show({ ...before, title: "Your own trace", lead: undefined, view, step: view.steps.length });
 }
 
 async function share() {

@@ -44,27 +44,34 @@ export interface Outcome {
   digest: string | null;
 }
 
-export interface Finding {
+export interface Failure {
+  failure: string;
+  sentence: string;
+  cause?: [id: string, sentence: string] | null;
+  remedy: string;
+}
+
+export interface Finding extends Failure {
   property: string;
   severity: "error" | "warning" | "allowed" | "harmless";
   possible_only: boolean;
-  sentence: string;
-  remedy: string;
   trace: string | null;
 }
 
 export interface View {
   text: string;
   bare: string;
+  picture: string;
   svg: string;
+  legend: [svg: string, meaning: string][];
   size: [width: number, height: number];
   steps: {
     note: string;
     state: string;
-    violates: [property: string, meaning: string][];
+    failures: [id: string, sentence: string][];
     row: [top: number, bottom: number];
   }[];
-  cause: string | null;
+  failure: Failure | null;
 }
 
 export interface Choice {
@@ -76,23 +83,45 @@ export interface Choice {
 }
 
 export interface Diagnosis {
-  failures: number;
-  doubt: string | null;
-  locks: number;
+  verdict: string;
+  severity: "error" | "warning" | "note" | null;
   coverage: string;
-  findings: {
-    cause: string;
+  findings: (Failure & {
     severity: "error" | "warning" | "note";
-    sentence: string;
-    key: string;
-    count: number;
-    seen: number;
-    remedy: string;
-    evidence: [place: string, command: string, meaning: string][];
-  }[];
+    extent: string;
+    example: [caption: string, lines: string[][]] | null;
+  })[];
   warnings: string[];
   notes: string[];
   timeline: string | null;
+}
+
+/** What `../precompute.js` prints. `view` is the trace of the first finding. */
+export interface Opening {
+  description: string;
+  outcome: Outcome;
+  view: View;
+}
+
+/** Where a trace comes from. */
+export interface Origin {
+  title: string;
+  description: string;
+  /** What stands above it; by default, its own failure. */
+  lead?: HTMLElement[] | undefined;
+  /** By default, the last. */
+  step?: number;
+}
+
+/** An edit of one line of a description, meant to remove a finding. */
+export interface Fix {
+  finding: Finding;
+  before: string;
+  after: string;
+  /** Counted from 1. */
+  line: number;
+  removed: string;
+  added: string;
 }
 
 /** What a link contains. */

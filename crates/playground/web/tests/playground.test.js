@@ -43,7 +43,7 @@ function status(page, id = "verdict") {
 }
 
 /**
- * Opens the page, and replaces the description. That ends the first search.
+ * Opens the page, and replaces the description.
  * @param {import("node:test").TestContext} context
  * @param {string} description
  */
@@ -82,7 +82,7 @@ async function assertSame(outcome, expected, read) {
   assert.equal(outcome.findings.length, expected.findings.length);
   for (const [index, finding] of outcome.findings.entries()) {
     const theirs = expected.findings[index];
-    const fields = ["property", "severity", "possible_only", "sentence", "remedy"];
+    const fields = ["property", "failure", "severity", "possible_only", "sentence", "remedy"];
     for (const field of /** @type {(keyof typeof finding)[]} */ (fields)) {
       assert.equal(finding[field], theirs[field]);
     }
@@ -98,28 +98,51 @@ const bugFinding = JSON.parse(bug.output).files[0].findings[0];
 const bugTrace = await bug.read(bugFinding.trace_file);
 const bugLink = linkTo({ description: BUGGY, trace: bugTrace, step: 11 });
 
-test("opens on the bug, and passes only with all three fixes", async (context) => {
+test("shows the failing step on its first screen, without the engine", async (context) => {
+  for (const width of [1400, 390]) {
+    const page = await open(context, "about:blank", width);
+    await page.route("**/*.wasm", () => {});
+    await page.goto(address);
+    await sees(page, "#current", /Step 11 of 11.*lock already taken.*This is the failure/);
+    assert.equal(await text(page, "#lead h2"), bugFinding.sentence);
+    assert.equal(await text(page, "#trace-text"), bugTrace);
+    await page.evaluate(`document.getElementById("diagram").decode()`);
+    const [step, frame] = await Promise.all(["#cursor", "#viewport"].map((id) => page.locator(id).boundingBox()));
+    assert.ok(step && frame && step.y >= frame.y);
+    assert.ok(step.y + step.height <= Math.min(frame.y + frame.height, 844));
+    assert.ok((await page.locator("#legend li").count()) > 3);
+  }
+});
+
+test("each fix shows what changed and what remains, and only all three pass", async (context) => {
   const page = await open(context);
   assert.equal(await status(page), "fails");
-  await sees(page, "#current", /Step 11 of 11.*lock already taken.*no stray message/);
-  assert.equal(await text(page, "#trace-text"), bugTrace);
-  await page.waitForFunction(`document.getElementById("diagram").naturalWidth > 0`);
 
-  const applyFirstFix = () => page.getByRole("button", { name: "Apply the fix" }).first().click();
-  await applyFirstFix();
-  assert.equal(await status(page), "fails");
-  assert.match(await text(page, "#repaired"), /^Fixed: a renewal runs after your own release/);
-  assert.match(await text(page, "#findings"), /two holders/);
-  await applyFirstFix();
-  assert.equal(await status(page), "fails");
-  await applyFirstFix();
+  await press(page, "Apply the fix");
+  assert.equal(await status(page), "improved");
+  assert.match(await text(page, "#verdict"), /2 others remain. They were there before/);
+  assert.ok((await text(page, "#repaired")).startsWith(`Fixed: ${bugFinding.sentence}`));
+  const marked = await page.$eval(
+    "#description.changed",
+    (/** @type {HTMLTextAreaElement} */ { value, style }) =>
+      value.split("\n")[Number(style.getPropertyValue("--line-number")) - 1],
+  );
+  assert.equal(marked, 'stop = ["cancel", "join", "release"]');
+  assert.equal(await text(page, "#repaired ins"), marked);
+  await sees(page, "#lead", "two_holders");
+
+  await press(page, "Apply the fix");
+  assert.equal(await status(page), "improved");
+  await sees(page, "#lead", "works_after_expiry");
+  await press(page, "Apply the fix");
   assert.equal(await status(page), "passes");
-  assert.match(await page.inputValue("#description"), /stop = \["cancel", "join", "release"\]/);
-  assert.ok(await page.isHidden("#trace"));
+  await sees(page, "#trace-title", "Before the fix");
+  assert.ok(await page.isVisible("#diagram"));
 
   await page.locator("#description").press("x");
   assert.equal(await page.getAttribute("#verdict", "data-status"), "none");
   assert.equal(await text(page, "#findings"), "");
+  assert.equal(await page.locator("#trace:visible, #repaired *, .changed").count(), 0);
 });
 
 test("the checker's verdicts, states and traces equal the native ones", async (context) => {
@@ -144,7 +167,7 @@ test("the checker's verdicts, states and traces equal the native ones", async (c
     assert.deepEqual(outcome.searches.map(brief), expected.searches.map(brief));
   }
   const view = await ask(page, "view", { trace: bugTrace });
-  assert.equal(view.svg, await bug.read(bugFinding.picture_file));
+  assert.equal(view.picture, await bug.read(bugFinding.picture_file));
 });
 
 test("the simulator's verdicts, digests and traces equal the native ones", async (context) => {
@@ -161,7 +184,7 @@ test("the simulator's verdicts, digests and traces equal the native ones", async
   await page.fill("#seeds", "300");
   await press(page, "Simulate");
   assert.equal(await status(page), "fails");
-  await sees(page, "#current", "Violates");
+  await sees(page, "#current", "This is the failure");
   await press(page, "Start");
   await page.click("#branch summary");
   await page.locator('#choices button[value^="advance"]').last().click();
@@ -211,6 +234,7 @@ test("a cancelled, truncated, vacuous or impossible search is no pass", async (c
 test("a trace continues with other steps and faults, and the program replays it", async (context) => {
   const page = await open(context, bugLink);
   await sees(page, "#current", "Step 11 of 11");
+  await sees(page, "#lead", /renewal_after_own_release.*What to change/);
   for (let step = 11; step > 8; step--) await press(page, "Back");
   await page.click("#branch summary");
   // The renewal arrives before the release.
@@ -294,8 +318,9 @@ test("a pasted log gets the native findings, and stays in the browser", async (c
   const { output } = await native(["diagnose", "a.log"], { "a.log": log });
   const [, failures, coverage] = /^(\d+ lock failures): (.*)/.exec(output) ?? assert.fail(output);
   assert.equal(await text(page, "#log-verdict"), `${failures}. ${coverage}`);
-  const cause = /\[\w+\]/.exec(output)?.[0] ?? assert.fail(output);
-  await sees(page, "#log-findings .error", cause);
+  const [, cause, extent] = /\[(\w+)\]\n\s*(.*)/.exec(output) ?? assert.fail(output);
+  assert.equal(await text(page, "#log-findings .error code"), cause);
+  assert.equal(await text(page, "#log-findings .extent"), extent);
 
   // One lease without a failure, but half of the log is unreadable.
   const set = '1700000000.000000 [0 10.0.0.1:1] "SET" "lock:a" "0123456789abcdef" "NX" "PX" "900"';
@@ -326,10 +351,10 @@ test("markup in a key, a description or a link stays text", async (context) => {
   await page.fill("#logs textarea", log.replaceAll("orders:42", MARKUP));
   await press(page, "Diagnose");
   assert.equal(await status(page, "log-verdict"), "fails");
-  assert.equal(await text(page, "#log-findings code"), MARKUP);
+  assert.ok((await text(page, "#log-findings .extent")).endsWith(MARKUP));
   // Fails if the key has made the SVG malformed.
   await page.evaluate(`document.getElementById("timeline").decode()`);
-  assert.equal(await page.locator("main script, main img:not(#diagram, #timeline)").count(), 0);
+  assert.equal(await page.locator("main script, main img:not(#diagram, #timeline, #legend *)").count(), 0);
 });
 
 test("it fits a phone, and works by keyboard", async (context) => {
