@@ -109,7 +109,8 @@ def unknown_commands(program: Path) -> Iterator[str]:
                 # What follows `--` belongs to another program.
                 words = words[: words.index("--")] if "--" in words else words
                 command = words[0] if words and not words[0].startswith("-") else ""
-                known = options(program, command)
+                # `COMMAND` stands for any, so only the options that all have may follow it.
+                known = options(program, "" if command == "COMMAND" else command)
                 if known is None:
                     yield f"{page.relative_to(ROOT)}: no command {command}: {line}"
                     continue
