@@ -451,6 +451,15 @@ pub(super) fn article(failure: LockFailure) -> Article {
             ],
             fix: Some(LATE_REPLY),
         },
+        LockFailure::ReleasedByFailedRenewal => Article {
+            found_by: MODEL,
+            steps: &[
+                "A's renewal fails, and its library releases the lock on all servers to clean up.",
+                "The library waits for the replies before it returns the error, so A works on.",
+                "B takes the lock.",
+            ],
+            fix: Some(RETRY),
+        },
         LockFailure::ChangedAnothersLock => Article {
             found_by: MODEL,
             steps: &[

@@ -35,7 +35,8 @@ Step 13: c0 reads \"lock already taken\".
         10  n0 runs the release of c0/1
         12  n0 runs the renewal sent in step 9: the key is missing
         13  c0 reports \"lock already taken\"
-error: step 13: A renewal arrived after the release of the same lease. [renewal_after_own_release]
+error: step 13: A renewal arrived after the release of the same lease.
+  [renewal_after_own_release]
   → Change the order of calls: cancel the renewer, wait until it has ended, then release.
 More: leasehold explain renewal_after_own_release
 ";

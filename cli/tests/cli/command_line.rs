@@ -141,7 +141,8 @@ fn every_replay_of_a_counterexample_prints_the_same() {
     for options in [&["replay", path][..], &["replay", path, "--json"]] {
         let first = leasehold(&root(), options);
         assert_eq!((first.code, first.stderr.as_str()), (1, ""));
-        assert!(first.stdout.contains(property), "{}", first.stdout);
+        let failure = leasehold_world::Property::named(property).unwrap().failure();
+        assert!(first.stdout.contains(failure.id()), "{}", first.stdout);
         assert_eq!(leasehold(&root(), options), first);
     }
     let folder = tempfile::tempdir().unwrap();

@@ -9,7 +9,7 @@ use leasehold_failures::LockFailure;
 use leasehold_history::Cause;
 use leasehold_model::fencing::TOKENS_GROW;
 use leasehold_tests::command::{Ended, leasehold};
-use leasehold_world::{Property, Trace, failure_of};
+use leasehold_world::{Named, Property, Trace, failure_of};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -78,6 +78,9 @@ fn every_failure_that_a_command_can_print_has_an_entry() {
             check(failure, names(failure.id(), failure.id()), &["check"]);
             assert!(Property::all_named(failure.id()).any(|named| named == property));
         }
+    }
+    for cause in Named::CAUSES {
+        check(cause, names(cause.id(), cause.id()), &["check"]);
     }
     for cause in leasehold_sim::Cause::ALL {
         check(cause.failure(), names(cause.name(), cause), &["sim"]);

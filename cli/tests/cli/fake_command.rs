@@ -53,8 +53,13 @@ fn the_exit_code_is_the_verdict() {
         (&[], "true", 0, "warning: no locks seen"),
         (&[], "acquire; release; exit 7", 1, "the command failed (exit status: 7)"),
         (&[], "kill -9 $$", 1, "SIGKILL"),
-        (&[], expires, 0, "warning: 1 lease of k [expired_nobody_holds"),
-        (&[seeds], expires, 1, "error: seed 0: 1 lease of k [expired_nobody_holds"),
+        (&[], expires, 0, "warning: The lock expired before its holder came back. Nobody"),
+        (
+            &[seeds],
+            expires,
+            1,
+            "error: seed 0: The lock expired before its holder came back. Nobody",
+        ),
         (&[seeds, "--allow=expired_nobody_holds"], expires, 0, "Passed after 2 seeds"),
         (&[seeds], "true", 1, "error: seed 0: no locks seen"),
         (&[seeds], "ask SET cache v NX; ask EXISTS cache", 1, "no locks seen"),
@@ -104,9 +109,19 @@ fn an_attempt_whose_reply_is_lost_is_no_lost_lease() {
     let options = ["--seeds=0..1", "--fault=reply_loss SET #1"];
     let gives_up = "send SET k a NX PX 20; sleep 0.2; exec 3<>/dev/tcp/$REDIS_HOST/$REDIS_PORT; \
         release; acquire; release";
-    assert_report(&options, gives_up, 0, &["warning: seed 0: 1 lease", "`leasehold test"]);
+    assert_report(
+        &options,
+        gives_up,
+        0,
+        &["warning: seed 0: The lock expired", "] 1 lease", "`leasehold test"],
+    );
     let overruns = "acquire 20; sleep 0.2; release";
-    assert_report(&options, &format!("{gives_up}; {overruns}"), 1, &["error: seed 0: 2 leases"]);
+    assert_report(
+        &options,
+        &format!("{gives_up}; {overruns}"),
+        1,
+        &["error: seed 0: The lock expired", "] 2 leases"],
+    );
     assert_report(&["--seeds=0..1", "--fault=delay 1ms"], overruns, 1, &["would have sufficed"]);
 }
 
@@ -127,7 +142,7 @@ fn the_late_watchdog_of_a_reentrant_lock_is_a_note() {
 fn an_endless_hold_is_a_warning_if_other_leases_are_released() {
     // The last TTL is the one that counts, and must outlast the run.
     let endless = r#"acquire; for _ in {1..8}; do sleep 0.4; ask EVAL "$RENEW" 1 k a 1000; done"#;
-    assert_report(&[], endless, 0, &["note: 1 lease of k [long_hold"]);
+    assert_report(&[], endless, 0, &["note: The lock was held", "[long_hold] 1 lease of k"]);
     let says =
         ["warning: The lock was held for many TTLs", "[long_hold]", "released its other leases"];
     assert_report(&[], &format!("acquire; release; {endless}"), 0, &says);

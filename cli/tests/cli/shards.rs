@@ -89,7 +89,7 @@ fn a_violation_is_final_and_the_merge_saves_its_trace() {
     assert!(!files.path().join("counterexamples").exists());
     assert_ends(&files, "merge 1.json", 1, "\"validity is backed\" must hold");
     let trace = "counterexamples/hazards-joined-touch-fifo-validity-is-backed.trace";
-    assert_ends(&files, &format!("replay {trace}"), 1, "validity is backed");
+    assert_ends(&files, &format!("replay {trace}"), 1, "held_without_majority");
     assert_ends(&files, "merge 1.json 2.json 3.json --write", 2, "needs a complete scope");
 }
 

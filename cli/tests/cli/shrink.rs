@@ -43,7 +43,8 @@ fn a_seed_is_shrunk_and_the_written_trace_replays() {
     };
     let (output, text, diagram) = shrink("a.trace", &[]);
     for part in [
-        "A renewal arrived after the release of the same lease. [renewal_after_own_release]",
+        "A renewal arrived after the release of the same lease.",
+        "[renewal_after_own_release]",
         "before        after",
         "leasehold replay a.trace",
     ] {

@@ -171,6 +171,9 @@ failures! {
     HolderInBetween "holder_in_between" ["continuity"]
         "Another client held the lock in the middle of a lease, and its holder did not notice."
         "End the work when the lease expires, even if a later renewal succeeds.";
+    ReleasedByFailedRenewal "released_by_failed_renewal" []
+        "A renewal failed, and the library released the lock before it told the holder."
+        "Do no work while a renewal is under way, or keep the key until the work has stopped.";
     ChangedAnothersLock "changed_anothers_lock" ["own keys only"]
         "A release or a renewal changed the lock of another holder."
         "Give each lease a random token, and compare it in the script that renews or deletes.";

@@ -87,6 +87,15 @@ pub struct Named {
 }
 
 impl Named {
+    /// All that can be a cause.
+    pub const CAUSES: [LockFailure; 5] = [
+        LockFailure::DeletedByAnothersRelease,
+        LockFailure::DeletedByLateCleanup,
+        LockFailure::ReleasedByFailedRenewal,
+        LockFailure::RenewsAnothersLock,
+        LockFailure::RestartedEmpty,
+    ];
+
     /// What is known about a violation in `scope` without a trace.
     pub fn in_scope(property: Property, scope: &Scope) -> Named {
         let lacks_ttl = property == Property::Residue && scope.tasks().calls.sets_ttl_separately;
@@ -139,8 +148,9 @@ struct Witness {
 struct Lease {
     /// The nodes at which it lacks its key for another reason than time or its own final release.
     damage: Vec<(usize, LockFailure)>,
-    /// Whether a release before its stop can only be the clean-up of an earlier try.
-    follows_failed_try: bool,
+    /// What it means if its own release deletes its key before it is stopped.
+    early_release: Option<LockFailure>,
+    has_renewed: bool,
     was_paused: bool,
 }
 
@@ -184,11 +194,19 @@ impl Witness {
         } else if matches!(step, Step::Task(_, TaskMove::Retry)) {
             // A clean-up that has run by now was in time.
             lease.damage.clear();
-            lease.follows_failed_try = true;
-        } else if calls.failed_extend_releases && !effects.sent.extend.is_empty() {
+            lease.early_release = Some(LockFailure::DeletedByLateCleanup);
+        } else if calls.failed_extend_releases
+            && lease.has_renewed
+            && !effects.sent.release.is_empty()
+        {
             // Work that rests during a renewal is harmed by its clean-up only if another try succeeds.
-            lease.follows_failed_try = calls.suspends_work && calls.retries_renewal;
+            lease.early_release = Some(if calls.suspends_work && calls.retries_renewal {
+                LockFailure::DeletedByLateCleanup
+            } else {
+                LockFailure::ReleasedByFailedRenewal
+            });
         }
+        lease.has_renewed |= !effects.sent.extend.is_empty();
     }
 
     fn follow_node<I: WorldTime, const N: usize, const C: usize>(
@@ -217,8 +235,7 @@ impl Witness {
                 renews_foreign.then_some(LockFailure::RenewsAnothersLock)
             } else if let Some(released) = value_of(Command::Release) {
                 if released == own {
-                    let is_late = lease.follows_failed_try && !is_stopped;
-                    is_late.then_some(LockFailure::DeletedByLateCleanup)
+                    lease.early_release.filter(|_| !is_stopped)
                 } else {
                     Some(LockFailure::DeletedByAnothersRelease)
                 }

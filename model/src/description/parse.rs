@@ -5,7 +5,9 @@ use std::str::FromStr;
 
 use leasehold_protocol::{ConfigError, Extend, Span, Transport};
 use leasehold_world::lifecycle::{Calls, OnFailure, Operation, Tasks, WorkEnds};
-use leasehold_world::{Faults, Lifecycle, Property, Role, Scope, ScopeError, Settings};
+use leasehold_world::{
+    Faults, Lifecycle, LockFailure, Named, Property, Role, Scope, ScopeError, Settings,
+};
 
 use super::fields::{Field, InvalidFile, Result, document, format_duration};
 use super::{
@@ -340,6 +342,12 @@ fn properties(list: &Field<'_>) -> Result<Vec<Property>> {
         let name = item.as_str().unwrap_or_default();
         let named: Vec<Property> = Property::all_named(name).filter(is_choice).collect();
         if named.is_empty() {
+            if LockFailure::named(name).is_some_and(|failure| Named::CAUSES.contains(&failure)) {
+                return Err(item.invalid(
+                    "is only a cause, and can hide others; list the failure that stands before \"Cause:\", \
+                     such as two_holders",
+                ));
+            }
             let known = Property::ALL.into_iter().filter(is_choice).flat_map(Property::failures);
             let ids: BTreeSet<&str> = known.map(|failure| failure.id()).collect();
             let ids = Vec::from_iter(ids).join(", ");

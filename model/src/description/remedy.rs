@@ -112,10 +112,9 @@ fn change(
         {
             "In the description: turn set_nx_on_extend off, or set renewal = \"compare\""
         }
-        Property::WindowExclusion | Property::ValidityBacked if calls.failed_extend_releases => {
-            "This library releases the lock when a renewal fails, before it tells you: do no work \
-             during a renewal, as in its function `using` (remove [lifecycle] and renew_every to \
-             check that)."
+        _ if named.cause == Some(LockFailure::ReleasedByFailedRenewal) => {
+            "This library's function `using` does no work during a renewal. To check that, remove \
+             [lifecycle] and renew_every."
         }
         Property::RenewalsRetried if scope.is_custom() => {
             "In the description: on_failure = \"stop\" or \"continue\""

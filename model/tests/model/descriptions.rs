@@ -287,6 +287,10 @@ fn an_error_names_the_line_the_field_and_a_remedy() {
         ),
         ("deny = ['no orphan']", "deny: unknown field; move it below the line [properties]"),
         ("options.nodes = 3", "options.nodes: unknown field; move it above the first [table]"),
+        (
+            "properties.allow = ['restarted_empty']",
+            "properties.allow: 'restarted_empty' is only a cause",
+        ),
         ("options.tries = 0", "options.tries: 0 is not a number from 1 on"),
         (
             "lifecycle.work_ends = 'soon'",
