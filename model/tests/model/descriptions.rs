@@ -278,7 +278,10 @@ fn an_error_names_the_line_the_field_and_a_remedy() {
         ("renew_every = '2d'", "renew_every: '2d' is out of range; choose 1ms to 24h"),
         ("renew_every = '9s'", "renew_every: '9s' is not shorter than a lease, which lasts 7.92s"),
         ("faults = ['reset']", "faults: \"reset\" needs one connection per node"),
-        ("options.repair = true", "options.repair: unknown field; use tries, set_nx_on_extend"),
+        (
+            "options.repair = true",
+            "options.repair: unknown field; only other libraries have it; use tries",
+        ),
         ("work_ends = 'never'", "work_ends: unknown field; move it below the line [lifecycle]"),
         ("options.token = 'unique'", "options.token: unknown field; only other libraries have it"),
         (
