@@ -242,7 +242,8 @@ test("a trace continues with other steps and faults, and the program replays it"
   await sees(page, "#current", /Step 9 of 9: n0 runs extend/);
   // The trace has no budget for this fault.
   await page.click('#choices button[value="crash n0 lose"]');
-  await sees(page, "#current", /Step 10 of 10.*n0 is down/);
+  await sees(page, "#current", "Step 10 of 10");
+  await sees(page, "#state", "n0 is down");
   const trace = await text(page, "#trace-text");
   assert.doesNotMatch(trace, /^breaks no stray message/m);
   const { output } = await native(["replay", "own.trace"], { "own.trace": trace });
