@@ -1,8 +1,10 @@
 //! The help of the program, its man pages, and completions for shells.
 
-#[cfg(all(test, servers))]
+#[cfg(test)]
+#[cfg(servers)]
 mod reference;
-#[cfg(all(test, servers))]
+#[cfg(test)]
+#[cfg(servers)]
 mod tests;
 mod topics;
 

@@ -40,6 +40,11 @@ impl Stream {
     }
 }
 
+/// Whether a log on standard error may have colours: in a terminal, or if the environment says so.
+pub(crate) fn log_has_colours() -> bool {
+    anstream::AutoStream::choice(&std::io::stderr()) != anstream::ColorChoice::Never
+}
+
 /// The width for text on standard output.
 pub(crate) fn width() -> usize {
     Stream::Output.columns().map_or(WIDTH, |columns| columns.min(WIDTH))

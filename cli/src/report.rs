@@ -245,22 +245,45 @@ fn grid(header: &[String], rows: &[Vec<String>]) -> Grid {
     grid
 }
 
-/// A table in which no word is broken. If there is no room for that, each cell gets a line.
-fn fitted_table(header: &[String], rows: &[Vec<String>], width: usize) -> String {
-    let longest_word = |column: usize| {
+/// Column widths of at most `room` in all, with which no word is broken, if there are any.
+fn column_widths(header: &[String], rows: &[Vec<String>], room: usize) -> Option<Vec<usize>> {
+    let widest = |column: usize, separators: &[char]| {
         let cells = rows.iter().filter_map(|row| row.get(column)).chain([&header[column]]);
-        let words = cells.flat_map(|cell| cell.split([' ', '\n']));
-        words.map(|word| console::measure_text_width(&word.replace(MARKS, ""))).max().unwrap_or(0)
+        let parts = cells.flat_map(|cell| cell.split(separators));
+        parts.map(console::measure_text_width).max().unwrap_or(0).max(1)
     };
-    let mut grid = grid(header, rows);
-    grid.set_width(width as u16);
-    for (index, column) in grid.column_iter_mut().enumerate() {
-        let least = longest_word(index).min(width) as u16 + column.padding_width();
-        column.set_constraint(ColumnConstraint::LowerBoundary(Width::Fixed(least)));
+    let columns = 0..header.len();
+    let unwrapped: Vec<usize> = columns.clone().map(|column| widest(column, &['\n'])).collect();
+    let mut widths: Vec<usize> =
+        columns.clone().map(|column| widest(column, &[' ', '\n'])).collect();
+    // The rest goes to the narrowest of the columns that are wrapped.
+    for _ in 0..room.checked_sub(widths.iter().sum())? {
+        let wrapped = columns.clone().filter(|&column| widths[column] < unwrapped[column]);
+        let Some(narrowest) = wrapped.min_by_key(|&column| widths[column]) else { break };
+        widths[narrowest] += 1;
     }
-    let table = grid.to_string();
-    if table.lines().next().is_some_and(|border| border.chars().count() <= width) {
-        return table;
+    Some(widths)
+}
+
+/// A table in which no word is broken. If there is no room for that, it loses its frame, and at last
+/// each cell gets a line.
+fn fitted_table(header: &[String], rows: &[Vec<String>], width: usize) -> String {
+    let count = header.len();
+    let styles = [
+        (presets::UTF8_BORDERS_ONLY, (1, 1), 3 * count + 1),
+        (presets::NOTHING, (0, 2), 2 * count.saturating_sub(1)),
+    ];
+    for (style, padding, spacing) in styles {
+        let Some(widths) = column_widths(header, rows, width.saturating_sub(spacing)) else {
+            continue;
+        };
+        let mut grid = grid(header, rows);
+        grid.load_style(style).set_content_arrangement(ContentArrangement::Disabled);
+        for (column, width) in grid.column_iter_mut().zip(widths) {
+            let width = Width::Fixed(width as u16 + padding.0 + padding.1);
+            column.set_padding(padding).set_constraint(ColumnConstraint::Absolute(width));
+        }
+        return grid.trim_fmt();
     }
     let paragraph = |row: &Vec<String>| {
         let cells = header.iter().zip(row).filter(|(_, cell)| !cell.is_empty());
@@ -318,6 +341,26 @@ ok: all answer";
         assert_eq!(plain, expected);
         let green = Level::Ok.style();
         assert!(report().terminal(None).contains(&format!("{green}all{green:#}")));
+    }
+
+    #[test]
+    fn a_narrow_table_loses_its_frame_and_then_its_columns_but_breaks_no_word() {
+        let mut report = Report::new(());
+        report.table(["failure", "verdict"], [["works_after_pause", "not checked"]]);
+        let framed = "\
+┌─────────────────────────────┐
+│ failure             verdict │
+╞═════════════════════════════╡
+│ works_after_pause   not     │
+│                     checked │
+└─────────────────────────────┘";
+        assert_eq!(report.terminal(Some(31)), framed);
+        let plain = "failure            verdict\nworks_after_pause  not checked";
+        assert_eq!(report.terminal(Some(30)), plain);
+        assert_eq!(
+            report.terminal(Some(25)),
+            "failure:\n  works_after_pause\n  verdict: not checked"
+        );
     }
 
     #[test]

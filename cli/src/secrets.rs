@@ -6,7 +6,8 @@
 //!
 //! A URL with a password in place of a file is refused: it would become the name of a file.
 
-#[cfg(all(test, servers))]
+#[cfg(test)]
+#[cfg(servers)]
 mod every_argument;
 
 use std::borrow::Cow;

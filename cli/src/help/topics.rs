@@ -356,7 +356,7 @@ pub(super) const TOPICS: &[Topic] = &[
                 "not suitable: a server is unreachable, listed twice or a replica, evicts keys, has \
                    a clock that is faster than the drift allowance covers, or loses locks in a crash \
                    while the clients do not use the restart guard; or the client cannot acquire, renew \
-                   and release a lock",
+                   and release a lock, as when its user may not access the keys of --prefix",
             ),
         ],
     },

@@ -1,6 +1,7 @@
 //! Breaks the lines that are wider than the terminal.
 
-use textwrap::core::{Word, display_width};
+use console::measure_text_width;
+use textwrap::core::Word;
 use textwrap::{Options, WordSeparator, WordSplitter};
 
 /// With less room than this, the last column of a row moves to the next line.
@@ -23,12 +24,12 @@ pub(super) fn options<'a>(columns: usize) -> Options<'a> {
 }
 
 fn fitted_line(line: &str, columns: usize) -> String {
-    if display_width(line) <= columns {
+    if measure_text_width(line) <= columns {
         return line.to_owned();
     }
     let line = line.trim_end();
     let fill = |start: &str, text: &str| {
-        let indent = " ".repeat(display_width(start));
+        let indent = " ".repeat(measure_text_width(start));
         textwrap::fill(text, options(columns).initial_indent(start).subsequent_indent(&indent))
     };
     let indent = line.len() - line.trim_start().len();
@@ -38,7 +39,7 @@ fn fitted_line(line: &str, columns: usize) -> String {
         return fill(start, text);
     };
     let (start, last) = line.split_at(indent + gap + 2);
-    if display_width(start) + NARROWEST_COLUMN <= columns {
+    if measure_text_width(start) + NARROWEST_COLUMN <= columns {
         fill(start, last)
     } else {
         fitted_line(start.trim_end(), columns) + "\n" + &fill(MOVED_COLUMN, last)

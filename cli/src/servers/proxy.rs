@@ -3,7 +3,7 @@
 
 mod save;
 
-use std::io::{self, IsTerminal};
+use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ use super::saved_logs;
 use crate::duration::parse_duration;
 use crate::exit::{ExitStatus, Failure, guarded, print_notice};
 use crate::help::OUTPUT;
-use crate::layout::{counted_as, printable, shell_argument};
+use crate::layout::{counted_as, log_has_colours, printable, shell_argument};
 use crate::report::Report;
 use save::{Log, Saved};
 
@@ -212,7 +212,7 @@ pub(crate) fn parse_rules(faults: &[String]) -> Result<Vec<Rule>, Failure> {
 /// Logs a line to standard error for each injected fault, and what scripts of `leasehold fake` log.
 pub(crate) fn log_faults() {
     let logger = tracing_subscriber::fmt().with_writer(|| GuardedStderr).with_timer(uptime());
-    let logger = logger.with_ansi(io::stderr().is_terminal()).with_level(false);
+    let logger = logger.with_ansi(log_has_colours()).with_level(false);
     let logger =
         logger.with_target(false).with_env_filter("off,leasehold_rig=info,leasehold_fake=info");
     // This fails only if a logger is already set.

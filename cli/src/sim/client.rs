@@ -169,7 +169,7 @@ fn replay_report(replayed: Replayed<'_>) -> Report<Replayed<'_>> {
     );
     let mut report = Report::new(replayed);
     report.heading(1, "Plan");
-    report.code(plan);
+    report.verbatim(plan);
     report.heading(1, "Timeline, in seconds");
     report.code(timeline.join("\n"));
     for (kind, cause) in &predicted {

@@ -195,8 +195,8 @@ fn simulate<S: Statistics>(
     let mut results = campaign(seeds.clone(), threads, &|runs, failed| {
         // The seeds or the time may end first.
         let share = (runs as f64 / count as f64).max(started.elapsed().div_duration_f64(limit));
-        bar.set_position((share * PARTS as f64) as u64);
         bar.set_prefix(format!("{}{total} seeds", HumanCount(runs)));
+        bar.set_position((share * PARTS as f64) as u64);
         bar.set_message(format!("{} failed", HumanCount(failed)));
         !stop.load(Ordering::Relaxed) && started.elapsed() < limit
     });

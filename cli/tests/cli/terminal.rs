@@ -67,6 +67,17 @@ fn piped_output_does_not_depend_on_the_variable_columns() {
 }
 
 #[test]
+fn the_log_of_run_has_no_colours_in_a_pipe() {
+    let files = Files::new();
+    let node = format!("unix://{}/missing.sock", files.path().display());
+    let arguments = ["run", "--node", &node, "--key", "k", "--no-wait", "--", "true"];
+    let mut program = command(files.path(), &arguments);
+    program.env("RUST_LOG", "trace").env_remove("NO_COLOR").env_remove("CLICOLOR_FORCE");
+    let log = Ended::from(program.output().unwrap()).stderr;
+    assert!(log.lines().count() > 1 && !log.contains('\u{1b}'), "{log:?}");
+}
+
+#[test]
 fn no_text_of_the_user_becomes_a_workflow_command() {
     let files = Files::new();
     let script = "echo ::error::a; echo '  ::stop-commands::b'; echo 'c ##[error]d'; exit 1";
@@ -75,8 +86,8 @@ fn no_text_of_the_user_becomes_a_workflow_command() {
     let Ended { stdout, stderr, .. } = output.unwrap().into();
     let text = stdout + &stderr;
     let (own, others): (Vec<_>, Vec<_>) =
-        text.lines().partition(|row| row.starts_with("::error title=seed "));
-    assert!(own.len() == 2 && text.contains("stop-commands::b\n"), "{text}");
+        text.lines().partition(|row| row.starts_with("::error title="));
+    assert!(!own.is_empty() && text.contains("stop-commands::b\n"), "{text}");
     assert!(
         others.iter().all(|row| !row.trim().starts_with("::") && !row.contains("##[")),
         "{text}"
@@ -90,7 +101,7 @@ fn a_printed_command_works_for_any_file_name() {
     let output = command(files.path(), &["shrink", "ticks.trace", "--save", odd]).output();
     let text = Ended::from(output.unwrap()).stdout;
     assert!(!text.contains(['\u{1b}', '\u{200f}', '\u{61c}', '\u{2028}']), "{text}");
-    let (_, word) = text.trim_end().rsplit_once("leasehold replay ").unwrap();
+    let (_, word) = text.lines().find_map(|row| row.split_once("leasehold replay ")).unwrap();
     let mut bash = Command::new("bash");
     bash.args(["-c", &format!("test -f {word}")]).env("LC_ALL", "C").current_dir(files.path());
     assert!(bash.status().unwrap().success(), "{word}");

@@ -135,7 +135,7 @@ fn draw_row(row: &TimelineRow, top: f64, x: impl Fn(f64) -> f64) -> Group {
 /// Also escapes the characters that XML forbids, and those that change the direction of writing.
 fn shortened(text: &str, columns: usize) -> String {
     let escape = |it: char| {
-        let reorders = matches!(it, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+        let reorders = matches!(it, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{206f}');
         if it.is_control() || reorders || matches!(it, '\u{fffe}' | '\u{ffff}') {
             format!("\\u{:04x}", u32::from(it))
         } else {

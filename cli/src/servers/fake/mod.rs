@@ -17,7 +17,7 @@ use leasehold_rig::proxy::Rule;
 
 use crate::ci::{TestCase, publishing};
 use crate::duration::{parse_duration, positive_duration};
-use crate::exit::{ExitStatus, Failure, check_writable};
+use crate::exit::{ExitStatus, Failure, check_writable, print_notice};
 use crate::help::OUTPUT;
 use crate::servers::proxy::{Signals, log_faults, parse_rules, wait};
 use crate::sim::Seeds;
@@ -117,7 +117,7 @@ async fn serve(
 ) -> Result<ExitStatus, Failure> {
     let signals = Signals::new()?;
     let nodes = Nodes::start(args, rules, args.seed).await?;
-    anstream::eprintln!("leasehold fake: {}", nodes.urls().join(" "));
+    print_notice(&format!("leasehold fake: {}", nodes.urls().join(" ")));
     wait(signals, args.duration.unwrap_or(Duration::MAX)).await;
     let observed = nodes.stop().await;
     let mut messages = verdict::of_locks(&observed, args);

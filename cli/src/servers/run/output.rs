@@ -19,7 +19,7 @@ use tracing_subscriber::layer::Identity;
 use tracing_subscriber::prelude::*;
 
 use crate::exit::guarded;
-use crate::layout::{Stream, printable_lines};
+use crate::layout::{Stream, log_has_colours, printable_lines};
 
 /// How long the process waits at its end for standard error to accept the rest.
 const EXIT_WAIT: Duration = Duration::from_secs(3);
@@ -67,6 +67,7 @@ pub(super) fn start_log() {
     }
     let filter = EnvFilter::builder().parse_lossy(valid.join(","));
     let log = tracing_subscriber::fmt::layer().with_writer(|| Log).log_internal_errors(false);
+    let log = log.with_ansi(log_has_colours());
     // If nothing listens for warnings, the library itself prints why the first lock takes long.
     let listener = Identity::new().with_filter(LevelFilter::WARN);
     tracing_subscriber::registry().with(log.with_filter(filter)).with(listener).init();

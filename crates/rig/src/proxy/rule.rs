@@ -19,11 +19,13 @@ A fault is  WHAT [TIME] [COMMAND,...] [with=ARGUMENT] [#N | /N | P%] [@FROM..UNT
   reset                the connection is reset on both sides; the request is lost
   partition [refuse]   nothing passes; new connections hang, or are refused
 
-  COMMAND      SET, EVALSHA, CLIENT|KILL; all commands if none is named
-  with=X       only requests with the argument X: a key, the digest of a script
-  #N           only the N-th such request     /N  every N-th     P%  with this probability
-  @FROM..UNTIL only in this time after the start: @10s..20s, @5s..
-  TIME         a whole number with a unit: 500us, 50ms, 2s, 1m";
+  COMMAND       SET, EVALSHA, CLIENT|KILL; all commands if none is named
+  with=X        only requests with the argument X: a key, the digest of a script
+  #N            only the N-th such request
+  /N            every N-th
+  P%            with this probability
+  @FROM..UNTIL  only in this time after the start: @10s..20s, @5s..
+  TIME          a whole number with a unit: 500us, 50ms, 2s, 1m";
 
 /// A fault and the requests to which it applies, parsed from a text such as `delay 50ms SET`. See
 /// [`SYNTAX`].
