@@ -102,7 +102,8 @@ async fn without_a_run_id_a_new_connection_is_no_restart() {
 
 /// Like a TCP forwarder in front of a dead server, or like twemproxy.
 #[tokio::test(start_paused = true)]
-async fn a_connection_that_is_closed_in_the_handshake_points_to_a_dead_server_and_then_to_a_proxy() {
+async fn a_connection_that_is_closed_in_the_handshake_points_to_a_dead_server_and_then_to_a_proxy()
+{
     let nodes = Nodes::start(1);
     answer(&nodes, &["PING"], Some(""));
     let close = async {

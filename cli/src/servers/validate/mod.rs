@@ -221,7 +221,7 @@ fn add_replay<T: Serialize>(report: &mut Report<T>, replayed: &Replayed, trace: 
     });
     report.table(header, rows);
     for (step, property) in &replay.violations {
-        let named = Property::named(property).map(|property| failure_of(property, &trace));
+        let named = Property::named(property).map(|property| failure_of(property, trace));
         let text = named.map_or((*property).to_owned(), Named::labelled);
         report.finding(Level::Note, format!("step {step}: {text}"), "");
     }
