@@ -146,6 +146,9 @@ fn report<'a>(args: &SoakArgs, result: &'a SoakResult) -> Report<&'a SoakResult>
     }
     if !result.complete {
         report.finding(Level::Warning, "TRUNCATED: stopped before the end", "");
+    } else if !result.is_meaningful() {
+        let text = "Nothing checked: no fault happened, or no lease was released and recorded.";
+        report.finding(Level::Error, text, "Give --for more time.");
     }
     if !overlaps.is_empty() {
         report.text(LockFailure::TwoHolders.hint());
