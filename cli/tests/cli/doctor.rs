@@ -66,7 +66,7 @@ fn healthy_servers_are_suitable() {
     assert!(
         findings.eq([
             "Acquired, renewed and released a lock. Fencing tokens would work.",
-            "In reports/topologies.md: 3 independent servers, without the restart guard.",
+            "Deployment: 3 independent servers, without the restart guard.",
             "Two clients can hold a lock after: clock step.",
             "What would help most: let the time service slew the servers' clocks, never step them.",
             "Suitable for locks.",

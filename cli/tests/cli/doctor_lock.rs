@@ -258,7 +258,7 @@ fn without_time_a_failover_is_a_risk() {
 fn five_primaries_with_replicas_are_not_called_independent_servers() {
     let servers = servers(5);
     let all = urls(&servers).join(" --node ");
-    doctor(&all, "", 0, "In reports/topologies.md: 5 independent servers");
+    doctor(&all, "", 0, "Deployment: 5 independent servers");
     let _replica = done(Replica::start(&servers[4]));
-    doctor(&all, "", 0, "Not in reports/topologies.md: 5 primaries with replicas");
+    doctor(&all, "", 0, "Deployment: 5 primaries with replicas (not model-checked)");
 }

@@ -43,9 +43,9 @@ impl Deployment {
     pub(super) fn text(&self) -> String {
         let guard = if self.restart_guard { "with" } else { "without" };
         let has_row = !matches!(self.topology, FIVE_PRIMARIES | FIVE_PRIMARIES_ALL);
-        let place = if has_row { "In" } else { "Not in" };
+        let unchecked = if has_row { "" } else { " (not model-checked)" };
         format!(
-            "{place} reports/topologies.md: {}, {guard} the restart guard.\n\
+            "Deployment: {}{unchecked}, {guard} the restart guard.\n\
              Two clients can hold a lock after: {}.\n\
              What would help most: {}.",
             self.topology,
