@@ -4,7 +4,7 @@
 //! lock, and the adopter gets an answer to every command that it sends. Without an answer, it cannot know
 //! what it has exchanged, so it may have to give the lock up.
 
-use leasehold::{AcquireError, Lock, Ticket};
+use leasehold::{AcquireError, Lock, Ticket, Vote, Votes};
 use tokio::time::sleep;
 
 use super::{Failure, KEY, LONG_TTL, RECONNECT, Stage};
@@ -29,7 +29,7 @@ impl Stage<'_> {
             self.outage(&out, &[FaultKind::Partition], Some(number))
         };
         sleep(self.plan().round_trip()).await;
-        if self.is_adopted(number, &lock, &ticket).await? {
+        if self.shortfall(number, &lock, &ticket).await?.is_none() {
             let text = format!("client {number} adopted {} without a majority", ticket.key());
             return Err(Failure(ViolationKind::Validity, text));
         }
@@ -68,13 +68,13 @@ impl Stage<'_> {
         }
         let adopter @ &(number, _) = self.any_client();
         let lock = self.lock(adopter, KEY);
-        let is_adopted = self.is_adopted(number, &lock, &ticket).await;
+        let shortfall = self.shortfall(number, &lock, &ticket).await;
         sleep(2 * plan.round_trip()).await;
         let target = self.rng.pick(&[importer, importer, owner]);
         nodes.move_slot(&name, target);
         self.tell("node", target, || format!("owns the slot of {name}, with all its keys"));
         self.monitor.count(Situation::AdoptionInSlotMove);
-        if is_adopted? { Ok(()) } else { self.adopt_again(number, &lock, &ticket).await }
+        if shortfall?.is_none() { Ok(()) } else { self.adopt_again(number, &lock, &ticket).await }
     }
 
     /// Lets a client acquire the lock and hand it over.
@@ -86,23 +86,25 @@ impl Stage<'_> {
         })
     }
 
-    /// Tries the ticket. Of all errors, only `Unavailable` tells the user to try it again.
-    async fn is_adopted(
+    /// Tries the ticket, and returns the votes if it fails. Of all errors, only `Unavailable` tells the user to
+    /// try it again.
+    async fn shortfall(
         &self,
         number: usize,
         lock: &Lock,
         ticket: &Ticket,
-    ) -> Result<bool, Failure> {
-        let Err(error) = lock.adopt(ticket).await else { return Ok(true) };
+    ) -> Result<Option<Votes>, Failure> {
+        let Err(error) = lock.adopt(ticket).await else { return Ok(None) };
         self.tell("client", number, || format!("gave up: {error}"));
-        if matches!(error, AcquireError::Unavailable { .. }) {
-            return Ok(false);
+        if let AcquireError::Unavailable { last, .. } = error {
+            return Ok(Some(last));
         }
         let text = format!("client {number} must give up a ticket that nobody has used: {error}");
         Err(Failure(ViolationKind::TicketWasted, text))
     }
 
-    /// The adopter has time to reconnect, and then the ticket must work.
+    /// The adopter has time to reconnect, and then the ticket must work. But it may take a long drift of its
+    /// clock for a step of a server's, so that the restart guard leaves it no majority.
     async fn adopt_again(
         &self,
         number: usize,
@@ -110,7 +112,11 @@ impl Stage<'_> {
         ticket: &Ticket,
     ) -> Result<(), Failure> {
         sleep(RECONNECT).await;
-        if self.is_adopted(number, lock, ticket).await? {
+        let Some(votes) = self.shortfall(number, lock, ticket).await? else { return Ok(()) };
+        let has = |is_it: fn(&Vote) -> bool| votes.iter().any(|(_, vote)| is_it(vote));
+        if has(|vote| matches!(vote, Vote::Guarded { .. }))
+            && !has(|vote| matches!(vote, Vote::Missing | Vote::Taken))
+        {
             return Ok(());
         }
         let text = format!("client {number} reaches a majority, but cannot adopt {}", ticket.key());
