@@ -11,7 +11,7 @@ use indicatif::{HumanDuration, ProgressBar, ProgressState, ProgressStyle};
 
 pub(crate) use fit::fitted;
 
-use crate::secrets::masked;
+use crate::secrets::{masked, masked_argument};
 
 /// The width of text in a pipe or a file, and its greatest width in a terminal.
 pub(crate) const WIDTH: usize = 100;
@@ -103,7 +103,7 @@ pub(crate) fn shell_word(path: &std::path::Path) -> String {
 pub(crate) fn shell_argument(argument: impl AsRef<std::ffi::OsStr>) -> String {
     let argument = argument.as_ref();
     let lossy = argument.to_string_lossy();
-    let text = masked(&lossy);
+    let text = masked_argument(&lossy);
     // Printing would change these: the marks of colours, and a workflow command.
     let is_changed = text
         .contains(|letter| is_hidden(letter) || matches!(letter, '\u{2061}'..='\u{2064}'))

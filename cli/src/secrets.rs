@@ -49,6 +49,10 @@ impl Secret {
             quick_xml::escape::escape(password).into_owned(),
         ];
         spellings.extend(shlex::try_quote(password).map(Cow::into_owned));
+        // `test` shows the lines of the user's program with `#` for their numbers.
+        #[cfg(servers)]
+        spellings
+            .extend(Some(leasehold_adversary::template(password)).filter(|text| text.len() > 3));
         spellings.dedup();
         // No ordinary output has such a word, so it is also hidden where it stands alone.
         let is_unusual = password.len() >= 8
@@ -68,6 +72,19 @@ pub(crate) fn remember(arguments: &[OsString]) {
 /// `text` with `***` for each password of the arguments.
 pub(crate) fn masked(text: &str) -> Cow<'_, str> {
     mask(text, KNOWN.get().map_or(&[], Vec::as_slice))
+}
+
+/// Like [`masked`], for one argument of a command that is printed. It is hidden before it is quoted, or the
+/// shell would expand the stars.
+pub(crate) fn masked_argument(argument: &str) -> String {
+    mask_argument(argument, KNOWN.get().map_or(&[], Vec::as_slice))
+}
+
+fn mask_argument(argument: &str, secrets: &[Secret]) -> String {
+    if secrets.iter().any(|secret| secret.before.ends_with(' ') && secret.password == argument) {
+        return HIDDEN.to_owned();
+    }
+    mask(&mask(argument, secrets), &in_arguments(&[argument.into()])).into_owned()
 }
 
 /// Fails if a URL with a password stands where a file, a name or a number belongs.
@@ -103,6 +120,10 @@ pub(crate) fn refuse_misplaced(
 fn in_arguments(arguments: &[Cow<'_, str>]) -> Vec<Secret> {
     let mut secrets = Vec::new();
     for (index, argument) in arguments.iter().enumerate() {
+        let known = secrets.len();
+        let is_in_command = arguments[..index].iter().any(|earlier| earlier == "--");
+        let is_key = argument.starts_with("--key=")
+            || arguments[..index].last().is_some_and(|flag| flag == "--key");
         // A URL by itself may have spaces in its password. In a script, a space ends it.
         let value = argument.strip_prefix("--").and_then(|option| option.split_once('='));
         let value = value.map_or(&**argument, |(_, value)| value);
@@ -111,12 +132,22 @@ fn in_arguments(arguments: &[Cow<'_, str>]) -> Vec<Secret> {
         let found = words.into_iter().flat_map(|word| logins(word).into_iter().chain(named(word)));
         // In a script, `$PASSWORD` only says where the password is.
         secrets.extend(found.filter(|secret| is_url || !secret.password.starts_with('$')));
+        // Without a scheme, `sync:acme@db:5432` may as well be a key, which must stay as it is. A printed
+        // command still hides it: see `masked_argument`.
+        if is_key || is_in_command {
+            let is_certain = |secret: &Secret| {
+                argument.contains("://") || is_in_command && secret.after.is_empty()
+            };
+            let found = secrets.split_off(known);
+            secrets.extend(found.into_iter().filter(is_certain));
+        }
 
         let Some((flag, earlier)) = arguments[..index].split_last() else { continue };
         let is_redis_cli = || earlier.iter().any(|program| program.ends_with("-cli"));
-        if flag.starts_with("--") && is_name_of_password(flag)
-            || matches!(&**flag, "-a" | "--pass") && is_redis_cli()
-        {
+        let takes_password =
+            flag.starts_with("--") && !flag.starts_with("--no-") && is_name_of_password(flag)
+                || matches!(&**flag, "-a" | "--pass") && is_redis_cli();
+        if takes_password && !argument.starts_with("--") {
             secrets.push(Secret::new(&format!("{flag} "), argument, ""));
         }
     }
@@ -240,6 +271,31 @@ mod tests {
         assert_eq!(shown(&["redis-cli", "-a", "lock"], "-a lock"), "-a ***");
         assert_eq!(shown(&["redis://:<\"@h"], r#":<\"@ :&lt;&quot;@"#), ":***@ :***@");
         assert_eq!(shown(&["redis://:hunter22@h"], "AUTH hunter22"), "AUTH ***");
+    }
+
+    #[test]
+    fn a_key_that_looks_like_a_login_is_hidden_only_in_a_printed_command() {
+        for key in ["sync:acme@db:5432", "reset:password=1"] {
+            assert_eq!(shown(&["status", "--key", key], key), key);
+        }
+        let key = "sync:acme@db:5432";
+        assert_eq!(shown(&["test", "--", "./job", key], key), key);
+        assert_eq!(mask_argument(key, &[]), "sync:***@db:5432");
+        assert_eq!(shown(&["run", "--key", "redis://:a@h"], "redis://:a@h"), "redis://:***@h");
+    }
+
+    #[test]
+    fn the_value_of_an_option_is_hidden_before_it_is_quoted() {
+        let secrets =
+            in_arguments(&["--password", "lock", "--no-password", "a.csv"].map(Cow::from));
+        assert_eq!(["lock", "a.csv"].map(|word| mask_argument(word, &secrets)), ["***", "a.csv"]);
+    }
+
+    #[cfg(servers)]
+    #[test]
+    fn a_password_is_hidden_in_the_pattern_of_a_line() {
+        let url = "redis://:Horse-7-Battery@host";
+        assert_eq!(shown(&[url], &leasehold_adversary::template(url)), "redis://:***@host");
     }
 
     #[test]

@@ -65,7 +65,7 @@ pub(crate) struct RunArgs {
     no_wait: bool,
     /// Tell others who holds the lock, in at most 64 bytes; `status` and a denied `run` show it
     /// [default: the host and the process id, such as "web-3 pid 4711"]
-    #[arg(long, value_name = "TEXT")]
+    #[arg(long, value_name = "LABEL")]
     label: Option<String>,
     /// Store no label with the lock
     #[arg(long, conflicts_with = "label")]

@@ -55,7 +55,7 @@ pub use timeline::{Moment, MomentKind, Timeline};
 pub use trace::{Deployment, End, Micros, SECOND, Trace};
 pub use traffic::Traffic;
 pub use verdict::{Explored, Finding, Outcome, Refusal, Results, Verdict};
-pub use work::{Work, check_work_regex};
+pub use work::{Work, check_work_regex, template};
 
 /// The most servers of a run.
 pub const MAX_NODES: usize = 9;
