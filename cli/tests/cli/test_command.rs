@@ -91,6 +91,17 @@ fn a_complaint_counts_even_if_a_test_runner_prints_it_at_its_end() {
 }
 
 #[test]
+fn a_key_that_may_be_a_second_lock_is_named_although_it_is_not_tested() {
+    let cli = "redis-cli -h $REDIS_HOST -p $REDIS_PORT";
+    let script = format!(
+        "{cli} SET lock:a $$ NX PX 300; {cli} DEL lock:a; {cli} SET billing:2 $$ NX PX 300; {cli} DEL billing:2"
+    );
+    let options = ["--patience", "300ms", "--json"];
+    let stdout = shell(&tempfile::tempdir().unwrap(), &options, &script).stdout;
+    assert!(stdout.contains("looks like a cache entry: billing:*;"), "{stdout}");
+}
+
+#[test]
 fn a_plan_whose_fault_never_happens_is_inconclusive() {
     let folder = with_plan(&PLAN.replace("release#1", "release#2"));
     let (code, text) = test_in(&folder, &["--replay", "plan.toml"], "steps=2").quiet();

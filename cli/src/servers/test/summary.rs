@@ -15,6 +15,7 @@ use crate::ci::{TestCase, TestResult};
 use crate::exit::ExitStatus;
 use crate::layout::{shell_argument, shell_word};
 use crate::report::Level;
+use crate::secrets::masked;
 use crate::servers::command;
 
 /// What a verdict without findings rests on.
@@ -221,7 +222,7 @@ impl<'a> Summary<'a> {
         lines.extend((more > 0).then(|| format!("and {}", counted(more, "more lock"))));
         let work = &self.results.profile.work;
         let regex = work.regex.iter().map(|regex| format!("lines that match {regex}"));
-        let printed = work.lines.iter().map(|line| format!("lines like \"{line:.60}\""));
+        let printed = work.lines.iter().map(|line| format!("lines like \"{:.60}\"", masked(line)));
         let signs = list(regex.chain(printed).chain(work.writes.iter().cloned()), 3);
         lines.extend((!signs.is_empty()).then(|| format!("work: {signs}")));
         lines
@@ -242,6 +243,10 @@ impl<'a> Summary<'a> {
                     "{} was taken for a lock, although a cache entry could look the same",
                     lock.name()
                 )
+            }));
+            let skipped = list(self.results.profile.skipped_keys.iter().cloned(), 3);
+            notes.extend((!skipped.is_empty()).then(|| {
+                format!("not tested, because it looks like a cache entry: {skipped}; if it is a lock, name it with --key")
             }));
         }
         if self.results.runs_collide {

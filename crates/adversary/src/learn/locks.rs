@@ -19,8 +19,9 @@ struct Group<'a> {
     is_chosen: bool,
 }
 
-/// The locks of a program; first those that match one of `chosen`.
-pub(super) fn find(traces: &[Trace], chosen: &[String]) -> Vec<Lock> {
+/// The locks of a program; first those that match one of `chosen`. Also the patterns of keys that are more
+/// likely cache entries.
+pub(super) fn find(traces: &[Trace], chosen: &[String]) -> (Vec<Lock>, Vec<String>) {
     let filters: Vec<WildMatch> = chosen.iter().map(|pattern| WildMatch::new(pattern)).collect();
     let mut groups: BTreeMap<String, Group<'_>> = BTreeMap::new();
     for (run, trace) in traces.iter().enumerate() {
@@ -36,13 +37,14 @@ pub(super) fn find(traces: &[Trace], chosen: &[String]) -> Vec<Lock> {
         }
     }
     join_random_names(&mut groups);
-    let mut locks: Vec<Lock> =
+    let locks: Vec<Lock> =
         groups.iter().filter_map(|(pattern, group)| lock(pattern, group)).collect();
     let has_confirmed = locks.iter().any(|lock| lock.is_confirmed);
-    locks.retain(|lock| lock.is_confirmed || lock.is_chosen || !has_confirmed);
+    let (mut locks, skipped): (Vec<Lock>, Vec<Lock>) =
+        locks.into_iter().partition(|lock| lock.is_confirmed || lock.is_chosen || !has_confirmed);
     locks.iter_mut().for_each(|lock| lock.is_chosen |= chosen.is_empty());
     locks.sort_by_key(|lock| !lock.is_chosen);
-    locks
+    (locks, skipped.into_iter().map(|lock| lock.pattern).collect())
 }
 
 /// The keys that a request has created on a condition. Those that it names after a lock are that

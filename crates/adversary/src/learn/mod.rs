@@ -24,8 +24,10 @@ pub(crate) struct Hints<'a> {
 
 /// `background` has the kinds of lines and writes that are known not to be work.
 pub(crate) fn learn(traces: &[Trace], hints: Hints<'_>, background: &BTreeSet<String>) -> Profile {
+    let (locks, skipped_keys) = locks::find(traces, hints.keys);
     let mut profile = Profile {
-        locks: locks::find(traces, hints.keys),
+        locks,
+        skipped_keys,
         scripts: traces.iter().flat_map(|trace| trace.scripts.iter().cloned()).collect(),
         duration: traces.iter().map(|trace| trace.until).max().unwrap_or(0),
         patience: hints.patience,
