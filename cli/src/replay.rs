@@ -7,6 +7,7 @@ mod page;
 use std::path::{Path, PathBuf};
 
 use leasehold_draw::{space_time, space_time_in_parts};
+use leasehold_protocol::{Extend, Transport};
 use leasehold_sim::{Explanation, Replayed};
 use leasehold_world::{LockFailure, Named, Property, Replay, Trace, counted, failure_of};
 
@@ -119,16 +120,22 @@ pub(crate) fn read(path: &Path) -> Result<Trace, Failure> {
 fn settings(trace: &Trace) -> String {
     let settings = trace.scope.settings();
     format!(
-        "{} with {} over {}: {}, {}, TTL {}",
-        trace.scope.describe_lifecycle(),
-        settings.extend,
-        settings.transport,
+        "{}, {}, TTL {}; {}{}{}",
         counted(settings.nodes, "node"),
         counted(settings.roles.len(), "client"),
         if trace.unit == "ticks" {
             counted(settings.ttl, "tick")
         } else {
             format!("{} {}", settings.ttl, trace.unit)
+        },
+        trace.scope.describe_lifecycle(),
+        match trace.scope.config.extend() {
+            Extend::Touch => "",
+            Extend::TouchOrSet => "; a renewal may create the key",
+        },
+        match trace.scope.config.transport() {
+            Transport::Fifo => "",
+            Transport::Pooled => "; commands can overtake each other",
         },
     )
 }

@@ -36,7 +36,10 @@ pub fn failures(trace: &Trace, replay: &Replay) -> Vec<TraceFailure> {
     let is_further = |&(step, property): &(usize, Property)| {
         let is_error_of_158 = property == Property::TrueCause
             && replay.broken.contains(&(step, Property::NoStrayMessage));
-        !property.is_intermediate() && !is_error_of_158
+        // Such a client's key lacks its TTL for a moment in every trace.
+        let is_before_expire =
+            property == Property::Residue && trace.scope.tasks().calls.sets_ttl_separately;
+        !property.is_intermediate() && !is_error_of_158 && !is_before_expire
     };
     let further = replay.broken.iter().copied().filter(is_further);
     let mut failures: Vec<TraceFailure> = Vec::new();

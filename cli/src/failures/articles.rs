@@ -458,7 +458,7 @@ pub(super) fn article(failure: LockFailure) -> Article {
                 "The library waits for the replies before it returns the error, so A works on.",
                 "B takes the lock.",
             ],
-            fix: Some(RETRY),
+            fix: Some(RENEW_BETWEEN_STEPS),
         },
         LockFailure::ChangedAnothersLock => Article {
             found_by: MODEL,

@@ -99,6 +99,17 @@ every ttl / 3, until cancelled:
 # The work also stops at the deadline.",
 );
 
+pub(super) const RENEW_BETWEEN_STEPS: Fix = fix(
+    "pseudo-code",
+    "\
+for each step of the work:
+    if a renewal is due:
+        # Waits for the result, so nothing works meanwhile.
+        if not renew(key, token, ttl): return
+    if clock.now() >= deadline: return
+    do the step",
+);
+
 pub(super) const ONLY_GRANTED: Fix = part_of_recipes(
     r#"try:
     granted = acquire(key)
@@ -124,13 +135,15 @@ pub(super) const WAIT: Fix = fix(
     "\
 SET lock:orders:42 TOKEN NX PX 8000
 WAIT 2 400    # on the same connection; 2 replicas
-# Work only if WAIT replies 2. Renew likewise.",
+# Work only if SET replies OK and WAIT replies 2. WAIT also
+# succeeds after a denied SET. Renew likewise.",
 );
 
 pub(super) const FSYNC: Fix = fix(
     "configuration",
     "\
-# redis.conf
+# redis.conf. This helps against a restart only. For a failover,
+# see `leasehold explain write_not_replicated`.
 appendonly yes
 appendfsync always",
 );
@@ -148,8 +161,12 @@ pub(super) const ERRORS: Fix =
 pub(super) const MIN_REPLICAS: Fix = fix(
     "configuration",
     "\
-# redis.conf
-min-replicas-to-write 1",
+# redis.conf, with two or more replicas. With only one, it would
+# refuse all writes after its promotion.
+min-replicas-to-write 1
+# An old primary that is cut off from all its replicas still grants
+# locks for this many seconds; the default is 10.
+min-replicas-max-lag 2",
 );
 
 pub(super) const KEY_PERMISSIONS: Fix = fix(

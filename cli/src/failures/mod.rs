@@ -5,6 +5,7 @@ mod fixes;
 mod recipes;
 
 use leasehold_failures::{LockFailure, letters};
+use leasehold_model::description::Library;
 use serde::Serialize;
 use serde_json::json;
 
@@ -18,6 +19,13 @@ use recipes::Recipe;
 const SUGGESTIONS: usize = 4;
 /// How similar a misspelled name must be, from 0 to 1.
 const SIMILAR: f64 = 0.6;
+
+/// What is usually behind this message of go-redsync, which is the first thing that a user asks about.
+const LOCK_ALREADY_TAKEN: [LockFailure; 3] = [
+    LockFailure::RenewalAfterOwnRelease,
+    LockFailure::ExpiredNobodyHolds,
+    LockFailure::TakenAfterExpiry,
+];
 
 /// Options of `leasehold explain`.
 #[derive(clap::Args, Debug)]
@@ -93,6 +101,8 @@ pub(crate) fn run(args: &ExplainArgs) -> Result<ExitStatus, Failure> {
     }
     let entries: Vec<Entry> = if args.words.is_empty() {
         LockFailure::ALL.iter().copied().map(Entry::of).collect()
+    } else if letters(&name).eq(letters("lock already taken")) {
+        LOCK_ALREADY_TAKEN.map(Entry::of).into()
     } else {
         LockFailure::all_named(&name).map(Entry::of).collect()
     };
@@ -124,6 +134,12 @@ fn list(report: &mut Report<impl Serialize>, entries: &[Entry]) {
 }
 
 fn unknown(name: &str) -> Failure {
+    if name.parse::<Library>().is_ok() {
+        return Failure::Argument(format!(
+            "there is no recipe for {name:?}. {}",
+            recipes::pointer()
+        ));
+    }
     let similar = similar(name);
     let suggestion = match &similar[..] {
         [] => String::new(),

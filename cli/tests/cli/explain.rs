@@ -158,6 +158,13 @@ fn a_cause_is_named_only_if_the_trace_shows_it() {
     }
 }
 
+#[test]
+fn the_best_known_message_is_explained() {
+    let names: Vec<String> =
+        entries("lock already taken").into_iter().map(|entry| entry.failure).collect();
+    assert_eq!(names, ["renewal_after_own_release", "expired_nobody_holds", "taken_after_expiry"]);
+}
+
 /// Compares a file with what it must contain, or rewrites it.
 fn assert_generated(path: &str, text: &str) {
     let file = root().join(path);

@@ -23,8 +23,8 @@ failures! {
         "Give each lease a random token, and compare and renew in one script.";
     TwoPrimaries "two_primaries" ["two live primaries"]
         "Two servers granted the lock to different clients at the same time."
-        "Send all clients to one primary, and set `min-replicas-to-write 1` so that an old one \
-         refuses writes. Only fencing tokens make a failover safe. If the servers are \
+        "Send all clients to one primary, and set `min-replicas-to-write` so that an old one \
+         refuses writes sooner. Only fencing tokens make a failover safe. If the servers are \
          unrelated, diagnose each alone.";
     DeletedByThirdParty "deleted_by_third_party" []
         "A command without the token deleted a held lock."
@@ -39,8 +39,9 @@ failures! {
          an ACL.";
     RestartedEmpty "restarted_empty" ["node lost its state", "node_lost_state"]
         "The server restarted or failed over, and the lock was gone."
-        "Use `appendonly yes` with `appendfsync always`, or keep a restarted or promoted server \
-         away from clients for one TTL. `leasehold doctor` checks the servers.";
+        "Keep a restarted or promoted server away from clients for one TTL. Against a restart, but \
+         not a failover, `appendonly yes` with `appendfsync always` also helps. `leasehold doctor` \
+         checks the servers.";
     Evicted "evicted" []
         "The server evicted keys for lack of memory, and the lock was gone."
         "Set `maxmemory-policy noeviction`, or keep locks apart from caches.";
@@ -97,8 +98,8 @@ failures! {
         "Look for OOM, READONLY, MISCONF and NOREPLICAS in INFO errorstats, and retry a failed \
          renewal while the lease lasts.";
     AcquiredAfterOwnRelease "acquired_after_own_release" ["no orphan", "orphan"]
-        "An attempt stored the key after its own release, so it blocked others until it \
-         expired."
+        "An attempt stored the key after its own release, so it blocked others although nobody \
+         held the lock."
         "Send the release on the connection of the attempt, or raise the attempt's timeout.";
     NeverReleased "never_released" []
         "The holder never came back, so the lock blocked others until it expired."
