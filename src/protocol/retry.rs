@@ -1,6 +1,7 @@
 //! When a client tries again to acquire a lock, and when it gives up. The random number is an argument.
 
 use super::instant::{Instant, Span};
+use super::node_set::NodeSet;
 use super::round::Round;
 
 /// A retry policy: a maximum number of attempts, with a random delay between them.
@@ -61,6 +62,8 @@ pub struct Attempts<I> {
     count: u32,
     /// How many of the last ones ended in a split vote.
     split_votes: u32,
+    /// The nodes that granted one of those, and the nodes that had another value in one.
+    split_nodes: (NodeSet, NodeSet),
     /// Since when every attempt was refused.
     refused_since: Option<I>,
 }
@@ -88,16 +91,31 @@ impl<I: Instant> Attempts<I> {
     ) -> Option<Span> {
         self.count = self.count.saturating_add(1);
         self.split_votes = if round.is_split() { self.split_votes + 1 } else { 0 };
+        let (granted, taken) = self.split_nodes;
+        self.split_nodes = match round.is_split() {
+            true => (granted.or(round.tally.done), taken.or(round.tally.foreign)),
+            false => Default::default(),
+        };
         self.refused_since = refusal.and(self.refused_since.or(Some(now)));
         let refused_for = self.refused_since.map_or(0, |since| now.since(since));
         if refusal == Some(Refusal::Permanent) || refused_for >= REFUSED_MAX {
             return None;
         }
-        let after_split = delay_after_split_vote(self.split_votes, now.since(round.t0), jitter);
+        let took = now.since(round.t0);
+        let after_split = delay_after_split_vote(self.split_votes, took, jitter);
+        let in_race =
+            self.is_in_race().then(|| delay_after_split_vote(SPLIT_VOTES_MAX, took, jitter));
         let has_priority = self.count >= PRIORITY_AFTER && !round.tally.foreign.is_empty();
         let jitter = if has_priority { jitter / 2 } else { jitter };
-        let delay = after_split.or_else(|| retry.delay(self.count, jitter))?;
+        let delay = after_split.or_else(|| retry.delay(self.count, jitter)).or(in_race.flatten())?;
         Some(delay.max(DELAY_MIN))
+    }
+
+    /// Whether a node has changed sides during the split votes. A holder keeps its nodes, so rivals are
+    /// still competing, and to give up now could leave the lock to nobody.
+    fn is_in_race(&self) -> bool {
+        let (granted, taken) = self.split_nodes;
+        self.split_votes <= RACE_VOTES_MAX && !granted.and(taken).is_empty()
     }
 }
 
@@ -107,6 +125,9 @@ const SPLIT_VOTES_MAX: u32 = 6;
 /// It does so twice more while the delays stay below this, in microseconds. A short attempt says little about
 /// how long the keys of a rival stay.
 const SHORT_SPLIT_DELAY: Span = 500_000;
+
+/// How often it does so at most, if it would otherwise give up in the middle of a race.
+const RACE_VOTES_MAX: u32 = 12;
 
 /// The delay after a split vote: each of several clients has set the key on a minority of the nodes,
 /// so none has the lock, although it is free. `votes` is how many there were in a row, and `took` the
@@ -126,7 +147,7 @@ fn delay_after_split_vote(votes: u32, took: Span, jitter: u32) -> Option<Span> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Answer, Micros, NodeSet};
+    use crate::{Answer, Micros};
 
     #[test]
     fn the_delays_after_split_votes_double_and_end() {
@@ -135,6 +156,24 @@ mod tests {
         assert_eq!([longest(0), longest(8), longest(9)], [None, Some(255_999), None]);
         assert_eq!(delay_after_split_vote(7, 10_000, 0), None);
         assert_eq!(delay_after_split_vote(1, 1_000, 0), Some(0));
+    }
+
+    #[test]
+    fn a_single_attempt_is_repeated_for_longer_while_nodes_change_sides() {
+        let attempts_made = |granting: fn(u32) -> u8| {
+            let mut attempts = Attempts::default();
+            loop {
+                let node = granting(attempts.count());
+                let mut round = Round::begin(Micros(0), 3, NodeSet::all(2));
+                round.count(node, Answer::Done);
+                round.count(1 - node, Answer::Foreign);
+                if attempts.denied(&Retry::NEVER, Micros(10_000), &round, None, 0).is_none() {
+                    return attempts.count();
+                }
+            }
+        };
+        assert_eq!(attempts_made(|_| 0), 7);
+        assert_eq!(attempts_made(|count| u8::from(count == 3)), 13);
     }
 
     #[test]

@@ -337,7 +337,7 @@ impl User {
     /// The client waits at least 50 ms between two attempts, unless it is notified of a release. After a
     /// split vote it repeats an attempt at once, up to six times.
     fn check_attempts(&self, waited: Duration, attempts: u32) {
-        let most = 9 * (waited.as_millis() / 50 + 1);
+        let most = 13 * (waited.as_millis() / 50 + 1);
         if u128::from(attempts) > most && !self.monitor.plan().wake_up {
             let text = format!("client {} made {attempts} attempts in {waited:?}", self.number);
             self.monitor.violation(ViolationKind::Retries, text);

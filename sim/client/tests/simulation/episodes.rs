@@ -68,3 +68,11 @@ fn only_results_with_episodes_must_cover_them_all() {
     stats.situations.count(Situation::LossyRestart, 0);
     assert!(lacks_race(&stats));
 }
+
+/// In the first, two rivals split the vote seven times in a row. In the second, the restart guard stops an adopter.
+#[test]
+fn rare_races_have_a_winner_and_a_guarded_node_wastes_no_ticket() {
+    for seed in [120_417, 44_712] {
+        assert_eq!(simulate(&Plan::from_seed(seed)).violations, [], "{seed}");
+    }
+}
