@@ -177,15 +177,16 @@ fn uptime_s(server: &Server) -> Result<i64, RigError> {
 
 /// Returns a builder for a client that retries every 5 to 15 ms.
 fn builder(servers: &[Server]) -> leasehold::Builder {
+    builder_for(servers.iter().map(Server::url))
+}
+
+fn builder_for(urls: impl IntoIterator<Item = String>) -> leasehold::Builder {
     let retry = leasehold::Retry {
         attempts: None,
         delay_min: Duration::from_millis(5),
         delay_max: Duration::from_millis(15),
     };
-    Client::builder()
-        .nodes(servers.iter().map(Server::url))
-        .connect_timeout(crate::TIMEOUT)
-        .retry(retry)
+    Client::builder().nodes(urls).connect_timeout(crate::TIMEOUT).retry(retry)
 }
 
 /// Returns how often a server has run a command.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use leasehold::{AcquireError, Client, Guard, Vote};
 
-use super::{KEY, Outcome, Owners, builder, calls, servers};
+use super::{KEY, Outcome, Owners, builder_for, calls, servers};
 use crate::{Program, RigError, Server, block_on, eventually, now};
 
 const TTL: Duration = Duration::from_secs(3);
@@ -24,14 +24,22 @@ pub(super) async fn hold_at_two(client: &Client, servers: &[Server]) -> Result<G
 }
 
 /// A holds the lock at two of three nodes, and the second node restarts empty. B retries until it
-/// has acquired the lock.
+/// has acquired the lock. A cannot connect to that node again; otherwise it would soon notice its loss.
 pub(super) fn run(program: Program, guarded: bool) -> Result<Outcome, RigError> {
     let mut servers = servers(program, 3)?;
     block_on(async move {
-        let client = |ttl| builder(&servers).ttl(ttl).max_ttl(TTL).restart_guard(guarded);
-        let first = client(TTL).connect().await?;
-        let second = client(Duration::from_millis(1_000)).connect().await?;
+        let client = |urls: &[String], ttl| {
+            builder_for(urls.to_vec()).ttl(ttl).max_ttl(TTL).restart_guard(guarded)
+        };
+        let mut urls: Vec<String> = servers.iter().map(Server::url).collect();
+        let second = client(&urls, Duration::from_millis(1_000)).connect().await?;
+        let failed = |error| RigError::System { what: "cannot link to a socket", error };
+        let link = servers[1].socket().with_extension("a");
+        std::os::unix::fs::symlink(servers[1].socket(), &link).map_err(failed)?;
+        urls[1] = format!("unix://{}", link.display());
+        let first = client(&urls, TTL).connect().await?;
         let held = hold_at_two(&first, &servers).await?;
+        std::fs::remove_file(link).map_err(failed)?;
         let mut owners = Owners::default();
         let before = owners.at(&servers)?;
         servers[1].restart()?;
