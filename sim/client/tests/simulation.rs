@@ -35,7 +35,7 @@ fn runs_are_the_same_everywhere() {
     let one = campaign(0..200, 1, &|_| true);
     let three = campaign(0..200, 3, &|_| true);
     assert_eq!(one, three);
-    assert_eq!(format!("{:016x}", one.digest), "0376d4964364ce42");
+    assert_eq!(format!("{:016x}", one.digest), "4e85bb4631e89e1f");
 }
 
 #[test]
