@@ -25,7 +25,7 @@ pub(crate) use args::{SeedOptions, Seeds, lifecycle_help, parse_property};
 use crate::ci::{self, TestCase};
 use crate::duration::positive_duration;
 use crate::exit::{ExitStatus, Failure, check_writable, print_line, write};
-use crate::help::{OUTPUT, RESEARCH};
+use crate::help::OUTPUT;
 use crate::merge::{Kind, MergeArgs, Parts};
 use crate::progress::{now, stop_on_signal, work_bar};
 use crate::shard::{Shard, Stamp};
@@ -69,7 +69,7 @@ pub(crate) struct SimArgs {
     /// Simulate Leasehold's complete library, with simulated servers, instead of a model of it
     #[cfg(servers)]
     #[arg(long, conflicts_with_all = OPTION_NAMES, conflicts_with = "file")]
-    #[arg(help_heading = RESEARCH)]
+    #[arg(help_heading = crate::help::RESEARCH)]
     client: bool,
     #[command(subcommand)]
     merge: Option<Merge>,
