@@ -155,7 +155,9 @@ fn a_log_from_the_background_does_not_suspend_the_job() {
 
 #[test]
 fn a_log_file_that_is_too_large_does_not_end_the_job() {
-    let script = "(ulimit -f 0; RUST_LOG=debug exec $RUN -- sh job 2>errors)";
+    // The limit would leave an empty recording among those that CI replays.
+    let script =
+        "(ulimit -f 0; unset LEASEHOLD_RECORD; RUST_LOG=debug exec $RUN -- sh job 2>errors)";
     assert_eq!(Shell::start(false, script, "exit 7").read("code"), "7");
 }
 
