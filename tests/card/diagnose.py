@@ -48,7 +48,7 @@ class Loss(TypedDict):
 
 
 class Fact(TypedDict):
-    """crates/adversary/src/logs/truth/mod.rs describes the fields."""
+    """crates/adversary/src/measure/truth/mod.rs describes the fields."""
 
     cause: str
     vaguer: list[str]

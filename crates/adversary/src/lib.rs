@@ -3,12 +3,13 @@
 //!
 //! 1. **Learn.** Two undisturbed runs show which keys are locks, the role of each request, and how
 //!    work looks. `learn` turns them into a [`Profile`].
-//! 2. **Play.** `scenarios` chooses a [`Plan`] for each [`Hazard`]. A [`Stage`] plays it on fresh
-//!    servers, and records a [`Trace`]. This is the only part with I/O.
-//! 3. **Judge.** `judge` finds the symptoms in a trace, without knowing its plan. `evidence` names the
-//!    hazards that they prove, and [`test()`] repeats runs until each has a [`Verdict`].
+//! 2. **Play.** `campaign` chooses a [`Plan`] for each [`Hazard`]. `stage` plays it on fresh servers, and
+//!    records a [`Trace`]. This is the only part with I/O.
+//! 3. **Judge.** `judge` finds the symptoms in a trace, and names the hazards that they prove. `campaign`
+//!    repeats runs until each hazard has a [`Verdict`].
 //!
-//! Apart from that, [`logs()`] makes logs of the runs, with what really happened, to measure `diagnose`.
+//! [`test()`] does all three. The files beside these folders have the types that the phases share. Apart from
+//! that, `measure` makes logs of the runs, with what really happened, to measure `diagnose`.
 //!
 //! | term | meaning |
 //! |---|---|
@@ -20,40 +21,26 @@
 //! | hit | a run in which the faults have created the situation that they aim at |
 
 mod campaign;
-#[cfg(test)]
-mod campaign_tests;
-mod choice;
-mod evidence;
-mod explore;
 mod hazard;
 mod judge;
 mod learn;
-mod ledger;
-mod logs;
+mod measure;
 mod plan;
 mod profile;
-mod runner;
-mod scenarios;
 mod stage;
-mod symptoms;
-mod tally;
-mod timeline;
 mod trace;
-mod traffic;
-mod undisturbed;
 mod verdict;
 mod work;
 
-pub use campaign::{Options, Task, test};
+pub use campaign::{Options, Order, Play, Player, Progress, Task, test};
 pub use hazard::Hazard;
-pub use logs::{KeptRun, RunLogs, Truth, logs};
+pub use judge::timeline::{Moment, MomentKind, Timeline};
+pub use measure::traffic::Traffic;
+pub use measure::{KeptRun, RunLogs, Truth, logs};
 pub use plan::{Fault, Plan, PlanFile, Role, Step};
 pub use profile::{Lock, Profile};
-pub use runner::{Order, Play, Player, Progress};
 pub use stage::{Cue, MAX_EVENTS, Servers, Stage};
-pub use timeline::{Moment, MomentKind, Timeline};
 pub use trace::{Deployment, End, Micros, SECOND, Trace};
-pub use traffic::Traffic;
 pub use verdict::{Explored, Finding, Outcome, Refusal, Results, Verdict};
 pub use work::{Work, check_work_regex, template};
 

@@ -5,8 +5,8 @@ mod work;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::judge::ledger::{Lease, Ledger};
 use crate::judge::{Judgement, judge};
-use crate::ledger::{Lease, Ledger};
 use crate::profile::{Lock, Profile, Sample};
 use crate::trace::{Effect, Event, MS, Micros, Request, Trace};
 use crate::work::{GRACE, candidate, template};

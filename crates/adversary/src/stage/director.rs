@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::ledger::{Lease, Ledger};
-use crate::runner::Play;
+use crate::campaign::Play;
+use crate::judge::ledger::{Lease, Ledger};
 use crate::trace::{Key, MS, Micros, Request, SECOND};
 use crate::{Fault, MAX_NODES, Role, Step};
 

@@ -11,7 +11,7 @@ use super::link::{Link, Subject};
 use super::node::Outage;
 use super::request::Received;
 use super::run::Run;
-use crate::runner::Play;
+use crate::campaign::Play;
 use crate::trace::{Event, MS, Micros, Request, SECOND};
 use crate::{Fault, Role, Step};
 

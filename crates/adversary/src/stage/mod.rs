@@ -23,8 +23,8 @@ use tokio::net::TcpListener;
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::spawn_local;
 
-use crate::evidence::is_decided;
-use crate::runner::Order;
+use crate::campaign::Order;
+use crate::judge::evidence::is_decided;
 use crate::trace::{End, Event, MS, Micros, SECOND, Trace};
 use crate::work::Recogniser;
 use history::Monitor;

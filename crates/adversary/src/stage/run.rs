@@ -16,8 +16,8 @@ use super::node::{Node, Probed, Verb};
 use super::tap::Tap;
 use super::tokens::Tokens;
 use crate::Fault;
-use crate::ledger::Ledger;
-use crate::runner::Play;
+use crate::campaign::Play;
+use crate::judge::ledger::Ledger;
 use crate::trace::{Event, Key, MS, Micros, NEVER, Request, Stored, Trace};
 use crate::work::Recogniser;
 

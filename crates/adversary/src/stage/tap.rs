@@ -7,7 +7,7 @@ use super::link::Link;
 use super::request::Received;
 use super::run::Run;
 use super::wall_clock;
-use crate::traffic::{Exchange, Rival, Traffic};
+use crate::measure::traffic::{Exchange, Rival, Traffic};
 
 /// The argument of the `PING` after which no line of `MONITOR` is missing.
 const END: &str = "leasehold-end-of-run";

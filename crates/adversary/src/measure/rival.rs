@@ -2,9 +2,9 @@
 
 use super::Run;
 use super::commands::{Command, Words, is, key_of, lines, sent_for};
+use super::traffic::Rival;
 use crate::profile::Lock;
 use crate::trace::{self, Effect, MS, Micros, SECOND};
-use crate::traffic::Rival;
 
 /// The TTL of a rival who stays.
 const DAY: Micros = 86_400 * SECOND;

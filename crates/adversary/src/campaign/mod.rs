@@ -1,17 +1,27 @@
 //! A whole test: learns the program, and then plays its scenarios or one plan.
 
+mod choice;
+mod explore;
+mod runner;
+mod scenarios;
+mod tally;
+#[cfg(test)]
+mod tests;
+mod undisturbed;
+
 use std::collections::BTreeSet;
 
-use crate::evidence::{Hit, evidence};
-use crate::explore::explore;
+use crate::judge::evidence::{Hit, evidence};
 use crate::learn::{Hints, learn, with_roles};
-use crate::runner::{Play, Player, Progress, Runner, in_parallel};
-use crate::scenarios::{Scenario, agenda};
-use crate::tally::{ROUNDS, Tally, interrupted};
 use crate::trace::Micros;
-use crate::undisturbed::{has_succeeded, refusal};
 use crate::verdict::{Outcome, Results, Verdict};
 use crate::{Hazard, PlanFile, Profile};
+use explore::explore;
+pub use runner::{Order, Play, Player, Progress};
+use runner::{Runner, in_parallel};
+use scenarios::{Scenario, agenda};
+use tally::{ROUNDS, Tally, interrupted};
+use undisturbed::{has_succeeded, refusal};
 
 /// With random work, a defect may show only in some undisturbed runs.
 const MORE_UNDISTURBED: usize = 4;

@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::Scene;
 use super::servers::{Ending, Owner, Ran, Servers, Stay};
 use crate::Role;
-use crate::logs::commands::{Command, is, sent_for};
+use crate::measure::commands::{Command, is, sent_for};
 use crate::trace::{Effect, tokens};
 
 #[derive(Clone, Copy, Debug, Serialize)]

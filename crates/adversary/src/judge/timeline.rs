@@ -2,8 +2,8 @@
 
 use serde::Serialize;
 
+use super::{Judgement, Sign};
 use crate::Role;
-use crate::judge::{Judgement, Sign};
 use crate::profile::Profile;
 use crate::trace::{Effect, Event, MS, Micros, Request, Trace};
 use crate::work::{Recogniser, template};

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::campaign::Campaign;
-use crate::evidence::{Evidence, Hit, evidence};
+use super::Campaign;
+use super::runner::{Play, Player, in_parallel};
+use super::scenarios::Scenario;
+use crate::judge::evidence::{Evidence, Hit, evidence};
 use crate::learn::with_roles;
-use crate::runner::{Play, Player, in_parallel};
-use crate::scenarios::Scenario;
 use crate::verdict::{Finding, Outcome, Verdict};
 use crate::{Hazard, Plan, Profile};
 

@@ -7,8 +7,8 @@ use leasehold_history::{Reply, Request};
 use leasehold_rig::proxy::resp;
 use redis::Value;
 
+use super::traffic::{Exchange, Traffic};
 use crate::trace::{self, Micros};
-use crate::traffic::{Exchange, Traffic};
 
 pub(super) type Words = Vec<Vec<u8>>;
 

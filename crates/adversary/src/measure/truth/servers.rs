@@ -1,6 +1,6 @@
 //! What the servers really stored. The ledger has their promises, which outlast a key that is taken away.
 
-use crate::ledger::{Ledger, Misstep};
+use crate::judge::ledger::{Ledger, Misstep};
 use crate::profile::Lock;
 use crate::trace::{Effect, Event, Key, Micros, NEVER, Request, Token, Trace};
 use crate::{Fault, Role};

@@ -1,17 +1,22 @@
-//! The rules that judge a run. They do no I/O, and do not know its plan.
+//! The rules that judge a run. They do no I/O, and only `evidence` knows its plan.
 //!
 //! The main one: each step of work needs a lease that a majority has granted and that has not ended.
+
+pub(crate) mod evidence;
+pub(crate) mod ledger;
+pub(crate) mod symptoms;
+pub(crate) mod timeline;
 
 use std::collections::BTreeMap;
 
 use leasehold_history::words::duration;
 use leasehold_world::counted;
 
-use crate::ledger::{Lease, Ledger, Misstep};
+use crate::Role;
 use crate::profile::Profile;
 use crate::trace::{Effect, End, Event, Key, MS, Micros, NEVER, Request, Token, Trace, tokens};
 use crate::work::{GRACE, OUTPUT_LAG, Recogniser, Step, template};
-use crate::{Role, symptoms};
+use ledger::{Lease, Ledger, Misstep};
 
 /// A retry within this time has had no pause.
 const NO_PAUSE: Micros = 4 * MS;

@@ -2,9 +2,9 @@
 
 use leasehold_history::words::duration;
 
-use crate::choice::{Choice, at_renewal, at_work, choose, first};
+use super::choice::{Choice, at_renewal, at_work, choose, first};
+use crate::judge::symptoms::SHORTEST_SILENT_LEASE;
 use crate::profile::{Lock, Profile, Sample};
-use crate::symptoms::SHORTEST_SILENT_LEASE;
 use crate::trace::{Micros, SECOND};
 use crate::verdict::Outcome;
 use crate::{Fault, Hazard, Plan, Role, Step};

@@ -5,6 +5,7 @@
 
 mod commands;
 mod rival;
+pub(crate) mod traffic;
 mod truth;
 mod write;
 

@@ -4,8 +4,8 @@ use leasehold_history::monitor::write;
 use leasehold_history::{Recorder, Reply, Request};
 
 use super::commands::{Command, lines};
+use super::traffic::Traffic;
 use crate::trace::Micros;
-use crate::traffic::Traffic;
 
 /// The tokens of a test are no secret, and equal ones must have equal hashes on all servers.
 const SALT: u128 = 0;

@@ -4,10 +4,10 @@ use leasehold_history::Cause;
 use leasehold_history::words::duration;
 use leasehold_world::counted;
 
-use crate::judge::{Judgement, Sign, Symptom, judge};
+use super::timeline::timeline;
+use super::{Judgement, Sign, Symptom, judge};
+use crate::campaign::Play;
 use crate::profile::Lock;
-use crate::runner::Play;
-use crate::timeline::timeline;
 use crate::trace::{Effect, End, Event, MS, Micros, Request, SECOND, Trace};
 use crate::verdict::{Finding, Outcome, Verdict};
 use crate::work::{OUTPUT_LAG, Work};

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use leasehold_history::words::duration;
 use leasehold_world::counted;
 
+use super::ledger::Lease;
+use super::{Judgement, Symptom};
 use crate::Role;
-use crate::judge::{Judgement, Symptom};
-use crate::ledger::Lease;
 use crate::profile::{Lock, Profile};
 use crate::trace::{Effect, End, Event, MS, Micros, Request, Trace, tokens};
 use crate::work::{GRACE, template};

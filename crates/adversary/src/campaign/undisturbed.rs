@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use crate::campaign::Campaign;
+use super::Campaign;
+use super::runner::{Play, Player, Progress, in_parallel};
+use super::scenarios::provocation;
+use super::tally::ROUNDS;
 use crate::learn::{add_renewals, background, learn};
-use crate::runner::{Play, Player, Progress, in_parallel};
-use crate::scenarios::provocation;
-use crate::tally::ROUNDS;
 use crate::trace::{End, Trace};
 use crate::verdict::{Refusal, Results};
 use crate::{Fault, Plan, Profile, Role, Step};

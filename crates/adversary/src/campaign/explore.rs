@@ -3,11 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use crate::campaign::Campaign;
-use crate::evidence::{Evidence, Hit, evidence};
-use crate::runner::{Play, Player, Progress, in_parallel};
-use crate::scenarios::provocation;
-use crate::tally::Tally;
+use super::Campaign;
+use super::runner::{Play, Player, Progress, in_parallel};
+use super::scenarios::provocation;
+use super::tally::Tally;
+use crate::judge::evidence::{Evidence, Hit, evidence};
 use crate::trace::Trace;
 use crate::verdict::{Explored, Results, Verdict};
 use crate::{Fault, Hazard, Lock, Plan, Profile, Role, Step};
