@@ -15,7 +15,7 @@ use leasehold_world::counted;
 use crate::Role;
 use crate::profile::Profile;
 use crate::trace::{Effect, End, Event, Key, MS, Micros, NEVER, Request, Token, Trace, tokens};
-use crate::work::{GRACE, OUTPUT_LAG, Recogniser, Step, template};
+use crate::work::{GRACE, OUTPUT_LAG, Recogniser, WorkStep, template};
 use ledger::{Lease, Ledger, Misstep};
 
 /// A retry within this time has had no pause.
@@ -116,7 +116,7 @@ impl Judgement {
 /// Judges a run, which may still go on.
 pub(crate) fn judge(profile: &Profile, trace: &Trace) -> Judgement {
     let recogniser = Recogniser::new(&profile.work);
-    let mut judge = Judge { profile, result: Judgement::default(), state: State::default() };
+    let mut judge = Judge { profile, result: Judgement::default(), pending: Pending::default() };
     for (index, (at, event)) in trace.events.iter().enumerate() {
         if let Some(step) = recogniser.step(event) {
             let is_familiar = !matches!(event, Event::Line(line) if !profile.usual_lines.contains(&template(line)));
@@ -134,7 +134,7 @@ pub(crate) fn judge(profile: &Profile, trace: &Trace) -> Judgement {
     }
     // What a program has left behind stays.
     let end = if matches!(trace.end, End::Exited(_)) { NEVER } else { trace.until };
-    for grant in std::mem::take(&mut judge.state.unheard) {
+    for grant in std::mem::take(&mut judge.pending.unheard) {
         judge.end_idling(grant, end, false);
     }
     symptoms::of_whole_run(profile, trace, &mut judge.result);
@@ -144,11 +144,11 @@ pub(crate) fn judge(profile: &Profile, trace: &Trace) -> Judgement {
 struct Judge<'a> {
     profile: &'a Profile,
     result: Judgement,
-    state: State<'a>,
+    pending: Pending<'a>,
 }
 
 #[derive(Default)]
-struct State<'a> {
+struct Pending<'a> {
     /// For each lease that has ended, or none, and each kind of step: the first such step since, and
     /// their number.
     uncovered: BTreeMap<(Option<usize>, String), (Micros, usize)>,
@@ -209,10 +209,10 @@ impl<'a> Judge<'a> {
             }
         }
         if role == Role::Release {
-            self.state.releases.insert((request.node, key, request.token), request);
-            self.state.releases.insert((request.node, key, None), request);
+            self.pending.releases.insert((request.node, key, request.token), request);
+            self.pending.releases.insert((request.node, key, None), request);
         } else if role == Role::Acquire {
-            self.state.last_attempt = Some((at, key));
+            self.pending.last_attempt = Some((at, key));
             self.attempt(at, request);
         }
         self.follow_unheard(at, request);
@@ -237,15 +237,15 @@ impl<'a> Judge<'a> {
         self.result.add(Symptom::HarmlessStray, at, key, "a renewal ran after the release");
         let release = [request.token, None]
             .into_iter()
-            .find_map(|token| self.state.releases.get(&(request.node, key.as_str(), token)));
+            .find_map(|token| self.pending.releases.get(&(request.node, key.as_str(), token)));
         // While the program waits for the reply to its release, only the renewer has news to print.
         if let Some(release) = release {
-            self.state.listening = Some((key, release.replied.unwrap_or(NEVER)));
+            self.pending.listening = Some((key, release.replied.unwrap_or(NEVER)));
         }
     }
 
     fn line(&mut self, at: Micros, line: &str) {
-        let Some((key, until)) = self.state.listening else { return };
+        let Some((key, until)) = self.pending.listening else { return };
         if at < until && !self.profile.usual_lines.contains(&template(line)) {
             let line: String = line.chars().take(80).collect();
             let text = format!("a renewal ran after the release, and then it printed: {line}");
@@ -257,7 +257,7 @@ impl<'a> Judge<'a> {
     fn attempt(&mut self, at: Micros, request: &'a Request) {
         let Some((lock, _)) = request.part else { return };
         let contenders = self.profile.locks[lock].contenders.max(1);
-        let retries = self.state.retries.entry((request.node, &request.key)).or_default();
+        let retries = self.pending.retries.entry((request.node, &request.key)).or_default();
         let pause = retries.denied.map(|denied| request.arrived - denied);
         retries.denied = request.replied.filter(|_| request.is_denied());
         let Some(pause) = pause else { return };
@@ -286,13 +286,13 @@ impl<'a> Judge<'a> {
             (grant.node, &grant.key) == (request.node, &request.key)
                 && !grant.token.is_some_and(stays)
         };
-        for grant in self.state.unheard.extract_if(.., is_same).collect::<Vec<_>>() {
+        for grant in self.pending.unheard.extract_if(.., is_same).collect::<Vec<_>>() {
             let is_in_use = grant.1.added().any(|token| tokens(&request.before).contains(&token));
             self.end_idling(grant, at, is_in_use);
         }
         if effect == Effect::Added && request.is_abandoned && request.role() == Some(Role::Acquire)
         {
-            self.state.unheard.push((at, request));
+            self.pending.unheard.push((at, request));
         }
     }
 
@@ -320,7 +320,7 @@ impl<'a> Judge<'a> {
 
     /// Returns the index of the lease that covers a step. `is_familiar`: whether the undisturbed runs had one
     /// like it.
-    fn step(&mut self, at: Micros, step: &Step<'_>, is_familiar: bool) -> Option<usize> {
+    fn step(&mut self, at: Micros, step: &WorkStep<'_>, is_familiar: bool) -> Option<usize> {
         let leases = &self.result.ledger.leases;
         let recent = leases.iter().enumerate().rev().take(RECENT_LEASES);
         let is_named = |lease: &Lease| !self.profile.work.names_keys || step.names(&lease.key);
@@ -334,7 +334,7 @@ impl<'a> Judge<'a> {
             let is_same = |(_, grant): &mut (Micros, &Request)| grant.key == lease.key;
             let lock = &self.profile.locks[lease.lock];
             if self.profile.can_attribute(lock) {
-                for grant in self.state.unheard.extract_if(.., is_same).collect::<Vec<_>>() {
+                for grant in self.pending.unheard.extract_if(.., is_same).collect::<Vec<_>>() {
                     self.end_idling(grant, at, true);
                 }
             }
@@ -357,8 +357,8 @@ impl<'a> Judge<'a> {
     }
 
     /// `last` is the lease that has ended last.
-    fn uncovered(&mut self, at: Micros, step: &Step<'_>, last: Option<&(usize, Lease)>) {
-        let attempt = self.state.last_attempt;
+    fn uncovered(&mut self, at: Micros, step: &WorkStep<'_>, last: Option<&(usize, Lease)>) {
+        let attempt = self.pending.last_attempt;
         let begins = last.is_none_or(|(index, lease)| {
             self.result.steps_of(*index).all(|step| step > lease.until)
                 || lease.is_released
@@ -375,7 +375,7 @@ impl<'a> Judge<'a> {
             return;
         }
         let streak = (last.map(|(index, _)| *index), step.kind.clone());
-        let (first, count) = self.state.uncovered.entry(streak).or_insert((at, 0));
+        let (first, count) = self.pending.uncovered.entry(streak).or_insert((at, 0));
         *count += 1;
         if *count >= self.profile.work.steps_to_notice() && at - *first > GRACE {
             let late = duration(at - ended.map_or(*first, |lease| lease.until));

@@ -51,7 +51,7 @@ pub enum MomentKind {
 }
 
 /// Equal moments, at several servers or one after the other.
-struct Group {
+struct Repetition {
     moment: Moment,
     nodes: Vec<usize>,
 }
@@ -163,8 +163,8 @@ fn describe(request: &Request) -> String {
 }
 
 /// Joins the moments of one round at several servers, and repetitions.
-fn grouped(moments: Vec<(Moment, Option<usize>)>) -> Vec<Group> {
-    let mut groups: Vec<Group> = Vec::new();
+fn grouped(moments: Vec<(Moment, Option<usize>)>) -> Vec<Repetition> {
+    let mut groups: Vec<Repetition> = Vec::new();
     for (moment, node) in moments {
         let last = groups.len().saturating_sub(1);
         let same = groups.iter_mut().enumerate().rev().take(6).find(|(index, group)| {
@@ -174,16 +174,16 @@ fn grouped(moments: Vec<(Moment, Option<usize>)>) -> Vec<Group> {
         });
         match same {
             Some((_, group)) => group.nodes.extend(node),
-            None => groups.push(Group { moment, nodes: node.into_iter().collect() }),
+            None => groups.push(Repetition { moment, nodes: node.into_iter().collect() }),
         }
     }
     groups
 }
 
-fn shortened(groups: Vec<Group>, several_nodes: bool) -> Vec<Moment> {
+fn shortened(groups: Vec<Repetition>, several_nodes: bool) -> Vec<Moment> {
     let cut = groups.len().saturating_sub(MOMENTS);
     let mut moments: Vec<Moment> = Vec::new();
-    for (index, Group { mut moment, mut nodes }) in groups.into_iter().enumerate() {
+    for (index, Repetition { mut moment, mut nodes }) in groups.into_iter().enumerate() {
         let is_news = moment.kind != MomentKind::Program
             && moments.iter().all(|known| known.kind != moment.kind);
         if index > 0 && index < cut && !is_news {

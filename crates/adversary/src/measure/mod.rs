@@ -37,7 +37,7 @@ pub struct RunLogs {
 }
 
 /// A run with the roles of its requests, and with its commands.
-struct Run<'a> {
+struct LoggedRun<'a> {
     play: Cow<'a, Play>,
     trace: Cow<'a, Trace>,
     commands: Vec<Command>,
@@ -51,15 +51,17 @@ pub fn logs(learned: &Profile, kept: &[KeptRun]) -> Result<Vec<RunLogs>, String>
     let runs = kept.iter().map(|KeptRun { play, trace }| {
         let commands = commands::of(trace.traffic.as_ref().ok_or("a run has no traffic")?)?;
         Ok(match play {
-            Some(play) => Run { play: Cow::Borrowed(play), trace: Cow::Borrowed(trace), commands },
-            None => Run {
+            Some(play) => {
+                LoggedRun { play: Cow::Borrowed(play), trace: Cow::Borrowed(trace), commands }
+            }
+            None => LoggedRun {
                 play: Cow::Owned(Play::undisturbed(learned)),
                 trace: Cow::Owned(with_roles(learned, trace)),
                 commands,
             },
         })
     });
-    let runs: Vec<Run<'_>> = runs.collect::<Result<_, String>>()?;
+    let runs: Vec<LoggedRun<'_>> = runs.collect::<Result<_, String>>()?;
     let traffics = kept.iter().filter_map(|run| run.trace.traffic.as_deref());
     let logs = runs.iter().zip(traffics).zip(truth::of(&runs)).map(|((run, traffic), truth)| {
         let mut commands = run.commands.clone();

@@ -1,6 +1,6 @@
 //! The commands by which another instance of the program would have done what the stage does with `RESTORE`.
 
-use super::Run;
+use super::LoggedRun;
 use super::commands::{Command, Words, is, key_of, lines, sent_for};
 use super::traffic::Rival;
 use crate::profile::Lock;
@@ -25,7 +25,7 @@ pub(super) struct Instance {
 }
 
 impl Instance {
-    pub(super) fn find(lock: &Lock, runs: &[Run<'_>]) -> Result<Instance, String> {
+    pub(super) fn find(lock: &Lock, runs: &[LoggedRun<'_>]) -> Result<Instance, String> {
         let has_dump = |(_, request): &(Micros, &trace::Request)| request.dump == lock.rival;
         let found = runs.iter().find_map(|run| {
             let mut requests = run.trace.requests();

@@ -18,7 +18,7 @@ pub(super) struct Director {
     pub(super) target: Option<Key>,
     /// With leases to skip, the keys that are acquired after them.
     eligible: BTreeSet<Key>,
-    nodes: [Progress; MAX_NODES],
+    nodes: [Position; MAX_NODES],
     /// Whether a release has overtaken a held renewal. The program may complain only at its end.
     pub(super) has_raced: bool,
     /// The steps of work since the last fault, by the key and the start of their lease.
@@ -29,7 +29,7 @@ pub(super) struct Director {
 
 /// How far the plan has come at one server.
 #[derive(Debug, Default)]
-struct Progress {
+struct Position {
     next: usize,
     /// Renewals are counted for each lease, which its start stands for.
     counts: BTreeMap<(Key, Role, Option<Micros>), u32>,
@@ -54,11 +54,11 @@ impl Director {
             self.eligible.insert(key.clone());
         }
         self.may_disturb(play, key).then_some(())?;
-        let progress = &mut self.nodes[request.node];
-        let index = progress.next;
+        let position = &mut self.nodes[request.node];
+        let index = position.next;
         let step = *play.plan.steps.get(index)?;
         let lease = ledger.latest(key).filter(|_| role == Role::Renew).map(|lease| lease.from);
-        let count = progress.counts.entry((key.clone(), role, lease)).or_default();
+        let count = position.counts.entry((key.clone(), role, lease)).or_default();
         *count += 1;
         if step.role != role
             || step.number.is_some_and(|number| number != *count)
@@ -103,9 +103,9 @@ impl Director {
 
     /// Goes past a step at the servers that are done with it.
     fn advance(&mut self, index: usize, is_done: impl Fn(usize) -> bool) {
-        for (node, progress) in self.nodes.iter_mut().enumerate() {
-            if is_done(node) && progress.next <= index {
-                *progress = Progress { next: index + 1, counts: BTreeMap::new() };
+        for (node, position) in self.nodes.iter_mut().enumerate() {
+            if is_done(node) && position.next <= index {
+                *position = Position { next: index + 1, counts: BTreeMap::new() };
             }
         }
         self.work.clear();

@@ -2,7 +2,7 @@
 
 use leasehold_history::Cause;
 
-use super::servers::{Ending, Owner, Ran, Stay};
+use super::storage::{Ending, Owner, Ran, Stay};
 use super::{Fact, Scene};
 use crate::trace::{Effect, Event, MS, Micros, NEVER};
 use crate::{Fault, Role};
@@ -42,7 +42,7 @@ impl Scene<'_> {
     /// When a holder first released its lease.
     pub(super) fn let_go(&self, holder: Owner) -> Option<Micros> {
         let Owner::Lease(lease) = holder else { return None };
-        self.servers.ledger.leases[lease].let_go
+        self.storage.ledger.leases[lease].let_go
     }
 
     /// Whether a key has ended within the run, other than by its owner's will.
@@ -59,7 +59,7 @@ impl Scene<'_> {
             Ending::Vanished | Ending::Flushed => true,
             Ending::Left => false,
             Ending::Removed(by) => {
-                let by = &self.servers.requests[by];
+                let by = &self.storage.requests[by];
                 let is_own = by.sender == stay.owner
                     || by.role == Role::Cleanup
                         && stay.owner != Owner::Rival
@@ -72,7 +72,7 @@ impl Scene<'_> {
     /// Whether a request was sent before the one that stored the key.
     fn is_late(&self, ran: &Ran<'_>, stay: &Stay) -> bool {
         stay.grant
-            .is_some_and(|grant| ran.request.arrived < self.servers.requests[grant].request.arrived)
+            .is_some_and(|grant| ran.request.arrived < self.storage.requests[grant].request.arrived)
     }
 
     /// Whether enough keys are left just after a time. Those that the holder gives up count.
@@ -114,7 +114,7 @@ impl Scene<'_> {
             Ending::Vanished => (Cause::GoneEarly, vec![Cause::Evicted]),
             Ending::Flushed => (Cause::Flushed, vec![Cause::GoneEarly]),
             Ending::Removed(by) => {
-                let by = &self.servers.requests[by];
+                let by = &self.storage.requests[by];
                 let cause = match by.role {
                     _ if by.request.effect() == Effect::Replaced => Cause::Overwritten,
                     Role::Cleanup if self.is_late(by, stay) => Cause::DeletedByLateCleanup,

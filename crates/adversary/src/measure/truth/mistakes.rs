@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use leasehold_history::Cause;
 
-use super::servers::{Ending, Owner, Ran, Stay};
+use super::storage::{Ending, Owner, Ran, Stay};
 use super::{Fact, Scene};
 use crate::Role;
 use crate::trace::{Effect, End, Micros, NEVER};
@@ -51,7 +51,7 @@ impl Scene<'_> {
         let is_idle = |ran: &&Ran<'_>| ran.request.effect() == Effect::None;
         let refused = self.requests().filter(is_idle).find(|ran| ran.role == Role::Cleanup);
         facts.extend(refused.map(|ran| Fact::new(Cause::ReleaseRefused, self.key, ran.at, false)));
-        let leases = self.servers.ledger.leases.iter().filter(|lease| lease.key == self.key);
+        let leases = self.storage.ledger.leases.iter().filter(|lease| lease.key == self.key);
         let last_grant = leases.map(|lease| lease.from).max();
         let denied = self.requests().find(|ran| ran.is_denied() && Some(ran.at) > last_grant);
         facts.extend(denied.map(|ran| Fact::new(Cause::Contention, self.key, ran.at, false)));
@@ -72,12 +72,12 @@ impl Scene<'_> {
     }
 
     fn met(&self, ran: &Ran<'_>) -> impl Iterator<Item = &Stay> {
-        ran.met.clone().into_iter().map(|stay| &self.servers.stays[stay])
+        ran.met.clone().into_iter().map(|stay| &self.storage.stays[stay])
     }
 
     /// Whether a try meets a key that it has stored itself.
     fn is_own_try(&self, ran: &Ran<'_>, stay: &Stay) -> bool {
-        let stored = stay.grant.and_then(|grant| self.servers.requests[grant].request.token);
+        let stored = stay.grant.and_then(|grant| self.storage.requests[grant].request.token);
         ran.sender == Owner::Try
             && stay.owner != Owner::Rival
             && ran.request.token.is_none_or(|token| Some(token) == stored)

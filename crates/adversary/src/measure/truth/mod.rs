@@ -3,7 +3,7 @@
 
 mod losses;
 mod mistakes;
-mod servers;
+mod storage;
 mod traces;
 
 use std::collections::BTreeSet;
@@ -11,12 +11,12 @@ use std::collections::BTreeSet;
 use leasehold_history::Cause;
 use serde::Serialize;
 
-use super::Run;
+use super::LoggedRun;
 use super::commands::Command;
 use crate::Fault;
 use crate::profile::Lock;
 use crate::trace::{End, Key, Micros, Trace};
-use servers::{Owner, Servers, Stay};
+use storage::{Owner, Stay, Storage};
 use traces::{Looks, Loss};
 
 /// What really happened in a run. A finding is wrong if no fact has its key and its cause.
@@ -56,28 +56,28 @@ struct Scene<'a> {
     key: &'a str,
     lock: &'a Lock,
     trace: &'a Trace,
-    servers: &'a Servers<'a>,
+    storage: &'a Storage<'a>,
     commands: &'a [Command],
     looks: &'a Looks,
 }
 
 /// The truth of each run of a test.
-pub(super) fn of(runs: &[Run<'_>]) -> Vec<Truth> {
+pub(super) fn of(runs: &[LoggedRun<'_>]) -> Vec<Truth> {
     let replayed: Vec<_> =
-        runs.iter().map(|run| Servers::replay(&run.play.profile.locks, &run.trace)).collect();
+        runs.iter().map(|run| Storage::replay(&run.play.profile.locks, &run.trace)).collect();
     let mut looks = Looks::default();
-    for (run, servers) in runs.iter().zip(&replayed) {
-        looks.add(servers, &run.commands);
+    for (run, storage) in runs.iter().zip(&replayed) {
+        looks.add(storage, &run.commands);
     }
-    runs.iter().zip(&replayed).map(|(run, servers)| of_run(run, servers, &looks)).collect()
+    runs.iter().zip(&replayed).map(|(run, storage)| of_run(run, storage, &looks)).collect()
 }
 
-fn of_run(run: &Run<'_>, servers: &Servers<'_>, looks: &Looks) -> Truth {
-    let Run { play, trace, commands } = run;
+fn of_run(run: &LoggedRun<'_>, storage: &Storage<'_>, looks: &Looks) -> Truth {
+    let LoggedRun { play, trace, commands } = run;
     let keys = trace.requests().filter_map(|(_, request)| Some((&request.key, request.part?.0)));
     let mut facts = Vec::new();
     for (key, lock) in keys.collect::<BTreeSet<_>>() {
-        let scene = Scene { key, lock: &play.profile.locks[lock], trace, servers, commands, looks };
+        let scene = Scene { key, lock: &play.profile.locks[lock], trace, storage, commands, looks };
         facts.extend(scene.losses());
         facts.extend(scene.mistakes());
     }
@@ -85,22 +85,22 @@ fn of_run(run: &Run<'_>, servers: &Servers<'_>, looks: &Looks) -> Truth {
     Truth {
         plan: play.plan.steps.iter().map(ToString::to_string).collect(),
         end: trace.end,
-        leases: servers.ledger.leases.len(),
+        leases: storage.ledger.leases.len(),
         facts,
     }
 }
 
 impl Scene<'_> {
     fn stays(&self) -> impl Iterator<Item = &Stay> + Clone {
-        self.servers.stays.iter().filter(|stay| stay.key == self.key)
+        self.storage.stays.iter().filter(|stay| stay.key == self.key)
     }
 
     fn stays_of(&self, owner: Owner) -> impl Iterator<Item = &Stay> + Clone {
         self.stays().filter(move |stay| stay.owner == owner)
     }
 
-    fn requests(&self) -> impl Iterator<Item = &servers::Ran<'_>> + Clone {
-        self.servers.requests.iter().filter(|ran| ran.request.key == self.key)
+    fn requests(&self) -> impl Iterator<Item = &storage::Ran<'_>> + Clone {
+        self.storage.requests.iter().filter(|ran| ran.request.key == self.key)
     }
 
     /// The leases, and the rival if it has had a majority.
@@ -126,7 +126,7 @@ impl Scene<'_> {
 
     /// Whether the program has got the reply to the request that stored a key.
     fn is_heard(&self, stay: &Stay) -> bool {
-        let Some(grant) = stay.grant.map(|grant| &self.servers.requests[grant]) else {
+        let Some(grant) = stay.grant.map(|grant| &self.storage.requests[grant]) else {
             return true;
         };
         let Some(replied) = grant.request.replied else { return false };

@@ -6,7 +6,7 @@ use leasehold_history::Reply;
 use serde::Serialize;
 
 use super::Scene;
-use super::servers::{Ending, Owner, Ran, Servers, Stay};
+use super::storage::{Ending, Owner, Ran, Stay, Storage};
 use crate::Role;
 use crate::measure::commands::{Command, is, sent_for};
 use crate::trace::{Effect, tokens};
@@ -39,9 +39,9 @@ pub(super) struct Looks {
 }
 
 impl Looks {
-    pub(super) fn add(&mut self, servers: &Servers<'_>, commands: &[Command]) {
-        for ran in &servers.requests {
-            let is_own = |stay: &usize| servers.stays[*stay].owner == ran.sender;
+    pub(super) fn add(&mut self, storage: &Storage<'_>, commands: &[Command]) {
+        for ran in &storage.requests {
+            let is_own = |stay: &usize| storage.stays[*stay].owner == ran.sender;
             if ran.is_denied() {
                 self.denied.insert(calls(ran, commands));
             } else if (ran.role, ran.request.effect()) == (Role::Acquire, Effect::Added) {
@@ -111,13 +111,13 @@ impl Scene<'_> {
         let Owner::Lease(lease) = holder else { return false };
         (ran.request.token.is_some() || ran.request.signature == "GET")
             && ran.request.effect() == Effect::None
-            && !tokens(&ran.request.before).contains(&self.servers.ledger.leases[lease].token)
+            && !tokens(&ran.request.before).contains(&self.storage.ledger.leases[lease].token)
     }
 
     /// Whether the next holder has passed a check of a token that the lost key did not have.
     fn proves_own_token(&self, next: Owner, lost: &Stay) -> bool {
         let Ending::Removed(by) = lost.ending else { return false };
-        let old = tokens(&self.servers.requests[by].request.before);
+        let old = tokens(&self.storage.requests[by].request.before);
         self.returns(next, lost.until).any(|ran| {
             ran.request.effect() != Effect::None
                 && ran.request.token.is_some_and(|token| !old.contains(&token))

@@ -60,18 +60,18 @@ pub(super) struct Ran<'a> {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Servers<'a> {
+pub(super) struct Storage<'a> {
     pub(super) ledger: Ledger,
     pub(super) requests: Vec<Ran<'a>>,
     pub(super) stays: Vec<Stay>,
 }
 
-impl<'a> Servers<'a> {
-    pub(super) fn replay(locks: &[Lock], trace: &'a Trace) -> Servers<'a> {
-        let mut servers = Servers::default();
+impl<'a> Storage<'a> {
+    pub(super) fn replay(locks: &[Lock], trace: &'a Trace) -> Storage<'a> {
+        let mut storage = Storage::default();
         for (at, event) in &trace.events {
             if let Event::Request(request) = event {
-                servers.request(locks, *at, request);
+                storage.request(locks, *at, request);
             } else if let Event::Fault {
                 fault: Fault::Steal | Fault::Amnesia,
                 node: Some(node),
@@ -79,21 +79,21 @@ impl<'a> Servers<'a> {
                 ..
             } = event
             {
-                servers.end_all(*node, key, *at, Ending::Vanished);
+                storage.end_all(*node, key, *at, Ending::Vanished);
             } else if let Event::Rival { node, key } = event {
                 // `RESTORE` replaces no key.
-                servers.end_all(*node, key, *at, Ending::Vanished);
-                servers.ledger.add_rival(*node, key);
-                servers.stays.push(Stay::of_rival(*node, key, *at));
+                storage.end_all(*node, key, *at, Ending::Vanished);
+                storage.ledger.add_rival(*node, key);
+                storage.stays.push(Stay::of_rival(*node, key, *at));
             } else if let Event::Flushed { node, database } = event {
-                servers.ledger.flush(locks, *at, *node, *database);
-                let stays = servers.stays.iter_mut().filter(|stay| stay.node == *node);
+                storage.ledger.flush(locks, *at, *node, *database);
+                let stays = storage.stays.iter_mut().filter(|stay| stay.node == *node);
                 stays
                     .filter(|stay| stay.until > *at)
                     .for_each(|stay| stay.end(*at, Ending::Flushed));
             }
         }
-        servers
+        storage
     }
 
     /// The indices of the stays that have not been ended, although they may have expired.
