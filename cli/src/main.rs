@@ -22,6 +22,7 @@ mod input;
 mod layout;
 mod lock;
 mod merge;
+mod page;
 mod progress;
 #[cfg(test)]
 mod released_flags;

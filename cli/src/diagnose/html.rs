@@ -1,32 +1,15 @@
 //! The diagnosis as one page, without scripts or anything to load.
 
-use std::fs::File;
-use std::io::Read;
-use std::path::Path;
-
 use leasehold_history::{Group, KEY_COLUMNS, NO_TRACE, Summary, advice};
-use leasehold_world::counted;
-use quick_xml::escape::escape;
 
 use super::timelines;
-use crate::layout::printable;
+use crate::page::{document, element, escaped, folded, with_code};
 use crate::report::Level;
 
-const STYLE: &str = include_str!("page.css");
-const DOCTYPE: &str = "<!doctype html>";
 const LIST_ITEMS: usize = 20;
 const EXAMPLES: usize = 20;
 /// Further rows are folded.
 const OPEN_ROWS: usize = 10;
-
-/// Whether the file is empty or a page.
-pub(crate) fn may_replace(path: &Path) -> bool {
-    let mut start = Vec::new();
-    let read = |file: File| file.take(DOCTYPE.len() as u64).read_to_end(&mut start);
-    path.is_file()
-        && File::open(path).and_then(read).is_ok()
-        && (start.is_empty() || start.eq_ignore_ascii_case(DOCTYPE.as_bytes()))
-}
 
 pub(super) fn page(summary: &Summary<'_>) -> String {
     let (severity, verdict) = summary.verdict();
@@ -51,59 +34,6 @@ pub(super) fn page(summary: &Summary<'_>) -> String {
 <p>Written by leasehold {version} from {logs}. Tokens are {tokens}.</p></footer>"#
     );
     document(&format!("{verdict} · leasehold diagnose"), &body)
-}
-
-/// A page with this markup as its title and its body. It is also XML if they are.
-pub(crate) fn document(title: &str, body: &str) -> String {
-    format!(
-        r#"{DOCTYPE}
-<html lang="en">
-<head>
-<meta charset="utf-8"/>
-<meta name="viewport" content="width=device-width, initial-scale=1"/>
-<meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'"/>
-<title>{title}</title>
-<style>{STYLE}</style>
-</head>
-<body>
-{body}
-</body>
-</html>
-"#
-    )
-}
-
-/// Any text as the content of an element or an attribute.
-pub(crate) fn escaped(text: &str) -> String {
-    escape(printable(text)).into_owned()
-}
-
-pub(crate) fn element(name: &str, text: &str) -> String {
-    format!("<{name}>{}</{name}>", escaped(text))
-}
-
-/// Text in which backticks enclose code.
-pub(crate) fn with_code(text: &str) -> String {
-    let parts = text.split('`').zip([false, true].into_iter().cycle());
-    parts
-        .map(|(part, is_code)| if is_code { element("code", part) } else { escaped(part) })
-        .collect()
-}
-
-/// The first `open` parts, and the others behind a click. `join` makes markup of each half.
-pub(super) fn folded(
-    parts: &[String],
-    open: usize,
-    noun: &str,
-    join: impl Fn(&[String]) -> String,
-) -> String {
-    match parts.split_at(open.min(parts.len())) {
-        (all, []) => join(all),
-        (first, rest) => {
-            let label = element("summary", &counted(rest.len(), &format!("more {noun}")));
-            format!("{}<details>{label}{}</details>\n", join(first), join(rest))
-        }
-    }
 }
 
 fn cause(summary: &Summary<'_>, group: &Group<'_>) -> String {

@@ -4,13 +4,13 @@
 //! and `text`, `json`, `html` and `description` present it.
 
 mod description;
-pub(crate) mod html;
+mod html;
 mod json;
 mod live;
 mod read;
 mod source;
 mod text;
-pub(crate) mod timelines;
+mod timelines;
 mod unpack;
 mod words;
 
@@ -138,7 +138,7 @@ fn check_outputs(args: &DiagnoseArgs) -> Result<(), Failure> {
     for (option, path) in [("--html", &args.html), ("--description", &args.description)] {
         let Some(path) = path else { continue };
         let is_input = args.files.iter().any(|file| read::is_same_file(file, path));
-        let may_replace = option == "--html" && !is_input && html::may_replace(path);
+        let may_replace = option == "--html" && !is_input && crate::page::may_replace(path);
         let problem = if path.as_os_str() == "-" {
             "standard output is for the verdict"
         } else if absolute(&args.html) == absolute(&args.description) {

@@ -4,7 +4,7 @@ use leasehold_draw::Diagram;
 use leasehold_sim::{Explanation, Replayed, TraceFailure};
 use leasehold_world::counted;
 
-use crate::diagnose::html::{document, element, escaped, with_code};
+use crate::page::{document, element, escaped, with_code};
 use crate::report::Level;
 
 /// A longer diagram scrolls by itself.

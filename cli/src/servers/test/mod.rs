@@ -21,11 +21,11 @@ use leasehold_adversary::{
 };
 
 use crate::ci::publishing;
-use crate::diagnose::html::may_replace;
 use crate::duration::positive_duration;
 use crate::exit::{ExitStatus, Failure, check_writable, print_warning, write};
 use crate::help::OUTPUT;
 use crate::input::read_text;
+use crate::page::may_replace;
 use crate::servers::command;
 use logs::Keeper;
 pub(crate) use logs::{LogsArgs, write_logs_again};

@@ -4,8 +4,8 @@ use leasehold_adversary::{MomentKind, Timeline, Verdict};
 use leasehold_history::words::duration;
 
 use super::summary::{ASSUMED, Entry, Summary};
-use crate::diagnose::html::{document, element, escaped, with_code};
-use crate::diagnose::timelines::{Scale, legend, row, track};
+use crate::page::timeline::{Scale, legend, row, track};
+use crate::page::{document, element, escaped, with_code};
 use crate::report::Level;
 use crate::servers::command;
 

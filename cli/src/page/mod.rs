@@ -1,0 +1,77 @@
+//! The parts of the pages that commands write. A page has no scripts and loads nothing.
+
+pub(crate) mod timeline;
+
+use std::fs::File;
+use std::io::Read;
+use std::path::Path;
+
+use leasehold_world::counted;
+use quick_xml::escape::escape;
+
+use crate::layout::printable;
+
+const STYLE: &str = include_str!("style.css");
+const DOCTYPE: &str = "<!doctype html>";
+
+/// Whether the file is empty or a page.
+pub(crate) fn may_replace(path: &Path) -> bool {
+    let mut start = Vec::new();
+    let read = |file: File| file.take(DOCTYPE.len() as u64).read_to_end(&mut start);
+    path.is_file()
+        && File::open(path).and_then(read).is_ok()
+        && (start.is_empty() || start.eq_ignore_ascii_case(DOCTYPE.as_bytes()))
+}
+
+/// A page with this markup as its title and its body. It is also XML if they are.
+pub(crate) fn document(title: &str, body: &str) -> String {
+    format!(
+        r#"{DOCTYPE}
+<html lang="en">
+<head>
+<meta charset="utf-8"/>
+<meta name="viewport" content="width=device-width, initial-scale=1"/>
+<meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'"/>
+<title>{title}</title>
+<style>{STYLE}</style>
+</head>
+<body>
+{body}
+</body>
+</html>
+"#
+    )
+}
+
+/// Any text as the content of an element or an attribute.
+pub(crate) fn escaped(text: &str) -> String {
+    escape(printable(text)).into_owned()
+}
+
+pub(crate) fn element(name: &str, text: &str) -> String {
+    format!("<{name}>{}</{name}>", escaped(text))
+}
+
+/// Text in which backticks enclose code.
+pub(crate) fn with_code(text: &str) -> String {
+    let parts = text.split('`').zip([false, true].into_iter().cycle());
+    parts
+        .map(|(part, is_code)| if is_code { element("code", part) } else { escaped(part) })
+        .collect()
+}
+
+/// The first `open` parts, and the others behind a click. `join` makes markup of each half.
+pub(crate) fn folded(
+    parts: &[String],
+    open: usize,
+    noun: &str,
+    join: impl Fn(&[String]) -> String,
+) -> String {
+    match parts.split_at(open.min(parts.len())) {
+        (all, []) => join(all),
+        (first, rest) => {
+            let label = element("summary", &counted(rest.len(), &format!("more {noun}")));
+            format!("{}<details>{label}{}</details>\n", join(first), join(rest))
+        }
+    }
+}
