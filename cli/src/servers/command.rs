@@ -12,7 +12,7 @@ use tokio::time::sleep;
 
 use crate::exit::Failure;
 use crate::layout::{shell_argument, shell_word};
-use crate::servers::run::Job;
+use crate::servers::job::Job;
 
 const POLL: Duration = Duration::from_millis(10);
 /// How long processes get to end after SIGKILL.
@@ -26,7 +26,7 @@ pub(super) fn start(
 ) -> io::Result<Job> {
     let first = servers.first().ok_or(io::ErrorKind::InvalidInput)?;
     let urls: Vec<String> = servers.iter().map(|address| format!("redis://{address}")).collect();
-    Job::start_with(command, format!("REDIS_URLS={}", urls.join(",")), |command| {
+    Job::start(command, format!("REDIS_URLS={}", urls.join(",")), |command| {
         command
             .env("REDIS_URLS", urls.join(","))
             .env("REDIS_URL", &urls[0])

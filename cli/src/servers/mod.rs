@@ -5,6 +5,7 @@ mod command;
 pub(crate) mod connection;
 mod doctor;
 mod fake;
+mod job;
 mod proxy;
 mod run;
 pub(crate) mod saved_logs;
@@ -46,7 +47,7 @@ pub(crate) enum Command {
     Worker(worker::WorkerArgs),
     /// Execute the command of `run` in this process
     #[command(hide = true)]
-    RunChild(run::ChildArgs),
+    RunChild(job::child::ChildArgs),
     /// Continue a suspended `run` before its lease ends
     #[command(hide = true)]
     RunWaker(run::WakerArgs),
@@ -71,7 +72,7 @@ pub(crate) fn run(command: Command) -> ExitCode {
         Command::Status(args) => status::run(&args),
         Command::Soak(args) => exit::code(soak::run(&args)),
         Command::Worker(args) => exit::code(worker::run(&args)),
-        Command::RunChild(args) => run::become_command(&args),
+        Command::RunChild(args) => job::child::become_command(&args, run::report_failed_start),
         Command::RunWaker(args) => run::wake_parent(&args),
     }
 }

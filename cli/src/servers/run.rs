@@ -1,17 +1,12 @@
 //! `leasehold run`: runs a command while holding a lock.
 #![allow(clippy::result_large_err, reason = "a failure is returned once, and ends the program")]
 
-mod child;
 mod failure;
-mod fault_signals;
 mod label;
 mod nesting;
 mod output;
-mod process;
-mod signals;
 mod supervisor;
 mod suspend;
-mod tree;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -22,21 +17,19 @@ use leasehold::{
     ReleaseError,
 };
 
-pub(crate) use child::{ChildArgs, become_command, this_program};
-pub(crate) use process::Job;
-pub(crate) use signals::Signals;
 pub(crate) use suspend::{WakerArgs, wake_parent};
 
 use failure::{Cause, Failure, Stop, exit_code};
 use nesting::LockName;
 use output::print_error;
-use signals::SUSPENDING;
 use supervisor::Supervisor;
 
 use crate::duration::{parse_duration, positive_duration};
 use crate::progress::now;
 use crate::servers::connection::{ConnectionArgs, with_shell_remedy};
 use crate::servers::endpoints;
+use crate::servers::job::Job;
+use crate::servers::job::signals::{SUSPENDING, Signals};
 
 /// `run` does not say why it waits for a lock if it acquires it within this time.
 const SILENT_WAIT: Duration = Duration::from_secs(1);
@@ -329,6 +322,30 @@ async fn explain_wait(client: &Client, mut events: Events, key: &str, started: I
     }
 }
 
+fn start_job(
+    command: &[OsString],
+    lock: &LockName,
+    fencing_token: Option<u64>,
+) -> Result<Job, Failure> {
+    let started = Job::start(command, lock.line(), |command| {
+        command.env(nesting::VARIABLE, lock.with_outer_locks());
+        command.envs(fencing_token.map(|token| ("FENCING_TOKEN", token.to_string())));
+        Ok(())
+    });
+    let command = command.first().cloned().unwrap_or_default();
+    started.map_err(|error| Failure::Start { command, error })
+}
+
+/// For the process that was to execute the command.
+pub(super) fn report_failed_start(command: OsString, error: std::io::Error) -> ExitCode {
+    let failure = Failure::Start { command, error };
+    // `run` holds the lock until this process ends, so it must not wait for standard error forever.
+    if output::write_during(|| output::print_error(&failure)).is_err() {
+        output::print_directly(&failure);
+    }
+    ExitCode::from(failure.code())
+}
+
 async fn run_holding(
     guard: Guard,
     args: &RunArgs,
@@ -337,7 +354,7 @@ async fn run_holding(
 ) -> Result<u8, Failure> {
     let started = now();
     signals.add(&SUSPENDING).map_err(Failure::System)?;
-    let job = Job::start(&args.command, name, args.fenced.then(|| guard.fencing_token()));
+    let job = start_job(&args.command, name, args.fenced.then(|| guard.fencing_token()));
     // Another host may be able to run the command. No exit code shows that nothing has run: a script
     // can end with 126 or 127 after it has done its work.
     let job = job.inspect_err(|_| guard.cancel_min_hold())?;

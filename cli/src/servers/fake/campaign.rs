@@ -17,7 +17,7 @@ use crate::exit::{ExitStatus, Failure};
 use crate::layout::{bar, shell_argument};
 use crate::report::{Level, Report};
 use crate::servers::command::for_shell;
-use crate::servers::run::Signals;
+use crate::servers::job::signals::Signals;
 
 /// So many failing seeds are listed.
 const LISTED: usize = 20;

@@ -18,7 +18,8 @@ use super::verdict::{self, Message};
 use crate::exit::Failure;
 use crate::report::Level;
 use crate::servers::command;
-use crate::servers::run::{Job, Signals};
+use crate::servers::job::Job;
+use crate::servers::job::signals::Signals;
 
 /// The time between SIGTERM and SIGKILL.
 const GRACE: Duration = Duration::from_secs(2);

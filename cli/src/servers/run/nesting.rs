@@ -3,7 +3,7 @@
 use leasehold::Endpoint;
 use rustix::process::{Pid, getpid};
 
-use super::tree;
+use crate::servers::job::tree;
 
 /// Has one line for each enclosing `run`: its process id and the name of its lock.
 pub(super) const VARIABLE: &str = "LEASEHOLD_HELD";

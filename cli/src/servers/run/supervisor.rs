@@ -9,10 +9,10 @@ use tokio::time::sleep;
 
 use super::failure::{Cause, Stop};
 use super::output::print_error;
-use super::process::Job;
-use super::signals::{ENDING, Received, SUSPENDING, Signals};
 use super::suspend::suspend_for;
 use crate::progress::now;
+use crate::servers::job::Job;
+use crate::servers::job::signals::{ENDING, Received, SUSPENDING, Signals};
 
 /// The time between SIGTERM and SIGKILL if the lock is already lost.
 const LOSS_GRACE: Duration = Duration::from_millis(100);

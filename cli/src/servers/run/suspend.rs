@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use rustix::process::{Signal, getppid, kill_process};
 
-use super::child;
+use crate::servers::job::child;
 
 /// Options of the hidden subcommand `run-waker`.
 #[derive(clap::Args, Debug)]

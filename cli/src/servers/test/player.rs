@@ -17,7 +17,7 @@ use super::worker::{self, Message};
 use crate::exit::{Failure, print_notice};
 use crate::layout::bar;
 use crate::progress::stop_on_signal;
-use crate::servers::run::this_program;
+use crate::servers::job::child::this_program;
 
 const POLL: Duration = Duration::from_millis(50);
 

@@ -20,7 +20,8 @@ use tokio::task::LocalSet;
 use super::terminal::Terminal;
 use crate::exit::Failure;
 use crate::servers::command;
-use crate::servers::run::{Job, Signals};
+use crate::servers::job::Job;
+use crate::servers::job::signals::Signals;
 
 /// The hidden subcommand.
 pub(super) const NAME: &str = "test-run";

@@ -1,4 +1,9 @@
-//! The running command, together with the processes that it has started.
+//! The user's command, together with the processes that it starts, for `run`, `fake` and `test`.
+
+pub(super) mod child;
+mod fault_signals;
+pub(super) mod signals;
+pub(super) mod tree;
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -12,10 +17,7 @@ use rustix::process::{
 };
 use tokio::signal::unix::{self, SignalKind};
 
-use super::failure::Failure;
-use super::nesting::{self, LockName};
-use super::tree::{self, Entry};
-use super::{child, fault_signals};
+use tree::Entry;
 
 /// The running command and its descendants.
 pub(crate) struct Job {
@@ -35,22 +37,8 @@ pub(crate) struct Job {
 }
 
 impl Job {
-    pub(super) fn start(
-        command: &[OsString],
-        lock: &LockName,
-        fencing_token: Option<u64>,
-    ) -> Result<Job, Failure> {
-        let started = Job::start_with(command, lock.line(), |command| {
-            command.env(nesting::VARIABLE, lock.with_outer_locks());
-            command.envs(fencing_token.map(|token| ("FENCING_TOKEN", token.to_string())));
-            Ok(())
-        });
-        let command = command.first().cloned().unwrap_or_default();
-        started.map_err(|error| Failure::Start { command, error })
-    }
-
     /// `prepare` sets the streams and the environment, which must contain the text `mark`.
-    pub(crate) fn start_with(
+    pub(crate) fn start(
         command: &[OsString],
         mark: String,
         prepare: impl Fn(&mut Command) -> io::Result<()>,
@@ -119,12 +107,12 @@ impl Job {
     }
 
     /// Whether the system can find the descendants of the command at all.
-    pub(super) fn knows_descendants(&self) -> bool {
+    pub(crate) fn knows_descendants(&self) -> bool {
         self.adopts_orphans || self.leads_group
     }
 
     /// The processes of the job, as far as the system lists them.
-    pub(super) fn processes(&self) -> Vec<Entry> {
+    pub(crate) fn processes(&self) -> Vec<Entry> {
         tree::descendants(|child| {
             !self.has_other_children
                 || (self.status.is_none() && child.id == self.command)
@@ -150,7 +138,7 @@ impl Job {
 
     /// Forwards a signal, unless the terminal has also sent it to the command. An interactive
     /// command gets it alone, any other together with its descendants in its process group.
-    pub(super) fn forward(&self, signal: Signal, from_terminal: bool) {
+    pub(crate) fn forward(&self, signal: Signal, from_terminal: bool) {
         if self.leads_group || !from_terminal {
             let group = if self.leads_group { self.command } else { getpgrp() };
             let mut others = if io::stdin().is_terminal() { Vec::new() } else { self.processes() };

@@ -10,8 +10,8 @@ use std::{fmt, fs, iter};
 use rustix::process::{Pid, getpid, test_kill_process};
 
 /// A row of the process table.
-pub(super) struct Entry {
-    pub(super) id: Pid,
+pub(crate) struct Entry {
+    pub(crate) id: Pid,
     pub(super) group: Option<Pid>,
     /// Its CPU time, and that of the children that it has waited for.
     pub(super) cpu_ticks: u64,
@@ -50,7 +50,7 @@ impl fmt::Display for Entry {
     }
 }
 
-pub(super) fn parse_id(text: &str) -> Option<Pid> {
+pub(crate) fn parse_id(text: &str) -> Option<Pid> {
     text.parse().ok().filter(|id| *id > 0).and_then(Pid::from_raw)
 }
 
@@ -92,7 +92,7 @@ pub(super) fn descendants(select_child: impl Fn(&Entry) -> bool) -> Vec<Entry> {
 }
 
 /// Whether this process descends from `id`. Without `/proc`: whether `id` exists.
-pub(super) fn may_descend_from(id: Pid) -> bool {
+pub(crate) fn may_descend_from(id: Pid) -> bool {
     if !is_readable() {
         return test_kill_process(id).is_ok();
     }

@@ -15,10 +15,10 @@ use tokio::sync::mpsc::{self, UnboundedReceiver};
 use super::fault_signals;
 
 /// The signals that ask a job to end.
-pub(super) const ENDING: [Signal; 4] = [Signal::INT, Signal::TERM, Signal::HUP, Signal::QUIT];
+pub(crate) const ENDING: [Signal; 4] = [Signal::INT, Signal::TERM, Signal::HUP, Signal::QUIT];
 
 /// The signals of job control: Ctrl-Z, and use of the terminal from the background.
-pub(super) const SUSPENDING: [Signal; 3] = [Signal::TSTP, Signal::TTIN, Signal::TTOU];
+pub(crate) const SUSPENDING: [Signal; 3] = [Signal::TSTP, Signal::TTIN, Signal::TTOU];
 
 /// The signals whose meaning is up to the job.
 const USER_DEFINED: [Signal; 2] = [Signal::USR1, Signal::USR2];
@@ -50,14 +50,14 @@ pub(crate) enum Received {
 }
 
 impl Received {
-    pub(super) fn number(self) -> i32 {
+    pub(crate) fn number(self) -> i32 {
         match self {
             Received::ForJob { signal, .. } => signal.as_raw(),
             Received::Fatal(number) => number,
         }
     }
 
-    pub(super) fn is_suspending(self) -> bool {
+    pub(crate) fn is_suspending(self) -> bool {
         matches!(self, Received::ForJob { signal, .. } if SUSPENDING.contains(&signal))
     }
 }
@@ -96,12 +96,12 @@ impl Signals {
     }
 
     /// Listens for these signals, too.
-    pub(super) fn add(&self, signals: &[Signal]) -> io::Result<()> {
+    pub(crate) fn add(&self, signals: &[Signal]) -> io::Result<()> {
         signals.iter().try_for_each(|signal| self.add_number(signal.as_raw()))
     }
 
     /// Listens for the [signals of faults](fault_signals), too.
-    pub(super) fn add_faults(&mut self) -> io::Result<()> {
+    pub(crate) fn add_faults(&mut self) -> io::Result<()> {
         let (sender, receiver) = mpsc::unbounded_channel();
         self.faults = receiver;
         fault_signals::listen(sender)
@@ -129,7 +129,7 @@ impl Signals {
     }
 
     /// Discards pending requests to suspend, as the system does when a process continues.
-    pub(super) fn discard_suspending(&mut self) {
+    pub(crate) fn discard_suspending(&mut self) {
         self.collect();
         self.pending.retain(|received| !received.is_suspending());
     }

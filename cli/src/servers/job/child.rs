@@ -10,8 +10,7 @@ use std::io;
 use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode};
 
-use super::failure::Failure;
-use super::{fault_signals, output};
+use super::fault_signals;
 
 /// The hidden subcommand that executes the command.
 pub(crate) const NAME: &str = "run-child";
@@ -49,8 +48,11 @@ pub(super) fn killed_with_parent(command: &[OsString]) -> Option<Command> {
     Some(child)
 }
 
-/// Executes the command in this process. Returns only if that fails.
-pub(crate) fn become_command(args: &ChildArgs) -> ExitCode {
+/// Executes the command in this process. Returns only if that fails; `report` then gets the program and the error.
+pub(crate) fn become_command(
+    args: &ChildArgs,
+    report: fn(OsString, io::Error) -> ExitCode,
+) -> ExitCode {
     let Some((program, arguments)) = args.command.split_first() else {
         return ExitCode::from(126);
     };
@@ -67,10 +69,5 @@ pub(crate) fn become_command(args: &ChildArgs) -> ExitCode {
     }
     fault_signals::unblock();
     let error = Command::new(program).args(arguments).exec();
-    let failure = Failure::Start { command: program.clone(), error };
-    // `run` holds the lock until this process ends, so it must not wait for standard error forever.
-    if output::write_during(|| output::print_error(&failure)).is_err() {
-        output::print_directly(&failure);
-    }
-    ExitCode::from(failure.code())
+    report(program.clone(), error)
 }
