@@ -105,6 +105,33 @@ fn every_file_is_declared_as_a_module() {
     }
 }
 
+/// Looking for doc tests takes time even where there are none, so most crates turn them off.
+#[test]
+fn crates_without_doc_tests_have_no_examples() {
+    let mut checked = 0;
+    for (name, text) in FOLDERS.into_iter().flat_map(sources) {
+        let manifests = Path::new(&name).ancestors().map(|folder| folder.join("Cargo.toml"));
+        let manifest =
+            manifests.filter_map(|path| fs::read_to_string(root().join(path)).ok()).next();
+        if !manifest.unwrap().contains("doctest = false") {
+            continue;
+        }
+        let comments = text
+            .lines()
+            .map(str::trim)
+            .filter_map(|line| line.strip_prefix("/// ").or_else(|| line.strip_prefix("//! ")));
+        // Every other fence opens a block.
+        for language in comments.filter_map(|line| line.strip_prefix("```")).step_by(2) {
+            assert!(
+                ["text", "sh"].contains(&language),
+                "{name} has an example that no test runs; remove `doctest = false` from its crate"
+            );
+            checked += 1;
+        }
+    }
+    assert!(checked > 0);
+}
+
 /// Whether each file in `folder` is a program of its own.
 fn is_target_folder(folder: &Path) -> bool {
     ["tests", "benches", "examples", "src/bin"].iter().any(|name| folder.ends_with(name))
