@@ -71,7 +71,7 @@ impl Player for Scripted {
                         SECOND,
                         Event::Fault { step: 0, lock: 0, fault, role, node: Some(0), key: key() },
                     ));
-                    events.push((SECOND, Event::Rival { node: 0, key: key() }));
+                    events.push((SECOND, Event::Rival { node: 0, key: key(), database: 0 }));
                     let after = (course != Course::DeletesRival).then_some(2);
                     events.push(event(request(SECOND, "script", Some(2), after), Some(role)));
                 }

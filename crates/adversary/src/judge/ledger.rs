@@ -68,6 +68,7 @@ struct Holder {
 
 #[derive(Clone, Debug, Default)]
 struct KeyState {
+    database: u32,
     holders: BTreeMap<Token, Holder>,
     /// The servers at which a rival has it.
     rivals: BTreeSet<usize>,
@@ -148,8 +149,8 @@ impl Ledger {
         self.keys.get(key).is_some_and(|state| state.rivals.contains(&node))
     }
 
-    pub(crate) fn add_rival(&mut self, node: usize, key: &str) {
-        self.keys.entry(key.to_owned()).or_default().rivals.insert(node);
+    pub(crate) fn add_rival(&mut self, node: usize, key: &str, database: u32) {
+        state_of(&mut self.keys, key, database).rivals.insert(node);
     }
 
     /// A key that some server keeps for ever.
@@ -184,7 +185,7 @@ impl Ledger {
         let is_stray = role == Role::Renew && self.is_released(lock, request);
         let has_token = lock.usages.get(&request.signature).is_some_and(|usage| usage.has_token);
         let token = self.token(request, has_token);
-        let state = self.keys.entry(request.key.clone()).or_default();
+        let state = state_of(&mut self.keys, &request.key, request.database);
         let misstep = state.meet_rival(request);
         let is_ours = misstep.is_none() && !state.rivals.contains(&request.node);
         let undone = if is_ours { state.store(request, at) } else { None };
@@ -222,18 +223,17 @@ impl Ledger {
         if request.after.is_none() {
             self.forget(locks, at, request.node, &request.key);
         } else if request.effect() != Effect::None {
-            self.add_rival(request.node, &request.key);
+            self.add_rival(request.node, &request.key, request.database);
         }
     }
 
     /// A server was emptied.
     pub(crate) fn flush(&mut self, locks: &[Lock], at: Micros, node: usize, database: Option<u32>) {
-        let is_in = |key: &&Key| match database {
-            None => true,
-            Some(0) => !key.contains(" (db "),
-            Some(number) => key.ends_with(&format!(" (db {number})")),
-        };
-        for key in self.keys.keys().filter(is_in).cloned().collect::<Vec<_>>() {
+        let emptied = self
+            .keys
+            .iter()
+            .filter(|(_, state)| database.is_none_or(|number| number == state.database));
+        for key in emptied.map(|(key, _)| key.clone()).collect::<Vec<_>>() {
             self.forget(locks, at, node, &key);
         }
     }
@@ -294,6 +294,14 @@ impl Ledger {
             });
         }
     }
+}
+
+fn state_of<'a>(
+    keys: &'a mut BTreeMap<Key, KeyState>,
+    key: &str,
+    database: u32,
+) -> &'a mut KeyState {
+    keys.entry(key.to_owned()).or_insert_with(|| KeyState { database, ..KeyState::default() })
 }
 
 /// Requests of one renewal reach all servers within this time.
@@ -367,5 +375,24 @@ impl KeyState {
             }
         }
         undone
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_flush_goes_by_the_database_of_a_key_and_not_by_its_text() {
+        let keys = [("job", 0), ("job (db 1)", 1), ("backup (db 1)", 0)];
+        let left_by = |flushed| {
+            let mut ledger = Ledger::default();
+            keys.iter().for_each(|(key, database)| ledger.add_rival(0, key, *database));
+            ledger.flush(&[], 0, 0, flushed);
+            keys.map(|(key, _)| ledger.has_rival(0, key))
+        };
+        assert_eq!(left_by(Some(0)), [false, true, false]);
+        assert_eq!(left_by(Some(1)), [true, false, true]);
+        assert_eq!(left_by(None), [false; 3]);
     }
 }

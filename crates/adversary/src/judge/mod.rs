@@ -124,8 +124,8 @@ pub(crate) fn judge(profile: &Profile, trace: &Trace) -> Judgement {
             judge.result.steps.push(WorkDone { at: *at, event: index, lease });
         } else if let Event::Request(request) = event {
             judge.request(*at, request);
-        } else if let Event::Rival { node, key } = event {
-            judge.result.ledger.add_rival(*node, key);
+        } else if let Event::Rival { node, key, database } = event {
+            judge.result.ledger.add_rival(*node, key, *database);
         } else if let Event::Flushed { node, database } = event {
             judge.result.ledger.flush(&profile.locks, *at, *node, *database);
         } else if let Event::Line(line) = event {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use leasehold_history::monitor::{Item, Parser, write};
+use leasehold_history::words::key_name;
 use leasehold_history::{Reply, Request};
 use leasehold_rig::proxy::resp;
 use redis::Value;
@@ -39,9 +40,11 @@ impl Command {
     }
 }
 
-/// The key of a request, as the server names it.
-pub(super) fn key_of(request: &trace::Request) -> &[u8] {
-    request.key.split(" (db ").next().unwrap_or_default().as_bytes()
+/// The word of a command that is the key of a request.
+pub(super) fn key_in<'a>(command: &'a Command, request: &trace::Request) -> Option<&'a Vec<u8>> {
+    let is_key =
+        |word: &&Vec<u8>| key_name(&String::from_utf8_lossy(word), request.database) == request.key;
+    command.words.iter().find(is_key)
 }
 
 /// The commands of a request in the trace that name its key. A transaction may have several.
@@ -51,7 +54,7 @@ pub(super) fn sent_for<'a>(
 ) -> impl Iterator<Item = &'a Command> {
     all.iter().filter(|command| {
         (command.node, command.arrived) == (request.node, request.arrived)
-            && command.words.iter().any(|word| word == key_of(request))
+            && key_in(command, request).is_some()
     })
 }
 

@@ -1,7 +1,7 @@
 //! The commands by which another instance of the program would have done what the stage does with `RESTORE`.
 
 use super::LoggedRun;
-use super::commands::{Command, Words, is, key_of, lines, sent_for};
+use super::commands::{Command, Words, is, key_in, lines, sent_for};
 use super::traffic::Rival;
 use crate::profile::Lock;
 use crate::trace::{self, Effect, MS, Micros, SECOND};
@@ -35,7 +35,6 @@ impl Instance {
         let later = later.map(|(_, request)| request);
         let later =
             later.filter(|request| (request.node, &request.key) == (first.node, &first.key));
-        let key = key_of(first).to_vec();
         let sent = |request| {
             sent_for(request, all).map(|command| as_if_cached(command, all)).collect::<Vec<_>>()
         };
@@ -43,9 +42,8 @@ impl Instance {
         let arming = effects.next_if(|request| request.effect() == Effect::Armed);
         let acquisition: Vec<_> = [first].into_iter().chain(arming).flat_map(sent).collect();
         let release = effects.find(|request| request.effect() == Effect::Removed).map(sent);
-        if acquisition.is_empty() {
-            return Err("the request that has created the rival's key was not kept".to_owned());
-        }
+        let key = acquisition.iter().find_map(|command| key_in(command, first)).cloned();
+        let key = key.ok_or("the request that has created the rival's key was not kept")?;
         Ok(Instance { acquisition, release: release.unwrap_or_default(), key })
     }
 

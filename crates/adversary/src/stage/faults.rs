@@ -189,8 +189,8 @@ impl Link {
             admin.ask_in(database, &[b"RESTORE", name, ttl, rival]).await? == Value::Okay;
         if has_come {
             run.tap.rival_came(self.node, database, name, fault == Some(Fault::Busy));
-            run.state.borrow_mut().ledger.add_rival(self.node, &request.key);
-            run.record(Event::Rival { node: self.node, key: request.key.clone() });
+            run.state.borrow_mut().ledger.add_rival(self.node, &request.key, database);
+            run.record(Event::Rival { node: self.node, key: request.key.clone(), database });
         }
         Ok(has_come && fault == Some(Fault::Busy))
     }

@@ -201,6 +201,7 @@ impl Link {
             let key = key_of(&name);
             let mut request = Request {
                 node: self.node,
+                database: received.database,
                 position,
                 signature: received.signature.clone(),
                 hint: received.hint(&state.scripts),

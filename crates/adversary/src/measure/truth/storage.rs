@@ -80,10 +80,10 @@ impl<'a> Storage<'a> {
             } = event
             {
                 storage.end_all(*node, key, *at, Ending::Vanished);
-            } else if let Event::Rival { node, key } = event {
+            } else if let Event::Rival { node, key, database } = event {
                 // `RESTORE` replaces no key.
                 storage.end_all(*node, key, *at, Ending::Vanished);
-                storage.ledger.add_rival(*node, key);
+                storage.ledger.add_rival(*node, key, *database);
                 storage.stays.push(Stay::of_rival(*node, key, *at));
             } else if let Event::Flushed { node, database } = event {
                 storage.ledger.flush(locks, *at, *node, *database);
