@@ -60,13 +60,21 @@ pub struct Outcome {
     pub reason: String,
     /// What would let the hazard be checked.
     pub hint: String,
+    /// Whether it was not checked because the user's expression for work does not fit the program.
+    pub is_due_to_work_regex: bool,
     /// If it was seen, also only once.
     pub finding: Option<Box<Finding>>,
 }
 
 impl Outcome {
     pub(crate) fn new(verdict: Verdict, reason: impl Into<String>, hint: &str) -> Outcome {
-        Outcome { verdict, reason: reason.into(), hint: hint.to_owned(), finding: None }
+        Outcome {
+            verdict,
+            reason: reason.into(),
+            hint: hint.to_owned(),
+            is_due_to_work_regex: false,
+            finding: None,
+        }
     }
 
     pub(crate) fn not_checked(reason: impl Into<String>, hint: &str) -> Outcome {

@@ -75,16 +75,15 @@ impl<'a> Summary<'a> {
         plans: &'a BTreeMap<Hazard, PathBuf>,
     ) -> Self {
         // Whoever gives --work expects the work to be checked.
-        let problem = results.profile.work.problem.as_deref();
-        let is_due_to_bad_work =
-            |outcome: &Outcome| problem.is_some_and(|text| outcome.reason.ends_with(text));
+        let is_expected = |outcome: &Outcome| {
+            args.require.contains(&Required::All) || outcome.is_due_to_work_regex
+        };
         let entries = results.outcomes.iter().map(|(hazard, outcome)| Entry {
             hazard: *hazard,
             outcome,
             is_allowed: args.allow.contains(hazard),
             is_required: args.require.contains(&Required::One(*hazard))
-                || (args.require.contains(&Required::All) || is_due_to_bad_work(outcome))
-                    && !args.allow.contains(hazard),
+                || (is_expected(outcome) && !args.allow.contains(hazard)),
             plan_file: plans.get(hazard).map(PathBuf::as_path),
         });
         let mut entries: Vec<Entry<'_>> = entries.collect();
@@ -305,7 +304,7 @@ impl<'a> Summary<'a> {
             case("undisturbed run", TestResult::Failed, reason, details.collect())
         });
         let hazards = self.entries.iter().map(|entry| {
-            let Outcome { verdict, reason, hint, finding } = entry.outcome;
+            let Outcome { verdict, reason, hint, finding, .. } = entry.outcome;
             let result = match (verdict, entry.level()) {
                 (_, Level::Error) => TestResult::Failed,
                 (Verdict::Inconclusive, Level::Warning) => TestResult::Error,

@@ -378,7 +378,9 @@ fn open() -> Aim {
 }
 
 fn no_work(profile: &Profile) -> Outcome {
-    Outcome::not_checked(profile.work.problem.as_deref().unwrap_or("no work was seen"), SHOW_WORK)
+    let problem = profile.work.problem.as_deref();
+    let outcome = Outcome::not_checked(problem.unwrap_or("no work was seen"), SHOW_WORK);
+    Outcome { is_due_to_work_regex: problem.is_some(), ..outcome }
 }
 
 fn too_short(needed: Micros) -> Outcome {
