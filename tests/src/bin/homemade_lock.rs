@@ -1,7 +1,8 @@
 //! A home-made lock, for the tests of `leasehold test`. It is correct, apart from the mistakes that its
 //! arguments name. Others change its jobs: `ttl=MS`, `steps=N`, `workers=N`, `jobs=N`, `own_keys`,
 //! `random`, `silent`, `ledger`, `names_key`, `heartbeat` and `fixtures`. With `stops`, any failed renewal ends
-//! the work.
+//! the work. With `evalsha`, a renewal names its script by the digest, and sends the text if that fails. The
+//! mistake `spins` needs `setnx`.
 #![allow(clippy::print_stdout, clippy::disallowed_methods, reason = "it is a user's program")]
 
 use std::hash::{BuildHasher, RandomState};
@@ -34,7 +35,14 @@ fn random() -> u64 {
 
 /// The first line of the reply to one request, on a connection of its own.
 fn ask(node: &str, words: &[&str]) -> io::Result<String> {
-    let mut stream = TcpStream::connect(node.trim_start_matches("redis://"))?;
+    ask_on(&connect(node)?, words)
+}
+
+fn connect(node: &str) -> io::Result<TcpStream> {
+    TcpStream::connect(node.trim_start_matches("redis://"))
+}
+
+fn ask_on(mut stream: &TcpStream, words: &[&str]) -> io::Result<String> {
     stream.set_read_timeout((!has("no_timeout")).then_some(Duration::from_millis(600)))?;
     let bulks: String = words.iter().map(|word| format!("${}\r\n{word}\r\n", word.len())).collect();
     stream.write_all(format!("*{}\r\n{bulks}", words.len()).as_bytes())?;
@@ -97,7 +105,12 @@ impl Lease {
                 if !has("setnx") {
                     return ask(node, &["SET", key, &token, "NX", "PX", &ms]);
                 }
-                let reply = ask(node, &["SETNX", key, &token])?;
+                let stream = connect(node)?;
+                let mut reply = ask_on(&stream, &["SETNX", key, &token])?;
+                // On a busy machine, a new thread and connection for each try would be a pause.
+                while has("spins") && reply == ":0" && began.elapsed() < 5 * STEP {
+                    reply = ask_on(&stream, &["SETNX", key, &token])?;
+                }
                 if reply == ":1" { ask(node, &["PEXPIRE", key, &ms]) } else { Ok(reply) }
             });
             let gives_up = has("works_anyway") && first.elapsed() > 5 * STEP;
@@ -115,14 +128,22 @@ impl Lease {
             if first.elapsed() > Duration::from_secs(20) {
                 return None;
             }
-            sleep(if has("spins") { Duration::ZERO } else { STEP });
+            sleep(STEP);
         }
     }
 
     fn script(&self, text: &str, token: &str, digests: &[String]) -> Option<bool> {
         let ms = self.ttl.as_millis().to_string();
         let (verb, name) = digests.first().map_or(("EVAL", text), |digest| ("EVALSHA", digest));
-        vote(|node| ask(node, &[verb, name, "1", &self.key, token, &ms]))
+        vote(|node| {
+            let run = |verb, script| ask(node, &[verb, script, "1", &self.key, token, &ms]);
+            match run(verb, name) {
+                Err(error) if has("evalsha") && error.to_string().starts_with("-NOSCRIPT") => {
+                    run("EVAL", text)
+                }
+                reply => reply,
+            }
+        })
     }
 
     fn renew(&self, digests: &[String]) -> Option<bool> {
@@ -160,7 +181,7 @@ impl Lease {
 
     /// Renews until the sender of `stop` is dropped.
     fn keep(&self, stop: &mpsc::Receiver<()>) {
-        let loaded = nodes().into_iter().filter(|_| has("only_evalsha"));
+        let loaded = nodes().into_iter().filter(|_| has("only_evalsha") || has("evalsha"));
         let digests: Vec<String> =
             loaded.flat_map(|node| ask(&node, &["SCRIPT", "LOAD", RENEW])).collect();
         let mut began = Instant::now();
