@@ -1,5 +1,7 @@
 //! `leasehold test` on a home-made lock: each mistake is found, and nothing else.
 
+mod store;
+
 use std::collections::BTreeSet;
 
 use leasehold_tests::binary;
@@ -30,10 +32,16 @@ impl Tested {
     pub(crate) fn new(options: &[&str], arguments: &str) -> Tested {
         let folder = tempfile::tempdir().unwrap();
         // The program gives up at once or not in time, so a longer wait would show nothing.
+        let options = [&["--patience", "3s"], options].concat();
+        let store = store::Store::if_asked();
+        let keep = store.as_ref().map_or(Vec::new(), store::Store::options);
         let (code, json) =
-            test_in(&folder, &[&["--json", "--patience", "3s"], options].concat(), arguments)
-                .quiet();
-        Tested { code, json: serde_json::from_str(&json).unwrap(), folder }
+            test_in(&folder, &[&["--json"], &options[..], &keep].concat(), arguments).quiet();
+        let json = serde_json::from_str(&json).unwrap();
+        if let Some(store) = store {
+            store.save(&options, arguments, &json);
+        }
+        Tested { code, json, folder }
     }
 
     pub(crate) fn hazard(&self, name: &str) -> &Value {
@@ -77,6 +85,13 @@ fn mistakes_of_the_renewer_are_found() {
     let reason = tested.hazard("renewal_after_own_release")["reason"].as_str().unwrap();
     assert!(reason.ends_with("it printed: the lock is already taken"), "{reason}");
     assert_eq!(tested.code, 1);
+}
+
+#[test]
+fn a_script_that_is_sent_again_needs_no_cache() {
+    let tested = Tested::new(&[], "evalsha steps=12");
+    tested.assert("found", "");
+    assert_eq!(tested.hazard("needs_script_cache")["verdict"], "clean");
 }
 
 #[test]

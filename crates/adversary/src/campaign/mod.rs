@@ -4,15 +4,15 @@ mod choice;
 mod explore;
 mod runner;
 mod scenarios;
+#[cfg(test)]
+mod stored_runs;
 mod tally;
 #[cfg(test)]
 mod tests;
 mod undisturbed;
 
-use std::collections::BTreeSet;
-
 use crate::judge::evidence::{Hit, evidence};
-use crate::learn::{Hints, learn, with_roles};
+use crate::learn::{Hints, with_roles};
 use crate::trace::Micros;
 use crate::verdict::{Outcome, Results, Verdict};
 use crate::{Hazard, PlanFile, Profile};
@@ -21,11 +21,9 @@ pub use runner::{Order, Play, Player, Progress};
 use runner::{Runner, in_parallel};
 use scenarios::{Scenario, agenda};
 use tally::{ROUNDS, Tally, interrupted};
-use undisturbed::{has_succeeded, refusal};
 
 /// With random work, a defect may show only in some undisturbed runs.
 const MORE_UNDISTURBED: usize = 4;
-const OUTPUT_LINES: usize = 10;
 
 /// What to test, and how.
 #[derive(Clone, Debug)]
@@ -60,7 +58,7 @@ pub enum Task {
 /// # Errors
 /// The first error of `player`.
 pub fn test<P: Player>(player: &P, options: &Options) -> Result<Results, P::Error> {
-    let campaign = Campaign { runner: Runner::new(player, options.jobs, options.timeout), options };
+    let campaign = Campaign::new(player, options);
     let mut results = campaign.run();
     results.is_interrupted = campaign.runner.is_stopped();
     let rest = if results.is_interrupted {
@@ -82,24 +80,14 @@ pub(crate) struct Campaign<'a, P: Player> {
     pub(crate) options: &'a Options,
 }
 
-impl<P: Player> Campaign<'_, P> {
+impl<'a, P: Player> Campaign<'a, P> {
+    fn new(player: &'a P, options: &'a Options) -> Self {
+        Campaign { runner: Runner::new(player, options.jobs, options.timeout), options }
+    }
+
     fn run(&self) -> Results {
         let mut results = Results::default();
-        self.runner.player.show(Progress::Phase("undisturbed runs", 2));
-        let traces = self.undisturbed(&mut results);
-        results.profile = learn(&traces, self.hints(), &BTreeSet::new());
-        results.refusal = refusal(&traces, &results.profile);
-        let is_ready = results.refusal.is_none() && !self.runner.is_stopped();
-        if is_ready {
-            self.runner.use_all_cores();
-            results.profile = self.refine(std::mem::take(&mut results.profile), &traces);
-        } else if let Some(failed) =
-            traces.iter().find(|trace| !has_succeeded(trace)).or(traces.last())
-        {
-            results.output =
-                failed.lines().rev().take(OUTPUT_LINES).map(|(_, line)| line.to_owned()).collect();
-            results.output.reverse();
-        }
+        let (traces, is_ready) = self.learn(&mut results);
         let profile = results.profile.clone();
         let mut tally = Tally::default();
         if !profile.locks.is_empty() {

@@ -11,9 +11,31 @@ use crate::trace::{End, Trace};
 use crate::verdict::{Refusal, Results};
 use crate::{Fault, Plan, Profile, Role, Step};
 
+const OUTPUT_LINES: usize = 10;
+
 impl<P: Player> Campaign<'_, P> {
+    /// Puts the profile or a refusal into `results`. Returns the undisturbed runs, and whether faults can be played.
+    pub(super) fn learn(&self, results: &mut Results) -> (Vec<Trace>, bool) {
+        self.runner.player.show(Progress::Phase("undisturbed runs", 2));
+        let traces = self.undisturbed(results);
+        results.profile = learn(&traces, self.hints(), &BTreeSet::new());
+        results.refusal = refusal(&traces, &results.profile);
+        let is_ready = results.refusal.is_none() && !self.runner.is_stopped();
+        if is_ready {
+            self.runner.use_all_cores();
+            results.profile = self.refine(std::mem::take(&mut results.profile), &traces);
+        } else if let Some(failed) =
+            traces.iter().find(|trace| !has_succeeded(trace)).or(traces.last())
+        {
+            results.output =
+                failed.lines().rev().take(OUTPUT_LINES).map(|(_, line)| line.to_owned()).collect();
+            results.output.reverse();
+        }
+        (traces, is_ready)
+    }
+
     /// Two runs, at the same time if they can be.
-    pub(crate) fn undisturbed(&self, results: &mut Results) -> Vec<Trace> {
+    fn undisturbed(&self, results: &mut Results) -> Vec<Trace> {
         let run = || {
             let trace = self.runner.run(None);
             self.runner.player.show(Progress::Done);
@@ -44,7 +66,7 @@ impl<P: Player> Campaign<'_, P> {
     }
 
     /// Short runs that tell background activity from work, and find renewals that short work hides.
-    pub(crate) fn refine(&self, mut profile: Profile, traces: &[Trace]) -> Profile {
+    fn refine(&self, mut profile: Profile, traces: &[Trace]) -> Profile {
         let play = |profile: &Profile, lock, plan| Play {
             profile: profile.clone(),
             lock,
@@ -89,11 +111,11 @@ impl<P: Player> Campaign<'_, P> {
     }
 }
 
-pub(crate) fn has_succeeded(trace: &Trace) -> bool {
+fn has_succeeded(trace: &Trace) -> bool {
     trace.end == End::Exited(Some(0))
 }
 
-pub(crate) fn refusal(traces: &[Trace], profile: &Profile) -> Option<Refusal> {
+fn refusal(traces: &[Trace], profile: &Profile) -> Option<Refusal> {
     let failed = traces.iter().find(|trace| !has_succeeded(trace));
     let has_leases = profile.locks.iter().any(|lock| lock.is_chosen && lock.lease_count() > 0);
     if failed.is_none() && has_leases {

@@ -1,0 +1,55 @@
+//! Stores the runs of these tests for `.ci/store-runs`. The crate `adversary` judges them without servers.
+
+use std::fs::{self, File};
+use std::io::BufWriter;
+use std::path::PathBuf;
+
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+pub(super) struct Store {
+    /// Has a file for each program.
+    folder: PathBuf,
+    logs: TempDir,
+}
+
+impl Store {
+    pub(super) fn if_asked() -> Option<Store> {
+        let folder = std::env::var_os("LEASEHOLD_STORE_RUNS")?.into();
+        Some(Store { folder, logs: tempfile::tempdir().unwrap() })
+    }
+
+    /// What makes `test` keep its runs.
+    pub(super) fn options(&self) -> Vec<&str> {
+        vec!["--keep-logs", self.logs.path().to_str().unwrap()]
+    }
+
+    /// `results` is the JSON of a test with these options, on `homemade_lock` with these arguments.
+    pub(super) fn save(self, options: &[&str], arguments: &str, results: &Value) {
+        let files = (0..).map(|run| self.logs.path().join(format!("{run:03}/run.json")));
+        let runs: Vec<Value> =
+            files.map_while(|file| fs::read(file).ok()).map(|run| shortened(&run)).collect();
+        let hazards = results["hazards"].as_array().unwrap().iter();
+        let found = hazards.filter(|hazard| hazard["verdict"] == "found");
+        let found: Vec<&Value> = found.map(|hazard| &hazard["name"]).collect();
+        let stored = json!({ "options": options, "found": found, "runs": runs });
+
+        let path = self.folder.join(format!("{}.json.gz", arguments.replace(' ', "-")));
+        let file = File::create_new(path).unwrap();
+        let mut packed = BufWriter::new(GzEncoder::new(file, Compression::best()));
+        serde_json::to_writer(&mut packed, &stored).unwrap();
+        packed.into_inner().unwrap().finish().unwrap();
+    }
+}
+
+/// Without the traffic, which no judge reads, and the profile, which is learned again.
+fn shortened(run: &[u8]) -> Value {
+    let mut run: Value = serde_json::from_slice(run).unwrap();
+    run["trace"]["traffic"].take();
+    if let Some(play) = run["play"].as_object_mut() {
+        play.remove("profile");
+    }
+    run
+}
