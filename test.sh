@@ -31,6 +31,8 @@ fi
 # Many tests only wait for servers most of the time.
 export RUST_TEST_THREADS="${RUST_TEST_THREADS:-$(($(getconf _NPROCESSORS_ONLN) * 2))}"
 
+export RUSTC_WRAPPER="${RUSTC_WRAPPER:-$PWD/.ci/rustc}"
+
 log=$(mktemp)
 trap 'rm -f "$log" "$log.status"' EXIT
 {
