@@ -1,6 +1,6 @@
-//! Uses the whole public API of release 0.1.0, with all features; `b36f5d9` has what that release
-//! added. The test is that this compiles: a change that needs an edit here breaks the programs of
-//! users.
+//! Uses the whole public API of release db5fa1c, with all features; `b36f5d9` and `v0_1_1` have what
+//! those releases added. The test is that this compiles: a change that needs an edit here breaks the
+//! programs of users.
 #![allow(dead_code, reason = "the functions are only compiled")]
 #![allow(clippy::wildcard_enum_match_arm, reason = "it knows only the released variants")]
 
@@ -43,6 +43,7 @@ macro_rules! implements {
 // After the macro, which they use.
 mod b36f5d9;
 mod protocol;
+mod v0_1_1;
 
 fn connecting(tls: rustls::ClientConfig) {
     let builder = Client::builder()
