@@ -8,10 +8,10 @@ use std::fs;
 use std::io::{BufRead, BufReader, Lines, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Stdio};
-use std::sync::LazyLock;
+use std::sync::OnceLock;
 
 use leasehold::blocking::Client;
-use leasehold::{Builder, Lock, Ticket};
+use leasehold::{Builder, KeyState, Lock, Ticket};
 use leasehold_rig::Connection;
 use leasehold_tests::{
     LONG_TTL, Server, TIMEOUT, done, eventually, programs, servers, stored, urls,
@@ -20,17 +20,33 @@ use redis::{cmd, from_redis_value_ref};
 
 const SOURCE: &str = include_str!("../interop/released/client.rs");
 
-/// The program with a client of a release, which is built when it is first needed.
-type Release = LazyLock<Option<PathBuf>>;
+struct Release {
+    commit: &'static str,
+    /// What its library can do, as the names for `--cfg` in [`SOURCE`].
+    abilities: &'static [&'static str],
+    /// The program with its client, which is built when it is first needed.
+    program: OnceLock<Option<PathBuf>>,
+}
 
-/// It has no hand-over.
-static DB5FA1C: Release = LazyLock::new(|| build("db5fa1c9a431ba881b5e5dbbb37a5eef8c471dba", &[]));
+impl Release {
+    const fn new(commit: &'static str, abilities: &'static [&'static str]) -> Release {
+        Release { commit, abilities, program: OnceLock::new() }
+    }
 
-static B36F5D9: Release =
-    LazyLock::new(|| build("b36f5d9c11670903f66e700fe2dec3b9ec232248", &["--cfg", "hand_over"]));
+    fn has(&self, ability: &str) -> bool {
+        self.abilities.contains(&ability)
+    }
+}
+
+static DB5FA1C: Release = Release::new("db5fa1c9a431ba881b5e5dbbb37a5eef8c471dba", &[]);
+
+static B36F5D9: Release = Release::new("b36f5d9c11670903f66e700fe2dec3b9ec232248", &["hand_over"]);
+
+static V0_1_1: Release =
+    Release::new("1d794d2108d48b62cf521b48e800638229a0cc80", &["hand_over", "label"]);
 
 /// Builds [`SOURCE`] as a program of the released package, with that release's dependencies.
-fn build(commit: &str, compiler_flags: &[&str]) -> Option<PathBuf> {
+fn build(commit: &str, abilities: &[&str]) -> Option<PathBuf> {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(commit);
     fs::create_dir_all(folder.join("src/bin")).unwrap();
     let mut git = Command::new("git");
@@ -55,7 +71,7 @@ fn build(commit: &str, compiler_flags: &[&str]) -> Option<PathBuf> {
         .args(["rustc", "--locked", "-p", "leasehold", "--bin", "client", "--target-dir", "target"])
         .args(["--config", "profile.dev.opt-level=0", "--config", "profile.dev.debug=false"])
         .args(["--", "--allow", "unexpected_cfgs"])
-        .args(compiler_flags));
+        .args(abilities.iter().flat_map(|ability| ["--cfg", *ability])));
     Some(folder.join("target/debug/client"))
 }
 
@@ -67,7 +83,8 @@ struct OldClient {
 
 impl OldClient {
     fn start(release: &Release, urls: &[String]) -> Option<OldClient> {
-        let mut command = Command::new(release.as_ref()?);
+        let program = release.program.get_or_init(|| build(release.commit, release.abilities));
+        let mut command = Command::new(program.as_ref()?);
         command.args(urls).env_remove("LEASEHOLD_RECORD");
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         let answers = BufReader::new(child.stdout.take().unwrap()).lines();
@@ -176,7 +193,7 @@ fn take_turns(
 }
 
 /// Passes a lock from the released client through both new ones and back, without a release.
-fn hand_over_in_a_circle(mut old: OldClient, [plain, labelled]: &[Client; 2]) {
+fn hand_over_in_a_circle(mut old: OldClient, knows_labels: bool, [plain, labelled]: &[Client; 2]) {
     for keys in ["d", "{e}:1 {e}:2"] {
         let [plain, labelled] =
             [plain, labelled].map(|new| new.lock_all(keys.split(' ')).with(Lock::fenced));
@@ -191,17 +208,18 @@ fn hand_over_in_a_circle(mut old: OldClient, [plain, labelled]: &[Client; 2]) {
             assert!(old.ask(&format!("adopt {ticket}")).parse::<u64>().is_err(), "adopted twice");
 
             let ticket = guard.hand_over().unwrap();
-            if std::ptr::eq(first, &labelled) {
+            if std::ptr::eq(first, &labelled) && !knows_labels {
                 // The release cannot read this ticket, and leaves it usable.
                 let refusal = old.ask(&format!("adopt {ticket}"));
                 assert!(refusal.contains("ticket"), "{refusal}");
             }
-            let guard = plain.adopt(&ticket).unwrap();
+            let second = if knows_labels { first } else { &plain };
+            let guard = second.adopt(&ticket).unwrap();
             tokens.push(guard.fencing_token());
 
             let ticket = guard.hand_over().unwrap().to_string();
-            // The release must ignore this mark of a fenced giver.
-            assert!(ticket.split(':').nth(2).unwrap().starts_with('+'), "{ticket}");
+            // A release that does not know this mark of a fenced giver must ignore it.
+            assert!(ticket.split(':').skip(2).any(|field| field.starts_with('+')), "{ticket}");
             let adopted = old.ask(&format!("adopt {ticket}"));
             tokens.push(adopted.parse().unwrap_or_else(|_| panic!("{adopted}")));
             assert_eq!(old.ask("extend"), "ok");
@@ -219,8 +237,8 @@ fn assert_compatible(release: &Release, urls: &[String], servers: &[Server], dat
     let new = new_clients(|| builder(urls));
     let result = take_turns(old, &new, servers, database);
     assert_eq!(result, Ok(()), "{urls:?} on {}", servers[0].program().name());
-    if std::ptr::eq(release, &B36F5D9) {
-        hand_over_in_a_circle(OldClient::start(release, urls).unwrap(), &new);
+    if release.has("hand_over") {
+        hand_over_in_a_circle(OldClient::start(release, urls).unwrap(), release.has("label"), &new);
     }
 }
 
@@ -240,6 +258,13 @@ macro_rules! for_each_release {
                 super::$test(&super::B36F5D9);
             })*
         }
+        mod v0_1_1 {
+            $(#[test]
+            #[ignore = "nightly: builds a third release"]
+            fn $test() {
+                super::$test(&super::V0_1_1);
+            })*
+        }
     };
 }
 
@@ -250,6 +275,20 @@ for_each_release!(
     a_lease_that_is_repaired_at_every_server,
     a_moved_lock_or_counter_is_noticed
 );
+
+#[test]
+#[ignore = "nightly: builds a third release"]
+fn v0_1_1_and_this_version_read_each_others_labels() {
+    let servers = servers(1);
+    let urls = urls(&servers);
+    let Some(mut old) = OldClient::start(&V0_1_1, &urls) else { return };
+    let [_, labelled] = new_clients(|| builder(&urls));
+    old.acquire("a");
+    let KeyState::Locked { label, .. } = labelled.status("a").state else { panic!("not locked") };
+    assert_eq!(label.as_deref(), Some("released: café"));
+    let _guard = labelled.acquire_within("b", TIMEOUT).unwrap();
+    assert_eq!(old.ask("holder b"), "web-3 pid 4711");
+}
 
 fn one_and_three_servers_of_every_program(release: &Release) {
     for program in programs() {

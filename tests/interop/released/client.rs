@@ -3,6 +3,7 @@
 //! The arguments are the URLs of the nodes. It answers each line of its input:
 //! `acquire KEY…` with the fencing token or the error, and `extend` and `release` with `ok`.
 //! With `--cfg hand_over`, it answers `hand_over` with a ticket, and `adopt TICKET` like `acquire`.
+//! With `--cfg label`, it has a label, and answers `holder KEY` with that of the key's holder.
 
 use std::error::Error;
 use std::io::{self, Write};
@@ -16,6 +17,8 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 fn main() -> Result<(), Box<dyn Error>> {
     let builder = leasehold::Client::builder().nodes(std::env::args().skip(1)).fresh_servers(true);
     let builder = builder.ttl(TTL).max_ttl(TTL).connect_timeout(TIMEOUT).node_timeout(TIMEOUT);
+    #[cfg(label)]
+    let builder = builder.label("released: café");
     let client = Client::connect_with(builder.release_within(TIMEOUT))?;
     let mut held = None;
     for line in io::stdin().lines() {
@@ -40,6 +43,11 @@ fn main() -> Result<(), Box<dyn Error>> {
                     }
                 }
                 Err(error) => error.to_string(),
+            },
+            #[cfg(label)]
+            Some("holder") => match client.status(words.next().ok_or("no key")?).state {
+                leasehold::KeyState::Locked { label: Some(label), .. } => label,
+                state => state.to_string(),
             },
             _ => return Err(format!("unknown command {line:?}").into()),
         };
