@@ -1,4 +1,5 @@
-//! Every command, flag and named value of the releases 0.1.0 and b36f5d9 must still be accepted.
+//! Every command, flag and named value of the releases db5fa1c, b36f5d9 and 1d794d2 (0.1.1) must
+//! still be accepted. Left out are the hidden commands that only the program itself calls.
 
 use clap::Parser;
 use clap::error::ErrorKind;
@@ -14,12 +15,23 @@ const SEED_OPTIONS: &str = "--profile calm --lifecycle sleep --extend touch --tr
 const CONNECTION_OPTIONS: &str = "--node-timeout 1s --connect-timeout 3s --map-address a:1=b:2 \
     --map-address c=d --tls-ca ca.pem --tls-cert cert.pem --tls-key key.pem";
 
-const LIBRARIES: &str = "leasehold go-redsync node-redlock rslock redis-py bsm-redislock";
+const LIBRARIES: &str =
+    "leasehold go-redsync node-redlock rslock redis-py bsm-redislock redisson custom";
 
 const CAUSES: &str = "taken_after_expiry deleted_by_anothers_release deleted_by_third_party \
     overwritten flushed restarted_empty evicted clock_jumped gone_early server_stalled \
     expired_nobody_holds renewal_after_own_release write_refused acquired_after_own_release \
-    never_released long_hold";
+    never_released long_hold deleted_by_late_cleanup renews_anothers_lock two_primaries \
+    expires_despite_renewals no_ttl renewed_by_waiters unbalanced_reentry key_holds_data \
+    blocked_by_older_key blocked_by_own_key release_refused contention";
+
+/// What `test` looks for. It also reports the [`CAUSES`].
+#[cfg(servers)]
+const HAZARDS: &str = "renewal_after_own_release deleted_by_anothers_release \
+    deleted_by_late_cleanup renews_anothers_lock works_after_refused_renewal works_after_expiry \
+    works_after_pause renewer_dies expires_despite_renewals renewal_recreates_key \
+    renewer_never_stops no_ttl blocked_by_own_key starts_after_expiry needs_script_cache \
+    works_after_denial retries_without_pause fails_open needs_all_nodes waits_for_all_nodes";
 
 fn parse(line: &str) -> Result<Cli, clap::Error> {
     Cli::try_parse_from(["leasehold"].into_iter().chain(line.split_whitespace()))
@@ -162,6 +174,59 @@ fn the_options_of_b36f5d9_for_servers_are_accepted() {
 }
 
 #[test]
+fn the_options_of_0_1_1_are_accepted() {
+    accepts_each("explain", "--json no_ttl redis-py");
+    accepts("explain lock already taken --json");
+    accepts("diagnose a.log --allow evicted,flushed");
+    accepts_each(
+        "init --library",
+        "redsync go-redsync/redsync github.com/go-redsync/redsync mike-marcacci/node-redlock \
+         redis/redis-py redislock github.com/bsm/redislock home-made",
+    );
+    accepts_each("sim --for", "8S PT8S 5M 1h");
+    // These are hidden, but `docs/upgrading.md` promises them.
+    accepts_each("", "drift covers");
+    accepts("drift --reports d");
+    accepts("covers --reports d");
+}
+
+#[cfg(servers)]
+#[test]
+fn the_options_of_test_are_accepted() {
+    let both = "--nodes 9 --work ^a(.) --allow no_ttl --allow fails_open,evicted --jobs 256 \
+        --port 6379 --patience 35s --timeout 1m --save d --html a.html --junit a.xml --json \
+        --quiet --keep-logs d";
+    accepts("test -- true");
+    accepts(&format!("test {both} --replay a.toml --server redis -v -- ls -l"));
+    accepts(&format!(
+        "test {both} --key a* --key b? --require all --require no_ttl,fails_open --explore 4 \
+         --server valkey --verbose -- ls -l"
+    ));
+    for hazard in HAZARDS.split_whitespace() {
+        accepts(&format!("test --allow {hazard} --require {hazard} -- true"));
+    }
+    CAUSES.split_whitespace().for_each(|cause| accepts(&format!("test --allow {cause} -- true")));
+    accepts("test-logs d");
+}
+
+#[cfg(servers)]
+#[test]
+fn the_options_of_0_1_1_for_servers_are_accepted() {
+    let nodes = "--node redis://a redis://b --node redis://c";
+    accepts(&format!("doctor {nodes}"));
+    accepts(&format!("status {nodes} --key k"));
+    for option in ["--label a", "--no-label", "--repair", "--no-repair", "--no-restart-guard"] {
+        accepts(&format!("run {nodes} --key k {option} -- true"));
+    }
+    accepts(
+        "proxy --to redis://a rediss://b --to unix:///c --save d --key a* --key b? \
+         --tls-ca ca.pem --tls-cert cert.pem --tls-key key.pem",
+    );
+    accepts("fake --key a* --key b? --allow evicted,flushed -- true");
+    accepts("soak --report a.md");
+}
+
+#[test]
 fn the_named_values_are_accepted() {
     accepts_each(
         "check --scope",
@@ -203,7 +268,8 @@ fn the_names_of_properties_are_accepted() {
         own keys only, true cause, no stray message, loss is told in time, bounded release, \
         bounded acquire, owed releases are sent, failed renewals are retried, reports are true, \
         room for messages, stop ends, bounded stop, no revival, contract, validity is claimed, \
-        closed nodes stay empty, quiet hand-over, adopted once, succession";
+        closed nodes stay empty, quiet hand-over, adopted once, succession, work exclusion, \
+        timely grant, calls end";
     for name in names.split(", ") {
         Cli::try_parse_from(["leasehold", "replay", "7", "--property", name]).unwrap();
     }
