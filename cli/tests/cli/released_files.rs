@@ -1,18 +1,37 @@
-//! The files of release 0.1.0 keep their meaning. That release wrote those in `released/files`,
+//! The files of release db5fa1c keep their meaning. That release wrote those in `released/files`,
 //! except the settings and the expected verdicts, which it only reads. Never regenerate them.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use leasehold_tests::command::{Ended, command};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 mod b36f5d9;
+mod checks;
+mod v0_1_1;
 
 /// Searches the case in `expected.json`.
 pub(crate) const CHECK_EXPECTED: &str = "check --scope hazards --lifecycle detached --extend touch \
     --transport fifo --expected expected.json";
+
+fn released(folder: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(folder)
+}
+
+fn copy(from: &Path, to: &Path) {
+    fs::create_dir_all(to).unwrap();
+    for entry in fs::read_dir(from).unwrap().map(Result::unwrap) {
+        let (source, target) = (entry.path(), to.join(entry.file_name()));
+        assert!(!target.exists(), "two releases have {}", target.display());
+        if source.is_dir() {
+            copy(&source, &target);
+        } else {
+            fs::copy(source, target).unwrap();
+        }
+    }
+}
 
 /// A temporary folder with a copy of the files.
 pub(crate) struct Files(TempDir);
@@ -22,22 +41,26 @@ impl Files {
         Files::copy_of(&["files"])
     }
 
-    /// Also has the files of later releases.
+    /// Also has the files of later releases: those of b36f5d9 beside them, and those of 0.1.1 in the
+    /// folder `1d794d2`.
     pub(crate) fn of_all_releases() -> Files {
-        Files::copy_of(&["files", "b36f5d9"])
+        let files = Files::copy_of(&["files", "b36f5d9"]);
+        copy(&released("1d794d2"), &files.path().join("1d794d2"));
+        files
     }
 
     fn copy_of(sources: &[&str]) -> Files {
         let folder = tempfile::tempdir().unwrap();
-        let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
-        for source in sources {
-            for entry in fs::read_dir(released.join(source)).unwrap().map(Result::unwrap) {
-                let copy = folder.path().join(entry.file_name());
-                assert!(!copy.exists(), "two releases have {}", copy.display());
-                fs::copy(entry.path(), copy).unwrap();
-            }
-        }
+        sources.iter().for_each(|source| copy(&released(source), folder.path()));
         Files(folder)
+    }
+
+    /// Adds the program `./homemade_lock`, for `leasehold test`.
+    #[cfg(all(feature = "servers", target_os = "linux"))]
+    pub(crate) fn with_homemade_lock(self) -> Files {
+        let program = fs::canonicalize(crate::test_hazards::homemade()).unwrap();
+        std::os::unix::fs::symlink(program, self.path().join("homemade_lock")).unwrap();
+        self
     }
 
     pub(crate) fn path(&self) -> &Path {

@@ -1,5 +1,5 @@
 //! The `--json` outputs keep the fields of all releases and their types. `released/json-fields.txt`
-//! lists those of 0.1.0, and `released/b36f5d9` has the later ones. New fields may be added.
+//! lists those of db5fa1c, and the folder of each later release has the ones that it added.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -11,9 +11,10 @@ use serde_json::{Value, json};
 
 use crate::released_files::Files;
 
-const FIELDS: [&str; 2] = [
+const FIELDS: [&str; 3] = [
     include_str!("../released/json-fields.txt"),
     include_str!("../released/b36f5d9/json-fields.txt"),
+    include_str!("../released/1d794d2/json-fields.txt"),
 ];
 
 /// Each command line with its fields. A line is repeated if a later release added fields.
@@ -83,17 +84,31 @@ fn commands_keep_their_fields() {
     let servers = servers(1);
     let url = &urls(&servers)[0];
     // For `status`.
-    let mut connection = redis::Client::open(url.as_str()).unwrap().get_connection().unwrap();
-    redis::cmd("SET").arg(&["taken", "a", "PX", "3600000"]).exec(&mut connection).unwrap();
+    let labelled = files.read("1d794d2/label-value.txt");
+    for (key, value) in [("taken", "a"), ("labelled", labelled.trim_end())] {
+        servers[0].query::<()>(&["SET", key, value, "PX", "3600000"]);
+    }
     for folder in ["r/counterexamples", "r/mutants", "r/seeds", "tests/scenarios"] {
         fs::create_dir_all(files.path().join(folder)).unwrap();
         files.write(&format!("{folder}/a.trace"), files.read("ticks.trace"));
     }
-    // A bare `fake` needs a client. `soak` is slow, so its own test checks its fields.
+    // A bare `fake` needs a client. `soak` and `test` are slow, so other tests check their fields.
     let lines: BTreeSet<&str> = sections().map(|(line, _)| line).collect();
-    for line in lines.into_iter().filter(|line| !["fake", "soak"].contains(line)) {
+    let is_elsewhere = |line: &str| ["fake", "soak"].contains(&line) || line.starts_with("test ");
+    for line in lines.into_iter().filter(|line| !is_elsewhere(line)) {
         let (_, output) = files.json(&line.replace("URL", url));
         assert_released_fields(line, &output);
+    }
+}
+
+/// `released_files` checks the fields of the replays.
+#[cfg(target_os = "linux")]
+#[test]
+fn test_keeps_its_fields() {
+    let files = Files::of_all_releases();
+    let lines = sections().map(|(line, _)| line);
+    for line in lines.filter(|line| line.starts_with("test ") && !line.contains("--replay")) {
+        assert_released_fields(line, &files.json(line).1);
     }
 }
 

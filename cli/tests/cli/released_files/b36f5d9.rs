@@ -2,45 +2,10 @@
 //! except `settings-*`, `every-field*` and the expected verdicts, which it only reads, and
 //! `fake-client.sh` and `json-fields.txt`, which are for `released_json`. Never regenerate them.
 
-use serde_json::{Value, json};
+use serde_json::json;
 
+use super::checks::{self, columns, errors, merge_shards};
 use super::{Files, assert_read, assert_replayed};
-
-/// The values of some fields, for each element of an array.
-fn columns(array: &Value, names: &[&str]) -> Value {
-    let row = |element: &Value| Value::from_iter(names.iter().map(|name| element[name].clone()));
-    array.as_array().unwrap().iter().map(row).collect()
-}
-
-/// The properties for which a description fails.
-fn errors(result: &Value) -> Vec<&str> {
-    let findings = result["findings"].as_array().unwrap().iter();
-    let errors = findings.filter(|finding| finding["severity"] == "error");
-    errors.map(|finding| finding["property"].as_str().unwrap()).collect()
-}
-
-fn stored(files: &Files, name: &str) -> Value {
-    files.read(name).parse().unwrap()
-}
-
-/// Asserts that the results of one campaign come out of a merge as they went in.
-fn assert_campaign_is_read(name: &str, expected_code: i32) {
-    let files = Files::of_all_releases();
-    let (code, merged) = files.json(&format!("merge {name}"));
-    assert_eq!(code, expected_code, "{name}: {merged}");
-    assert_read(&stored(&files, name), &merged);
-}
-
-/// Asserts that two shards merge with `expected_code`, and that one alone does not pass.
-fn merge_shards(files: &Files, campaign: &str, expected_code: i32) -> Value {
-    let (code, part) = files.json(&format!("merge {campaign}-shard-2.json"));
-    let incomplete_code = if expected_code == 0 { 3 } else { expected_code };
-    assert_eq!((code, &part["missing"]), (incomplete_code, &json!(["shard 1/2 is missing"])));
-    let (code, merged) =
-        files.json(&format!("merge {campaign}-shard-2.json {campaign}-shard-1.json"));
-    assert_eq!((code, &merged["truncated"]), (expected_code, &json!(false)), "{merged}");
-    merged
-}
 
 #[test]
 fn traces_with_the_new_steps_are_replayed() {
@@ -75,21 +40,22 @@ fn recordings_of_version_3_conform() {
 
 #[test]
 fn campaigns_of_the_model_are_read() {
-    assert_campaign_is_read("sim-campaign.json", 0);
-    assert_campaign_is_read("sim-campaign-detached.json", 1);
+    let files = Files::of_all_releases();
+    checks::campaign_is_read(&files, "sim-campaign.json", 0);
+    checks::campaign_is_read(&files, "sim-campaign-detached.json", 1);
 }
 
 #[cfg(feature = "servers")]
 #[test]
 fn a_campaign_of_the_complete_client_is_read() {
-    assert_campaign_is_read("client-campaign.json", 0);
+    checks::campaign_is_read(&Files::of_all_releases(), "client-campaign.json", 0);
 }
 
 #[cfg(feature = "servers")]
 #[test]
 fn a_campaign_of_the_complete_client_must_cover_hand_overs() {
     let files = Files::of_all_releases();
-    let mut results = stored(&files, "client-campaign.json");
+    let mut results = checks::stored(&files, "client-campaign.json");
     results["stats"]["situations"].as_object_mut().unwrap().remove("adopted");
     files.write("a.json", results.to_string());
     let merged = files.run("merge a.json");
@@ -111,12 +77,7 @@ fn shards_of_the_model_are_merged() {
 #[cfg(feature = "servers")]
 #[test]
 fn shards_of_the_complete_client_add_up_to_the_whole_campaign() {
-    let files = Files::of_all_releases();
-    let merged = merge_shards(&files, "client", 0);
-    let whole = stored(&files, "client-campaign.json");
-    for field in ["seeds", "failed", "digest_hex", "stats"] {
-        assert_read(&whole[field], &merged[field]);
-    }
+    checks::shards_add_up(&Files::of_all_releases(), "client", 0);
 }
 
 #[test]
@@ -129,20 +90,8 @@ fn shards_of_a_description_are_merged() {
 #[test]
 fn shards_of_the_checker_are_merged() {
     let files = Files::of_all_releases();
-    for (scope, searches) in [("handover", 13), ("hazards", 6)] {
-        let merged = merge_shards(&files, scope, 0);
-        let verdicts = merged["verdicts"].as_array().unwrap();
-        assert_eq!((verdicts.len(), &merged["mismatches"]), (searches, &json!([])), "{scope}");
-        for shard in 1..=2 {
-            let results = stored(&files, &format!("{scope}-shard-{shard}.json"));
-            for verdict in results["verdicts"].as_array().unwrap() {
-                let read = verdicts.iter().find(|read| read["case"] == verdict["case"]).unwrap();
-                for field in ["states", "broken", "settings", "confirmed"] {
-                    assert_read(&verdict[field], &read[field]);
-                }
-            }
-        }
-    }
+    checks::searches_are_merged(&files, "handover", 13);
+    checks::searches_are_merged(&files, "hazards", 6);
 }
 
 #[test]
@@ -161,12 +110,7 @@ fn settings_with_the_new_fields_are_searched() {
         ("settings-handover.json", json!(["validity is backed", 4])),
         ("settings-tasks.json", json!(["no zombie", 18])),
     ] {
-        let (code, result) = files.json(&format!("check --settings {name}"));
-        let verdict = &result["verdicts"][0];
-        assert_eq!(code, 1, "{name}: {result}");
-        assert_read(&stored(&files, name), &verdict["settings"]);
-        let broken = columns(&verdict["broken"], &["property", "steps"]);
-        assert!(broken.as_array().unwrap().contains(&violation), "{name}: {broken}");
+        checks::settings_are_searched(&files, name, &violation);
     }
 }
 
@@ -188,11 +132,7 @@ fn plans_are_replayed() {
         ("plan-sentinels.json", "sentinel"),
         ("plan-cluster.json", "cluster"),
     ] {
-        let (code, replayed) = files.json(&format!("replay {name}"));
-        let outcome = &replayed["outcome"];
-        assert_eq!((code, &outcome["violations"]), (0, &json!([])), "{name}");
-        assert_read(&stored(&files, name), &replayed["plan"]);
-        assert!(outcome["stats"]["situations"][situation].is_object(), "{name}: no {situation}");
+        checks::client_plan_is_replayed(&files, name, situation);
     }
 }
 
@@ -214,11 +154,8 @@ fn descriptions_from_init_and_diagnose_fail_only_where_the_real_library_does() {
         ("bsm-redislock", "bsm-redislock, 1 node, TTL 8s, renewed every 2s", stray),
         ("observed", "go-redsync, 3 nodes, TTL 2s, renewed every 11ms", tries),
     ] {
-        let expected_code = i32::from(!expected.is_empty());
-        let (code, checked) = files.json(&format!("check {name}.toml"));
-        let result = &checked["files"][0];
-        assert_eq!((code, &errors(result)[..]), (expected_code, expected), "{name}");
-        assert!(result["lock"].as_str().unwrap().starts_with(lock), "{result}");
+        let expected_code =
+            checks::description_fails(&files, &format!("{name}.toml"), lock, expected);
         let (code, simulated) = files.json(&format!("sim {name}.toml"));
         let is_expected = errors(&simulated).iter().all(|error| expected.contains(error));
         assert!(code == expected_code && is_expected, "{name}: {simulated}");
@@ -277,30 +214,11 @@ fn an_interrupted_capture_stays_truncated() {
 #[cfg(feature = "servers")]
 #[test]
 fn tickets_are_adopted_once() {
-    use leasehold::blocking::Client;
-    use leasehold::{AcquireError, Ticket};
-    use leasehold_tests::{servers, urls};
+    use checks::Left;
 
-    let tickets = Files::of_all_releases().read("tickets.txt");
-    let all_keys = [&["orders:42"][..], &["café:1", "with space"]];
-    assert_eq!(tickets.lines().count(), all_keys.len());
-    let servers = servers(1);
-    let urls = urls(&servers);
-    let client = Client::connect(&urls).unwrap();
-    let mut server = redis::Client::open(urls[0].as_str()).unwrap().get_connection().unwrap();
-    for (text, keys) in tickets.lines().zip(all_keys) {
-        let ticket: Ticket = text.parse().unwrap();
-        assert_eq!(ticket.keys().collect::<Vec<_>>(), keys);
-        assert_eq!(ticket.to_string(), text);
-
-        // This is what the giver has left on the server.
-        let token = text.split(':').nth(1).unwrap();
-        for key in keys {
-            redis::cmd("SET").arg(&[*key, token, "PX", "600000"]).exec(&mut server).unwrap();
-        }
-        let guard = client.adopt(&ticket).unwrap();
-        assert_eq!(guard.keys().collect::<Vec<_>>(), keys);
-        guard.release().unwrap();
-        assert!(matches!(client.adopt(&ticket), Err(AcquireError::TicketExpired { .. })));
-    }
+    let left = [
+        Left { keys: &["orders:42"], value: "ErJVfGZNywwADjTe", is_fenced: false },
+        Left { keys: &["café:1", "with space"], value: "J/XMycCvYavGK1UV", is_fenced: false },
+    ];
+    checks::tickets_are_adopted_once(&Files::of_all_releases(), &left);
 }

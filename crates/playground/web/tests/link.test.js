@@ -5,17 +5,22 @@ import { readFile } from "node:fs/promises";
 import { test } from "node:test";
 import { decode } from "../src/link.js";
 
-/** The tests of the program check this description and replay this trace. */
-const RELEASED = new URL("../../../../cli/tests/released/b36f5d9/", import.meta.url);
+/** The tests of the program check these descriptions and replay these traces. */
+const RELEASED = new URL("../../../../cli/tests/released/", import.meta.url);
 
-/** @param {string} name */
-const read = (name) => readFile(new URL(name, RELEASED), "utf8");
+for (const { release, trace, step } of [
+  { release: "b36f5d9", trace: "mutex.trace", step: 17 },
+  { release: "1d794d2", trace: "get-then-del.trace", step: 9 },
+]) {
+  /** @param {string} name */
+  const read = (name) => readFile(new URL(`${release}/${name}`, RELEASED), "utf8");
 
-test("a link of release b36f5d9 has its description, trace and step", async () => {
-  const fragment = (await read("playground-link.txt")).trim();
-  assert.deepEqual(await decode(fragment), {
-    description: await read("every-field.toml"),
-    trace: await read("mutex.trace"),
-    step: 17,
+  test(`a link of release ${release} has its description, trace and step`, async () => {
+    const fragment = (await read("playground-link.txt")).trim();
+    assert.deepEqual(await decode(fragment), {
+      description: await read("every-field.toml"),
+      trace: await read(trace),
+      step,
+    });
   });
-});
+}
