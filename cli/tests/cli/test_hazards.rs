@@ -211,6 +211,21 @@ fn work_that_is_careless_only_in_its_second_phase_or_changes_its_words_is_not_cl
 }
 
 #[test]
+fn a_pause_outlasts_a_renewal_that_was_on_its_way_when_it_began() {
+    let folder = tempfile::tempdir().unwrap();
+    let plan = r#"
+        version = 1
+        hazard = "works_after_pause"
+        nodes = 1
+        lock = "orders:*"
+        faults = ["delay renew#1", "pause work#1"]
+    "#;
+    std::fs::write(folder.path().join("plan.toml"), plan).unwrap();
+    let (code, text) = test_in(&folder, &["--replay", "plan.toml"], "deaf steps=20").quiet();
+    assert!(code == 1 && text.starts_with("FAILED: 1 hazard found"), "{text}");
+}
+
+#[test]
 fn an_expression_that_matches_no_work_fails_the_test() {
     let tested = Tested::new(&["--work", "^chagring"], "steps=8");
     assert_eq!(tested.hazard("fails_open")["reason"], "--work matches no line of the output");

@@ -21,6 +21,9 @@ use crate::judge::ledger::Ledger;
 use crate::trace::{Event, Key, MS, Micros, NEVER, Request, Stored, Trace};
 use crate::work::Recogniser;
 
+/// A pause lasts this much longer than the lease.
+const PAST_EXPIRY: Micros = 200 * MS;
+
 pub(super) struct Run {
     pub(super) play: Option<Play>,
     pub(super) nodes: Vec<Node>,
@@ -139,7 +142,7 @@ impl Run {
         let Some(lease) = self.state.borrow().ledger.latest(&key).cloned() else { return };
         let nearly = lease.until - lock.stall_margin();
         let until = match (step.fault, lock.interval) {
-            (Fault::Pause, _) => lease.until + 200 * MS,
+            (Fault::Pause, _) => lease.until + PAST_EXPIRY,
             (Fault::ShortStall, Some(interval)) => {
                 nearly.min(lease.last_grant() + interval + 20 * MS)
             }
@@ -151,13 +154,18 @@ impl Run {
             fault: step.fault,
             role: step.role,
             node: None,
-            key,
+            key: key.clone(),
         });
         self.state.borrow_mut().rival_waits |= step.fault == Fault::Pause;
         self.cue(Cue::Stop);
         let run = Rc::clone(self);
         spawn_local(async move {
             run.sleep_until(until).await;
+            if step.fault == Fault::Pause {
+                // A renewal that was on its way when the pause began has moved the end of the lease.
+                let end = run.state.borrow().ledger.latest(&key).map_or(0, |lease| lease.until);
+                run.sleep_until(end + PAST_EXPIRY).await;
+            }
             run.state.borrow_mut().last_work = run.now();
             run.cue(Cue::Continue);
         });
