@@ -117,3 +117,12 @@ fn counts(value: Counts, fault: FaultCount) {
     let FaultCount { fault, matched, injected } = fault;
     is::<(String, u64, u64)>((fault, matched, injected));
 }
+
+/// `docs/root-causes.md` names it.
+fn root_causes(trace: &leasehold_world::Trace) -> Result<(), Box<dyn Error>> {
+    for explanation in leasehold_sim::explain(trace)? {
+        is::<(u8, usize)>((explanation.client, explanation.step));
+        is::<(leasehold_sim::Cause, String)>((explanation.cause, explanation.sentence()));
+    }
+    Ok(())
+}
