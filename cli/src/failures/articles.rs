@@ -411,13 +411,40 @@ pub(super) fn article(failure: LockFailure) -> Article {
             ],
             fix: Some(MAJORITY),
         },
+        LockFailure::KeyPerInstance => Article {
+            found_by: TEST,
+            steps: &[
+                "The key contains something that differs in each instance, such as a random id.",
+                "A takes its key, and B takes another.",
+                "Both work on the same thing at once.",
+            ],
+            fix: Some(SHARED_KEY),
+        },
+        LockFailure::CrashBlocksLock => Article {
+            found_by: TEST,
+            steps: &[
+                "The TTL is far longer than a job, or renewals make it longer and longer.",
+                "The holder crashes, so it cannot release.",
+                "Everyone else waits until the key expires.",
+            ],
+            fix: Some(RENEW),
+        },
+        LockFailure::ReleaseFailsJob => Article {
+            found_by: TEST,
+            steps: &[
+                "The work is done, and the server runs the release. Its reply is lost.",
+                "The client raises that error, or sends the release again and finds no key.",
+                "The job counts as failed, and may be done a second time.",
+            ],
+            fix: Some(QUIET_RELEASE),
+        },
         LockFailure::TwoHolders => Article {
-            found_by: &["fake", "check", "sim", "sim --client", "soak"],
+            found_by: &["test", "fake", "check", "sim", "sim --client", "soak"],
             steps: &[
                 "A gets the lock.",
-                "Its key ends early, and A does not notice. The output names the cause if it is \
-                 known.",
-                "B gets the lock before A's lease is over.",
+                "Its key ends early or is released, and A goes on. The output names the cause if \
+                 it is known.",
+                "B gets the lock before A is done.",
             ],
             fix: Some(FENCE),
         },
@@ -508,7 +535,7 @@ pub(super) fn article(failure: LockFailure) -> Article {
             fix: Some(ODD_SERVERS),
         },
         LockFailure::KeyLeft => Article {
-            found_by: &["fake", "check", "sim", "sim --client", "soak"],
+            found_by: &["test", "fake", "check", "sim", "sim --client", "soak"],
             steps: &[
                 "A command sets the key late, or on a server that the client has given up on.",
                 "No release follows it there.",

@@ -331,3 +331,19 @@ pub(super) const COMPARE_CLOCKS: Fix = fix(
 redis-cli -h primary TIME
 redis-cli -h replica TIME",
 );
+
+pub(super) const SHARED_KEY: Fix = fix(
+    "pseudo-code",
+    "\
+key = \"lock:orders:\" + order.id    # the same in every instance
+token = random()                   # only the value differs",
+);
+
+pub(super) const QUIET_RELEASE: Fix = fix(
+    "pseudo-code",
+    "\
+try:
+    release(key, token)
+except error:
+    log(error)    # the work is done, and the key expires",
+);

@@ -61,6 +61,8 @@ mod terminal;
 #[cfg(all(feature = "servers", target_os = "linux"))]
 mod test_command;
 #[cfg(all(feature = "servers", target_os = "linux"))]
+mod test_copies;
+#[cfg(all(feature = "servers", target_os = "linux"))]
 mod test_hazards;
 mod test_logs;
 mod validate;

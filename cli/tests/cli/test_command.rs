@@ -205,7 +205,10 @@ fn bad_input_is_refused_with_its_remedy() {
     refuses(PLAN, &["--html", "plan.toml"], 2, "which is not a page");
     refuses(PLAN, &["--replay", "plan.toml", "--nodes", "3"], 2, "differs from the plan");
     for (from, to, message) in [
-        ("version = 1", "version = 2\nnew = 1", "has version 2, and this program reads 1"),
+        ("version = 1", "version = 3\nnew = 1", "has version 3, and this program reads 1 to 2"),
+        ("nodes = 1", "nodes = 1\ncopies = 0", "copies = 0: choose 1 to 3"),
+        ("#1", "#1 c2", "needs copies = 2"),
+        ("steal", "term", "term happens at work"),
         ("steal", "stael", "line 6: invalid plan: \"stael\" is not a fault; choose one of steal"),
         ("#1", "#1 n1", "the servers are n0 to n0"),
         ("lock =", "locks =", "line 5: invalid plan: unknown field `locks`"),
@@ -258,7 +261,7 @@ fn processes(folder: &Path) -> Vec<char> {
 
 #[test]
 fn nothing_is_left_behind_when_the_test_is_ended_while_the_program_is_paused() {
-    let pause = PLAN.replace("steal release", "pause work");
+    let pause = PLAN.replace("steal release", "pause work").replace("nodes", "copies = 3\nnodes");
     let script = format!(
         "touch $TMPDIR/own; setsid env -i sleep 600 & exec {} ttl=30000 steps=8",
         homemade()

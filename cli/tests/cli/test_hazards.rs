@@ -54,7 +54,7 @@ impl Tested {
     }
 
     #[track_caller]
-    fn assert(&self, verdict: &str, names: &str) {
+    pub(crate) fn assert(&self, verdict: &str, names: &str) {
         let hazards = self.json["hazards"].as_array().unwrap().iter();
         let with_verdict = hazards.filter(|hazard| hazard["verdict"] == verdict);
         let got: BTreeSet<&str> =
@@ -70,7 +70,7 @@ fn a_correct_lock_is_clean_although_another_thread_prints_all_the_time() {
     let tested = Tested::new(&["--nodes", "3", "--require", "all"], "heartbeat ttl=3000 steps=42");
     tested.assert("found", "");
     tested.assert("not_applicable", "needs_script_cache");
-    assert_eq!(tested.json["summary"], "Passed: 0 hazards found, 19 clean, 1 not applicable");
+    assert_eq!(tested.json["summary"], "Passed: 0 hazards found, 24 clean, 1 not applicable");
     assert_eq!(tested.json["work"]["lines"], serde_json::json!(["charging order #"]));
     assert_eq!((tested.code, tested.folder.path().read_dir().unwrap().count()), (0, 0));
 }
@@ -117,13 +117,15 @@ fn commands_without_the_token_are_found() {
 }
 
 #[test]
-fn warnings_do_not_fail_the_test() {
-    let tested =
-        Tested::new(&["--nodes", "3"], "recreates no_timeout counts_from_reply no_cleanup");
+fn warnings_do_not_fail_the_test_and_a_lease_that_is_counted_from_the_reply_is_found() {
+    let options = ["--nodes", "3", "--allow", "works_after_expiry"];
+    let tested = Tested::new(&options, "recreates no_timeout counts_from_reply no_cleanup");
     tested.assert(
         "found",
-        "renewal_recreates_key waits_for_all_nodes starts_after_expiry blocked_by_own_key",
+        "renewal_recreates_key waits_for_all_nodes starts_after_expiry blocked_by_own_key works_after_expiry",
     );
+    let plan = serde_json::json!(["slow_reply acquire#1", "partition renew#1"]);
+    assert_eq!(tested.hazard("works_after_expiry")["plan"], plan);
     assert_eq!(tested.code, 0);
 }
 
@@ -195,9 +197,11 @@ fn a_stall_makes_a_renewal_due_in_work_that_is_much_shorter_than_the_ttl() {
 
 #[test]
 fn what_fixtures_plant_delete_and_flush_is_no_lease_and_no_mistake() {
-    let tested = Tested::new(&[], "fixtures deaf");
+    let allowed = DEAF.replace(' ', ",");
+    let tested = Tested::new(&["--require", "all", "--allow", &allowed], "fixtures deaf");
     tested.assert("found", DEAF);
-    tested.assert("not_checked", "");
+    assert_eq!(tested.code, 0);
+    tested.assert("not_checked", "two_holders");
     assert_eq!(tested.json["locks"][0]["ttl_ms"], 2_000);
 }
 
@@ -238,6 +242,39 @@ fn the_undisturbed_run_is_judged_too() {
     assert_eq!(futile.hazard("expires_despite_renewals")["plan"], serde_json::json!([]));
     futile.assert("found", "expires_despite_renewals");
     Tested::new(&[], "leaks jobs=2 steps=8").assert("found", "renewer_never_stops");
+}
+
+#[test]
+fn an_overrun_is_blamed_on_no_fault_and_is_an_error_if_the_program_then_fails() {
+    let tested = Tested::new(&[], "no_renewal deaf");
+    tested.assert("found", "works_after_expiry expired_nobody_holds works_after_pause");
+    assert_eq!(tested.hazard("works_after_expiry")["plan"], serde_json::json!([]));
+    assert_eq!(tested.json["hazards"][0]["name"], "works_after_expiry");
+    assert_eq!(tested.hazard("expired_nobody_holds")["severity"], "warning");
+
+    let folder = tempfile::tempdir().unwrap();
+    let (code, text) = test_in(&folder, &[], "no_renewal deaf silent raises").quiet();
+    assert!(code == 1 && text.starts_with("FAILED: without any fault, the lock expired"), "{text}");
+    assert!(text.contains("\nerror: The lock expired before its holder came back"), "{text}");
+}
+
+#[test]
+fn a_release_that_never_works_is_an_error_and_one_that_shortens_the_ttl_is_none() {
+    let refused = Tested::new(&[], "wrong_release ttl=600000 steps=3");
+    assert_eq!(
+        (refused.code, &refused.hazard("release_refused")["severity"]),
+        (1, &"error".into())
+    );
+    let cooldown = Tested::new(&[], "cooldown steps=12");
+    assert_eq!(cooldown.code, 0, "{:#}", cooldown.json);
+}
+
+#[test]
+fn stuck_locks_and_a_job_that_fails_at_its_release_are_warnings() {
+    let stuck = Tested::new(&[], "ttl=10800000 raises two_keys leaves_first tries_once steps=5");
+    stuck.assert("found", "crash_blocks_lock key_left release_fails_job");
+    let reason = stuck.hazard("crash_blocks_lock")["reason"].as_str().unwrap();
+    assert!(stuck.code == 0 && reason.contains("stays blocked for 3h"), "{reason}");
 }
 
 #[test]

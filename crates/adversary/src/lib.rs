@@ -2,7 +2,7 @@
 //! lock library.
 //!
 //! 1. **Learn.** Two undisturbed runs show which keys are locks, the role of each request, and how
-//!    work looks. `learn` turns them into a [`Profile`].
+//!    work looks, and two copies show whether one waits for the other. `learn` turns them into a [`Profile`].
 //! 2. **Play.** `campaign` chooses a [`Plan`] for each [`Hazard`]. `stage` plays it on fresh servers, and
 //!    records a [`Trace`]. This is the only part with I/O.
 //! 3. **Judge.** `judge` finds the symptoms in a trace, and names the hazards that they prove. `campaign`
@@ -17,7 +17,8 @@
 //! | signature | what stays the same in a request between runs: a script's digest, or `SET NX PX` |
 //! | lease | a time in which a majority of the servers has promised a key to one token |
 //! | step | a line of output or a write that shows work; in a plan, one fault |
-//! | rival | another instance of the program: its key from an undisturbed run, restored |
+//! | copy | one of several instances of the program in a run. The first gets the lock, and the others wait |
+//! | rival | an imitation of another instance: the program's key from an undisturbed run, restored |
 //! | hit | a run in which the faults have created the situation that they aim at |
 
 mod campaign;
@@ -34,15 +35,17 @@ mod work;
 
 pub use campaign::{Options, Order, Play, Player, Progress, Task, test};
 pub use hazard::Hazard;
-pub use judge::timeline::{Moment, MomentKind, Timeline};
+pub use judge::timeline::{Moment, MomentKind, Row, Timeline};
 pub use measure::traffic::Traffic;
 pub use measure::{KeptRun, RunLogs, Truth, logs};
 pub use plan::{Fault, Plan, PlanFile, Role, Step};
 pub use profile::{Lock, Profile};
-pub use stage::{Cue, MAX_EVENTS, Servers, Stage};
-pub use trace::{Deployment, End, Micros, SECOND, Trace};
+pub use stage::{Cue, MAX_EVENTS, Part, Servers, Stage};
+pub use trace::{Deployment, End, Micros, SECOND, Trace, rounded};
 pub use verdict::{Explored, Finding, Outcome, Refusal, Results, Verdict};
 pub use work::{Work, check_work_regex, template};
 
 /// The most servers of a run.
 pub const MAX_NODES: usize = 9;
+/// The most copies of the program in a run.
+pub const MAX_COPIES: usize = 3;

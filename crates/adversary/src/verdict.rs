@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use leasehold_history::Severity;
 use serde::Serialize;
 
 use crate::trace::{Deployment, End};
@@ -49,6 +50,8 @@ pub struct Finding {
     pub timeline: Timeline,
     /// What to change.
     pub remedy: String,
+    /// How bad it is in this program, which may be worse than the hazard usually is.
+    pub severity: Severity,
 }
 
 /// A verdict with its grounds.
@@ -62,6 +65,8 @@ pub struct Outcome {
     pub hint: String,
     /// Whether it was not checked because the user's expression for work does not fit the program.
     pub is_due_to_work_regex: bool,
+    /// Whether it was not checked because copies of the program cannot meet.
+    pub needs_copies: bool,
     /// If it was seen, also only once.
     pub finding: Option<Box<Finding>>,
 }
@@ -73,12 +78,18 @@ impl Outcome {
             reason: reason.into(),
             hint: hint.to_owned(),
             is_due_to_work_regex: false,
+            needs_copies: false,
             finding: None,
         }
     }
 
     pub(crate) fn not_checked(reason: impl Into<String>, hint: &str) -> Outcome {
         Outcome::new(Verdict::NotChecked, reason, hint)
+    }
+
+    pub(crate) fn without_copies(reason: &str) -> Outcome {
+        let reason = format!("two copies cannot meet, because {reason}");
+        Outcome { needs_copies: true, ..Outcome::not_checked(reason, "") }
     }
 
     pub(crate) fn not_applicable(reason: &str) -> Outcome {
@@ -103,7 +114,7 @@ impl Outcome {
     /// Of two equal verdicts, that with the shorter plan or with a remark says more.
     fn rank(&self) -> impl Ord + use<> {
         let steps = self.finding.as_ref().map_or(usize::MAX, |finding| finding.plan.steps.len());
-        (self.verdict, steps, self.reason.is_empty())
+        (self.verdict, steps, self.needs_copies, self.reason.is_empty())
     }
 }
 

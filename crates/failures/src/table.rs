@@ -154,6 +154,16 @@ failures! {
     WaitsForAllNodes "waits_for_all_nodes" []
         "The lock failed when one of its servers was silent."
         "Give each server a timeout far below the TTL, and check that the client obeys it.";
+    KeyPerInstance "key_per_instance" []
+        "Each instance locked a key of its own, so none kept another out."
+        "Build the key only from what is protected, not from a random value, the host or the \
+         process. In a test suite, such keys are normal.";
+    CrashBlocksLock "crash_blocks_lock" []
+        "A holder that crashes blocks the lock for far longer than it has to."
+        "Use a TTL of seconds, and let each renewal set that TTL again instead of adding to it.";
+    ReleaseFailsJob "release_fails_job" []
+        "A finished job failed, because the reply to its release was lost."
+        "Log an error of the release, but do not raise it: the work is done, and the key expires.";
 
     // Found in the model: `check`, `sim`, `replay` and `shrink`.
     TwoHolders "two_holders" ["window exclusion", "overlap"]

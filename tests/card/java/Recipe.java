@@ -1,4 +1,3 @@
-import java.io.Closeable;
 import java.time.Duration;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeoutException;
@@ -17,7 +16,6 @@ final class Recipe {
      *
      * <p>It is safe with the defaults for a single server. With replicas, set ReadMode.MASTER.
      */
-    @SuppressWarnings("try")
     static void withLock(RedissonClient client, String name, Duration wait, Job job) throws Exception {
         RLock lock = client.getLock(name);
         long margin = client.getConfig().getLockWatchdogTimeout() / 10;
@@ -38,10 +36,14 @@ final class Recipe {
                     throw new IllegalStateException("the lock is lost");
                 }
             };
-            try (Closeable release = () -> lock.unlockAsync(owner).toCompletableFuture().join()) {
+            try {
                 check.run();
                 job.run(check);
-                return; // The release throws if the lock was lost.
+                check.run();
+                return;
+            } finally {
+                // The checks have judged the work, and the key expires.
+                lock.unlockAsync(owner).toCompletableFuture().exceptionally(error -> null).join();
             }
         }
         throw new TimeoutException("the lock is taken");

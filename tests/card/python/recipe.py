@@ -4,7 +4,7 @@ import random
 import threading
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 
 from redis import Redis, RedisError
 from redis.exceptions import LockError, LockNotOwnedError
@@ -51,4 +51,5 @@ def locked(client: Redis, name: str, ttl: float, wait: float = 10) -> Iterator[C
     finally:
         stop.set()
         renewer.join()  # No renewal may follow the release.
-        lock.release()
+        with suppress(RedisError):  # The checks have judged the work, and the key expires.
+            lock.release()

@@ -2,7 +2,8 @@
 //! arguments name. Others change its jobs: `ttl=MS`, `steps=N`, `workers=N`, `jobs=N`, `own_keys`,
 //! `random`, `silent`, `ledger`, `names_key`, `heartbeat` and `fixtures`. With `stops`, any failed renewal ends
 //! the work. With `evalsha`, a renewal names its script by the digest, and sends the text if that fails. The
-//! mistake `spins` needs `setnx`.
+//! mistake `spins` needs `setnx`. With `no_renewal`, nothing renews. The lock is a sorted set with `zset`, and has a
+//! deadline in its value with `deadline`. A job takes a second key with `two_keys`.
 #![allow(clippy::print_stdout, clippy::disallowed_methods, reason = "it is a user's program")]
 
 use std::hash::{BuildHasher, RandomState};
@@ -10,7 +11,7 @@ use std::io::{self, BufRead, BufReader, Write};
 use std::net::TcpStream;
 use std::sync::{Arc, Mutex, mpsc};
 use std::thread::{self, sleep};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 const STEP: Duration = Duration::from_millis(100);
 const RELEASE: &str =
@@ -19,6 +20,15 @@ const RENEW: &str = "if redis.call('get', KEYS[1]) == ARGV[1] then \
     return redis.call('pexpire', KEYS[1], ARGV[2]) end return 0";
 const RENEW_OR_CREATE: &str = "if (redis.call('get', KEYS[1]) or ARGV[1]) == ARGV[1] then \
     redis.call('set', KEYS[1], ARGV[1], 'px', ARGV[2]) return 1 end return 0";
+
+const TAKE_MEMBER: &str = "redis.call('zremrangebyscore', KEYS[1], 0, ARGV[3]) \
+    if redis.call('zcard', KEYS[1]) > 0 then return 0 end \
+    return redis.call('zadd', KEYS[1], ARGV[3] + ARGV[2], ARGV[1])";
+const TAKE_OVER: &str = "if tonumber(redis.call('hget', KEYS[1], 'until') or 0) > tonumber(ARGV[3]) then \
+    return 0 end redis.call('hset', KEYS[1], 'owner', ARGV[1], 'until', ARGV[3] + ARGV[2]) \
+    if ARGV[4] ~= '0' then redis.call('pexpire', KEYS[1], ARGV[4]) end return 1";
+const GIVE_BACK: &str = "if redis.call('hget', KEYS[1], 'owner') == ARGV[1] then \
+    return redis.call('del', KEYS[1]) end return 0";
 
 fn has(word: &str) -> bool {
     std::env::args().any(|argument| argument == word)
@@ -102,6 +112,16 @@ impl Lease {
                 format!("{:016x}", random())
             };
             let granted = vote(|node| {
+                if has("zset") || has("deadline") {
+                    let now = SystemTime::UNIX_EPOCH
+                        .elapsed()
+                        .unwrap_or_default()
+                        .as_millis()
+                        .to_string();
+                    let script = if has("zset") { TAKE_MEMBER } else { TAKE_OVER };
+                    let key_ttl = number("key_ttl", 0).to_string();
+                    return ask(node, &["EVAL", script, "1", key, &token, &ms, &now, &key_ttl]);
+                }
                 if !has("setnx") {
                     return ask(node, &["SET", key, &token, "NX", "PX", &ms]);
                 }
@@ -125,7 +145,7 @@ impl Lease {
             } else if !has("no_cleanup") {
                 lease.release();
             }
-            if first.elapsed() > Duration::from_secs(20) {
+            if has("tries_once") || first.elapsed() > Duration::from_secs(20) {
                 return None;
             }
             sleep(STEP);
@@ -156,16 +176,24 @@ impl Lease {
         self.script(if has("recreates") { RENEW_OR_CREATE } else { RENEW }, token, digests)
     }
 
-    fn release(&self) {
+    /// Whether it has deleted the key.
+    fn release(&self) -> Option<bool> {
         if has("plain_del") {
-            vote(|node| ask(node, &["DEL", &self.key]));
+            vote(|node| ask(node, &["DEL", &self.key]))
         } else if has("get_then_del") {
             vote(|node| {
                 let is_own = ask(node, &["GET", &self.key])? == self.token;
                 if is_own { ask(node, &["DEL", &self.key]) } else { Ok(":0".to_owned()) }
-            });
+            })
+        } else if has("zset") {
+            vote(|node| ask(node, &["ZREM", &self.key, &self.token]))
+        } else if has("cooldown") {
+            vote(|node| {
+                ask(node, &["EVAL", &format!("{RENEW} "), "1", &self.key, &self.token, "300"])
+            })
         } else {
-            self.script(RELEASE, &self.token, &[]);
+            let token = if has("wrong_release") { "another" } else { &self.token };
+            self.script(if has("deadline") { GIVE_BACK } else { RELEASE }, token, &[])
         }
     }
 
@@ -185,8 +213,9 @@ impl Lease {
         let digests: Vec<String> =
             loaded.flat_map(|node| ask(&node, &["SCRIPT", "LOAD", RENEW])).collect();
         let mut began = Instant::now();
-        while stop.recv_timeout((self.ttl / 4).saturating_sub(began.elapsed()))
-            == Err(mpsc::RecvTimeoutError::Timeout)
+        while !has("no_renewal")
+            && stop.recv_timeout((self.ttl / 4).saturating_sub(began.elapsed()))
+                == Err(mpsc::RecvTimeoutError::Timeout)
         {
             began = Instant::now();
             match self.renew(&digests) {
@@ -210,6 +239,15 @@ impl Lease {
 
 fn job(key: &str, is_leaked: bool) -> bool {
     let Some(lease) = Lease::acquire(key) else { return false };
+    if has("two_keys") {
+        let Some(second) = Lease::acquire("lock:customer") else {
+            return has("leaves_first") || lease.release().is_some();
+        };
+        second.release();
+    }
+    if has("releases_first") {
+        lease.release();
+    }
     let (stop, stopped) = mpsc::channel();
     let renewing = lease.clone();
     let renewer = thread::spawn(move || renewing.keep(&stopped));
@@ -220,7 +258,10 @@ fn job(key: &str, is_leaked: bool) -> bool {
     let steps = number("steps", 32);
     let steps = if has("random") { 1 + random() % steps } else { steps };
     let is_late = |step: u64| has("deaf_upload") && step >= steps / 3;
-    let goes_on = |step: &u64| has("deaf") || has("degrades") || is_late(*step) || lease.is_valid();
+    let is_unchecked = |step: u64| {
+        has("deaf") || has("degrades") || has("checks_batches") && !step.is_multiple_of(4)
+    };
+    let goes_on = |step: &u64| is_unchecked(*step) || is_late(*step) || lease.is_valid();
     for step in (0..steps).take_while(goes_on) {
         if has("ledger") {
             let _ = ask(&nodes()[0], &["INCR", "charged"]);
@@ -242,8 +283,11 @@ fn job(key: &str, is_leaked: bool) -> bool {
     if !has("unjoined") {
         let _ = renewer.join();
     }
-    lease.release();
-    true
+    let is_released = has("releases_first") || lease.release() == Some(true);
+    if has("cooldown") {
+        sleep(6 * STEP);
+    }
+    is_released || !has("raises")
 }
 
 /// What tests do before their cases: one leaves a long lease, and one plants another holder.
@@ -268,7 +312,8 @@ fn main() {
         });
     }
     let worker = |worker: u64| {
-        let key = format!("orders:{}", if has("own_keys") { worker } else { 42 });
+        let order = if has("own_keys") { worker } else { 42 };
+        let key = format!("orders:{}", if has("random_key") { random() } else { order });
         (0..number("jobs", 1)).all(|index| job(&key, has("leaks") && index > 0))
     };
     let is_done = thread::scope(|scope| {

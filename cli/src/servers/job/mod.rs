@@ -5,11 +5,13 @@ mod fault_signals;
 pub(super) mod signals;
 pub(super) mod tree;
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, IsTerminal};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Command, ExitStatus};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use rustix::process::{
     Pid, Signal, WaitOptions, getpgrp, getpid, kill_process, kill_process_group,
@@ -46,7 +48,7 @@ impl Job {
         let (program, arguments) = command.split_first().ok_or(io::ErrorKind::InvalidInput)?;
         let child_ended = unix::signal(SignalKind::child())?;
         let adopts_orphans = tree::adopt_orphans();
-        let has_other_children = getpid().is_init() || reap(|_, _| ());
+        let has_other_children = getpid().is_init() || reap();
         // Where only a group can reach the descendants, that matters more than prompts on /dev/tty.
         let may_prompt = adopts_orphans && File::open("/dev/tty").is_ok();
         let leads_group = !io::stdin().is_terminal() && !may_prompt;
@@ -68,6 +70,7 @@ impl Job {
                 start(direct)?
             }
         };
+        commands().insert(Pid::from_child(&child).as_raw_pid(), None);
         Ok(Job {
             command: Pid::from_child(&child),
             status: None,
@@ -136,6 +139,14 @@ impl Job {
         self.send_to(&self.processes(), signal);
     }
 
+    /// Sends a signal to the command alone.
+    pub(crate) fn send_to_command(&self, signal: Signal) {
+        if self.status.is_none() {
+            // It may just have ended.
+            let _ = kill_process(self.command, signal);
+        }
+    }
+
     /// Forwards a signal, unless the terminal has also sent it to the command. An interactive
     /// command gets it alone, any other together with its descendants in its process group.
     pub(crate) fn forward(&self, signal: Signal, from_terminal: bool) {
@@ -165,28 +176,39 @@ impl Job {
     }
 
     fn reap(&mut self) -> bool {
-        reap(|id, status| {
-            if id == self.command {
-                self.status.get_or_insert(status);
-            }
-        })
+        let has_children = reap();
+        if self.status.is_none() {
+            self.status = commands().get(&self.command.as_raw_pid()).copied().flatten();
+        }
+        has_children
     }
 }
 
 impl Drop for Job {
     /// Keeps a panic from leaving the command running without the lock.
     fn drop(&mut self) {
+        self.reap();
         if self.status.is_none() {
             self.send(Signal::KILL);
         }
     }
 }
 
+/// How the command of each job has ended, by its process id. One job may collect the command of another.
+fn commands() -> MutexGuard<'static, BTreeMap<i32, Option<ExitStatus>>> {
+    static COMMANDS: Mutex<BTreeMap<i32, Option<ExitStatus>>> = Mutex::new(BTreeMap::new());
+    COMMANDS.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
 /// Collects the children that have ended, also adopted ones. Returns whether others remain.
-fn reap(mut ended: impl FnMut(Pid, ExitStatus)) -> bool {
+fn reap() -> bool {
     loop {
         match wait(WaitOptions::NOHANG) {
-            Ok(Some((id, status))) => ended(id, ExitStatus::from_raw(status.as_raw())),
+            Ok(Some((id, status))) => {
+                if let Some(ended) = commands().get_mut(&id.as_raw_pid()) {
+                    ended.get_or_insert(ExitStatus::from_raw(status.as_raw()));
+                }
+            }
             Ok(None) => return true,
             Err(_) => return false,
         }

@@ -1,10 +1,10 @@
 //! The results as JSON.
 
-use leasehold_adversary::{Explored, Hazard, MomentKind, Verdict};
+use leasehold_adversary::{Explored, Hazard, MomentKind, Verdict, rounded};
 use leasehold_history::Severity;
 use serde::Serialize;
 
-use super::summary::{Entry, Summary, rounded};
+use super::summary::{Entry, Summary};
 use crate::exit::ExitStatus;
 
 #[derive(Serialize)]
@@ -60,6 +60,8 @@ struct HazardResult<'a> {
     /// What would let it be checked.
     hint: &'a str,
     plan: Option<Vec<String>>,
+    /// How many copies of the command the plan runs.
+    copies: Option<usize>,
     plan_file: Option<String>,
     replay: Option<String>,
     timeline: Vec<Moment<'a>>,
@@ -112,7 +114,7 @@ fn hazard<'a>(summary: &Summary<'a>, entry: &Entry<'a>) -> HazardResult<'a> {
     let moments = outcome.finding.iter().flat_map(|finding| &finding.timeline.moments);
     HazardResult {
         name: entry.hazard,
-        severity: entry.hazard.severity(),
+        severity: entry.severity(),
         verdict: outcome.verdict,
         allowed: entry.is_allowed,
         description: entry.hazard.description(),
@@ -120,6 +122,7 @@ fn hazard<'a>(summary: &Summary<'a>, entry: &Entry<'a>) -> HazardResult<'a> {
         remedy: entry.remedy(),
         hint: &outcome.hint,
         plan: entry.plan(),
+        copies: outcome.finding.as_ref().map(|found| found.plan.others + 1),
         plan_file: entry.plan_file.map(|file| file.to_string_lossy().into_owned()),
         replay: summary.replay(entry),
         timeline: moments

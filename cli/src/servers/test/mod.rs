@@ -1,5 +1,6 @@
 //! `leasehold test`: plays lock hazards against the user's program, on real servers.
 
+mod instance;
 mod json;
 mod logs;
 mod page;
@@ -65,7 +66,7 @@ pub(crate) struct TestArgs {
     /// Play only the plan that a finding has saved, and show the timeline if it recurs
     #[arg(long, value_name = "FILE", conflicts_with = "explore")]
     replay: Option<PathBuf>,
-    /// The most runs at a time; 1 if they share files or other services
+    /// The most copies of the command at a time; 1 if they share files or other services
     #[arg(long, value_name = "N", default_value_t = DEFAULT_JOBS, help_heading = "Runs")]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=256))]
     jobs: u16,
@@ -154,6 +155,15 @@ pub(crate) fn run(args: &TestArgs) -> Result<ExitStatus, Failure> {
             port: args.port.unwrap_or(0),
         };
         let options = options(args, replay, &servers);
+        if let Task::Replay(file) = &options.task
+            && file.copies > options.jobs
+        {
+            let option = args.port.map_or(format!("--jobs {}", args.jobs), |_| "--port".to_owned());
+            return Err(Failure::Argument(format!(
+                "the plan runs {} copies at once, which {option} forbids; leave that out",
+                file.copies
+            )));
+        }
         let keeper = args.keep_logs.as_deref().map(Keeper::new).transpose()?;
         let workers = Workers::new(args, &servers, options.jobs, keeper.as_ref());
         let results = leasehold_adversary::test(&workers, &options);

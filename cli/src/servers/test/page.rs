@@ -12,7 +12,7 @@ use crate::servers::command;
 /// As in the pages of `diagnose`.
 const COLOURS: [(&str, &str); 5] = [
     ("held", "your program"),
-    ("second", "a rival"),
+    ("second", "a rival or another copy"),
     ("point fault", "an injected fault"),
     ("point error", "the failure"),
     ("point warning", "a warning or a note"),
@@ -69,23 +69,30 @@ fn picture(timeline: &Timeline, level: Level) -> String {
     let wrong = if level == Level::Error { "error" } else { "warning" };
     let until = timeline.moments.last().map_or(0, |last| last.at);
     let scale = Scale { from: 0, until };
-    let leases =
-        timeline.leases.iter().map(|(from, until)| scale.bar("held", *from, *until, "lease"));
-    let mut html =
-        row(&element("strong", "The program has a lease"), &track(&leases.collect::<String>()));
-    if let Some(from) = timeline.rival {
-        html += &row(
-            &element("strong", "A rival has the lock"),
-            &track(&scale.bar("second", from, until, "rival")),
-        );
-    }
-    if !timeline.steps.is_empty() {
-        let steps = timeline.steps.iter().map(|(at, is_covered)| {
+    let mut html = String::new();
+    for (index, copy) in timeline.rows.iter().enumerate() {
+        let (holder, worker) = if timeline.rows.len() == 1 {
+            ("The program has a lease".to_owned(), "Steps of work".to_owned())
+        } else {
+            (format!("Copy {} has a lease", index + 1), format!("Copy {} works", index + 1))
+        };
+        let colour = if index == 0 { "held" } else { "second" };
+        let leases =
+            copy.leases.iter().map(|(from, until)| scale.bar(colour, *from, *until, "lease"));
+        let steps = copy.steps.iter().map(|(at, is_covered)| {
             let (class, title) =
-                if *is_covered { ("held", "with a lease") } else { (wrong, "without a lease") };
+                if *is_covered { (colour, "with a lease") } else { (wrong, "without a lease") };
             scale.bar(class, *at, *at, title)
         });
-        html += &row(&element("strong", "Steps of work"), &track(&steps.collect::<String>()));
+        let rival = timeline.rival.iter().map(|from| scale.bar("second", *from, until, "rival"));
+        let bars: [(&str, String); 3] = [
+            (&holder, leases.collect()),
+            ("A rival has the lock", rival.collect()),
+            (&worker, steps.collect()),
+        ];
+        for (label, bars) in bars.iter().filter(|(_, bars)| !bars.is_empty()) {
+            html += &row(&element("strong", label), &track(bars));
+        }
     }
     for moment in &timeline.moments {
         let class = match moment.kind {

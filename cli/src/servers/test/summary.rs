@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use leasehold_adversary::{
-    Deployment, End, Hazard, Lock, MAX_EVENTS, Outcome, Refusal, Results, Verdict,
+    Deployment, End, Hazard, Lock, MAX_EVENTS, Outcome, Refusal, Results, Verdict, rounded,
 };
 use leasehold_history::Severity;
 use leasehold_history::words::{duration, list};
@@ -39,8 +39,12 @@ pub(super) struct Entry<'a> {
 }
 
 impl Entry<'_> {
+    pub(super) fn severity(&self) -> Severity {
+        self.outcome.finding.as_ref().map_or(self.hazard.severity(), |found| found.severity)
+    }
+
     pub(super) fn level(&self) -> Level {
-        match (self.outcome.verdict, self.hazard.severity()) {
+        match (self.outcome.verdict, self.severity()) {
             (Verdict::NotChecked, _) if self.is_required => Level::Error,
             (Verdict::Clean, _) => Level::Ok,
             _ if self.is_allowed => Level::Note,
@@ -60,6 +64,16 @@ impl Entry<'_> {
         Some(self.outcome.finding.as_ref()?.plan.steps.iter().map(ToString::to_string).collect())
     }
 
+    /// The copies and the faults of its finding, in words.
+    pub(super) fn circumstances(&self) -> Option<String> {
+        let faults = self.plan()?.join(", ");
+        let faults = if faults.is_empty() { "no fault" } else { &faults };
+        Some(match self.outcome.finding.as_ref()?.plan.others {
+            0 => faults.to_owned(),
+            others => format!("{} copies, {faults}", others + 1),
+        })
+    }
+
     pub(super) fn remedy(&self) -> String {
         self.outcome
             .finding
@@ -76,7 +90,8 @@ impl<'a> Summary<'a> {
     ) -> Self {
         // Whoever gives --work expects the work to be checked.
         let is_expected = |outcome: &Outcome| {
-            args.require.contains(&Required::All) || outcome.is_due_to_work_regex
+            args.require.contains(&Required::All) && !outcome.needs_copies
+                || outcome.is_due_to_work_regex
         };
         let entries = results.outcomes.iter().map(|(hazard, outcome)| Entry {
             hazard: *hazard,
@@ -87,7 +102,10 @@ impl<'a> Summary<'a> {
             plan_file: plans.get(hazard).map(PathBuf::as_path),
         });
         let mut entries: Vec<Entry<'_>> = entries.collect();
-        entries.sort_by_key(|entry| (entry.outcome.verdict, entry.level()));
+        entries.sort_by_key(|entry| {
+            let needs_fault = entry.plan().is_none_or(|plan| !plan.is_empty());
+            (entry.outcome.verdict, entry.level(), needs_fault)
+        });
         Summary { args, results, entries }
     }
 
@@ -161,6 +179,15 @@ impl<'a> Summary<'a> {
         let (reason, advice) = match self.results.refusal.as_ref()? {
             Refusal::Failed(End::Exited(code)) => {
                 let end = code.map_or("a signal".to_owned(), |code| format!("exit code {code}"));
+                if self.with(Verdict::Found).any(|entry| entry.hazard.is_expiry()) {
+                    let reason = format!(
+                        "without any fault, the lock expired during the job, which ended with {end}"
+                    );
+                    return Some((
+                        reason,
+                        "fix that first; faults are played once the command succeeds",
+                    ));
+                }
                 let advice = "let it succeed on the empty servers in $REDIS_URL or $REDIS_URLS; --nodes sets \
                               their number, and --port a fixed address";
                 return Some((format!("the undisturbed run ended with {end}"), advice));
@@ -330,6 +357,12 @@ impl<'a> Summary<'a> {
 }
 
 fn describe(lock: &Lock) -> String {
+    if lock.is_opaque {
+        return format!(
+            "lock {}: one copy waits for another, but its leases are unknown",
+            lock.name()
+        );
+    }
     let ttl = lock.ttl.map_or("no TTL".to_owned(), |ttl| format!("TTL {}", duration(rounded(ttl))));
     let renewal = match lock.interval {
         Some(interval) => format!("renewed every {}", duration(rounded(interval))),
@@ -339,10 +372,4 @@ fn describe(lock: &Lock) -> String {
     let (leases, nodes) =
         (counted(lock.lease_count(), "lease"), counted(lock.nodes.len(), "server"));
     format!("lock {}: {leases} on {nodes}, {ttl}, {renewal}", lock.name())
-}
-
-/// To two digits, because a measured time has the latency of its request in it.
-pub(super) fn rounded(micros: i64) -> i64 {
-    let unit = 10_i64.pow(micros.max(10).ilog10() - 1);
-    (micros + unit / 2) / unit * unit
 }

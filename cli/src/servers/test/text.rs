@@ -84,10 +84,7 @@ fn finding<T: Serialize>(report: &mut Report<T>, entry: &Entry<'_>, is_detailed:
     let text = format!("{}\n{doubt}{}", entry.title(), shown(&entry.outcome.reason));
     report.finding(entry.level(), text, entry.remedy());
     if let Some(found) = entry.outcome.finding.as_ref().filter(|_| is_detailed) {
-        let plan = entry
-            .plan()
-            .filter(|plan| !plan.is_empty())
-            .map_or("no fault".to_owned(), |plan| plan.join(", "));
+        let plan = entry.circumstances().unwrap_or_default();
         let lines = timeline(&found.timeline).into_iter().map(|line| shown(&line) + "\n");
         report.code(format!("plan: {plan}\n{}", lines.collect::<String>()));
     }

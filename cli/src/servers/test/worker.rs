@@ -6,29 +6,26 @@
 
 use std::ffi::OsString;
 use std::io::{self, Write};
-use std::path::Path;
-use std::process::{ExitCode, Stdio};
+use std::pin::pin;
+use std::process::ExitCode;
 use std::time::Duration;
 
-use leasehold_adversary::{Cue, End, Order, Servers, Stage, Trace};
+use leasehold_adversary::{Order, Servers, Stage, Trace};
 use leasehold_rig::RigError;
 use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
-use tokio::sync::oneshot;
-use tokio::task::LocalSet;
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::{LocalSet, spawn_local};
 
-use super::terminal::Terminal;
+use super::instance::Instance;
 use crate::exit::Failure;
 use crate::servers::command;
-use crate::servers::job::Job;
 use crate::servers::job::signals::Signals;
 
 /// The hidden subcommand.
 pub(super) const NAME: &str = "test-run";
 /// The time between SIGTERM and SIGKILL.
 const GRACE: Duration = Duration::from_millis(300);
-/// A program that uses no CPU for this long has started, even if it takes its lock later.
-const IDLE: Duration = Duration::from_millis(200);
 
 /// Options of the hidden subcommand.
 #[derive(clap::Args, Debug)]
@@ -70,24 +67,23 @@ fn send(message: &Message) {
     let _ = serde_json::to_string(message).map(|line| writeln!(io::stdout(), "{line}"));
 }
 
-fn system(what: &'static str) -> impl FnOnce(io::Error) -> Failure {
+pub(super) fn system(what: &'static str) -> impl FnOnce(io::Error) -> Failure {
     move |error| RigError::System { what, error }.into()
 }
 
 async fn play(args: &RunArgs, request: Request) -> Result<Trace, Failure> {
     let mut signals = Signals::listen().map_err(system("signals"))?;
-    // A program that is killed cannot remove its temporary files.
-    let folder = tempfile::Builder::new().prefix("leasehold-").tempdir();
-    let folder = folder.map_err(system("creating a temporary directory"))?;
-    let terminal = Terminal::open().map_err(system("opening a pseudo-terminal"))?;
     let tasks = LocalSet::new();
-    let played = tasks.run_until(supervise(args, request, &terminal, folder.path(), &mut signals));
-    let (trace, mut job) = played.await?;
+    let (trace, mut copies) = tasks.run_until(supervise(args, request, &mut signals)).await?;
     // This ends the servers.
     drop(tasks);
-    job.claim_all_children();
-    job.send(Signal::CONT);
-    if command::stop(&mut job, GRACE).await {
+    let mut are_gone = true;
+    for job in copies.iter_mut().map(|copy| &mut copy.job) {
+        job.claim_all_children();
+        job.send(Signal::CONT);
+        are_gone &= command::stop(job, GRACE).await;
+    }
+    if are_gone {
         return Ok(trace);
     }
     Err(Failure::Server(
@@ -98,58 +94,45 @@ async fn play(args: &RunArgs, request: Request) -> Result<Trace, Failure> {
 async fn supervise(
     args: &RunArgs,
     (servers, order): Request,
-    terminal: &Terminal,
-    folder: &Path,
     signals: &mut Signals,
-) -> Result<(Trace, Job), Failure> {
+) -> Result<(Trace, Vec<Instance>), Failure> {
     let (input_ended, mut abandoned) = oneshot::channel::<()>();
     std::thread::spawn(move || {
         let _ = io::copy(&mut io::stdin(), &mut io::sink());
         drop(input_ended);
     });
     // While it is learned, a program may be waiting for a download.
-    let mut is_starting = order.play.is_some();
-    let mut stage = Stage::start(&servers, order).await?;
-    let job = command::start(&args.command, stage.addresses(), |command| {
-        command.env("TMPDIR", folder).env("NO_COLOR", "1").env("TERM", "dumb");
-        command.stdin(Stdio::null());
-        command.stdout(terminal.theirs.try_clone()?).stderr(terminal.theirs.try_clone()?);
-        Ok(())
+    let may_idle = order.play.is_some();
+    let (stage, parts) = Stage::start(&servers, order).await?;
+    let (started, mut starting) = mpsc::channel::<()>(1);
+    let mut attending = Vec::new();
+    for part in parts {
+        let copy = Instance::start(&args.command, part)?;
+        attending.push(spawn_local(copy.attend(started.clone(), may_idle)));
+    }
+    drop(started);
+    spawn_local(async move {
+        starting.recv().await;
+        send(&Message::Started);
     });
-    let mut job =
-        job.map_err(|error| command::cannot_execute(&args.command, &error.to_string()))?;
-    let mut idle =
-        tokio::time::interval_at(tokio::time::Instant::from_std(leasehold_rig::now() + IDLE), IDLE);
-    idle.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let mut cpu_ticks = 0;
-    let end = loop {
-        tokio::select! {
-            _ = &mut abandoned => break End::Interrupted,
-            _ = signals.next() => break End::Interrupted,
-            Ok(bytes) = terminal.read() => stage.output(&bytes),
-            status = job.command_ended() => break End::Exited(status.code()),
-            _ = idle.tick(), if is_starting => {
-                let before = std::mem::replace(&mut cpu_ticks, job.cpu_ticks());
-                is_starting = cpu_ticks.abs_diff(before) > 1;
-                if !is_starting {
-                    send(&Message::Started);
-                }
-            }
-            cue = stage.cue() => match cue {
-                Cue::Started => {
-                    is_starting = false;
-                    send(&Message::Started);
-                }
-                Cue::Stop => job.send(Signal::STOP),
-                Cue::Continue => job.send(Signal::CONT),
-                Cue::Kill => job.send(Signal::KILL),
-                Cue::End(end) => break end,
-            },
+    let mut ended = pin!(async {
+        let mut copies = Vec::new();
+        for task in attending {
+            copies.push(task.await.map_err(io::Error::other).map_err(system("running a copy"))?);
+        }
+        Ok::<_, Failure>(copies)
+    });
+    let copies = tokio::select! {
+        copies = &mut ended => Some(copies),
+        _ = &mut abandoned => None,
+        _ = signals.next() => None,
+    };
+    let copies = match copies {
+        Some(copies) => copies,
+        None => {
+            stage.interrupt();
+            ended.await
         }
     };
-    // A process that is left may go on printing.
-    for bytes in std::iter::from_fn(|| terminal.read_now().ok()).take(100) {
-        stage.output(&bytes);
-    }
-    Ok((stage.finish(end).await, job))
+    Ok((stage.finish().await, copies?))
 }

@@ -28,7 +28,8 @@ pub(crate) fn explore<P: Player>(
     depth: usize,
     results: &mut Results,
 ) {
-    let chosen = profile.locks.iter().enumerate().filter(|(_, lock)| lock.is_chosen);
+    let chosen =
+        profile.locks.iter().enumerate().filter(|(_, lock)| lock.is_chosen && !lock.is_opaque);
     let mut frontier: Vec<Branch> = chosen.flat_map(|(index, lock)| roots(index, lock)).collect();
     let mut explored = Explored { depth, ..Explored::default() };
     for level in 1..=depth {
@@ -53,10 +54,17 @@ pub(crate) fn explore<P: Player>(
             explored.stalled += usize::from(evidence.hit == Hit::Stalled);
             // The scenarios have judged what costs only time.
             evidence.findings.retain(|(hazard, _)| {
-                !matches!(hazard, Hazard::BlockedByOwnKey | Hazard::RetriesWithoutPause)
+                use Hazard::{
+                    BlockedByOwnKey, CrashBlocksLock, ReleaseFailsJob, RetriesWithoutPause,
+                };
+                !matches!(
+                    hazard,
+                    BlockedByOwnKey | RetriesWithoutPause | CrashBlocksLock | ReleaseFailsJob
+                )
             });
-            let is_final =
-                |step: &Step| matches!(step.fault, Fault::Kill | Fault::Partition | Fault::Down);
+            let is_final = |step: &Step| {
+                matches!(step.fault, Fault::Kill | Fault::Partition | Fault::Down | Fault::Outage)
+            };
             if evidence.findings.is_empty() && !play.plan.steps.iter().any(is_final) {
                 frontier.extend(roles.map(|roles| Branch {
                     lock: play.lock,
@@ -73,7 +81,7 @@ pub(crate) fn explore<P: Player>(
             });
             let mut tally = Tally::default();
             tally.add(&play.plan, evidence);
-            campaign.confirm(profile, &mut tally);
+            campaign.confirm(profile, &mut tally, |_| true);
             results.add(tally.findings());
         }
     }
@@ -124,6 +132,7 @@ fn extensions(profile: &Profile, branch: &Branch) -> Vec<Play> {
 fn can_happen(lock: &Lock, step: &Step) -> bool {
     match step.fault {
         Fault::Pause | Fault::Stall | Fault::ShortStall | Fault::Delay => false,
+        Fault::Term | Fault::Lag | Fault::Linger => false,
         _ if step.role == Role::Fixture => false,
         Fault::Hold => step.role == Role::Renew,
         Fault::Late => matches!(step.role, Role::Acquire | Role::Cleanup),
@@ -131,13 +140,14 @@ fn can_happen(lock: &Lock, step: &Step) -> bool {
         Fault::Amnesia => step.role != Role::Acquire,
         // A key without a TTL does not expire, so no rival could get it.
         Fault::Steal => step.role == Role::Acquire || step.role != Role::Arm && lock.ttl.is_some(),
-        Fault::ReplyDelay => lock.ttl.is_some(),
+        Fault::ReplyDelay | Fault::SlowReply => lock.ttl.is_some(),
         Fault::Scripts => lock.usages.values().any(|usage| usage.needs_cache),
         Fault::Refusal
         | Fault::Reset
         | Fault::ReplyLoss
         | Fault::Partition
         | Fault::Down
+        | Fault::Outage
         | Fault::Kill => true,
     }
 }

@@ -2,6 +2,8 @@
 
 mod choice;
 mod explore;
+mod extras;
+mod meeting;
 mod runner;
 mod scenarios;
 #[cfg(test)]
@@ -9,10 +11,12 @@ mod stored_runs;
 mod tally;
 #[cfg(test)]
 mod tests;
+mod together;
 mod undisturbed;
 
 use crate::judge::evidence::{Hit, evidence};
 use crate::learn::{Hints, with_roles};
+use crate::profile::Company;
 use crate::trace::Micros;
 use crate::verdict::{Outcome, Results, Verdict};
 use crate::{Hazard, PlanFile, Profile};
@@ -36,7 +40,7 @@ pub struct Options {
     pub work: Option<String>,
     /// How long the program gets to give up on a lock that it cannot have, and to work without it.
     pub patience: Micros,
-    /// The most runs at a time.
+    /// The most copies of the program at a time.
     pub jobs: usize,
     /// For each run. Scenarios wait for TTLs of up to a quarter of it.
     pub timeout: Micros,
@@ -114,6 +118,7 @@ impl<'a, P: Player> Campaign<'a, P> {
             keys: &self.options.keys,
             work: self.options.work.as_deref(),
             patience: self.options.patience,
+            has_copies: !self.runner.is_serial(),
         }
     }
 
@@ -139,9 +144,10 @@ impl<'a, P: Player> Campaign<'a, P> {
             results.add(agenda.outcomes.into_iter().map(|outcome| named(lock, outcome)));
             scenarios.extend(agenda.scenarios);
         }
+        scenarios.retain(|scenario| scenario.plans[0].others < self.options.jobs);
         scenarios.sort_by_key(Scenario::turn);
         self.runner.player.show(Progress::Phase("scenarios", scenarios.len()));
-        let outcomes = std::thread::scope(|scope| {
+        let mut tallies = std::thread::scope(|scope| {
             scope.spawn(|| {
                 if chosen.iter().any(|lock| !profile.locks[*lock].is_steady()) {
                     self.repeat(&Play::undisturbed(profile), MORE_UNDISTURBED, &mut undisturbed);
@@ -149,14 +155,29 @@ impl<'a, P: Player> Campaign<'a, P> {
                 while undisturbed.count(Hit::Yes) < 2 && undisturbed.hits.len() < 2 + ROUNDS {
                     self.repeat(&Play::undisturbed(profile), 1, &mut undisturbed);
                 }
-                self.confirm(profile, &mut undisturbed);
+                self.confirm(profile, &mut undisturbed, |_| true);
             });
             in_parallel(&scenarios, self.options.jobs, |scenario| {
-                let outcomes = self.scenario(profile, scenario);
+                let tally = self.scenario(profile, scenario);
                 self.runner.player.show(Progress::Done);
-                outcomes
+                tally
             })
         });
+        let refuted = refute_rivals(profile, &scenarios, &mut tallies);
+        self.confirm_the_rest(profile, &undisturbed, &mut tallies);
+        let outcomes = scenarios.iter().zip(&tallies).map(|(scenario, tally)| {
+            let unseen = scenario.aims.iter().map(|(hazard, usual)| {
+                let is_void = refuted.contains(&scenario.lock) && scenario.needs_rival();
+                let outcome = if is_void {
+                    stale_rival()
+                } else {
+                    self.unseen(*hazard, usual, tally, scenario.hits)
+                };
+                (*hazard, outcome)
+            });
+            tally.findings().chain(unseen).collect::<Vec<_>>()
+        });
+        let outcomes: Vec<_> = outcomes.collect();
         // The plan that aims at a hazard explains it best.
         for is_aimed in [true, false] {
             for (scenario, outcomes) in scenarios.iter().zip(&outcomes) {
@@ -166,6 +187,15 @@ impl<'a, P: Player> Campaign<'a, P> {
             }
         }
         results.add(undisturbed.findings());
+        if tallies.iter().any(|tally| tally.has_overlap) {
+            let remark =
+                "two copies worked at once, but only for causes that have names of their own";
+            let outcome = results.outcomes.get_mut(&Hazard::TwoHolders);
+            outcome
+                .filter(|outcome| outcome.verdict == Verdict::Clean)
+                .into_iter()
+                .for_each(|outcome| remark.clone_into(&mut outcome.reason));
+        }
         if undisturbed.count(Hit::Yes) == 0 {
             let hazards = [Hazard::ExpiresDespiteRenewals, Hazard::RenewerNeverStops];
             results.add(
@@ -176,11 +206,28 @@ impl<'a, P: Player> Campaign<'a, P> {
         }
     }
 
+    /// Repeats the runs that have shown a hazard beside their aims, unless that is found anyway.
+    fn confirm_the_rest(&self, profile: &Profile, undisturbed: &Tally, tallies: &mut [Tally]) {
+        let seen = tallies.iter().chain([undisturbed]).flat_map(|tally| &tally.seen);
+        let found: Vec<Hazard> =
+            seen.filter(|(_, (_, count))| *count > 1).map(|(hazard, _)| *hazard).collect();
+        std::thread::scope(|scope| {
+            for tally in tallies.iter_mut().filter(|tally| !tally.seen.is_empty()) {
+                scope.spawn(|| self.confirm(profile, tally, |hazard| !found.contains(&hazard)));
+            }
+        });
+    }
+
     fn replay(&self, profile: &Profile, file: &PlanFile, mut tally: Tally) -> Outcome {
         let lock = profile.locks.iter().position(|lock| lock.pattern == file.lock).unwrap_or(0);
         let play =
             Play { profile: profile.clone(), lock, plan: file.plan(), wanted: vec![file.hazard] };
-        if !play.plan.steps.is_empty() {
+        if let Company::Apart(reason) = &profile.locks[lock].company
+            && play.plan.others > 0
+        {
+            return Outcome::without_copies(reason);
+        }
+        if !play.plan.is_plain() {
             tally = Tally::default();
         }
         // With random work, one run may disturb a job that is too short.
@@ -191,6 +238,9 @@ impl<'a, P: Player> Campaign<'a, P> {
             && tally.hits.len() < needed + ROUNDS
         {
             self.repeat(&play, 1, &mut tally);
+        }
+        if tally.has_passed_rival && profile.locks[lock].company == Company::Excluded {
+            return stale_rival();
         }
         match tally.seen.remove(&file.hazard) {
             // It was seen when the plan was saved.
@@ -213,4 +263,32 @@ impl<'a, P: Player> Campaign<'a, P> {
             .find(|(aim, outcome)| *aim == hazard && outcome.verdict == Verdict::NotChecked);
         hidden.map_or_else(Outcome::clean, |(_, outcome)| outcome)
     }
+}
+
+/// A rival is the key from an earlier run. If its value has a deadline, that has passed, and the program rightly takes
+/// it over. Where a live copy keeps the program out but a rival does not, this drops what rivals have shown. Returns
+/// those locks.
+fn refute_rivals(profile: &Profile, scenarios: &[Scenario], tallies: &mut [Tally]) -> Vec<usize> {
+    let passed = scenarios.iter().zip(&*tallies).filter(|(_, tally)| tally.has_passed_rival);
+    let locks = passed.map(|(scenario, _)| scenario.lock);
+    let refuted: Vec<usize> =
+        locks.filter(|lock| profile.locks[*lock].company == Company::Excluded).collect();
+    for (scenario, tally) in
+        scenarios.iter().zip(tallies).filter(|(scenario, _)| refuted.contains(&scenario.lock))
+    {
+        let is_about_keys = |hazard: &Hazard| {
+            matches!(hazard, Hazard::DeletedByAnothersRelease | Hazard::RenewsAnothersLock)
+        };
+        tally.seen.retain(|hazard, _| {
+            scenario.plans[0].others > 0 || !scenario.needs_rival() && !is_about_keys(hazard)
+        });
+    }
+    refuted
+}
+
+fn stale_rival() -> Outcome {
+    Outcome::not_checked(
+        "a live copy keeps the program out, but its key from an earlier run does not",
+        "",
+    )
 }

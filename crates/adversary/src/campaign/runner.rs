@@ -20,7 +20,14 @@ pub struct Order {
     pub keeps_traffic: bool,
 }
 
-/// A run with faults.
+impl Order {
+    /// How many copies of the program it runs.
+    pub fn copies(&self) -> usize {
+        self.play.as_ref().map_or(1, |play| play.plan.others + 1)
+    }
+}
+
+/// A run with faults, or with several copies.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Play {
     pub(crate) profile: Profile,
@@ -110,14 +117,14 @@ impl<'a, P: Player> Runner<'a, P> {
     }
 
     pub(crate) fn run(&self, play: Option<&Play>) -> Trace {
-        let _running = self.running.acquire();
-        let mut starting = Some(self.starting.acquire());
+        let order = Order { play: play.cloned(), timeout: self.timeout, keeps_traffic: false };
+        let _running = self.running.acquire(order.copies());
+        let mut starting = Some(self.starting.acquire(order.copies()));
         let interrupted = Trace { end: End::Interrupted, ..Trace::default() };
         if self.is_stopped() {
             return interrupted;
         }
-        self.runs.fetch_add(1, Ordering::Relaxed);
-        let order = Order { play: play.cloned(), timeout: self.timeout, keeps_traffic: false };
+        self.runs.fetch_add(order.copies(), Ordering::Relaxed);
         let trace = self.player.play(&order, &mut || starting = None).unwrap_or_else(|error| {
             locked(&self.error).get_or_insert(error);
             interrupted
@@ -174,7 +181,7 @@ struct Queue {
     returned: usize,
 }
 
-struct Permit<'a>(&'a Semaphore);
+struct Permit<'a>(&'a Semaphore, usize);
 
 impl Semaphore {
     fn new(permits: usize) -> Semaphore {
@@ -184,18 +191,20 @@ impl Semaphore {
         }
     }
 
-    fn acquire(&self) -> Permit<'_> {
+    /// Takes all permits if there are not so many.
+    fn acquire(&self, count: usize) -> Permit<'_> {
         let mut queue = locked(&self.queue);
-        let number = queue.asked;
-        queue.asked += 1;
-        drop(self.freed.wait_while(queue, |queue| number >= queue.returned + queue.permits));
-        Permit(self)
+        let count = count.min(queue.permits);
+        queue.asked += count;
+        let needed = queue.asked;
+        drop(self.freed.wait_while(queue, |queue| needed > queue.returned + queue.permits));
+        Permit(self, count)
     }
 }
 
 impl Drop for Permit<'_> {
     fn drop(&mut self) {
-        locked(&self.0.queue).returned += 1;
+        locked(&self.0.queue).returned += self.1;
         self.0.freed.notify_all();
     }
 }

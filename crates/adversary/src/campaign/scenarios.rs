@@ -9,14 +9,14 @@ use crate::trace::{Micros, SECOND};
 use crate::verdict::Outcome;
 use crate::{Fault, Hazard, Plan, Role, Step};
 
-const SHOW_WORK: &str = "print a line such as \"work orders:42\" for each step, unbuffered and only \
+pub(super) const SHOW_WORK: &str = "print a line such as \"work orders:42\" for each step, unbuffered and only \
                          under the lock, and add --work '^work (\\S+)'";
 
 /// Runs that aim at some hazards.
 #[derive(Clone, Debug)]
 pub(crate) struct Scenario {
     pub(crate) lock: usize,
-    /// Each hazard, with its outcome if the faults hit and it is not seen.
+    /// Each hazard, with its outcome if the faults hit and it is not seen. Without any, the scenario is an extra.
     pub(crate) aims: Vec<(Hazard, Outcome)>,
     /// If one does not hit, the next is tried.
     pub(crate) plans: Vec<Plan>,
@@ -27,11 +27,20 @@ pub(crate) struct Scenario {
 }
 
 impl Scenario {
+    /// Whether its fault is an imitated rival.
+    pub(crate) fn needs_rival(&self) -> bool {
+        self.plans[0].has(Fault::Steal) || self.plans[0].has(Fault::Busy)
+    }
+
     /// Those that tend to take longest, with the run that confirms a finding, have the first turn.
     pub(crate) fn turn(&self) -> u8 {
         match self.plans[0].steps.last().map(|step| (step.fault, step.role, step.is_at_one_node()))
         {
-            Some((_, Role::Release, _) | (Fault::Down | Fault::Steal, Role::Acquire, false)) => 0,
+            Some(
+                (Fault::Steal, Role::Release, _)
+                | (Fault::Down | Fault::Steal, Role::Acquire, false),
+            ) => 0,
+            Some((_, Role::Start, _)) => 1,
             _ if self.is_slow => 1,
             Some((Fault::Kill | Fault::Amnesia, ..)) => 3,
             _ => 2,
@@ -47,33 +56,41 @@ pub(crate) struct Agenda {
 }
 
 /// A hazard that can be looked for, with its outcome if it is not seen; or else its outcome.
-type Aim = Result<Outcome, Outcome>;
+pub(super) type Aim = Result<Outcome, Outcome>;
 
-struct Planner<'a> {
-    profile: &'a Profile,
-    index: usize,
-    lock: &'a Lock,
+pub(super) struct Planner<'a> {
+    pub(super) profile: &'a Profile,
+    pub(super) index: usize,
+    pub(super) lock: &'a Lock,
     longest_ttl: Micros,
-    agenda: Agenda,
+    pub(super) agenda: Agenda,
 }
 
 /// No scenario waits for a TTL above `longest_ttl`.
 pub(crate) fn agenda(profile: &Profile, index: usize, longest_ttl: Micros) -> Agenda {
     let lock = &profile.locks[index];
     let mut planner = Planner { profile, index, lock, longest_ttl, agenda: Agenda::default() };
+    if lock.is_opaque {
+        planner.together();
+        planner.without_leases();
+        return planner.agenda;
+    }
     planner.at_release();
     planner.at_renewal();
     planner.at_work();
     planner.at_acquisition();
     planner.at_one_node();
+    planner.together();
+    planner.extras();
     planner.agenda
 }
 
 /// The plan that shows whether a lock is renewed when its work takes longer, if that is open.
 pub(crate) fn provocation(lock: &Lock, longest_ttl: Micros) -> Option<Plan> {
     lock.ttl.filter(|ttl| *ttl <= longest_ttl && !lock.is_renewed() && !outlasts_renewal(lock))?;
-    let choice = choose(lock, |_| true, |lease| lease.steps > 0)?;
-    Some(Plan { skip: choice.skip, steps: vec![Step::first(Fault::Stall, Role::Work)] })
+    let choice =
+        choose(lock, |_| true, |lease| lease.steps > 0 && lease.first_step < lease.length)?;
+    Some(Plan::alone(choice.skip, &[Step::first(Fault::Stall, Role::Work)]))
 }
 
 fn outlasts_renewal(lock: &Lock) -> bool {
@@ -81,7 +98,7 @@ fn outlasts_renewal(lock: &Lock) -> bool {
 }
 
 impl Planner<'_> {
-    fn add(&mut self, aims: Vec<(Hazard, Aim)>, choice: Choice, plans: &[&[Step]]) {
+    pub(super) fn add(&mut self, aims: Vec<(Hazard, Aim)>, choice: Choice, plans: &[&[Step]]) {
         let mut open = Vec::new();
         for (hazard, aim) in aims {
             match aim {
@@ -96,7 +113,7 @@ impl Planner<'_> {
                 || step.fault == Fault::Partition && step.is_at_one_node()
                 || waits && self.lock.ttl > Some(5 * SECOND)
         });
-        let plans = plans.iter().map(|steps| Plan { skip: choice.skip, steps: steps.to_vec() });
+        let plans = plans.iter().map(|steps| Plan::alone(choice.skip, steps));
         if !open.is_empty() {
             let (lock, hits) = (self.index, choice.hits);
             self.agenda.scenarios.push(Scenario {
@@ -110,26 +127,21 @@ impl Planner<'_> {
     }
 
     fn at_release(&mut self) {
-        let is_released = self.lock.leases().any(|lease| lease.is_released);
-        let released = |aim: Aim| {
-            if is_released {
-                aim
-            } else {
-                Err(Outcome::not_applicable("the lock is never released"))
-            }
-        };
         let steal = Step::first(Fault::Steal, Role::Release);
         self.add(
-            vec![(Hazard::DeletedByAnothersRelease, released(open()))],
+            vec![(Hazard::DeletedByAnothersRelease, self.released())],
             first(self.lock),
             &[&[steal]],
         );
 
-        let aim = vec![(Hazard::RenewalAfterOwnRelease, self.renewed().and(released(open())))];
+        let lost = Step::first(Fault::ReplyLoss, Role::Release);
+        self.add(vec![(Hazard::ReleaseFailsJob, self.released())], first(self.lock), &[&[lost]]);
+
+        let aim = vec![(Hazard::RenewalAfterOwnRelease, self.renewed().and(self.released()))];
         let (choice, plans) = self.races();
         self.add(aim, choice, &plans.iter().map(Vec::as_slice).collect::<Vec<_>>());
 
-        let endless = self.renewed().and(released(open()));
+        let endless = self.renewed().and(self.released());
         self.agenda
             .outcomes
             .push((Hazard::RenewerNeverStops, endless.unwrap_or_else(|outcome| outcome)));
@@ -254,7 +266,20 @@ impl Planner<'_> {
         let starts = self.sees_work().and(working.map_or(Err(no_work(self.profile)), |_| open()));
         let working = working.unwrap_or(first(self.lock));
         let alone = starts.clone().and(self.attributes());
-        self.add(vec![(Hazard::NoTtl, open())], first(self.lock), &[&[at(Fault::Kill)]]);
+        let has_ttl =
+            self.lock.ttl.map_or(Err(Outcome::not_applicable("the lock has no TTL")), |_| open());
+        // The holder is killed when most of its lease is left.
+        let has_grown = |lease: &Sample| {
+            lease.renewals > 0 && lease.ttl.is_some_and(|ttl| lease.longest_rest > 2 * ttl)
+        };
+        let mut aims = vec![(Hazard::NoTtl, open()), (Hazard::CrashBlocksLock, has_ttl)];
+        if let Some(choice) = choose(self.lock, has_grown, |_| true) {
+            let renewals =
+                self.lock.leases().filter(|lease| has_grown(lease)).map(|lease| lease.renewals);
+            let last = Choice { number: (renewals.min().unwrap_or(1) - 1).max(1), ..choice };
+            self.add(aims.split_off(1), last, &[&[last.step(Fault::Kill, Role::Renew)]]);
+        }
+        self.add(aims, first(self.lock), &[&[at(Fault::Kill)]]);
         self.add(
             vec![(Hazard::BlockedByOwnKey, self.waits())],
             first(self.lock),
@@ -262,11 +287,19 @@ impl Planner<'_> {
         );
         let aims = vec![(Hazard::StartsAfterExpiry, self.waits().and(alone.clone()))];
         self.add(aims, working, &[&[at(Fault::ReplyDelay)]]);
-        let aims = vec![(Hazard::WorksAfterDenial, alone), (Hazard::RetriesWithoutPause, open())];
+        let mut aims =
+            vec![(Hazard::WorksAfterDenial, alone), (Hazard::RetriesWithoutPause, open())];
+        aims.push((Hazard::KeyLeft, self.released()));
         self.add(aims, working, &[&[at(Fault::Steal)]]);
         self.also_at_majority(Fault::Steal);
-        self.add(vec![(Hazard::FailsOpen, starts)], working, &[&[at(Fault::Down)]]);
+        self.add(vec![(Hazard::FailsOpen, starts.clone())], working, &[&[at(Fault::Down)]]);
         self.also_at_majority(Fault::Down);
+        let outage = Step::first(Fault::Outage, Role::Start);
+        self.add(
+            vec![(Hazard::FailsOpen, starts)],
+            Choice { skip: 0, number: 1, hits: 1 },
+            &[&[outage]],
+        );
         for failure in [Fault::Busy, Fault::Reset] {
             let plan = [at(failure), Step::first(Fault::Late, Role::Cleanup)];
             self.add(vec![(Hazard::DeletedByLateCleanup, open())], first(self.lock), &[&plan]);
@@ -313,7 +346,7 @@ impl Planner<'_> {
         nodes
     }
 
-    /// Repeats the last scenario with its last fault at a bare majority. That shows a client that counts wrong.
+    /// Repeats the last scenario with its last fault at just enough servers to leave no majority. That shows a client that counts wrong.
     fn also_at_majority(&mut self, fault: Fault) {
         let is_meant = |scenario: &&Scenario| {
             scenario.plans[0].steps.last().is_some_and(|step| step.fault == fault)
@@ -322,9 +355,18 @@ impl Planner<'_> {
             self.agenda.scenarios.last().filter(is_meant).filter(|_| self.lock.nodes.len() >= 3);
         let Some(mut scenario) = last.cloned() else { return };
         for step in scenario.plans.iter_mut().filter_map(|plan| plan.steps.last_mut()) {
-            *step = step.at(self.nodes(self.lock.quorum()));
+            *step = step.at(self.nodes(self.lock.nodes.len() - self.lock.quorum() + 1));
         }
         self.agenda.scenarios.push(scenario);
+    }
+
+    fn released(&self) -> Aim {
+        let is_released = self.lock.leases().any(|lease| lease.is_released);
+        if is_released {
+            open()
+        } else {
+            Err(Outcome::not_applicable("the lock is never released"))
+        }
     }
 
     fn renewed(&self) -> Aim {
@@ -342,12 +384,16 @@ impl Planner<'_> {
         Err(Outcome::not_checked(reason, &longer_job(ttl)))
     }
 
-    fn sees_work(&self) -> Aim {
-        if self.lock.has_work() { open() } else { Err(no_work(self.profile)) }
+    pub(super) fn sees_work(&self) -> Aim {
+        if self.lock.has_work() && self.profile.work.problem.is_none() {
+            open()
+        } else {
+            Err(no_work(self.profile))
+        }
     }
 
     /// Work without the lock may still be seen while no other key is held.
-    fn attributes(&self) -> Aim {
+    pub(super) fn attributes(&self) -> Aim {
         if self.profile.can_attribute(self.lock) {
             return open();
         }
@@ -358,7 +404,7 @@ impl Planner<'_> {
     }
 
     /// For scenarios that wait until a lease has ended.
-    fn waits(&self) -> Aim {
+    pub(super) fn waits(&self) -> Aim {
         match self.lock.ttl {
             None => Err(Outcome::not_applicable("the lock has no TTL")),
             Some(ttl) if ttl > self.longest_ttl => Err(Outcome::not_checked(
@@ -373,11 +419,11 @@ impl Planner<'_> {
     }
 }
 
-fn open() -> Aim {
+pub(super) fn open() -> Aim {
     Ok(Outcome::clean())
 }
 
-fn no_work(profile: &Profile) -> Outcome {
+pub(super) fn no_work(profile: &Profile) -> Outcome {
     let problem = profile.work.problem.as_deref();
     let outcome = Outcome::not_checked(problem.unwrap_or("no work was seen"), SHOW_WORK);
     Outcome { is_due_to_work_regex: problem.is_some(), ..outcome }
@@ -388,5 +434,8 @@ fn too_short(needed: Micros) -> Outcome {
 }
 
 fn longer_job(needed: Micros) -> String {
+    if needed > 60 * SECOND {
+        return "use a TTL of a few seconds in the test".to_owned();
+    }
     format!("let a job work for {}s, or use a shorter TTL in the test", needed / SECOND + 1)
 }

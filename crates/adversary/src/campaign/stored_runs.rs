@@ -99,8 +99,7 @@ impl Judged {
             keys: value("--key").into_iter().collect(),
             work: value("--work"),
             patience: patience * SECOND,
-            // Threads would take the runs in any order.
-            jobs: 1,
+            jobs: 3,
             timeout: 300 * SECOND,
         };
         let campaign = Campaign::new(&stored, &options);
@@ -115,7 +114,7 @@ impl Judged {
         let learned_from = learned_from.into_iter().map(|trace| StoredRun { play: None, trace });
         let runs = learned_from.chain(stored.runs.into_inner().unwrap());
         let mut runs: Vec<_> = runs.map(|run| judge(&profile, run)).collect();
-        runs.sort_by_cached_key(|(play, _)| (!play.plan.steps.is_empty(), plan_text(&play.plan)));
+        runs.sort_by_cached_key(|(play, _)| (!play.plan.is_plain(), plan_text(&play.plan)));
         Judged { path, found_on_servers: stored.found, profile, agendas, runs }
     }
 
@@ -134,7 +133,7 @@ impl Judged {
         let needs_no_fault = self.agendas.iter().flat_map(|agenda| &agenda.outcomes).any(is_clean);
         self.runs.iter().any(|(play, evidence)| {
             let is_aimed = if needs_no_fault {
-                play.plan.steps.is_empty()
+                play.plan.is_plain()
             } else {
                 has_scenario && play.wanted.contains(&hazard)
             };
@@ -202,6 +201,8 @@ fn lock_lines(lock: &Lock) -> Vec<String> {
         (lock.is_steady(), "steady"),
         (lock.is_concurrent, "concurrent"),
         (lock.renews_after_stall, "renews after a stall"),
+        (lock.is_opaque, "opaque"),
+        (true, &format!("{:?}", lock.company)),
     ]);
     let steps: Vec<usize> = lock.leases().map(|lease| lease.steps).collect();
     let mut lines = vec![
@@ -253,8 +254,9 @@ fn outcome_line((hazard, outcome): &(Hazard, Outcome)) -> String {
 
 fn plan_text(plan: &Plan) -> String {
     let skip = (plan.skip > 0).then(|| format!("skip {}", plan.skip));
+    let copies = (plan.others > 0).then(|| format!("{} copies", plan.others + 1));
     let words: Vec<String> =
-        skip.into_iter().chain(plan.steps.iter().map(ToString::to_string)).collect();
+        copies.into_iter().chain(skip).chain(plan.steps.iter().map(ToString::to_string)).collect();
     if words.is_empty() { "undisturbed".to_owned() } else { words.join(", ") }
 }
 

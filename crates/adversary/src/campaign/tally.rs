@@ -24,12 +24,17 @@ pub(crate) struct Tally {
     reservations: BTreeMap<Hazard, Outcome>,
     /// The reservations of the other runs.
     obstacles: BTreeMap<Hazard, Outcome>,
+    /// See [`Evidence`].
+    pub(crate) has_overlap: bool,
+    pub(crate) has_passed_rival: bool,
 }
 
 impl Tally {
     pub(crate) fn add(&mut self, plan: &Plan, evidence: Evidence) {
         self.plans.push(plan.clone());
         self.hits.push(evidence.hit);
+        self.has_overlap |= evidence.has_overlap;
+        self.has_passed_rival |= evidence.has_passed_rival;
         let reservations =
             if evidence.hit == Hit::Yes { &mut self.reservations } else { &mut self.obstacles };
         reservations.extend(evidence.reservations);
@@ -39,6 +44,10 @@ impl Tally {
             let (first, count) = self.seen.entry(hazard).or_insert((finding, 0));
             *count += usize::from(first.plan == *plan);
         }
+    }
+
+    fn is_obstructed(&self) -> bool {
+        self.obstacles.values().any(|obstacle| obstacle.needs_copies)
     }
 
     pub(crate) fn count(&self, hit: Hit) -> usize {
@@ -58,24 +67,31 @@ pub(crate) fn interrupted() -> Outcome {
 }
 
 impl<P: Player> Campaign<'_, P> {
-    pub(crate) fn scenario(
-        &self,
-        profile: &Profile,
-        scenario: &Scenario,
-    ) -> Vec<(Hazard, Outcome)> {
+    /// Plays a scenario until it has hit, and confirms the findings that it aims at.
+    pub(crate) fn scenario(&self, profile: &Profile, scenario: &Scenario) -> Tally {
         let wanted: Vec<Hazard> = scenario.aims.iter().map(|(hazard, _)| *hazard).collect();
         let mut tally = Tally::default();
         let mut plans = scenario.plans.iter().cycle().peekable();
         let enough =
             |tally: &Tally| tally.count(Hit::Yes) + tally.count(Hit::BlockedWork) >= scenario.hits;
         for round in 0..ROUNDS {
-            let is_shown = wanted.iter().all(|hazard| tally.seen.contains_key(hazard));
+            let is_shown = if wanted.is_empty() {
+                tally.hits.iter().any(|hit| *hit != Hit::Stalled)
+            } else {
+                wanted.iter().all(|hazard| tally.seen.contains_key(hazard))
+                    || round > 1 && tally.is_obstructed()
+            };
             let Some(plan) = plans.peek().filter(|_| !is_shown && !enough(&tally)) else { break };
             let play = Play {
                 profile: profile.clone(),
                 lock: scenario.lock,
                 plan: (*plan).clone(),
-                wanted: wanted.clone(),
+                // An extra looks for work without a lease, under whichever name.
+                wanted: if wanted.is_empty() {
+                    vec![Hazard::WorksAfterExpiry]
+                } else {
+                    wanted.clone()
+                },
             };
             let is_eager = (scenario.is_slow || round > 1) && !self.runner.is_serial();
             let copies =
@@ -86,11 +102,8 @@ impl<P: Player> Campaign<'_, P> {
                 plans.next();
             }
         }
-        self.confirm(profile, &mut tally);
-        let unseen = scenario.aims.iter().map(|(hazard, outcome)| {
-            (*hazard, self.unseen(*hazard, outcome, &tally, scenario.hits))
-        });
-        tally.findings().chain(unseen).collect()
+        self.confirm(profile, &mut tally, |hazard| wanted.contains(&hazard));
+        tally
     }
 
     /// The outcome of a hazard that was not seen. `usual` is that after enough hits.
@@ -135,7 +148,7 @@ impl<P: Player> Campaign<'_, P> {
 
     pub(crate) fn repeat(&self, play: &Play, copies: usize, tally: &mut Tally) {
         let run = |(): &()| {
-            if play.plan.steps.is_empty() {
+            if play.plan.is_plain() {
                 return evidence(play, &with_roles(&play.profile, &self.runner.run(None)));
             }
             evidence(play, &self.runner.run(Some(play)))
@@ -145,11 +158,18 @@ impl<P: Player> Campaign<'_, P> {
         }
     }
 
-    /// Repeats the plans of the findings that were seen once.
-    pub(crate) fn confirm(&self, profile: &Profile, tally: &mut Tally) {
+    /// Repeats the plans of the findings that were seen once, and are `open`.
+    pub(crate) fn confirm(
+        &self,
+        profile: &Profile,
+        tally: &mut Tally,
+        is_open: impl Fn(Hazard) -> bool,
+    ) {
         for round in 1..ROUNDS {
             let mut plays: Vec<Play> = Vec::new();
-            for (hazard, (finding, _)) in tally.seen.iter().filter(|(_, (_, count))| *count == 1) {
+            for (hazard, (finding, _)) in
+                tally.seen.iter().filter(|(hazard, (_, count))| *count == 1 && is_open(**hazard))
+            {
                 match plays.iter_mut().find(|play| play.plan == finding.plan) {
                     Some(play) => play.wanted.push(*hazard),
                     None => plays.push(Play {

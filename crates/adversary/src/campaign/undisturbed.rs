@@ -6,7 +6,10 @@ use super::Campaign;
 use super::runner::{Play, Player, Progress, in_parallel};
 use super::scenarios::provocation;
 use super::tally::ROUNDS;
-use crate::learn::{add_renewals, background, learn};
+use crate::judge::evidence::escaped_pause;
+use crate::judge::{Symptom, judge};
+use crate::learn::{Hints, add_renewals, background, learn, with_roles};
+use crate::profile::Company;
 use crate::trace::{End, Trace};
 use crate::verdict::{Refusal, Results};
 use crate::{Fault, Plan, Profile, Role, Step};
@@ -20,6 +23,12 @@ impl<P: Player> Campaign<'_, P> {
         let traces = self.undisturbed(results);
         results.profile = learn(&traces, self.hints(), &BTreeSet::new());
         results.refusal = refusal(&traces, &results.profile);
+        if matches!(results.refusal, Some(Refusal::NoLock | Refusal::NoRequest))
+            && let Some(profile) = self.meet_blindly(&traces)
+        {
+            (results.profile, results.refusal) = (profile, None);
+            return (traces, true);
+        }
         let is_ready = results.refusal.is_none() && !self.runner.is_stopped();
         if is_ready {
             self.runner.use_all_cores();
@@ -47,25 +56,39 @@ impl<P: Player> Campaign<'_, P> {
         let mut traces = Vec::new();
         if !self.runner.is_serial() {
             traces = in_parallel(&[(); 2], 2, |()| run());
+            // Which thread gets which run is chance.
+            traces.sort_by_key(|trace| trace.until);
             let is_hopeless =
                 |trace: &Trace| trace.end == End::TimedOut || trace.expects().is_some();
             let are_alike =
                 traces.iter().all(has_succeeded) && has_lock(&traces[0]) == has_lock(&traces[1]);
-            if are_alike || traces.iter().all(|trace| !has_succeeded(trace) && is_hopeless(trace)) {
+            if are_alike
+                || traces.iter().all(|trace| !has_succeeded(trace) && self.has_overrun(trace))
+                || traces.iter().all(|trace| !has_succeeded(trace) && is_hopeless(trace))
+            {
                 return traces;
             }
             traces.retain(|trace| has_succeeded(trace) && has_lock(trace));
             self.runner.take_turns();
             results.runs_collide = true;
         }
-        while traces.len() < 2 && traces.iter().all(has_succeeded) {
+        while traces.len() < 2
+            && traces.iter().all(|trace| has_succeeded(trace) || self.has_overrun(trace))
+        {
             traces.push(run());
         }
         results.runs_collide &= traces.iter().all(has_succeeded);
         traces
     }
 
-    /// Short runs that tell background activity from work, and find renewals that short work hides.
+    /// Whether a lease has expired before its holder came back. If the command then fails, that is a finding.
+    fn has_overrun(&self, trace: &Trace) -> bool {
+        let profile = learn(std::slice::from_ref(trace), self.hints(), &BTreeSet::new());
+        let signs = judge(&profile, &with_roles(&profile, trace)).signs;
+        signs.iter().any(|sign| matches!(sign.symptom, Symptom::Lost { .. }))
+    }
+
+    /// Short runs that tell background activity from work, let two copies meet, and find renewals that short work hides.
     fn refine(&self, mut profile: Profile, traces: &[Trace]) -> Profile {
         let play = |profile: &Profile, lock, plan| Play {
             profile: profile.clone(),
@@ -73,14 +96,21 @@ impl<P: Player> Campaign<'_, P> {
             plan,
             wanted: Vec::new(),
         };
-        let with_work = profile.locks.iter().position(|lock| lock.has_work());
-        if let Some(lock) = with_work.filter(|_| profile.work.regex.is_none()) {
-            let plan = Plan { skip: 0, steps: vec![Step::first(Fault::Delay, Role::Acquire)] };
-            let background = background(&self.runner.run(Some(&play(&profile, lock, plan))));
-            if !background.is_empty() {
-                profile = learn(traces, self.hints(), &background);
-            }
+        let with_work =
+            profile.locks.iter().position(|lock| lock.has_work() || profile.work.trails);
+        let delayed = with_work.filter(|_| profile.work.regex.is_none()).map(|lock| {
+            play(&profile, lock, Plan::alone(0, &[Step::first(Fault::Delay, Role::Acquire)]))
+        });
+        let (background, meetings) = std::thread::scope(|scope| {
+            let meetings = scope.spawn(|| self.meet(&profile, traces));
+            let background = delayed.map(|play| background(&self.runner.run(Some(&play))));
+            (background.unwrap_or_default(), meetings.join().unwrap_or_default())
+        });
+        let has_copies = meetings.iter().any(|meeting| meeting.company == Company::Excluded);
+        if !background.is_empty() || profile.work.trails && !has_copies {
+            profile = learn(traces, Hints { has_copies, ..self.hints() }, &background);
         }
+        meetings.into_iter().for_each(|meeting| meeting.tell(&mut profile));
         let chosen = profile.locks.iter().enumerate().filter(|(_, lock)| lock.is_chosen);
         let plans = chosen
             .filter_map(|(index, lock)| Some((index, provocation(lock, self.longest_ttl())?)));
@@ -96,6 +126,7 @@ impl<P: Player> Campaign<'_, P> {
             let trace = runs.find(|run| {
                 run.fired(0).is_some_and(|(at, _)| !run.has_stalled(tolerated, at, run.until))
             });
+            let trace = trace.filter(|trace| escaped_pause(trace).is_none());
             self.runner.player.show(Progress::Done);
             trace
         });

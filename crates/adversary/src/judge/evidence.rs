@@ -1,25 +1,33 @@
 //! What a judged run proves, given its plan: which hazards it shows, and whether its faults hit.
 
-use leasehold_history::Cause;
 use leasehold_history::words::duration;
+use leasehold_history::{Cause, Severity};
 use leasehold_world::counted;
 
+use super::encounter::Seen;
+use super::symptoms::blocked_after_kill;
 use super::timeline::timeline;
-use super::{Judgement, Sign, Symptom, judge};
+use super::{Judgement, Sign, Symptom, copies, judge};
 use crate::campaign::Play;
 use crate::profile::Lock;
-use crate::trace::{Effect, End, Event, MS, Micros, Request, SECOND, Trace};
+use crate::trace::{Effect, End, Event, MS, Micros, Request, SECOND, Trace, rounded};
 use crate::verdict::{Finding, Outcome, Verdict};
 use crate::work::{OUTPUT_LAG, Work};
-use crate::{Fault, Hazard, Plan, Role, Step};
+use crate::{Fault, Hazard, Role, Step};
 
 /// A release within this time after a renewal's reply has waited for it.
 const JOIN: Micros = 250 * MS;
+/// What was on its way when a pause began has arrived after this time.
+const SETTLING: Micros = 300 * MS;
+
+const RELEASE_ALL: &str =
+    "Release each key on every path, also after an exception or when the next key is denied.";
 
 /// Whether the faults of a run have created the situation that they aim at.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Hit {
     Yes,
+    #[default]
     No,
     /// The machine has stalled, which is a fault that is not in the plan.
     Stalled,
@@ -28,17 +36,25 @@ pub(crate) enum Hit {
 }
 
 /// What one run proves.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Evidence {
     pub(crate) hit: Hit,
     pub(crate) findings: Vec<(Hazard, Finding)>,
     /// What is to be said of hazards that it does not show, in place of a plain "clean".
     pub(crate) reservations: Vec<(Hazard, Outcome)>,
+    /// Whether two copies have worked at once.
+    pub(crate) has_overlap: bool,
+    /// Whether the program has got the lock although an imitated rival had it.
+    pub(crate) has_passed_rival: bool,
 }
 
-/// The hazard that a symptom proves after these faults.
-fn hazard(symptom: Symptom, plan: &Plan) -> Option<Hazard> {
-    let last = plan.steps.last();
+/// The hazard that a sign proves, after the faults that had happened by then.
+pub(super) fn hazard_of(sign: &Sign, play: &Play, trace: &Trace) -> Option<Hazard> {
+    let has_fired =
+        |(index, _): &(usize, &Step)| trace.fired(*index).is_some_and(|(at, _)| at <= sign.at);
+    let last = play.plan.steps.iter().enumerate().rfind(has_fired).map(|(_, step)| step);
+    let symptom = sign.symptom;
+    let is_at_renewal = last.is_some_and(|step| step.role == Role::Renew);
     let is_at_one_node = last.is_some_and(|step| {
         step.is_at_one_node() && matches!(step.fault, Fault::Down | Fault::Partition)
     });
@@ -51,14 +67,18 @@ fn hazard(symptom: Symptom, plan: &Plan) -> Option<Hazard> {
         (Symptom::NotServed | Symptom::WorksOn, _) if is_at_one_node => Hazard::WaitsForAllNodes,
         (Symptom::WorksOn, Some(Fault::Steal | Fault::Amnesia)) => Hazard::WorksAfterRefusedRenewal,
         (Symptom::WorksOn, Some(Fault::Pause)) => Hazard::WorksAfterPause,
-        (Symptom::WorksOn, Some(Fault::Refusal | Fault::Reset | Fault::ReplyLoss)) => {
+        (Symptom::WorksOn, Some(Fault::Refusal | Fault::Reset | Fault::ReplyLoss))
+            if is_at_renewal =>
+        {
             Hazard::RenewerDies
         }
-        (Symptom::WorksOn, Some(Fault::Scripts))
-        | (Symptom::ScriptNotResent, Some(Fault::Scripts)) => Hazard::NeedsScriptCache,
-        (Symptom::WorksOn, _) => Hazard::WorksAfterExpiry,
+        (Symptom::ScriptNotResent, Some(Fault::Scripts)) => Hazard::NeedsScriptCache,
+        (Symptom::WorksOn, _) | (Symptom::Overruns, None) => Hazard::WorksAfterExpiry,
         (Symptom::StartsWithout, Some(Fault::Steal | Fault::Busy)) => Hazard::WorksAfterDenial,
-        (Symptom::StartsWithout, Some(Fault::ReplyDelay)) => Hazard::StartsAfterExpiry,
+        (Symptom::StartsWithout, Some(Fault::ReplyDelay | Fault::SlowReply)) => {
+            Hazard::StartsAfterExpiry
+        }
+        (Symptom::StartsWithout, Some(Fault::Pause)) => Hazard::WorksAfterPause,
         (Symptom::StartsWithout, Some(_)) => Hazard::FailsOpen,
         (Symptom::DeletedRival | Symptom::ChangedRival(Role::Release | Role::Cleanup), _) => {
             Hazard::DeletedByAnothersRelease
@@ -70,12 +90,20 @@ fn hazard(symptom: Symptom, plan: &Plan) -> Option<Hazard> {
         (Symptom::NoTtl, _) => Hazard::NoTtl,
         (Symptom::IdleKey, Some(Fault::ReplyLoss)) => Hazard::BlockedByOwnKey,
         (Symptom::Spins, _) => Hazard::RetriesWithoutPause,
-        (Symptom::Lost { is_taken: true }, None) => Hazard::Logged(Cause::TakenAfterExpiry),
-        (Symptom::Lost { is_taken: false }, None) => Hazard::Logged(Cause::ExpiredNobodyHolds),
+        (Symptom::Lost { is_taken: true }, None) if play.plan.is_plain() => {
+            Hazard::Logged(Cause::TakenAfterExpiry)
+        }
+        (Symptom::Lost { is_taken: false }, None) if play.plan.is_plain() => {
+            Hazard::Logged(Cause::ExpiredNobodyHolds)
+        }
         (Symptom::FutileRenewals, _) => Hazard::ExpiresDespiteRenewals,
         (Symptom::EndlessRenewer, _) => Hazard::RenewerNeverStops,
+        (Symptom::LeftKey, _) => Hazard::KeyLeft,
+        (Symptom::BlocksAfterCrash, _) => Hazard::CrashBlocksLock,
+        (Symptom::FailsAfterRelease, _) => Hazard::ReleaseFailsJob,
         (
             Symptom::NotServed
+            | Symptom::Overruns
             | Symptom::ScriptNotResent
             | Symptom::StartsWithout
             | Symptom::IdleKey
@@ -102,22 +130,45 @@ pub(crate) fn is_decided(play: &Play, trace: &Trace) -> bool {
         let is_refuted = judgement.is_served
             && matches!(wanted, Hazard::NeedsAllNodes | Hazard::WaitsForAllNodes);
         is_refuted
-            || judgement.signs.iter().any(|sign| hazard(sign.symptom, &play.plan) == Some(*wanted))
+            || judgement.signs.iter().any(|sign| hazard_of(sign, play, trace) == Some(*wanted))
     };
     !play.wanted.is_empty() && play.wanted.iter().all(is_shown)
 }
 
-/// A finding that `play` does not want counts only if it is self-evident.
+/// Why a run proves nothing, if the program has gone on during its pause.
+pub(crate) fn escaped_pause(trace: &Trace) -> Option<Outcome> {
+    let (from, ..) = trace.faults().find(|(_, fault, _)| fault.pauses())?;
+    let pause = from + SETTLING
+        ..trace.time_of(|event| matches!(event, Event::Resumed)).unwrap_or(trace.until);
+    let mut activity = trace.events.iter().filter(|(at, event)| {
+        if let Event::Request(request) = event {
+            pause.contains(&request.arrived)
+        } else {
+            pause.contains(at) && matches!(event, Event::Line(_) | Event::Write { .. })
+        }
+    });
+    let reason = "the program went on while its processes were stopped";
+    activity.next().map(|_| {
+        Outcome::not_checked(reason, "run it directly, not in a container or a build daemon")
+    })
+}
+
+/// Work without a lease and what is self-evident count in every run; other findings only if `play` wants them.
 pub(crate) fn evidence(play: &Play, trace: &Trace) -> Evidence {
     let Play { profile, plan, wanted, .. } = play;
+    if plan.others > 0 {
+        return copies::evidence(play, trace);
+    }
     let lock = &profile.locks[play.lock];
-    let judgement = judge(profile, trace);
+    let seen = [Seen { trace, judgement: judge(profile, trace) }];
+    let judgement = &seen[0].judgement;
+    let escaped = escaped_pause(trace);
     let since = trace.fired(0).map(|(at, _)| at);
     let has_stalled = |lock: &Lock, until: Micros| {
         let from = since.unwrap_or(until - lock.ttl.unwrap_or(0)) - lock.ttl.unwrap_or(0);
         trace.has_stalled(lock.tolerated_stall(), from, until)
     };
-    let mut hit = hit(play, trace, &judgement);
+    let mut hit = if escaped.is_some() { Hit::No } else { hit(play, trace, judgement) };
     if hit == Hit::Yes && !plan.steps.is_empty() && has_stalled(lock, trace.until) {
         hit = Hit::Stalled;
     }
@@ -127,34 +178,35 @@ pub(crate) fn evidence(play: &Play, trace: &Trace) -> Evidence {
         let own = judgement.ledger.latest(&sign.key).map(|lease| lease.lock);
         let index = own.filter(|_| plan.steps.is_empty()).unwrap_or(play.lock);
         let lock = &profile.locks[index];
+        let is_work = matches!(sign.symptom, Symptom::WorksOn | Symptom::StartsWithout);
+        let is_wanted = has_begun && (wanted.is_empty() || wanted.contains(&hazard));
         let is_sure = is_self_evident(sign.symptom)
-            || has_begun
-                && !has_stalled(lock, sign.at)
-                && (wanted.is_empty() || wanted.contains(&hazard));
+            || (is_work || is_wanted) && escaped.is_none() && !has_stalled(lock, sign.at);
         if plan.steps.is_empty() && !is_sure && has_stalled(lock, sign.at) {
             hit = Hit::Stalled;
         }
         if is_sure && lock.is_chosen && findings.iter().all(|(known, _)| !known.is_like(hazard)) {
-            let timeline = timeline(profile, trace, &judgement, sign);
-            let text = sign.text.clone();
-            findings.push((
-                hazard,
-                Finding { lock: index, plan: plan.clone(), text, timeline, remedy },
-            ));
+            let timeline = timeline(profile, &seen, sign.at, &sign.key, &sign.text);
+            let (text, severity) = (sign.text.clone(), severity(hazard, trace, index));
+            let finding =
+                Finding { lock: index, plan: plan.clone(), text, timeline, remedy, severity };
+            findings.push((hazard, finding));
         }
     };
     for sign in &judgement.signs {
-        let hazard = hazard(sign.symptom, plan).filter(|hazard| {
-            !matches!(hazard, Hazard::Logged(_)) || !is_explained(*hazard, &sign.key, &judgement)
+        let hazard = hazard_of(sign, play, trace).filter(|hazard| {
+            !matches!(hazard, Hazard::Logged(_)) || !is_explained(*hazard, &sign.key, judgement)
         });
         if let Some(hazard) = hazard {
-            add(hazard, sign, hazard.remedy());
+            let remedy =
+                if hazard == Hazard::KeyLeft { RELEASE_ALL.to_owned() } else { hazard.remedy() };
+            add(hazard, sign, remedy);
         }
     }
     for logged in
         trace.logged.iter().filter(|logged| judgement.ledger.latest(&logged.key).is_some())
     {
-        if !is_explained(logged.hazard, &logged.key, &judgement) {
+        if !is_explained(logged.hazard, &logged.key, judgement) {
             let text = format!(
                 "{} of {} in an undisturbed run",
                 counted(logged.count, "lease"),
@@ -165,7 +217,23 @@ pub(crate) fn evidence(play: &Play, trace: &Trace) -> Evidence {
             add(logged.hazard, &sign, logged.remedy.clone());
         }
     }
-    Evidence { hit, findings, reservations: reservations(play, trace, &judgement) }
+    let reservations = match escaped {
+        Some(obstacle) => wanted.iter().map(|hazard| (*hazard, obstacle.clone())).collect(),
+        None => reservations(play, trace, judgement),
+    };
+    // A busy rival leaves by itself.
+    let has_passed_rival = judgement.has_passed_rival && !plan.has(Fault::Busy);
+    Evidence { hit, findings, reservations, has_overlap: false, has_passed_rival }
+}
+
+/// What a log can only warn of is an error if it breaks every run.
+fn severity(hazard: Hazard, trace: &Trace, lock: usize) -> Severity {
+    let removes = |(_, request): (Micros, &Request)| {
+        request.part == Some((lock, Role::Release)) && request.effect() != Effect::None
+    };
+    let is_fatal = hazard.is_expiry() && trace.end != End::Exited(Some(0))
+        || hazard == Hazard::Logged(Cause::ReleaseRefused) && !trace.requests().any(removes);
+    if is_fatal { Severity::Error } else { hazard.severity() }
 }
 
 fn reservations(play: &Play, trace: &Trace, judgement: &Judgement) -> Vec<(Hazard, Outcome)> {
@@ -180,6 +248,13 @@ fn reservations(play: &Play, trace: &Trace, judgement: &Judgement) -> Vec<(Hazar
                 "say which lines are work with --work REGEX",
             ));
         }
+        if judgement.sign(Symptom::Overruns).is_some() && Hazard::WORK_AFTER_LOSS.contains(&hazard)
+        {
+            return Some(Outcome::not_checked(
+                "the work outlasts its lease even without a fault",
+                "fix that first",
+            ));
+        }
         if hazard == Hazard::RenewalAfterOwnRelease && has_left_without_release(trace) {
             let reason = "the program ends without a release when a renewal is delayed";
             return Some(Outcome::not_checked(reason, "release the lock on that path too"));
@@ -188,6 +263,12 @@ fn reservations(play: &Play, trace: &Trace, judgement: &Judgement) -> Vec<(Hazar
             let patience = duration(play.profile.patience);
             format!(
                 "it had not given up on the lock after {patience}; if it does later, raise --patience"
+            )
+        } else if hazard == Hazard::CrashBlocksLock {
+            let (.., rest) = blocked_after_kill(trace, judgement)?;
+            format!(
+                "after a holder was killed, the lock stayed blocked for {}",
+                duration(rounded(rest))
             )
         } else if hazard == Hazard::RenewalAfterOwnRelease {
             judgement.sign(Symptom::HarmlessStray)?;
@@ -247,9 +328,10 @@ fn hit(play: &Play, trace: &Trace, judgement: &Judgement) -> Hit {
             // A program that sends no clean-up has none that could be late.
             (Fault::Late, Role::Cleanup) if index > 0 => true,
             (Fault::Steal, Role::Acquire) => judgement.has_met_rival,
-            (Fault::ReplyLoss | Fault::ReplyDelay | Fault::Kill, Role::Acquire) if index == 0 => {
-                met.any(|(_, request)| request.effect() == Effect::Added)
-            }
+            (
+                Fault::ReplyLoss | Fault::ReplyDelay | Fault::SlowReply | Fault::Kill,
+                Role::Acquire,
+            ) if index == 0 => met.any(|(_, request)| request.effect() == Effect::Added),
             _ => has_fired,
         }
     };

@@ -1,7 +1,10 @@
-//! The rules that judge a run. They do no I/O, and only `evidence` knows its plan.
+//! The rules that judge a run. They do no I/O, and only `evidence` and `copies` know its plan.
 //!
 //! The main one: each step of work needs a lease that a majority has granted and that has not ended.
+//! With several copies, `encounter` adds: no two may work at once under the same lock.
 
+pub(crate) mod copies;
+pub(crate) mod encounter;
 pub(crate) mod evidence;
 pub(crate) mod ledger;
 pub(crate) mod symptoms;
@@ -15,7 +18,7 @@ use leasehold_world::counted;
 use crate::Role;
 use crate::profile::Profile;
 use crate::trace::{Effect, End, Event, Key, MS, Micros, NEVER, Request, Token, Trace, tokens};
-use crate::work::{GRACE, OUTPUT_LAG, Recogniser, WorkStep, template};
+use crate::work::{GRACE, OUTPUT_LAG, Recogniser, WorkStep, quoted, template};
 use ledger::{Lease, Ledger, Misstep};
 
 /// A retry within this time has had no pause.
@@ -29,6 +32,8 @@ const RECENT_LEASES: usize = 1_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Symptom {
     WorksOn,
+    /// It works on, but no sooner than in a run without faults.
+    Overruns,
     StartsWithout,
     DeletedRival,
     ChangedRival(Role),
@@ -52,6 +57,12 @@ pub(crate) enum Symptom {
     UnclearWork,
     FutileRenewals,
     EndlessRenewer,
+    /// The program has ended with a key that it had no use for.
+    LeftKey,
+    /// It was killed with far more of its lease left than it needs.
+    BlocksAfterCrash,
+    /// It has failed after the reply to a release was lost.
+    FailsAfterRelease,
 }
 
 /// The first occurrence of a symptom.
@@ -85,6 +96,8 @@ pub(crate) struct Judgement {
     pub(crate) strays: Vec<(Micros, Key, Option<Token>)>,
     /// Whether an attempt has met a rival who excludes it.
     pub(crate) has_met_rival: bool,
+    /// Whether an attempt has got the key although a rival had come.
+    pub(crate) has_passed_rival: bool,
     /// Whether a lease has run its usual course since the first fault.
     pub(crate) is_served: bool,
 }
@@ -120,7 +133,7 @@ pub(crate) fn judge(profile: &Profile, trace: &Trace) -> Judgement {
     for (index, (at, event)) in trace.events.iter().enumerate() {
         if let Some(step) = recogniser.step(event) {
             let is_familiar = !matches!(event, Event::Line(line) if !profile.usual_lines.contains(&template(line)));
-            let lease = judge.step(*at, &step, is_familiar);
+            let lease = judge.step(*at, event, &step, is_familiar);
             judge.result.steps.push(WorkDone { at: *at, event: index, lease });
         } else if let Event::Request(request) = event {
             judge.request(*at, request);
@@ -176,6 +189,9 @@ impl<'a> Judge<'a> {
         let result = &mut self.result;
         let had_rival = result.ledger.has_rival(request.node, key) && request.before.is_some();
         result.has_met_rival |= had_rival && role == Role::Acquire && effect != Effect::Added;
+        result.has_passed_rival |= result.ledger.has_rival(request.node, key)
+            && role == Role::Acquire
+            && (effect == Effect::Replaced || effect == Effect::Added && request.before.is_none());
         let what = role.text();
         match result.ledger.apply(&self.profile.locks, at, request) {
             Some(Misstep::DeletedRival) => {
@@ -320,7 +336,13 @@ impl<'a> Judge<'a> {
 
     /// Returns the index of the lease that covers a step. `is_familiar`: whether the undisturbed runs had one
     /// like it.
-    fn step(&mut self, at: Micros, step: &WorkStep<'_>, is_familiar: bool) -> Option<usize> {
+    fn step(
+        &mut self,
+        at: Micros,
+        event: &Event,
+        step: &WorkStep<'_>,
+        is_familiar: bool,
+    ) -> Option<usize> {
         let leases = &self.result.ledger.leases;
         let recent = leases.iter().enumerate().rev().take(RECENT_LEASES);
         let is_named = |lease: &Lease| !self.profile.work.names_keys || step.names(&lease.key);
@@ -338,8 +360,10 @@ impl<'a> Judge<'a> {
                     self.end_idling(grant, at, true);
                 }
             }
-        } else if is_familiar || self.is_paced(at) {
-            self.uncovered(at, step, last.as_ref());
+        } else if (is_familiar || self.is_paced(at))
+            && !self.profile.locks.iter().any(|lock| lock.is_opaque)
+        {
+            self.uncovered(at, event, step, last.as_ref());
         }
         lease
     }
@@ -357,13 +381,29 @@ impl<'a> Judge<'a> {
     }
 
     /// `last` is the lease that has ended last.
-    fn uncovered(&mut self, at: Micros, step: &WorkStep<'_>, last: Option<&(usize, Lease)>) {
+    fn uncovered(
+        &mut self,
+        at: Micros,
+        event: &Event,
+        step: &WorkStep<'_>,
+        last: Option<&(usize, Lease)>,
+    ) {
+        let work = &self.profile.work;
         let attempt = self.pending.last_attempt;
-        let begins = last.is_none_or(|(index, lease)| {
-            self.result.steps_of(*index).all(|step| step > lease.until)
-                || lease.is_released
-                    && attempt.is_some_and(|(tried, _)| tried > lease.until + OUTPUT_LAG)
+        let is_next_job = last.is_some_and(|(_, lease)| {
+            lease.is_released && attempt.is_some_and(|(tried, _)| tried > lease.until + OUTPUT_LAG)
         });
+        if work.trails && !is_next_job && last.is_some_and(|(_, lease)| lease.is_released) {
+            // Only two copies can show that this is work.
+            return;
+        }
+        // A lock may be several keys, of which only one gets the steps.
+        let covered = last.map_or(0, |(index, lease)| {
+            let is_own = |own| own == *index || !work.names_keys;
+            let steps = self.result.steps_during(*index);
+            steps.filter(|step| step.at <= lease.until && step.lease.is_some_and(is_own)).count()
+        });
+        let begins = covered == 0 || is_next_job;
         let key = last.map(|(_, lease)| lease.key.as_str()).or(attempt.map(|(_, key)| key));
         let key = key.unwrap_or_default();
         let ended = last.map(|(_, lease)| lease).filter(|lease| !begins || !lease.is_released);
@@ -371,7 +411,7 @@ impl<'a> Judge<'a> {
             let text = ended.map_or("the work began without the lock".to_owned(), |lease| {
                 format!("the work began {} after the lease had ended", duration(at - lease.until))
             });
-            self.result.add(Symptom::StartsWithout, at, key, text);
+            self.result.add(Symptom::StartsWithout, at, key, format!("{text}: {}", quoted(event)));
             return;
         }
         let streak = (last.map(|(index, _)| *index), step.kind.clone());
@@ -380,13 +420,21 @@ impl<'a> Judge<'a> {
         if *count >= self.profile.work.steps_to_notice() && at - *first > GRACE {
             let late = duration(at - ended.map_or(*first, |lease| lease.until));
             let mut text = format!(
-                "{} of work in the {late} after the lease had ended",
-                counted(*count, "step")
+                "{} of work in the {late} after the lease had ended, such as {}",
+                counted(*count, "step"),
+                quoted(event)
             );
             if self.result.sign(Symptom::ChangedRival(Role::Renew)).is_some() {
                 text += "; the renewal that should have been refused had succeeded";
             }
-            self.result.add(Symptom::WorksOn, at, key, text);
+            let overrun = ended.and_then(|lease| self.profile.locks[lease.lock].overrun);
+            let is_usual = overrun.is_some_and(|usual| covered + *count >= usual);
+            self.result.add(
+                if is_usual { Symptom::Overruns } else { Symptom::WorksOn },
+                at,
+                key,
+                text,
+            );
         }
     }
 }

@@ -7,13 +7,15 @@ use leasehold_world::counted;
 
 use super::ledger::Lease;
 use super::{Judgement, Symptom};
-use crate::Role;
 use crate::profile::{Lock, Profile};
-use crate::trace::{Effect, End, Event, MS, Micros, Request, Trace, tokens};
+use crate::trace::{Effect, End, Event, MS, Micros, NEVER, Request, SECOND, Trace, tokens};
 use crate::work::{GRACE, template};
+use crate::{Fault, Role};
 
 /// Without visible work, a shorter lease cannot be told from an attempt that was given up.
 pub(crate) const SHORTEST_SILENT_LEASE: Micros = 100 * MS;
+/// A crash may block a lock for this long, or for a hundred jobs, without a warning.
+const LONGEST_BLOCK: Micros = 300 * SECOND;
 
 pub(crate) fn of_whole_run(profile: &Profile, trace: &Trace, judgement: &mut Judgement) {
     let is_over = matches!(trace.end, End::Exited(_) | End::CutOff);
@@ -39,6 +41,9 @@ pub(crate) fn of_whole_run(profile: &Profile, trace: &Trace, judgement: &mut Jud
         }
     }
     endless_strays(profile, judgement);
+    left_key(profile, trace, judgement);
+    after_kill(profile, trace, judgement);
+    after_lost_release(trace, judgement);
     late_complaint(profile, trace, judgement);
     unclear_work(profile, trace, judgement);
     service(profile, trace, judgement, is_over);
@@ -51,6 +56,81 @@ pub(crate) fn of_whole_run(profile: &Profile, trace: &Trace, judgement: &mut Jud
         let what = request.role().map_or("request", Role::text);
         let text = format!("its {what} got NOSCRIPT, and was not sent again");
         judgement.add(Symptom::ScriptNotResent, at, &request.key, text);
+    }
+}
+
+/// A lease that the program has not released on a path of failure: after another key was denied, or before it went
+/// on to its next job.
+fn left_key(profile: &Profile, trace: &Trace, judgement: &mut Judgement) {
+    let is_reachable =
+        trace.faults().all(|(_, fault, role)| (fault, role) == (Fault::Steal, Role::Acquire));
+    if !is_reachable || !matches!(trace.end, End::Exited(_)) {
+        return;
+    }
+    let leases = &judgement.ledger.leases;
+    let left = leases.iter().enumerate().find(|(index, lease)| {
+        let lock = &profile.locks[lease.lock];
+        let is_owed = match trace.fired(0) {
+            Some((denied, key)) => {
+                lease.key != *key
+                    && lease.from <= denied
+                    && lock.leases().all(|usual| usual.is_released)
+                    && judgement.steps.iter().all(|step| step.at < denied)
+            }
+            None => leases[index + 1..]
+                .iter()
+                .any(|later| later.lock == lease.lock && later.is_released),
+        };
+        is_owed
+            && !lease.is_released
+            && lease.let_go.is_none()
+            && (trace.until..NEVER).contains(&lease.until)
+    });
+    if let Some((_, lease)) = left {
+        let (key, rest) = (lease.key.clone(), duration(lease.until - trace.until));
+        let text = format!("it ended without releasing {key}, which stays locked for {rest}");
+        judgement.add(Symptom::LeftKey, trace.until, &key, text);
+    }
+}
+
+/// The lease of a holder that was killed, with the time of that, and how long the lock then stays blocked.
+pub(crate) fn blocked_after_kill<'a>(
+    trace: &Trace,
+    judgement: &'a Judgement,
+) -> Option<(&'a Lease, Micros, Micros)> {
+    let (killed, ..) = trace.faults().find(|(_, fault, _)| *fault == Fault::Kill)?;
+    let lease = judgement.ledger.latest(trace.fired(0)?.1)?;
+    let killed = killed.max(lease.last_grant());
+    (killed..NEVER).contains(&lease.until).then_some((lease, killed, lease.until - killed))
+}
+
+fn after_kill(profile: &Profile, trace: &Trace, judgement: &mut Judgement) {
+    let Some((lease, killed, rest)) = blocked_after_kill(trace, judgement) else { return };
+    let job = profile.locks[lease.lock].longest(|lease| lease.length);
+    let measure = match lease.ttl {
+        Some(ttl) if rest > 3 * ttl => format!("its first TTL was {}", duration(ttl)),
+        _ if rest > LONGEST_BLOCK.max(100 * job) + SECOND => {
+            format!("a job takes {}", duration(job))
+        }
+        _ => return,
+    };
+    let text = format!(
+        "after the holder was killed, the lock stays blocked for {}; {measure}",
+        duration(rest)
+    );
+    judgement.add(Symptom::BlocksAfterCrash, killed, &lease.key.clone(), text);
+}
+
+fn after_lost_release(trace: &Trace, judgement: &mut Judgement) {
+    let is_lost = trace.faults().map(|(_, fault, role)| (fault, role)).next()
+        == Some((Fault::ReplyLoss, Role::Release));
+    if let (End::Exited(Some(code @ 1..)), Some((_, key))) =
+        (trace.end, trace.fired(0).filter(|_| is_lost))
+    {
+        let text = format!(
+            "its work was done and its release had run, but it ended with exit code {code}"
+        );
+        judgement.add(Symptom::FailsAfterRelease, trace.until, key, text);
     }
 }
 
@@ -88,6 +168,13 @@ fn futile_renewals(trace: &Trace, lease: &Lease) -> Option<String> {
         let is_futile = at - lease.last_grant() > 20 * MS && lease.until - at < ttl - 20 * MS;
         return is_futile
             .then(|| "a renewal changed nothing, although the key had its token".to_owned());
+    }
+    // A release may only shorten the TTL. A renewer would come back.
+    if lease.let_go.is_none()
+        && return_after_expiry(trace, lease).is_none()
+        && lease.renewals.len() > 1
+    {
+        return None;
     }
     let granted = last.after.as_ref()?.expires - at;
     let interval = (lease.last_grant() - lease.from).checked_div(lease.renewals.len() as Micros)?;

@@ -1,11 +1,13 @@
 //! The story of a finding: what happened to its key, briefly.
 
+use std::ops::RangeInclusive;
+
 use serde::Serialize;
 
-use super::{Judgement, Sign};
+use super::encounter::Seen;
 use crate::Role;
 use crate::profile::Profile;
-use crate::trace::{Effect, Event, MS, Micros, Request, Trace};
+use crate::trace::{Effect, Event, MS, Micros, Request};
 use crate::work::{Recogniser, template};
 
 /// Earlier moments are left out, apart from the first and the faults.
@@ -17,11 +19,18 @@ const STEPS: usize = 200;
 pub struct Timeline {
     /// In the order of time. The last is the finding.
     pub moments: Vec<Moment>,
-    /// When the program had a lease on the key.
-    pub leases: Vec<(Micros, Micros)>,
+    /// One for each copy of the program.
+    pub rows: Vec<Row>,
     /// Since when a rival had the key.
     pub rival: Option<Micros>,
-    /// The last steps of work, and whether a lease covered each.
+}
+
+/// What one copy of the program did.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Row {
+    /// When it had a lease on the key.
+    pub leases: Vec<(Micros, Micros)>,
+    /// Its last steps of work, and whether a lease covered each.
     pub steps: Vec<(Micros, bool)>,
 }
 
@@ -44,7 +53,7 @@ pub enum MomentKind {
     Program,
     /// The test, by a fault.
     Fault,
-    /// The rival.
+    /// The rival, or another copy than the first.
     Rival,
     /// What went wrong.
     Finding,
@@ -56,27 +65,70 @@ struct Repetition {
     nodes: Vec<usize>,
 }
 
+/// The story of what was found `until` this time, at this key. An empty key stands for that of the first fault.
 pub(crate) fn timeline(
     profile: &Profile,
-    trace: &Trace,
-    judgement: &Judgement,
-    sign: &Sign,
+    copies: &[Seen<'_>],
+    until: Micros,
+    key: &str,
+    text: &str,
 ) -> Timeline {
-    let first_fault = trace.fired(0).map(|(at, _)| at).filter(|at| *at <= sign.at);
-    let key =
-        if sign.key.is_empty() { trace.fired(0).map_or("", |(_, key)| key) } else { &sign.key };
+    let Seen { trace, judgement } = &copies[0];
+    let first_fault = trace.fired(0).map(|(at, _)| at).filter(|at| *at <= until);
+    let key = if key.is_empty() { trace.fired(0).map_or("", |(_, key)| key) } else { key };
     let leases =
-        judgement.ledger.leases.iter().filter(|lease| lease.key == key && lease.from <= sign.at);
-    let began = first_fault.unwrap_or(sign.at);
+        judgement.ledger.leases.iter().filter(|lease| lease.key == key && lease.from <= until);
+    let began = first_fault.unwrap_or(until);
     // Without a fault, the story begins with the lease that was lost, if one was.
-    let lost =
-        leases.clone().rfind(|lease| first_fault.is_none() && lease.has_expired(sign.at + 1));
+    let lost = leases.clone().rfind(|lease| first_fault.is_none() && lease.has_expired(until + 1));
     let own = lost
         .or_else(|| leases.clone().rfind(|lease| lease.from <= began && lease.until >= began - MS));
-    let from = own.map_or(began, |lease| lease.from) - 5 * MS;
-    let leases = leases.filter(|lease| lease.until >= from);
-    let is_shown = |at: &Micros| (from..=sign.at).contains(at);
+    let from = match copies {
+        [_] => own.map_or(began, |lease| lease.from) - 5 * MS,
+        _ => trace.time_of(|event| matches!(event, Event::Admitted)).unwrap_or(0),
+    };
 
+    let mut moments = Vec::new();
+    let mut rows = Vec::new();
+    for (index, copy) in copies.iter().enumerate() {
+        let (mut own, row) = story(profile, copy, key, from..=until);
+        for (moment, _) in own.iter_mut().filter(|_| copies.len() > 1) {
+            moment.text = format!("copy {}: {}", index + 1, moment.text);
+            if index > 0 && moment.kind == MomentKind::Program {
+                moment.kind = MomentKind::Rival;
+            }
+        }
+        moments.extend(own);
+        rows.push(row);
+    }
+    moments.sort_by_key(|(moment, _)| moment.at);
+    let several_nodes = profile.locks.iter().any(|lock| lock.nodes.len() > 1);
+    let mut moments = shortened(grouped(moments), several_nodes);
+    moments.push(Moment { at: until, kind: MomentKind::Finding, text: text.to_owned() });
+
+    let zero = moments[0].at;
+    moments.iter_mut().for_each(|moment| moment.at -= zero);
+    for row in &mut rows {
+        row.leases.iter_mut().for_each(|lease| *lease = ((lease.0 - zero).max(0), lease.1 - zero));
+        row.steps.iter_mut().for_each(|(at, _)| *at -= zero);
+    }
+    let rival = moments.iter().find(|moment| moment.kind == MomentKind::Rival && copies.len() == 1);
+    Timeline { rival: rival.map(|moment| moment.at), moments, rows }
+}
+
+/// What one copy did in a time: each moment with its server, and its row.
+fn story(
+    profile: &Profile,
+    Seen { trace, judgement }: &Seen<'_>,
+    key: &str,
+    time: RangeInclusive<Micros>,
+) -> (Vec<(Moment, Option<usize>)>, Row) {
+    let (from, until) = (*time.start(), *time.end());
+    let leases = judgement.ledger.leases.iter();
+    let leases =
+        leases.filter(|lease| lease.key == key && lease.from <= until && lease.until >= from);
+    let is_shown = |at: &Micros| time.contains(at);
+    let is_opaque = profile.locks.iter().any(|lock| lock.is_opaque);
     let recogniser = Recogniser::new(&profile.work);
     let mut moments = Vec::new();
     let mut last_line = None;
@@ -106,7 +158,10 @@ pub(crate) fn timeline(
                     add(*at, MomentKind::Program, format!("it prints: {:.70}", line.trim()), None);
                 }
             }
+            Event::Resumed => add(*at, MomentKind::Program, "it goes on".to_owned(), None),
+            Event::Exited(_) => add(*at, MomentKind::Program, "its command ends".to_owned(), None),
             Event::Request(_)
+            | Event::Admitted
             | Event::Line(_)
             | Event::Write { .. }
             | Event::Flushed { .. }
@@ -116,34 +171,24 @@ pub(crate) fn timeline(
             | Event::Expects(_) => {}
         }
     }
-    for lease in leases.clone().filter(|lease| lease.has_expired(sign.at + 1)) {
+    for lease in leases.clone().filter(|lease| lease.has_expired(until + 1)) {
         add(lease.until, MomentKind::Program, "the lease ends".to_owned(), None);
     }
     let steps: Vec<_> = judgement.steps.iter().filter(|step| is_shown(&step.at)).collect();
     for run in steps.chunk_by(|one, next| one.lease.is_some() == next.lease.is_some()) {
-        let text = if run[0].lease.is_some() { "it works" } else { "it works without a lease" };
+        let text = if run[0].lease.is_some() || is_opaque {
+            "it works"
+        } else {
+            "it works without a lease"
+        };
         add(run[0].at, MomentKind::Program, text.to_owned(), None);
     }
-    moments.sort_by_key(|(moment, _)| moment.at);
-    let several_nodes = profile.locks.iter().any(|lock| lock.nodes.len() > 1);
-    let mut moments = shortened(grouped(moments), several_nodes);
-    moments.push(Moment { at: sign.at, kind: MomentKind::Finding, text: sign.text.clone() });
-
-    let zero = moments[0].at;
-    let rival = moments
-        .iter()
-        .find(|moment| moment.kind == MomentKind::Rival)
-        .map(|moment| moment.at - zero);
-    moments.iter_mut().for_each(|moment| moment.at -= zero);
     let steps = &steps[steps.len().saturating_sub(STEPS)..];
-    Timeline {
-        moments,
-        leases: leases
-            .map(|lease| ((lease.from - zero).max(0), lease.until.min(sign.at) - zero))
-            .collect(),
-        rival,
-        steps: steps.iter().map(|step| (step.at - zero, step.lease.is_some())).collect(),
-    }
+    let row = Row {
+        leases: leases.map(|lease| (lease.from, lease.until.min(until))).collect(),
+        steps: steps.iter().map(|step| (step.at, step.lease.is_some() || is_opaque)).collect(),
+    };
+    (moments, row)
 }
 
 fn describe(request: &Request) -> String {
@@ -170,7 +215,11 @@ fn grouped(moments: Vec<(Moment, Option<usize>)>) -> Vec<Repetition> {
         let same = groups.iter_mut().enumerate().rev().take(6).find(|(index, group)| {
             let is_round = node.is_some_and(|node| !group.nodes.contains(&node))
                 && moment.at - group.moment.at < 50 * MS;
-            group.moment.text == moment.text && (*index == last || is_round)
+            // A waiter's tries go on beside all that the holder does.
+            let is_waiting = moment.kind == MomentKind::Rival
+                && moment.text.starts_with("copy")
+                && ["is denied", "changes nothing"].iter().any(|end| moment.text.ends_with(end));
+            group.moment.text == moment.text && (*index == last || is_round || is_waiting)
         });
         match same {
             Some((_, group)) => group.nodes.extend(node),

@@ -164,11 +164,30 @@ fn lock(pattern: &str, group: &Group<'_>) -> Option<Lock> {
     })
 }
 
-fn usages<'a>(requests: impl Iterator<Item = &'a Request>) -> BTreeMap<String, Usage> {
+/// The releases that only shorten the TTL: each is the last request with its token at its server.
+fn cooling_signatures<'a>(requests: impl Iterator<Item = &'a Request>) -> BTreeSet<&'a str> {
+    let mut last: BTreeMap<(usize, &str, Option<Token>), &str> = BTreeMap::new();
+    let (mut shortening, mut others) = (BTreeSet::new(), BTreeSet::new());
+    for request in requests {
+        let signature = request.signature.as_str();
+        let is_new_lease = request.before.is_none() && request.after.is_some();
+        let earlier = last.insert((request.node, &request.key, request.token), signature);
+        others.extend(earlier.filter(|_| !is_new_lease));
+        let ends = request.before.as_ref().zip(request.after.as_ref());
+        let shortens = ends.is_some_and(|(before, after)| {
+            after.expires < before.expires && before.expires < NEVER
+        });
+        if shortens { &mut shortening } else { &mut others }.insert(signature);
+    }
+    &shortening - &others
+}
+
+fn usages<'a>(requests: impl Iterator<Item = &'a Request> + Clone) -> BTreeMap<String, Usage> {
     let mut seen: BTreeMap<&str, (Usage, Hint, bool)> = BTreeMap::new();
     // The signatures of deletions that once found no key, or one that a test had planted.
     let mut idle: BTreeSet<&str> = BTreeSet::new();
     let mut planted: Vec<Token> = Vec::new();
+    let cooling = cooling_signatures(requests.clone());
     for request in requests {
         let (usage, hint, has_effect) = seen.entry(&request.signature).or_default();
         usage.has_token |= request.token.is_some();
@@ -196,6 +215,7 @@ fn usages<'a>(requests: impl Iterator<Item = &'a Request>) -> BTreeMap<String, U
             Effect::Removed if request.after.is_none() || request.token.is_some() => {
                 usage.releases = true
             }
+            Effect::Renewed if cooling.contains(&*request.signature) => usage.releases = true,
             Effect::Armed => usage.arms = true,
             Effect::Renewed | Effect::Replaced => usage.renews = true,
             Effect::None | Effect::Counted | Effect::Added | Effect::Removed => {}

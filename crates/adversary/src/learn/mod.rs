@@ -6,10 +6,10 @@ mod work;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::judge::ledger::{Lease, Ledger};
-use crate::judge::{Judgement, judge};
+use crate::judge::{Judgement, Symptom, judge};
 use crate::profile::{Lock, Profile, Sample};
-use crate::trace::{Effect, Event, MS, Micros, Request, Trace};
-use crate::work::{GRACE, candidate, template};
+use crate::trace::{Effect, Event, MS, Micros, NEVER, Request, Trace};
+use crate::work::{GRACE, Recogniser, candidate, template};
 use crate::{Fault, Role};
 
 /// What the user has said about the program.
@@ -20,6 +20,8 @@ pub(crate) struct Hints<'a> {
     /// The expression for lines of work.
     pub(crate) work: Option<&'a str>,
     pub(crate) patience: Micros,
+    /// Whether two copies can put a guess to the test: that lines after the release are work.
+    pub(crate) has_copies: bool,
 }
 
 /// `background` has the kinds of lines and writes that are known not to be work.
@@ -31,6 +33,7 @@ pub(crate) fn learn(traces: &[Trace], hints: Hints<'_>, background: &BTreeSet<St
         scripts: traces.iter().flat_map(|trace| trace.scripts.iter().cloned()).collect(),
         duration: traces.iter().map(|trace| trace.until).max().unwrap_or(0),
         patience: hints.patience,
+        lead: traces.iter().filter_map(|trace| Some(trace.requests().next()?.0)).max().unwrap_or(0),
         ..Profile::default()
     };
     for trace in traces {
@@ -48,7 +51,7 @@ pub(crate) fn learn(traces: &[Trace], hints: Hints<'_>, background: &BTreeSet<St
     let workers = workers.max().unwrap_or(1);
     let runs: Vec<(&Trace, &Judgement)> = traces.iter().zip(&judgements).collect();
     profile.usual_lines = usual_lines(&runs);
-    profile.work = work::find(&profile, &runs, hints.work, background);
+    profile.work = work::find(&profile, &runs, hints, background);
     profile.work.workers = workers;
     let judgements = judged(&profile);
     let names_keys = profile.work.names_keys;
@@ -56,6 +59,48 @@ pub(crate) fn learn(traces: &[Trace], hints: Hints<'_>, background: &BTreeSet<St
         measure(index, lock, &traces, &judgements, names_keys);
     }
     profile
+}
+
+/// For a program in which no lock was recognised. Its repeated lines are work, if a second copy waits for them.
+pub(crate) fn learn_blindly(
+    traces: &[Trace],
+    hints: Hints<'_>,
+    background: &BTreeSet<String>,
+) -> Option<Profile> {
+    let mut profile = learn(traces, hints, background);
+    profile.work = work::repeated(traces, hints.work, background)?;
+    let recogniser = Recogniser::new(&profile.work);
+    let samples = traces.iter().map(|trace| {
+        let steps = trace.events.iter().filter(|(_, event)| recogniser.step(event).is_some());
+        let steps: Vec<Micros> = steps.map(|(at, _)| *at).collect();
+        let from = trace.requests().next().map_or(0, |(at, _)| at);
+        let (first_step, last_step) = (steps.first()? - from, steps.last()? - from);
+        let length = trace.until - from;
+        Some(vec![Sample {
+            length,
+            steps: steps.len(),
+            first_step: first_step.max(0),
+            last_step,
+            ..Sample::default()
+        }])
+    });
+    let samples = samples.collect::<Option<_>>()?;
+    profile.locks = vec![Lock {
+        is_chosen: true,
+        is_confirmed: true,
+        is_opaque: true,
+        samples,
+        ..Lock::default()
+    }];
+    Some(profile)
+}
+
+/// The kinds of lines that a second copy has printed while the first was at work.
+pub(crate) fn printed_by_waiter(trace: &Trace) -> BTreeSet<String> {
+    let until = trace.time_of(|event| matches!(event, Event::Exited(_))).unwrap_or(trace.until);
+    let lines =
+        trace.others.iter().flat_map(Trace::lines).filter(|(at, _)| *at < until - GRACE / 4);
+    lines.map(|(_, line)| template(line)).collect()
 }
 
 /// The events of each request: one for each of its keys.
@@ -115,8 +160,7 @@ pub(crate) fn with_roles(profile: &Profile, trace: &Trace) -> Trace {
         until: trace.until,
         end: trace.end,
         logged: trace.logged.clone(),
-        scripts: Vec::new(),
-        traffic: None,
+        ..Trace::default()
     }
 }
 
@@ -170,6 +214,22 @@ fn measure(index: usize, lock: &mut Lock, traces: &[Trace], runs: &[Judgement], 
             }
             // Lines with random words are each a kind of their own.
             sample.phases.retain(|_, (first, last)| *last - *first > GRACE);
+            let during = &trace.events[trace.events.partition_point(|(at, _)| *at < lease.from)..];
+            let on_key =
+                during.iter().take_while(|(at, _)| lease.covers(*at)).filter_map(|(at, event)| {
+                    let Event::Request(request) = event else { return None };
+                    (request.key == lease.key).then_some((at, request))
+                });
+            let rests =
+                on_key.filter_map(|(at, request)| Some(request.after.as_ref()?.expires - at));
+            sample.longest_rest = rests.filter(|rest| *rest < NEVER / 2).max().unwrap_or(0);
+            let works_on = run.sign(Symptom::WorksOn).filter(|sign| sign.key == lease.key);
+            if works_on.is_some_and(|sign| {
+                lease.has_expired(sign.at) && lease.let_go.is_none_or(|end| end > sign.at)
+            }) {
+                lock.overrun =
+                    Some(lock.overrun.map_or(sample.steps, |steps| steps.min(sample.steps)));
+            }
             samples.push(sample);
             let grants = std::iter::once(&lease.from).chain(&lease.renewals);
             intervals.extend(grants.zip(&lease.renewals).map(|(before, at)| at - before));
@@ -180,6 +240,12 @@ fn measure(index: usize, lock: &mut Lock, traces: &[Trace], runs: &[Judgement], 
         let contended = denied.filter_map(|(_, request)| per_key.get(request.key.as_str()));
         lock.contenders = contended.fold(lock.contenders, |most, leases| most.max(*leases).max(2));
     }
+    let keys = runs.iter().map(|run| {
+        let own = run.ledger.leases.iter().filter(|lease| lease.lock == index);
+        own.map(|lease| &lease.key).collect::<BTreeSet<_>>()
+    });
+    lock.has_fresh_keys =
+        keys.collect::<Vec<_>>().windows(2).all(|runs| runs[0].is_disjoint(&runs[1]));
     lock.interval = median(intervals);
     lock.ttl = lock
         .leases()
@@ -203,8 +269,8 @@ fn sample(lease: &Lease, steps: &[Micros], end: Micros) -> Sample {
         steps: steps.len(),
         first_step: steps.first().map_or(0, |at| at - lease.from),
         last_step: steps.last().map_or(0, |at| at - lease.from),
-        phases: BTreeMap::new(),
         late_step: late_step.map(|index| index as u32 + 1),
+        ..Sample::default()
     }
 }
 

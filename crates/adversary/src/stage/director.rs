@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::campaign::Play;
-use crate::judge::ledger::{Lease, Ledger};
+use crate::judge::ledger::Ledger;
 use crate::trace::{Key, MS, Micros, Request, SECOND};
 use crate::{Fault, MAX_NODES, Role, Step};
 
@@ -14,6 +14,8 @@ const RECOVERY: Micros = 8 * SECOND;
 
 #[derive(Debug, Default)]
 pub(super) struct Director {
+    /// It follows only the steps of this copy.
+    pub(super) copy: usize,
     /// The key that the first fault has met. All others happen to it.
     pub(super) target: Option<Key>,
     /// With leases to skip, the keys that are acquired after them.
@@ -36,6 +38,25 @@ struct Position {
 }
 
 impl Director {
+    /// The first of its steps from this index on.
+    fn next(&self, play: &Play, index: usize) -> Option<(usize, Step)> {
+        play.plan
+            .steps
+            .iter()
+            .copied()
+            .enumerate()
+            .skip(index)
+            .find(|(_, step)| step.copy == self.copy)
+    }
+
+    /// The step that is due at the start, with its index.
+    pub(super) fn at_start(&mut self, play: &Play, now: Micros) -> Option<(usize, Step)> {
+        let (index, step) = self.next(play, 0).filter(|(_, step)| step.role == Role::Start)?;
+        self.advance(index, |_| true);
+        self.note(index, now);
+        Some((index, step))
+    }
+
     /// The step that is due at a request, with its index.
     pub(super) fn at_request(
         &mut self,
@@ -54,9 +75,8 @@ impl Director {
             self.eligible.insert(key.clone());
         }
         self.may_disturb(play, key).then_some(())?;
+        let (index, step) = self.next(play, self.nodes[request.node].next)?;
         let position = &mut self.nodes[request.node];
-        let index = position.next;
-        let step = *play.plan.steps.get(index)?;
         let lease = ledger.latest(key).filter(|_| role == Role::Renew).map(|lease| lease.from);
         let count = position.counts.entry((key.clone(), role, lease)).or_default();
         *count += 1;
@@ -74,18 +94,19 @@ impl Director {
         Some((index, step))
     }
 
-    /// The step that is due at a step of work under one of these leases, with its index and the key.
+    /// The step that is due at a step of work under one of these leases, which are a key and a start. With its
+    /// index and the key.
     pub(super) fn at_work<'a>(
         &mut self,
         play: &Play,
-        mut leases: impl Iterator<Item = &'a Lease>,
+        mut leases: impl Iterator<Item = (&'a Key, Micros)>,
         now: Micros,
     ) -> Option<(usize, Step, Key)> {
-        let index = self.latest.map_or(0, |(index, _)| index + 1);
-        let step = *play.plan.steps.get(index).filter(|step| step.role == Role::Work)?;
-        let lease = leases.find(|lease| self.may_disturb(play, &lease.key))?;
-        let key = lease.key.clone();
-        let count = self.work.entry((key.clone(), lease.from)).or_default();
+        let next = self.next(play, self.latest.map_or(0, |(index, _)| index + 1));
+        let (index, step) = next.filter(|(_, step)| step.role == Role::Work)?;
+        let (key, from) = leases.find(|(key, _)| self.may_disturb(play, key))?;
+        let key = key.clone();
+        let count = self.work.entry((key.clone(), from)).or_default();
         *count += 1;
         if step.number.is_some_and(|number| number != *count) {
             return None;
@@ -132,6 +153,7 @@ impl Director {
         let job = lock.longest(|lease| lease.length);
         let notice = play.profile.work.time_to_notice() + lock.longest(|lease| lease.first_step);
         let after_expiry = ttl + notice + SECOND;
+        let giving_up = play.profile.patience + lock.longest(|lease| lease.first_step) + 400 * MS;
         let effect = match (step.fault, step.role) {
             (Fault::Delay, _) => delay(play),
             (Fault::Stall | Fault::ShortStall, _) => ttl + 200 * MS,
@@ -142,9 +164,9 @@ impl Director {
             (Fault::Down | Fault::Partition, _) if step.is_at_one_node() => {
                 (3 * ttl + SECOND).clamp(RECOVERY, 60 * SECOND)
             }
-            (Fault::Down | Fault::Steal, Role::Acquire) => {
-                play.profile.patience + lock.longest(|lease| lease.first_step) + 400 * MS
-            }
+            (Fault::Down | Fault::Outage | Fault::Steal, Role::Acquire) => giving_up,
+            (Fault::Outage, Role::Start) => play.profile.lead + giving_up,
+            (Fault::ReplyLoss, Role::Release) => play.profile.duration + RECOVERY,
             (Fault::Steal, Role::Release | Role::Cleanup) => 2 * SECOND,
             (Fault::Busy | Fault::Reset, Role::Acquire) if ttl > RECOVERY => RECOVERY,
             _ => after_expiry,

@@ -12,6 +12,7 @@ use super::node::Outage;
 use super::request::Received;
 use super::run::Run;
 use crate::campaign::Play;
+use crate::plan::SLOW_PERCENT;
 use crate::trace::{Event, MS, Micros, Request, SECOND};
 use crate::{Fault, Role, Step};
 
@@ -57,14 +58,23 @@ impl Link {
             Some(Step { fault: Fault::Late, .. }) => {
                 self.wait_for_next_try(play, received, request).await
             }
+            Some(Step { fault: Fault::Linger, .. }) => {
+                let lock = &play.profile.locks[play.lock];
+                let limit = run.now() + lock.ttl.unwrap_or(SECOND).min(4 * SECOND) / 2;
+                run.wait(|_, now| run.cast.has_other_tried.get() || now > limit).await;
+            }
             Some(_) | None => {}
         }
         let is_busy = self.change_server(play, fault, received.database, &subject).await?;
         let loses_reply = matches!(fault, Some(Fault::ReplyLoss | Fault::Kill));
         subjects.iter_mut().for_each(|(_, request)| request.is_abandoned = loses_reply);
+        let lease_end = run.state.borrow().ledger.latest(&request.key).map(|lease| lease.until);
         let recorded = self.observe(&run.nodes[self.node], received, subjects).await;
         run.state.borrow_mut().held.remove(&self.id);
         let recorded = recorded?;
+        if run.number.get() > Some(0) && request.part == Some((play.lock, Role::Acquire)) {
+            run.cast.has_other_tried.set(true);
+        }
         if is_busy && run.state.borrow().ledger.has_rival(self.node, &request.key) {
             let mut admin = run.nodes[self.node].admin.lock().await;
             admin.ask_in(received.database, &[b"DEL", &subject.0]).await?;
@@ -79,6 +89,12 @@ impl Link {
         }
         if fault == Some(Fault::ReplyDelay) {
             let until = run.now() + play.profile.locks[play.lock].ttl.unwrap_or(0) + 200 * MS;
+            run.wait(|_, now| now >= until).await;
+        } else if fault == Some(Fault::SlowReply) {
+            // The reply to a renewal is in time while the lease from before lasts.
+            let ttl = play.profile.locks[play.lock].ttl.unwrap_or(0);
+            let left = lease_end.map(|end| end - run.now()).filter(|left| (0..=ttl).contains(left));
+            let until = run.now() + left.unwrap_or(ttl) * SLOW_PERCENT / 100;
             run.wait(|_, now| now >= until).await;
         } else if request.role() == Some(Role::Release) {
             self.overtake(request, &recorded).await;
@@ -117,11 +133,17 @@ impl Link {
     /// Returns once the request may reach the server.
     async fn meet_outage(&mut self, play: &Play, fault: Option<Fault>) -> io::Result<()> {
         let run = Rc::clone(&self.run);
-        let outage = &run.nodes[self.node].outage;
+        let outage = &run.outages[self.node];
         if fault == Some(Fault::Partition) {
-            outage.set(Some(Outage::Silent));
+            outage.send_replace(Some(Outage::Silent));
+        } else if fault == Some(Fault::Outage) {
+            outage.send_replace(Some(Outage::Refuses));
         } else if fault == Some(Fault::Down) {
-            outage.set(Some(if run.has_data(self.node) { Outage::Resets } else { Outage::Down }));
+            outage.send_replace(Some(if run.has_data(self.node) {
+                Outage::Resets
+            } else {
+                Outage::Down
+            }));
         } else if fault == Some(Fault::Delay) {
             run.state.borrow_mut().delayed_until = run.now() + delay(play);
         }
@@ -129,17 +151,17 @@ impl Link {
             run.wait(|state, now| now >= state.delayed_until || self.inbox.is_closed.get()).await;
             run.record(Event::GaveUp);
         }
-        if outage.get() == Some(Outage::Silent) {
+        if self.outage() == Some(Outage::Silent) {
             self.stay_silent(play).await?;
         }
-        if outage.get().is_some() || fault == Some(Fault::Reset) {
+        if self.outage().is_some() || fault == Some(Fault::Reset) {
             return Err(io::ErrorKind::ConnectionReset.into());
         }
         Ok(())
     }
 
     /// Answers nothing until the client gives up.
-    async fn stay_silent(&self, play: &Play) -> io::Result<()> {
+    pub(super) async fn stay_silent(&self, play: &Play) -> io::Result<()> {
         while !self.inbox.is_closed.get() && !self.run.is_over.get() {
             let next = self.inbox.queue.borrow_mut().pop_front();
             let Some(received) = next else {
@@ -167,6 +189,7 @@ impl Link {
         let has_expired = {
             let state = run.state.borrow();
             state.rival_waits
+                && play.plan.others == 0
                 && state.director.target.as_ref() == Some(&request.key)
                 && state
                     .ledger

@@ -16,10 +16,13 @@ use tokio::sync::Notify;
 use super::node::{Node, Outage, Probe, Upstream, error_code};
 use super::request::{Reader, Received, script_keys, script_signature, upper};
 use super::run::Run;
-use crate::trace::{Effect, Event, MS, Request, Stored};
+use crate::Role;
+use crate::trace::{Effect, Event, MS, Micros, Request, Stored};
 
 /// Further keys of a request are not probed.
 const MAX_KEYS: usize = 64;
+/// What each request of a copy with [`Lag`](crate::Fault::Lag) takes: less than any usual timeout.
+const LAG: Micros = 150 * MS;
 
 /// Requests that have arrived and wait for their turn.
 #[derive(Default)]
@@ -83,7 +86,8 @@ async fn read(run: Rc<Run>, inbox: Rc<Inbox>, mut client: OwnedReadHalf) {
 
 impl Link {
     async fn serve(&mut self) -> io::Result<()> {
-        while self.outage() != Some(Outage::Down) {
+        let mut outages = self.run.outages[self.node].subscribe();
+        while !matches!(self.outage(), Some(Outage::Down | Outage::Refuses)) {
             let next = self.inbox.queue.borrow_mut().pop_front();
             if let Some(received) = next {
                 self.handle(received).await?;
@@ -92,9 +96,10 @@ impl Link {
             } else {
                 tokio::select! {
                     () = self.inbox.changed.notified() => {}
+                    _ = outages.changed() => {}
                     pushed = self.upstream.receive() => {
                         // A silent server tells nobody that a key has expired.
-                        if self.outage() != Some(Outage::Silent) || self.run.has_data(self.node) {
+                        if self.outage() != Some(Outage::Silent) || self.run.has_data(self.node) && !self.run.is_blind() {
                             self.outbox.extend(pushed?.bytes);
                         } else {
                             pushed?;
@@ -108,7 +113,7 @@ impl Link {
     }
 
     pub(super) fn outage(&self) -> Option<Outage> {
-        self.run.nodes[self.node].outage.get()
+        self.run.outage(self.node)
     }
 
     /// Requests that have arrived still run after the client has gone, so an error is ignored.
@@ -124,6 +129,14 @@ impl Link {
         for script in received.scripts() {
             self.run.state.borrow_mut().scripts.insert(script_signature(script), script.clone());
         }
+        let run = Rc::clone(&self.run);
+        if let Some(play) = run.play.as_ref().filter(|_| run.is_blind()) {
+            run.await_admission().await;
+            if self.outage() == Some(Outage::Silent) {
+                self.stay_silent(play).await?;
+                return Err(io::ErrorKind::ConnectionReset.into());
+            }
+        }
         if received.verb.ends_with("SUBSCRIBE") {
             // Its replies are pushes.
             self.is_subscriber = true;
@@ -131,6 +144,12 @@ impl Link {
             return self.upstream.send(&received.bytes).await;
         }
         let mut subjects = self.subjects(&received).await?;
+        if subjects.iter().any(|(_, request)| request.role() == Some(Role::Acquire)) {
+            run.await_admission().await;
+        }
+        if !subjects.is_empty() && run.state.borrow().lags {
+            run.sleep_until(run.now() + LAG).await;
+        }
         if self.run.play.is_some() {
             let first = subjects
                 .first()
@@ -154,7 +173,6 @@ impl Link {
             self.flush().await;
         } else {
             self.run.note_start();
-            let run = Rc::clone(&self.run);
             let recorded = self.observe(&run.nodes[self.node], &received, subjects).await?;
             self.answer(&recorded).await;
         }

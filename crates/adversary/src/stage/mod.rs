@@ -1,5 +1,7 @@
 //! One run: private servers behind a proxy that follows a plan, and records what happens.
 
+mod activity;
+mod cast;
 mod director;
 mod faults;
 mod history;
@@ -19,16 +21,17 @@ use std::time::{Duration, SystemTime};
 
 use leasehold_rig::{RigError, Server};
 use serde::{Deserialize, Serialize};
-use tokio::net::TcpListener;
-use tokio::sync::{Mutex, mpsc};
+use tokio::net::{TcpListener, TcpSocket};
+use tokio::sync::{Mutex, mpsc, watch};
 use tokio::task::spawn_local;
 
-use crate::campaign::Order;
+use crate::campaign::{Order, Play};
 use crate::judge::evidence::is_decided;
 use crate::trace::{End, Event, MS, Micros, SECOND, Trace};
 use crate::work::Recogniser;
+use cast::Cast;
 use history::Monitor;
-use node::{Node, Probe, Upstream};
+use node::{Node, Outage, Probe, Upstream};
 use run::{Run, State};
 use tap::Tap;
 
@@ -61,86 +64,174 @@ pub enum Cue {
     Continue,
     /// Send SIGKILL.
     Kill,
-    /// End them, and then call [`Stage::finish`].
-    End(End),
+    /// Send SIGTERM to the command alone. When that has ended, kill the rest, as the end of a container does.
+    Term,
+    /// Kill what is left, and start the command again.
+    Restart,
+    /// Stop attending to them. After all copies, call [`Stage::finish`] and end them.
+    End,
 }
 
 /// The servers and the proxy of one run. It needs a tokio `LocalSet`; the servers end with that.
 pub struct Stage {
+    /// One for each copy, in the order of their ports.
+    runs: Vec<Rc<Run>>,
+    end: Rc<Cell<End>>,
+}
+
+/// What the owner of one copy's processes needs.
+pub struct Part {
     run: Rc<Run>,
     addresses: Vec<SocketAddr>,
     cues: mpsc::UnboundedReceiver<Cue>,
     partial_line: Vec<u8>,
+    end: Rc<Cell<End>>,
+}
+
+fn system(error: io::Error) -> RigError {
+    RigError::System { what: "connecting to a server", error }
 }
 
 impl Stage {
-    /// Starts the servers.
+    /// Starts the servers. Also returns a part for each copy of the program.
     ///
     /// # Errors
     /// If one does not start, or a port is in use.
-    pub async fn start(servers: &Servers, order: Order) -> Result<Stage, RigError> {
-        let system = |error: io::Error| RigError::System { what: "connecting to a server", error };
-        let scripts = order.play.iter().flat_map(|play| &play.profile.scripts);
-        let mut state = State::default();
-        state.scripts.extend(scripts.map(|text| (request::script_signature(text), text.clone())));
+    pub async fn start(servers: &Servers, order: Order) -> Result<(Stage, Vec<Part>), RigError> {
+        let scripts: Vec<_> = order.play.iter().flat_map(|play| &play.profile.scripts).collect();
         let mut nodes = Vec::new();
-        let mut listeners = Vec::new();
-        for number in 0..servers.count as u16 {
-            let port = if servers.port == 0 { 0 } else { servers.port + number };
-            let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-            listeners.push(
-                TcpListener::bind(address)
-                    .await
-                    .map_err(|error| RigError::Listen { address, error })?,
-            );
+        for _ in 0..servers.count {
             let server = Server::start_executable(&servers.executable, &[])?;
             let mut admin = Upstream::open(&server.socket()).await.map_err(system)?;
-            for text in state.scripts.values() {
+            for text in &scripts {
                 admin.ask(&[b"SCRIPT", b"LOAD", text]).await.map_err(system)?;
             }
-            nodes.push(Node { server, admin: Mutex::new(admin), outage: Cell::new(None) });
+            nodes.push(Node { server, admin: Mutex::new(admin) });
         }
-        let (sender, cues) = mpsc::unbounded_channel();
-        let began = leasehold_rig::now();
-        let epoch = wall_clock();
-        let run = Rc::new(Run {
-            monitor: RefCell::new(order.play.is_none().then(|| Monitor::new(servers.count, epoch))),
-            recogniser: order.play.as_ref().map(|play| Recogniser::new(&play.profile.work)),
-            play: order.play,
-            nodes,
-            state: RefCell::new(state),
-            cues: sender,
-            began,
-            epoch,
-            is_over: Cell::new(false),
-            tap: if order.keeps_traffic { Tap::new(servers.count) } else { Tap::default() },
-        });
-        let mut addresses = Vec::new();
-        for (node, listener) in listeners.into_iter().enumerate() {
-            addresses.push(listener.local_addr().map_err(system)?);
-            if run.play.is_none() || run.tap.is_on() {
-                let mut upstream =
-                    Upstream::open(&run.nodes[node].server.socket()).await.map_err(system)?;
-                upstream.ask(&[b"MONITOR"]).await.map_err(system)?;
-                spawn_local(follow(Rc::clone(&run), node, upstream));
+        let (nodes, cast, end) =
+            (Rc::new(nodes), Rc::<Cast>::default(), Rc::<Cell<End>>::default());
+        let (began, epoch) = (leasehold_rig::now(), wall_clock());
+        let is_alone = order.copies() == 1;
+        let mut parts = Vec::new();
+        for _ in 0..order.copies() {
+            let mut state = State::default();
+            state.scripts.extend(
+                scripts.iter().map(|text| (request::script_signature(text), text.to_vec())),
+            );
+            let (sender, cues) = mpsc::unbounded_channel();
+            let run = Rc::new(Run {
+                monitor: RefCell::new(
+                    order.play.is_none().then(|| Monitor::new(servers.count, epoch)),
+                ),
+                recogniser: order.play.as_ref().map(|play| Recogniser::new(&play.profile.work)),
+                play: order.play.clone(),
+                nodes: Rc::clone(&nodes),
+                outages: nodes.iter().map(|_| watch::Sender::new(None)).collect(),
+                cast: Rc::clone(&cast),
+                number: Cell::new(is_alone.then_some(0)),
+                exit: Cell::new(None),
+                state: RefCell::new(state),
+                cues: sender,
+                began,
+                epoch,
+                is_over: Cell::new(false),
+                tap: if order.keeps_traffic && is_alone {
+                    Tap::new(servers.count)
+                } else {
+                    Tap::default()
+                },
+            });
+            if is_alone {
+                run.begin();
             }
-            spawn_local(accept(Rc::clone(&run), node, listener));
+            let addresses = listen(&run, servers.port).await?;
+            parts.push(Part {
+                run,
+                addresses,
+                cues,
+                partial_line: Vec::new(),
+                end: Rc::clone(&end),
+            });
         }
-        spawn_local(watch(Rc::clone(&run), order.timeout));
-        Ok(Stage { run, addresses, cues, partial_line: Vec::new() })
+        let runs: Vec<Rc<Run>> = parts.iter().map(|part| Rc::clone(&part.run)).collect();
+        cast.runs.get_or_init(|| runs.iter().map(Rc::downgrade).collect());
+        let stage = Stage { runs, end };
+        spawn_local(
+            Stage { runs: stage.runs.clone(), end: Rc::clone(&stage.end) }.watch(order.timeout),
+        );
+        Ok((stage, parts))
     }
 
-    /// Where the program connects.
+    /// Ends the run, unless it has ended.
+    pub fn interrupt(&self) {
+        end(&self.runs[0], &self.end, End::Interrupted);
+    }
+
+    /// What was seen. After the program's own end, requests that have reached the proxy still run.
+    pub async fn finish(self) -> Trace {
+        let end = self.end.get();
+        if matches!(end, End::Exited(_)) {
+            tokio::time::sleep(Duration::from_millis(60)).await;
+        }
+        let runs = self.runs[0].cast.in_order();
+        let traffic = runs[0].traffic().await.map(Box::new);
+        let until = runs[0].now();
+        let mut traces = runs.iter().map(|run| {
+            let state = &mut *run.state.borrow_mut();
+            Trace {
+                events: std::mem::take(&mut state.trace.events),
+                until,
+                end,
+                logged: run.monitor.take().map_or(Vec::new(), |monitor| monitor.finish(until)),
+                scripts: state.scripts.values().cloned().collect(),
+                ..Trace::default()
+            }
+        });
+        let first = traces.next().unwrap_or_default();
+        Trace { traffic, others: traces.collect(), ..first }
+    }
+
+    /// Measures stalls, and ends the run when it has had its time.
+    async fn watch(self, timeout: Micros) {
+        let any = &self.runs[0];
+        let mut next_judgement = 0;
+        while self.end.get() == End::Running {
+            let due = any.now() + TICK;
+            any.sleep_until(due).await;
+            let now = any.now();
+            for run in &self.runs {
+                if now - due > 2 * TICK {
+                    run.record(Event::Stalled(now - due));
+                }
+                run.state.borrow_mut().trace.until = now;
+            }
+            let may_judge = now >= next_judgement;
+            let exceeded = self.runs.iter().find_map(|run| exceeded_limit(run, now, timeout));
+            let reason = exceeded.or_else(|| match any.play.as_ref()? {
+                play if play.plan.others > 0 => any.cast.direct(play, now, may_judge),
+                play => end_of_play(any, play, now, may_judge),
+            });
+            if let Some(reason) = reason {
+                end(any, &self.end, reason);
+            } else if may_judge {
+                next_judgement = now + (20 * (any.now() - now)).max(100 * MS);
+            }
+        }
+    }
+}
+
+impl Part {
+    /// Where this copy connects.
     pub fn addresses(&self) -> &[SocketAddr] {
         &self.addresses
     }
 
     /// Waits for the next cue. This is cancel safe.
     pub async fn cue(&mut self) -> Cue {
-        self.cues.recv().await.unwrap_or(Cue::End(End::Interrupted))
+        self.cues.recv().await.unwrap_or(Cue::End)
     }
 
-    /// The program has printed these bytes.
+    /// The copy has printed these bytes.
     pub fn output(&mut self, bytes: &[u8]) {
         for &byte in bytes {
             if byte != b'\n' && byte != b'\r' {
@@ -155,25 +246,72 @@ impl Stage {
         }
     }
 
-    /// What was seen. After the program's own end, requests that have reached the proxy still run.
-    pub async fn finish(mut self, end: End) -> Trace {
-        self.output(b"\n");
-        if matches!(end, End::Exited(_)) {
-            self.run.is_over.set(true);
-            tokio::time::sleep(Duration::from_millis(60)).await;
-        }
-        let traffic = self.run.traffic().await.map(Box::new);
-        let until = self.run.now();
-        let state = &mut *self.run.state.borrow_mut();
-        Trace {
-            events: std::mem::take(&mut state.trace.events),
-            until,
-            end,
-            logged: self.run.monitor.take().map_or(Vec::new(), |monitor| monitor.finish(until)),
-            scripts: state.scripts.values().cloned().collect(),
-            traffic,
+    /// Its command has ended, with this code unless by a signal. Processes that it has left may still work.
+    pub fn exited(&mut self, code: Option<i32>, has_left_processes: bool) {
+        let run = &self.run;
+        run.record(Event::Exited(code));
+        run.exit.set(Some((run.now(), code)));
+        run.is_over.set(true);
+        if run.play.as_ref().is_none_or(|play| play.plan.others == 0 && !has_left_processes) {
+            end(run, &self.end, End::Exited(code));
         }
     }
+}
+
+/// Ends the run of all copies. The first reason stands.
+fn end(any: &Run, end: &Cell<End>, reason: End) {
+    if end.get() == End::Running {
+        end.set(reason);
+        any.cast.in_order().iter().for_each(|run| run.cue(Cue::End));
+    }
+}
+
+fn exceeded_limit(run: &Run, now: Micros, timeout: Micros) -> Option<End> {
+    let state = run.state.borrow();
+    if now > timeout
+        || !state.has_started && now > WRONG_SERVERS && has_waited_in_vain(&state.trace)
+    {
+        return Some(End::TimedOut);
+    }
+    (state.trace.events.len() > MAX_EVENTS).then_some(End::TooLong)
+}
+
+/// How a run with one copy ends, once it does.
+fn end_of_play(run: &Run, play: &Play, now: Micros, may_judge: bool) -> Option<End> {
+    let state = run.state.borrow();
+    let is_late = now > state.director.deadline(play);
+    if let Some((at, code)) = run.exit.get() {
+        // What the command has left behind gets its time only while it works.
+        let is_quiet = now > state.last_work.max(at - TICK) + 2 * play.profile.work.pace;
+        if is_quiet || is_late {
+            return Some(End::Exited(code));
+        }
+    }
+    if is_late {
+        return Some(End::CutOff);
+    }
+    (may_judge && state.director.has_begun() && is_decided(play, &state.trace))
+        .then_some(End::Decided)
+}
+
+/// Opens a port for each server. With a `first_port` of 0, they are free ones.
+async fn listen(run: &Rc<Run>, first_port: u16) -> Result<Vec<SocketAddr>, RigError> {
+    let mut addresses = Vec::new();
+    for (node, server) in run.nodes.iter().map(|node| &node.server).enumerate() {
+        let port = if first_port == 0 { 0 } else { first_port + node as u16 };
+        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
+        let listener = TcpListener::bind(address)
+            .await
+            .map_err(|error| RigError::Listen { address, error })?;
+        addresses.push(listener.local_addr().map_err(system)?);
+        if run.play.is_none() || run.tap.is_on() {
+            let mut upstream = Upstream::open(&server.socket()).await.map_err(system)?;
+            upstream.ask(&[b"MONITOR"]).await.map_err(system)?;
+            spawn_local(follow(Rc::clone(run), node, upstream));
+        }
+        spawn_local(accept(Rc::clone(run), node, listener));
+    }
+    Ok(addresses)
 }
 
 #[expect(clippy::disallowed_methods, reason = "servers expire keys by the wall clock")]
@@ -184,8 +322,14 @@ fn wall_clock() -> Micros {
 }
 
 async fn accept(run: Rc<Run>, node: usize, listener: TcpListener) {
+    let mut outages = run.outages[node].subscribe();
     for number in 0.. {
-        match listener.accept().await {
+        let accepted = tokio::select! {
+            biased;
+            _ = outages.wait_for(|outage| *outage == Some(Outage::Refuses)) => break,
+            accepted = listener.accept() => accepted,
+        };
+        match accepted {
             Ok((client, _)) => {
                 let id = number * crate::MAX_NODES as u32 + node as u32;
                 spawn_local(link::serve(Rc::clone(&run), node, id, client));
@@ -193,6 +337,15 @@ async fn accept(run: Rc<Run>, node: usize, listener: TcpListener) {
             Err(_) => run.sleep_until(run.now() + TICK).await,
         }
     }
+    // A socket that does not listen refuses connections, and keeps other runs from getting the port.
+    let address = listener.local_addr();
+    drop(listener);
+    let _reserved = TcpSocket::new_v4().and_then(|socket| {
+        socket.set_reuseaddr(true)?;
+        socket.bind(address?)?;
+        Ok(socket)
+    });
+    std::future::pending::<()>().await;
 }
 
 /// Reads the lines of `MONITOR`.
@@ -212,40 +365,6 @@ async fn follow(run: Rc<Run>, node: usize, mut upstream: Upstream) {
             _ => {}
         }
     }
-}
-
-/// Measures stalls, and ends the run when it has had its time.
-async fn watch(run: Rc<Run>, timeout: Micros) {
-    let mut next_judgement = 0;
-    let end = loop {
-        let due = run.now() + TICK;
-        run.sleep_until(due).await;
-        let now = run.now();
-        if now - due > 2 * TICK {
-            run.record(Event::Stalled(now - due));
-        }
-        let mut state = run.state.borrow_mut();
-        state.trace.until = now;
-        if now > timeout
-            || !state.has_started && now > WRONG_SERVERS && has_waited_in_vain(&state.trace)
-        {
-            break End::TimedOut;
-        }
-        if state.trace.events.len() > MAX_EVENTS {
-            break End::TooLong;
-        }
-        let Some(play) = &run.play else { continue };
-        if now > state.director.deadline(play) {
-            break End::CutOff;
-        }
-        if state.director.has_begun() && now >= next_judgement {
-            if is_decided(play, &state.trace) {
-                break End::Decided;
-            }
-            next_judgement = now + (20 * (run.now() - now)).max(100 * MS);
-        }
-    };
-    run.cue(Cue::End(end));
 }
 
 fn has_waited_in_vain(trace: &Trace) -> bool {

@@ -1,6 +1,5 @@
 //! A private server, and the proxy's own connection to it.
 
-use std::cell::Cell;
 use std::io;
 use std::path::Path;
 
@@ -191,7 +190,6 @@ pub(super) struct Node {
     pub(super) server: Server,
     /// Whoever holds it is the only one who changes locks, so a probe shows the effect of one request.
     pub(super) admin: Mutex<Upstream>,
-    pub(super) outage: Cell<Option<Outage>>,
 }
 
 /// How a server fails from now on.
@@ -203,6 +201,8 @@ pub(super) enum Outage {
     Resets,
     /// Every connection is ended.
     Down,
+    /// Besides, nothing listens on its port.
+    Refuses,
 }
 
 /// The first word of a reply that is an error.

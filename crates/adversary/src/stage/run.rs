@@ -1,4 +1,4 @@
-//! The state of one run, which all connections share.
+//! The state of one copy in a run, which all its connections share.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -7,26 +7,30 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use tokio::sync::mpsc::UnboundedSender;
-use tokio::task::spawn_local;
+use tokio::sync::watch;
 
 use super::Cue;
+use super::cast::Cast;
 use super::director::Director;
 use super::history::Monitor;
-use super::node::{Node, Probed, Verb};
+use super::node::{Node, Outage, Probed, Verb};
 use super::tap::Tap;
 use super::tokens::Tokens;
-use crate::Fault;
 use crate::campaign::Play;
 use crate::judge::ledger::Ledger;
 use crate::trace::{Event, Key, MS, Micros, NEVER, Request, Stored, Trace};
 use crate::work::Recogniser;
 
-/// A pause lasts this much longer than the lease.
-const PAST_EXPIRY: Micros = 200 * MS;
-
 pub(super) struct Run {
     pub(super) play: Option<Play>,
-    pub(super) nodes: Vec<Node>,
+    pub(super) nodes: Rc<Vec<Node>>,
+    /// How each server fails for this copy.
+    pub(super) outages: Vec<watch::Sender<Option<Outage>>>,
+    pub(super) cast: Rc<Cast>,
+    /// Which copy it is. Of several, that is open until its first attempt.
+    pub(super) number: Cell<Option<usize>>,
+    /// When and with which code its command has ended.
+    pub(super) exit: Cell<Option<(Micros, Option<i32>)>>,
     pub(super) state: RefCell<State>,
     pub(super) cues: UnboundedSender<Cue>,
     pub(super) began: Instant,
@@ -58,6 +62,8 @@ pub(super) struct State {
     pub(super) rival_waits: bool,
     pub(super) delayed_until: Micros,
     pub(super) last_work: Micros,
+    pub(super) steps: usize,
+    pub(super) lags: bool,
     pub(super) denials: usize,
     pub(super) has_started: bool,
 }
@@ -76,6 +82,15 @@ impl Run {
         while !self.is_over.get() && !holds(&self.state.borrow(), self.now()) {
             tokio::time::sleep(Duration::from_millis(4)).await;
         }
+    }
+
+    pub(super) fn outage(&self, node: usize) -> Option<Outage> {
+        *self.outages[node].borrow()
+    }
+
+    /// Whether the proxy cannot tell the requests on the lock under test from others.
+    pub(super) fn is_blind(&self) -> bool {
+        self.play.as_ref().is_some_and(|play| play.profile.locks[play.lock].is_opaque)
     }
 
     pub(super) fn cue(&self, cue: Cue) {
@@ -131,57 +146,5 @@ impl Run {
                 ms.saturating_add(1).saturating_mul(MS).saturating_sub(self.epoch).min(NEVER)
             }),
         }
-    }
-
-    /// Records a line or a write. If it is a step of work, a pause may be due.
-    pub(super) fn activity(self: &Rc<Self>, event: Event) {
-        let due = self.fault_at(&event);
-        self.record(event);
-        let (Some((index, step, key)), Some(play)) = (due, &self.play) else { return };
-        let lock = &play.profile.locks[play.lock];
-        let Some(lease) = self.state.borrow().ledger.latest(&key).cloned() else { return };
-        let nearly = lease.until - lock.stall_margin();
-        let until = match (step.fault, lock.interval) {
-            (Fault::Pause, _) => lease.until + PAST_EXPIRY,
-            (Fault::ShortStall, Some(interval)) => {
-                nearly.min(lease.last_grant() + interval + 20 * MS)
-            }
-            _ => nearly,
-        };
-        self.record(Event::Fault {
-            step: index,
-            lock: play.lock,
-            fault: step.fault,
-            role: step.role,
-            node: None,
-            key: key.clone(),
-        });
-        self.state.borrow_mut().rival_waits |= step.fault == Fault::Pause;
-        self.cue(Cue::Stop);
-        let run = Rc::clone(self);
-        spawn_local(async move {
-            run.sleep_until(until).await;
-            if step.fault == Fault::Pause {
-                // A renewal that was on its way when the pause began has moved the end of the lease.
-                let end = run.state.borrow().ledger.latest(&key).map_or(0, |lease| lease.until);
-                run.sleep_until(end + PAST_EXPIRY).await;
-            }
-            run.state.borrow_mut().last_work = run.now();
-            run.cue(Cue::Continue);
-        });
-    }
-
-    fn fault_at(&self, event: &Event) -> Option<(usize, crate::Step, Key)> {
-        let play = self.play.as_ref()?;
-        let step = self.recogniser.as_ref()?.step(event)?;
-        let state = &mut *self.state.borrow_mut();
-        let now = self.now();
-        state.last_work = now;
-        let held = state.ledger.leases.iter().rev().take(100).filter(|lease| {
-            lease.lock == play.lock
-                && lease.covers(now)
-                && (!play.profile.work.names_keys || step.names(&lease.key))
-        });
-        state.director.at_work(play, held, now)
     }
 }

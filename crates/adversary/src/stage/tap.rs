@@ -98,7 +98,7 @@ impl Run {
     pub(super) async fn traffic(&self) -> Option<Traffic> {
         self.tap.is_on().then_some(())?;
         let mut admins = Vec::new();
-        for node in &self.nodes {
+        for node in self.nodes.iter() {
             admins.push(node.admin.lock().await);
         }
         let until = wall_clock();

@@ -64,9 +64,10 @@ func WithLock(ctx context.Context, locks *redsync.Redsync, name string, ttl time
 	defer func() {
 		close(stop)
 		<-stopped // No renewal may follow the release.
-		if failure := call(mutex.UnlockContext); err == nil {
-			err = failure
+		if err == nil && left() <= 0 {
+			err = ErrLost
 		}
+		_ = call(mutex.UnlockContext) // The work has been judged, and the key expires.
 	}()
 	return errors.Join(work(ctx), context.Cause(ctx))
 }

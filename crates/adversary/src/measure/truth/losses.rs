@@ -125,7 +125,8 @@ impl Scene<'_> {
                     | Role::Check
                     | Role::Fixture
                     | Role::Other
-                    | Role::Work => Cause::DeletedByThirdParty,
+                    | Role::Work
+                    | Role::Start => Cause::DeletedByThirdParty,
                 };
                 let has_no_token = by.request.token.is_none() && cause != Cause::Overwritten;
                 (

@@ -1,0 +1,115 @@
+//! `leasehold test` with real copies of a home-made lock.
+
+use std::fs;
+
+use leasehold_tests::command::leasehold;
+use serde_json::json;
+
+use crate::test_hazards::{Tested, homemade, test_in};
+
+#[test]
+fn work_after_the_release_has_two_holders_and_its_plan_needs_copies() {
+    let tested = Tested::new(&["--html", "r.html"], "releases_first no_renewal steps=15");
+    tested.assert("found", "two_holders");
+    let found = tested.hazard("two_holders");
+    assert_eq!((tested.code, &found["plan"], &found["copies"]), (1, &json!([]), &json!(2)));
+    let reason = found["reason"].as_str().unwrap();
+    assert!(
+        reason.contains("\"charging order 0\" in copy 2")
+            && reason.ends_with("had released the lock"),
+        "{reason}"
+    );
+    let page = fs::read_to_string(tested.folder.path().join("r.html")).unwrap();
+    assert!(page.contains("Copy 1 works") && page.contains("Copy 2 works"));
+
+    let replay = |options: &[&str], arguments| {
+        let options = [&["--replay", "counterexamples/two_holders.toml"], options].concat();
+        test_in(&tested.folder, &options, arguments)
+    };
+    assert_eq!(replay(&[], "releases_first no_renewal steps=15").code, 1);
+    assert_eq!(replay(&[], "no_renewal steps=15").code, 0);
+    let refused = replay(&["--jobs", "1"], "steps=15");
+    assert!(refused.code == 2 && refused.stderr.contains("runs 2 copies at once"), "{refused:?}");
+    let flushing = replay(&[], "fixtures steps=5");
+    assert!(flushing.code == 1 && flushing.stdout.contains("cannot meet"), "{flushing:?}");
+}
+
+#[test]
+fn three_steps_after_a_pause_show_beside_a_copy_that_is_started_again() {
+    let tested = Tested::new(&[], "checks_batches tries_once no_renewal steps=15");
+    let found = tested.hazard("works_after_pause");
+    assert_eq!(
+        (&found["verdict"], &found["copies"]),
+        (&json!("found"), &json!(2)),
+        "{:#}",
+        tested.json
+    );
+}
+
+#[test]
+fn a_shutdown_that_releases_while_the_work_drains_has_two_holders() {
+    let folder = tempfile::tempdir().unwrap();
+    let plan = "version = 2\nhazard = 'two_holders'\nnodes = 1\nlock = 'lock'\ncopies = 2\nfaults = ['term work#1']";
+    fs::write(folder.path().join("plan.toml"), plan).unwrap();
+    for (handler, code) in [("ask del lock", 1), ("exit", 0)] {
+        let script = format!(
+            "ask() {{ redis-cli -u $REDIS_URL \"$@\" | grep -q OK; }}; test \"$PORT\" -gt 0 || exit 1
+             until ask set lock $$ nx px 9000; do sleep 0.1; done
+             trap '{handler}' TERM
+             for step in $(seq 20); do echo step $step; sleep 0.1; done; ask del lock; true"
+        );
+        let ended =
+            leasehold(folder.path(), &["test", "--replay", "plan.toml", "--", "sh", "-c", &script]);
+        assert_eq!(ended.code, code, "{ended:?}");
+    }
+}
+
+#[test]
+fn a_key_that_differs_in_each_copy_is_a_warning() {
+    let tested = Tested::new(&[], "random_key steps=8");
+    tested.assert("found", "key_per_instance");
+    assert_eq!((tested.code, &tested.hazard("two_holders")["verdict"]), (0, &json!("not_checked")));
+}
+
+#[test]
+fn a_lock_whose_leases_are_unknown_is_tested_with_copies_alone() {
+    let careful = Tested::new(&[], "zset no_renewal steps=15");
+    careful.assert("clean", "two_holders key_per_instance works_after_pause works_after_expiry");
+    assert_eq!((careful.code, &careful.hazard("no_ttl")["verdict"]), (0, &json!("not_checked")));
+    Tested::new(&[], "deadline no_renewal deaf steps=15").assert("found", "works_after_pause");
+}
+
+#[test]
+fn what_only_a_rival_from_an_earlier_run_suggests_is_not_reported() {
+    let tested = Tested::new(&[], "deadline key_ttl=2500 no_renewal steps=15");
+    assert_eq!(tested.code, 0, "{:#}", tested.json);
+    assert_eq!(tested.hazard("works_after_denial")["verdict"], "not_checked");
+    assert_eq!(tested.hazard("two_holders")["verdict"], "clean");
+}
+
+#[test]
+fn a_pause_that_does_not_stop_the_program_proves_nothing() {
+    let folder = tempfile::tempdir().unwrap();
+    let plan = "version = 1\nhazard = 'works_after_pause'\nnodes = 1\nlock = 'orders:*'\nfaults = ['pause work#1']";
+    fs::write(folder.path().join("plan.toml"), plan).unwrap();
+    // A daemon runs the job for each client that leaves it a request.
+    let daemon = format!(
+        "while [ -e plan.toml ]; do for request in *.request; do [ -e $request ] || continue; job=${{request%.*}}
+         mv $request $job.urls; (REDIS_URLS=$(cat $job.urls) {} deaf no_renewal steps=15 >$job.out) & done; sleep 0.02; done",
+        homemade()
+    );
+    let mut daemon = std::process::Command::new("sh")
+        .args(["-c", &daemon])
+        .current_dir(folder.path())
+        .spawn()
+        .unwrap();
+    let client = "mkfifo $$.out; echo $REDIS_URLS >$$.new; mv $$.new $$.request; cat $$.out";
+    let ended =
+        leasehold(folder.path(), &["test", "--replay", "plan.toml", "--", "sh", "-c", client]);
+    fs::remove_file(folder.path().join("plan.toml")).unwrap();
+    daemon.wait().unwrap();
+    assert!(
+        ended.code == 1 && ended.stdout.contains("went on while its processes were stopped"),
+        "{ended:?}"
+    );
+}

@@ -1,0 +1,94 @@
+//! More moments for faults. These plans may find any hazard, and make none clean.
+
+use super::choice::{at_renewal, first};
+use super::scenarios::{Planner, Scenario};
+use crate::plan::SLOW_PERCENT;
+use crate::profile::Sample;
+use crate::trace::Micros;
+use crate::{Fault, Plan, Role, Step};
+
+/// So many later leases of a lock are disturbed at most.
+const LATER_LEASES: usize = 3;
+
+impl Planner<'_> {
+    pub(super) fn add_extra(&mut self, plan: Plan) {
+        if self.agenda.scenarios.iter().all(|known| known.plans[0] != plan) {
+            let scenario = Scenario {
+                lock: self.index,
+                aims: Vec::new(),
+                plans: vec![plan],
+                hits: 1,
+                is_slow: false,
+            };
+            self.agenda.scenarios.push(scenario);
+        }
+    }
+
+    pub(super) fn extras(&mut self) {
+        let lock = self.lock;
+        if self.sees_work().is_err() {
+            return;
+        }
+        let skip = first(lock).skip;
+        // A waiter may trust that a key which was gone is still gone.
+        let tries = [Fault::Busy, Fault::Steal].map(|fault| Step::first(fault, Role::Acquire));
+        self.add_extra(Plan::alone(skip, &tries));
+        if !self.profile.data_nodes.is_empty() {
+            self.add_extra(Plan::alone(skip, &[Step::first(Fault::Outage, Role::Acquire)]));
+        }
+        let Some(ttl) = lock.ttl.filter(|_| self.waits().is_ok()) else { return };
+        let notice = self.profile.work.time_to_notice();
+        let partition = Step::first(Fault::Partition, Role::Renew);
+        let slow = |role| Step::first(Fault::SlowReply, role);
+        // A client that counts from the reply believes in its lease for too long.
+        if lock.longest(|lease| lease.last_step) + ttl * SLOW_PERCENT / 100 > ttl + notice {
+            let steps = [slow(Role::Acquire), partition];
+            self.add_extra(Plan::alone(skip, &steps[..1 + usize::from(lock.interval.is_some())]));
+        }
+        let (Some(choice), Some(interval)) =
+            (at_renewal(lock, notice).first().copied(), lock.interval)
+        else {
+            return self.at_later_leases(notice, None);
+        };
+        self.add_extra(Plan::alone(
+            choice.skip,
+            &[choice.step(Fault::SlowReply, Role::Renew), partition],
+        ));
+        // A timer may not be set again, so the last renewal whose loss the work outlasts gets a fault too.
+        let spare = lock
+            .leases()
+            .map(|lease| lease.last_step - ttl - notice)
+            .filter(|spare| *spare > 0)
+            .min();
+        let number = choice.number.max((spare.unwrap_or(0) / interval.max(1)) as u32 + 1);
+        let late = |fault| Step { number: Some(number), ..Step::first(fault, Role::Renew) };
+        self.add_extra(Plan::alone(choice.skip, &[late(Fault::Partition)]));
+        self.add_extra(Plan::alone(choice.skip, &[choice.step(Fault::Outage, Role::Renew)]));
+        self.at_later_leases(notice, Some(ttl + notice));
+    }
+
+    /// Later leases may come from other code. `renewed` is how long work must last to outlive a failed renewal.
+    fn at_later_leases(&mut self, notice: Micros, renewed: Option<Micros>) {
+        let lock = self.lock;
+        let Some(run) = lock.samples.first().filter(|_| lock.is_steady() && !lock.is_concurrent)
+        else {
+            return;
+        };
+        let lasts = |lease: &Sample| lease.last_step - lease.first_step >= notice;
+        let long: Vec<usize> = (0..run.len()).filter(|index| lasts(&run[*index])).collect();
+        let is_new = |position: &usize| {
+            let is_alike = |earlier: &usize| {
+                run[*earlier].phases.keys().eq(run[long[*position]].phases.keys())
+            };
+            *position + 1 == long.len() || !long[..*position].iter().any(is_alike)
+        };
+        for skip in (1..long.len()).filter(is_new).take(LATER_LEASES).map(|position| long[position])
+        {
+            self.add_extra(Plan::alone(skip, &[Step::first(Fault::Pause, Role::Work)]));
+            if renewed.is_some_and(|needed| run[skip].last_step > needed && run[skip].renewals > 0)
+            {
+                self.add_extra(Plan::alone(skip, &[Step::first(Fault::Partition, Role::Renew)]));
+            }
+        }
+    }
+}

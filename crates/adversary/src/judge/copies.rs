@@ -1,0 +1,337 @@
+//! What a run with several copies proves, given its plan.
+
+use leasehold_history::words::{duration, list};
+
+use super::encounter::{Encounter, Intrusion, Overlap, Seen, Stretch};
+use super::evidence::{Evidence, Hit, escaped_pause, hazard_of};
+use super::timeline::timeline;
+use super::{Sign, Symptom};
+use crate::campaign::Play;
+use crate::profile::{Company, Lock};
+use crate::trace::{Effect, End, Event, Key, MS, Micros, SECOND, Trace};
+use crate::verdict::{Finding, Outcome};
+use crate::work::quoted;
+use crate::{Fault, Hazard, Role};
+
+pub(crate) const WIPES: &str = "one flushes or deletes the keys of the other";
+const FAILS: &str = "one fails beside the other, and not because of the lock";
+const RELEASE_LAST: &str = "Release only when the work has ended: await it, also in a signal handler, and \
+                            let only the outermost holder release.";
+
+/// A hazard that the copies show.
+struct Harm {
+    hazard: Hazard,
+    at: Micros,
+    key: Key,
+    text: String,
+    remedy: String,
+}
+
+impl Harm {
+    fn new(hazard: Hazard, at: Micros, key: &str, text: String) -> Harm {
+        Harm { hazard, at, key: key.to_owned(), text, remedy: hazard.remedy() }
+    }
+}
+
+struct Reading<'a> {
+    play: &'a Play,
+    lock: &'a Lock,
+    encounter: Encounter<'a>,
+}
+
+impl<'a> Reading<'a> {
+    fn new(play: &'a Play, traces: &[&'a Trace]) -> Self {
+        let encounter = Encounter::new(&play.profile, play.lock, traces);
+        Reading { play, lock: &play.profile.locks[play.lock], encounter }
+    }
+
+    fn first(&self) -> &Seen<'a> {
+        &self.encounter.copies[0]
+    }
+
+    fn others(&self) -> &[Seen<'a>] {
+        &self.encounter.copies[1..]
+    }
+
+    /// When another copy first tried to get the lock.
+    fn attempt(&self) -> Option<Micros> {
+        let is_attempt = |event: &Event| {
+            if let Event::Request(request) = event {
+                request.part == Some((self.play.lock, Role::Acquire))
+            } else {
+                self.lock.is_opaque && matches!(event, Event::Admitted)
+            }
+        };
+        self.others().iter().filter_map(|other| other.trace.time_of(is_attempt)).min()
+    }
+
+    /// When another copy first worked.
+    fn takeover(&self) -> Option<Micros> {
+        self.others().iter().filter_map(|other| Some(other.judgement.steps.first()?.at)).min()
+    }
+
+    fn keys(&self, copy: &Seen<'a>) -> impl Iterator<Item = &'a Key> + Clone + use<'a> {
+        let lock = self.play.lock;
+        let attempts = copy
+            .trace
+            .requests()
+            .filter(move |(_, request)| request.part == Some((lock, Role::Acquire)));
+        attempts.map(|(_, request)| &request.key)
+    }
+
+    fn harms(&self) -> Vec<Harm> {
+        if self.encounter.has_wiped {
+            return Vec::new();
+        }
+        let overlap = self.encounter.overlap.as_ref().map(|overlap| self.of_overlap(overlap));
+        let intrusion = self.encounter.intrusion.map(of_intrusion);
+        intrusion.into_iter().chain(overlap).chain(self.of_own_keys()).collect()
+    }
+
+    /// Names an overlap by the cause that was observed.
+    fn of_overlap(&self, overlap: &Overlap) -> Harm {
+        let Overlap { stretches, from, until } = overlap;
+        let example = |stretch: &Stretch| {
+            let step = stretch.steps.iter().find(|(at, _)| at >= from);
+            let trace = self.encounter.copies[stretch.copy].trace;
+            let step = step.map_or(String::new(), |(_, index)| quoted(&trace.events[*index].1));
+            format!("{step} in copy {}", stretch.copy + 1)
+        };
+        let text = format!(
+            "two copies worked at once for {}: {} and {}",
+            duration(until - from),
+            example(&stretches[0]),
+            example(&stretches[1])
+        );
+        let mut harm = Harm::new(Hazard::TwoHolders, *until, &stretches[0].lock.1, text);
+        for stretch in stretches {
+            let Seen { trace, judgement } = &self.encounter.copies[stretch.copy];
+            let fault = trace.faults().rfind(|(at, ..)| at <= until).map(|(_, fault, _)| fault);
+            let lease = stretch.lease.map(|index| &judgement.ledger.leases[index]);
+            let cause = match (lease, fault) {
+                (_, Some(Fault::Pause)) if lease.is_none_or(|lease| !lease.is_released) => {
+                    Hazard::WorksAfterPause
+                }
+                (_, Some(Fault::Partition | Fault::Outage)) => Hazard::WorksAfterExpiry,
+                _ if self.lock.is_opaque => continue,
+                (None, Some(Fault::Reset | Fault::Refusal | Fault::Down)) => Hazard::FailsOpen,
+                (None, _) => Hazard::WorksAfterDenial,
+                (Some(lease), _) if lease.until >= *until => continue,
+                (Some(lease), _) if lease.is_released => {
+                    harm.text += &format!("; copy {} had released the lock", stretch.copy + 1);
+                    return Harm { remedy: RELEASE_LAST.to_owned(), ..harm };
+                }
+                (Some(_), _) => Hazard::WorksAfterExpiry,
+            };
+            return Harm { hazard: cause, remedy: cause.remedy(), ..harm };
+        }
+        let cause = self.encounter.intrusion.map(|intrusion| of_intrusion(intrusion).hazard);
+        let hazard = cause.unwrap_or(harm.hazard);
+        Harm { hazard, remedy: hazard.remedy(), ..harm }
+    }
+
+    /// Each copy has got a key that no other copy, and no other run, has used.
+    fn of_own_keys(&self) -> Option<Harm> {
+        let (first, second) = (self.first(), self.others().first()?);
+        let lease =
+            second.judgement.ledger.leases.iter().find(|lease| lease.lock == self.play.lock)?;
+        let is_apart = self.keys(second).all(|key| self.keys(first).all(|own| own != key));
+        let keys = [self.keys(first).next()?.clone(), lease.key.clone()];
+        (self.lock.has_fresh_keys && is_apart).then(|| {
+            let text = format!("two copies locked {}, and each run has other keys", list(keys, 2));
+            Harm::new(Hazard::KeyPerInstance, lease.from, &lease.key, text)
+        })
+    }
+
+    /// What the run says about two copies, if it is their first meeting.
+    fn company(&self) -> Company {
+        let (first, encounter) = (self.first(), &self.encounter);
+        let apart = |reason: &str| Company::Apart(reason.to_owned());
+        let has_failed = |copy: &Seen<'_>| {
+            copy.trace
+                .time_of(|event| matches!(event, Event::Exited(code) if *code != Some(0)))
+                .is_some()
+        };
+        let Some(attempt) = self.attempt() else {
+            let has_failed = encounter.copies.iter().any(has_failed);
+            return apart(if has_failed {
+                FAILS
+            } else {
+                "the second never tried to get the lock"
+            });
+        };
+        let last_step = first.judgement.steps.last().map_or(0, |step| step.at);
+        let has_waited = if self.lock.is_opaque {
+            last_step > attempt + self.lead() && self.takeover().is_none_or(|step| step > last_step)
+        } else {
+            encounter.contended.iter().any(|(lock, _)| *lock == self.play.lock)
+        };
+        if encounter.has_wiped {
+            apart(WIPES)
+        } else if has_waited {
+            Company::Excluded
+        } else if self.of_own_keys().is_some() {
+            Company::OwnKeys
+        } else if !encounter.shared.is_empty() {
+            apart("the server lets both hold the lock")
+        } else {
+            apart("neither waited for the other")
+        }
+    }
+
+    /// How long a copy that does not wait takes from its admission to its work.
+    fn lead(&self) -> Micros {
+        2 * self.lock.longest(|lease| lease.first_step) + self.play.profile.work.pace
+    }
+
+    fn hit(&self) -> Result<Hit, Outcome> {
+        let plan = &self.play.plan;
+        let fired =
+            |index| self.encounter.copies.iter().any(|copy| copy.trace.fired(index).is_some());
+        let not_checked =
+            |reason| Err(Outcome { needs_copies: true, ..Outcome::not_checked(reason, "") });
+        if self.encounter.has_wiped {
+            return Err(Outcome::without_copies(WIPES));
+        }
+        if let Some(obstacle) = escaped_pause(self.first().trace) {
+            return Err(obstacle);
+        }
+        let needs_takeover = [Fault::Pause, Fault::Partition].iter().any(|fault| plan.has(*fault));
+        if !(0..plan.steps.len()).all(fired) {
+            Ok(Hit::No)
+        } else if self.attempt().is_none() {
+            Err(Outcome::without_copies("the second never tried to get the lock"))
+        } else if needs_takeover && self.takeover().is_none() {
+            not_checked("no other copy took over; if one does later, raise --patience")
+        } else if plan.has(Fault::Pause) && self.resumed().is_none() {
+            Ok(Hit::No)
+        } else {
+            Ok(Hit::Yes)
+        }
+    }
+
+    fn resumed(&self) -> Option<Micros> {
+        self.first().trace.time_of(|event| matches!(event, Event::Resumed))
+    }
+}
+
+fn of_intrusion(Intrusion { at, copy, holder, request }: Intrusion<'_>) -> Harm {
+    let (hazard, verb) = if request.effect() == Effect::Removed {
+        (Hazard::DeletedByAnothersRelease, "deleted")
+    } else {
+        (Hazard::RenewsAnothersLock, "changed")
+    };
+    let what = request.role().map_or("request", Role::text);
+    let text = format!("the {what} of copy {} {verb} the key of copy {}", copy + 1, holder + 1);
+    Harm::new(hazard, at, &request.key, text)
+}
+
+/// What the first meeting of two copies has shown about the lock under test. Also whether the second has kept
+/// from working meanwhile.
+pub(crate) fn company(play: &Play, trace: &Trace) -> (Company, bool) {
+    let reading = Reading::new(play, &trace.copies());
+    (reading.company(), reading.takeover().is_none())
+}
+
+/// Whether another copy has got the lock under test.
+pub(crate) fn has_passed_on(play: &Play, trace: &Trace) -> bool {
+    let reading = Reading::new(play, &trace.copies());
+    let leases = reading.others().iter().flat_map(|other| &other.judgement.ledger.leases);
+    !reading.encounter.has_wiped
+        && reading.encounter.shared.is_empty()
+        && leases.into_iter().any(|lease| {
+            lease.lock == play.lock && reading.keys(reading.first()).any(|key| *key == lease.key)
+        })
+}
+
+/// Whether a run that goes on can show no more.
+pub(crate) fn is_over(play: &Play, traces: &[&Trace]) -> bool {
+    let reading = Reading::new(play, traces);
+    let (first, plan, now) = (reading.first(), &play.plan, traces[0].until);
+    let notice = play.profile.work.time_to_notice().max(4 * play.profile.work.pace);
+    let has_lasted = |since: Option<Micros>, time| since.is_some_and(|since| now > since + time);
+    let exit = |copy: &Seen<'_>| copy.trace.time_of(|event| matches!(event, Event::Exited(_)));
+    let last_step = first.judgement.steps.last().map(|step| step.at);
+    let is_idle = |since| has_lasted(last_step.max(since), 2 * play.profile.work.pace);
+    let has_ended = exit(first).is_some() && is_idle(None);
+    let harms = reading.harms();
+    // An intrusion is followed by an overlap only if the work goes on.
+    let is_shown = harms
+        .iter()
+        .any(|harm| has_lasted(Some(harm.at), 100 * MS) || reading.encounter.overlap.is_some());
+    if is_shown || reading.encounter.has_wiped {
+        return true;
+    }
+    if plan.has(Fault::Linger) {
+        let listening = if reading.lock.is_opaque { reading.lead() + notice } else { 0 };
+        let attempt = reading.attempt();
+        return has_lasted(attempt, listening + 50 * MS)
+            || attempt.is_none() && exit(&reading.others()[0]).is_some()
+            || has_ended;
+    }
+    if plan.has(Fault::Kill) {
+        return reading.others().iter().any(|other| !other.judgement.ledger.leases.is_empty())
+            || has_lasted(reading.takeover(), notice);
+    }
+    if plan.has(Fault::Pause) {
+        return reading.resumed().is_some_and(|at| has_ended || has_lasted(Some(at), notice));
+    }
+    let fault_of_other = reading.others().iter().find_map(|other| other.trace.fired(0));
+    if let Some((at, _)) = fault_of_other.filter(|_| plan.others == 1) {
+        return has_lasted(Some(at), reading.lead() + notice + SECOND);
+    }
+    if plan.others == 1 && !plan.has(Fault::Partition) {
+        return has_ended && reading.attempt().is_some();
+    }
+    has_lasted(reading.takeover(), notice + SECOND / 2)
+}
+
+pub(crate) fn evidence(play: &Play, trace: &Trace) -> Evidence {
+    let reading = Reading::new(play, &trace.copies());
+    let mut evidence = Evidence::default();
+    let obstacle = reading.hit().map(|hit| evidence.hit = hit).err();
+    if !matches!(trace.end, End::CutOff | End::Decided) {
+        evidence.hit = Hit::No;
+    }
+    let has_stalled = |until| {
+        trace.has_stalled(
+            reading.lock.tolerated_stall(),
+            until - reading.lock.ttl.unwrap_or(SECOND),
+            until,
+        )
+    };
+    let mut harms = reading.harms();
+    // The first copy may work without a lease although no other has come in time.
+    let alone = reading
+        .first()
+        .judgement
+        .sign(Symptom::WorksOn)
+        .filter(|_| reading.encounter.overlap.is_none());
+    let is_expired = |sign: &&Sign| {
+        let lease = reading.first().judgement.ledger.latest(&sign.key);
+        lease.is_some_and(|lease| !lease.is_released)
+            && !reading.encounter.has_wiped
+            && obstacle.is_none()
+    };
+    harms.extend(alone.filter(is_expired).and_then(|sign| {
+        Some(Harm::new(hazard_of(sign, play, trace)?, sign.at, &sign.key, sign.text.clone()))
+    }));
+    for Harm { hazard, at, key, text, remedy } in harms {
+        if has_stalled(at)
+            && !matches!(hazard, Hazard::KeyPerInstance | Hazard::DeletedByAnothersRelease)
+        {
+            evidence.hit = Hit::Stalled;
+        } else if evidence.findings.iter().all(|(known, _)| *known != hazard) {
+            let timeline = timeline(&play.profile, &reading.encounter.copies, at, &key, &text);
+            let (lock, plan, severity) = (play.lock, play.plan.clone(), hazard.severity());
+            evidence
+                .findings
+                .push((hazard, Finding { lock, plan, text, timeline, remedy, severity }));
+        }
+    }
+    if let Some(obstacle) = obstacle {
+        evidence.reservations.extend(play.wanted.iter().map(|hazard| (*hazard, obstacle.clone())));
+    }
+    evidence.has_overlap = reading.encounter.overlap.is_some();
+    evidence
+}

@@ -1,0 +1,108 @@
+//! Lines and writes, and the faults that are due at them or at the start.
+
+use std::rc::Rc;
+
+use tokio::task::spawn_local;
+
+use super::Cue;
+use super::node::Outage;
+use super::run::Run;
+use crate::campaign::Play;
+use crate::trace::{Event, Key, MS, Micros};
+use crate::{Fault, Step};
+
+/// A pause lasts this much longer than the lease.
+const PAST_EXPIRY: Micros = 200 * MS;
+
+impl Run {
+    /// The program starts, or is admitted.
+    pub(super) fn begin(self: &Rc<Self>) {
+        let Some(play) = &self.play else { return };
+        let due = self.state.borrow_mut().director.at_start(play, self.now());
+        if let Some((index, step)) = due {
+            self.inflict(play, index, step, Key::new());
+        }
+    }
+
+    /// Records a line or a write. If it is a step of work, a fault may be due.
+    pub(super) fn activity(self: &Rc<Self>, event: Event) {
+        let due = self.fault_at(&event);
+        self.record(event);
+        if let (Some((index, step, key)), Some(play)) = (due, &self.play) {
+            self.inflict(play, index, step, key);
+        }
+    }
+
+    fn fault_at(&self, event: &Event) -> Option<(usize, Step, Key)> {
+        let play = self.play.as_ref()?;
+        let step = self.recogniser.as_ref()?.step(event)?;
+        let state = &mut *self.state.borrow_mut();
+        let now = self.now();
+        state.last_work = now;
+        if self.number.get()? > 0 {
+            self.cast.other_steps.set(self.cast.other_steps.get() + 1);
+        }
+        state.steps += 1;
+        if play.profile.locks[play.lock].is_opaque {
+            return state.director.at_work(play, [(&Key::new(), 0)].into_iter(), now);
+        }
+        let held = state.ledger.leases.iter().rev().take(100).filter(|lease| {
+            lease.lock == play.lock
+                && lease.covers(now)
+                && (!play.profile.work.names_keys || step.names(&lease.key))
+        });
+        state.director.at_work(play, held.map(|lease| (&lease.key, lease.from)), now)
+    }
+
+    fn inflict(self: &Rc<Self>, play: &Play, index: usize, step: Step, key: Key) {
+        let Step { fault, role, .. } = step;
+        let lock = play.lock;
+        self.record(Event::Fault { step: index, lock, fault, role, node: None, key: key.clone() });
+        let cut = |outage| {
+            for node in (0..self.nodes.len()).filter(|node| step.is_at(*node)) {
+                self.outages[node].send_replace(Some(outage));
+            }
+        };
+        match fault {
+            Fault::Outage => cut(Outage::Refuses),
+            Fault::Partition => cut(Outage::Silent),
+            Fault::Lag => self.state.borrow_mut().lags = true,
+            Fault::Kill => self.cue(Cue::Kill),
+            Fault::Term => self.cue(Cue::Term),
+            _ => {
+                self.state.borrow_mut().rival_waits |= fault == Fault::Pause;
+                self.cue(Cue::Stop);
+                spawn_local(Rc::clone(self).resume(fault, key));
+            }
+        }
+    }
+
+    /// Ends a pause or a stall when it has had its time.
+    async fn resume(self: Rc<Self>, fault: Fault, key: Key) {
+        let Some(play) = &self.play else { return };
+        let lock = &play.profile.locks[play.lock];
+        if fault == Fault::Pause && play.plan.others > 0 {
+            self.await_takeover(play).await;
+        } else {
+            // A renewal that was on its way when the pause began moves the end of the lease.
+            let began = self.state.borrow().ledger.latest(&key).cloned();
+            self.wait(|state, now| {
+                let Some((began, lease)) = began.as_ref().zip(state.ledger.latest(&key)) else {
+                    return true;
+                };
+                let nearly = began.until - lock.stall_margin();
+                now >= match (fault, lock.interval) {
+                    (Fault::Pause, _) => lease.until + PAST_EXPIRY,
+                    (Fault::ShortStall, Some(interval)) => {
+                        nearly.min(began.last_grant() + interval + 20 * MS)
+                    }
+                    _ => nearly,
+                } || fault == Fault::Pause && now > began.until + lock.ttl.unwrap_or(0)
+            })
+            .await;
+        }
+        self.state.borrow_mut().last_work = self.now();
+        self.record(Event::Resumed);
+        self.cue(Cue::Continue);
+    }
+}
