@@ -204,6 +204,7 @@ fn options(args: &TestArgs, replay: Option<PlanFile>, servers: &Servers) -> Opti
     Options {
         keys: replay.as_ref().map_or(args.keys.clone(), |file| vec![file.lock.clone()]),
         work: args.work.clone().or(replay.as_ref().and_then(|file| file.work.clone())),
+        servers: servers.count,
         jobs: if servers.port == 0 { args.jobs.into() } else { 1 },
         patience: args.patience.as_micros() as Micros,
         timeout: args.timeout.as_micros() as Micros,

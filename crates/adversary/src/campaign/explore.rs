@@ -132,7 +132,7 @@ fn extensions(profile: &Profile, branch: &Branch) -> Vec<Play> {
 fn can_happen(lock: &Lock, step: &Step) -> bool {
     match step.fault {
         Fault::Pause | Fault::Stall | Fault::ShortStall | Fault::Delay => false,
-        Fault::Term | Fault::Lag | Fault::Linger => false,
+        Fault::Blackout | Fault::Term | Fault::Lag | Fault::Linger => false,
         _ if step.role == Role::Fixture => false,
         Fault::Hold => step.role == Role::Renew,
         Fault::Late => matches!(step.role, Role::Acquire | Role::Cleanup),

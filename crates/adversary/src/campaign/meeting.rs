@@ -59,7 +59,11 @@ impl<P: Player> Campaign<'_, P> {
                 Some(reason) => (Company::Apart(reason.to_owned()), false),
                 None => {
                     let play = play(profile, lock, Fault::Linger, Role::Release);
-                    company(&play, &self.runner.run(Some(&play)))
+                    let meet = || company(&play, &self.runner.run(Some(&play)));
+                    // On a busy machine, the second copy may come too late.
+                    Some(meet())
+                        .filter(|(company, _)| !matches!(company, Company::Apart(_)))
+                        .unwrap_or_else(meet)
                 }
             };
             let is_excluded = company == Company::Excluded;

@@ -40,6 +40,8 @@ pub struct Options {
     pub work: Option<String>,
     /// How long the program gets to give up on a lock that it cannot have, and to work without it.
     pub patience: Micros,
+    /// The number of servers in each run.
+    pub servers: usize,
     /// The most copies of the program at a time.
     pub jobs: usize,
     /// For each run. Scenarios wait for TTLs of up to a quarter of it.
@@ -118,6 +120,7 @@ impl<'a, P: Player> Campaign<'a, P> {
             keys: &self.options.keys,
             work: self.options.work.as_deref(),
             patience: self.options.patience,
+            servers: self.options.servers,
             has_copies: !self.runner.is_serial(),
         }
     }

@@ -99,6 +99,7 @@ impl Judged {
             keys: value("--key").into_iter().collect(),
             work: value("--work"),
             patience: patience * SECOND,
+            servers: value("--nodes").map_or(1, |nodes| nodes.parse().unwrap()),
             jobs: 3,
             timeout: 300 * SECOND,
         };

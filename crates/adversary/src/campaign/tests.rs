@@ -95,6 +95,7 @@ fn assert_verdict(courses: &'static [Course], verdict: Verdict, reason: &str) {
         keys: Vec::new(),
         work: None,
         patience: SECOND,
+        servers: 1,
         jobs: 1,
         timeout: 60 * SECOND,
     };

@@ -60,12 +60,14 @@ impl Planner<'_> {
                 true,
             );
             if let Some(choice) = choice.filter(|_| self.waits().is_ok()) {
-                self.add_together(
-                    Vec::new(),
-                    choice,
-                    &[choice.step(Fault::Pause, Role::Work)],
-                    true,
-                );
+                for fault in [Fault::Pause, Fault::Blackout] {
+                    self.add_together(Vec::new(), choice, &[choice.step(fault, Role::Work)], true);
+                }
+            }
+            if self.profile.servers > lock.nodes.len() {
+                // A waiter that cannot reach the servers of the lock may turn to a spare one.
+                let outage = Step::first(Fault::Outage, Role::Start).at(lock.nodes.iter().copied());
+                self.add_together(Vec::new(), start, &[outage.of(1)], true);
             }
         }
         if let Some(choice) = choice {

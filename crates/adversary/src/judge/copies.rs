@@ -14,6 +14,8 @@ use crate::work::quoted;
 use crate::{Fault, Hazard, Role};
 
 pub(crate) const WIPES: &str = "one flushes or deletes the keys of the other";
+/// How long a client gets to notice that its server is back.
+const RECONNECTION: Micros = SECOND;
 const FAILS: &str = "one fails beside the other, and not because of the lock";
 const RELEASE_LAST: &str = "Release only when the work has ended: await it, also in a signal handler, and \
                             let only the outermost holder release.";
@@ -109,14 +111,20 @@ impl<'a> Reading<'a> {
             let fault = trace.faults().rfind(|(at, ..)| at <= until).map(|(_, fault, _)| fault);
             let lease = stretch.lease.map(|index| &judgement.ledger.leases[index]);
             let cause = match (lease, fault) {
+                (Some(lease), _) if lease.until >= *until => continue,
+                (None, Some(Fault::Reset | Fault::Refusal | Fault::Down | Fault::Outage))
+                    if !self.lock.is_opaque =>
+                {
+                    Hazard::FailsOpen
+                }
                 (_, Some(Fault::Pause)) if lease.is_none_or(|lease| !lease.is_released) => {
                     Hazard::WorksAfterPause
                 }
-                (_, Some(Fault::Partition | Fault::Outage)) => Hazard::WorksAfterExpiry,
+                (_, Some(Fault::Partition | Fault::Outage | Fault::Blackout)) => {
+                    Hazard::WorksAfterExpiry
+                }
                 _ if self.lock.is_opaque => continue,
-                (None, Some(Fault::Reset | Fault::Refusal | Fault::Down)) => Hazard::FailsOpen,
                 (None, _) => Hazard::WorksAfterDenial,
-                (Some(lease), _) if lease.until >= *until => continue,
                 (Some(lease), _) if lease.is_released => {
                     harm.text += &format!("; copy {} had released the lock", stretch.copy + 1);
                     return Harm { remedy: RELEASE_LAST.to_owned(), ..harm };
@@ -275,6 +283,9 @@ pub(crate) fn is_over(play: &Play, traces: &[&Trace]) -> bool {
     }
     if plan.has(Fault::Pause) {
         return reading.resumed().is_some_and(|at| has_ended || has_lasted(Some(at), notice));
+    }
+    if plan.has(Fault::Blackout) {
+        return has_ended || has_lasted(reading.resumed(), RECONNECTION + notice);
     }
     let fault_of_other = reading.others().iter().find_map(|other| other.trace.fired(0));
     if let Some((at, _)) = fault_of_other.filter(|_| plan.others == 1) {

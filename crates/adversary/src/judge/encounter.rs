@@ -105,7 +105,10 @@ impl<'a> Encounter<'a> {
         let mut disturbed = BTreeSet::new();
         for (at, copy, event) in events {
             if let Event::Fault { fault, node, key, .. } = event {
-                let is_cut_off = matches!(fault, Fault::Kill | Fault::Partition | Fault::Outage);
+                let is_cut_off = matches!(
+                    fault,
+                    Fault::Kill | Fault::Partition | Fault::Outage | Fault::Blackout
+                );
                 disturbed.extend((is_cut_off || fault.pauses()).then_some(copy));
                 wanted.extend(node.map(|node| (copy, node, key.as_str())));
             }

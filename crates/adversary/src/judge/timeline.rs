@@ -158,7 +158,7 @@ fn story(
                     add(*at, MomentKind::Program, format!("it prints: {:.70}", line.trim()), None);
                 }
             }
-            Event::Resumed => add(*at, MomentKind::Program, "it goes on".to_owned(), None),
+            Event::Resumed => add(*at, MomentKind::Program, "the fault ends".to_owned(), None),
             Event::Exited(_) => add(*at, MomentKind::Program, "its command ends".to_owned(), None),
             Event::Request(_)
             | Event::Admitted

@@ -20,6 +20,7 @@ pub(crate) struct Hints<'a> {
     /// The expression for lines of work.
     pub(crate) work: Option<&'a str>,
     pub(crate) patience: Micros,
+    pub(crate) servers: usize,
     /// Whether two copies can put a guess to the test: that lines after the release are work.
     pub(crate) has_copies: bool,
 }
@@ -33,6 +34,7 @@ pub(crate) fn learn(traces: &[Trace], hints: Hints<'_>, background: &BTreeSet<St
         scripts: traces.iter().flat_map(|trace| trace.scripts.iter().cloned()).collect(),
         duration: traces.iter().map(|trace| trace.until).max().unwrap_or(0),
         patience: hints.patience,
+        servers: hints.servers,
         lead: traces.iter().filter_map(|trace| Some(trace.requests().next()?.0)).max().unwrap_or(0),
         ..Profile::default()
     };

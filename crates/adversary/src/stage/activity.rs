@@ -58,51 +58,56 @@ impl Run {
         let Step { fault, role, .. } = step;
         let lock = play.lock;
         self.record(Event::Fault { step: index, lock, fault, role, node: None, key: key.clone() });
-        let cut = |outage| {
-            for node in (0..self.nodes.len()).filter(|node| step.is_at(*node)) {
-                self.outages[node].send_replace(Some(outage));
-            }
-        };
         match fault {
-            Fault::Outage => cut(Outage::Refuses),
-            Fault::Partition => cut(Outage::Silent),
+            Fault::Outage => self.cut(step, Some(Outage::Refuses)),
+            Fault::Partition => self.cut(step, Some(Outage::Silent)),
             Fault::Lag => self.state.borrow_mut().lags = true,
             Fault::Kill => self.cue(Cue::Kill),
             Fault::Term => self.cue(Cue::Term),
             _ => {
-                self.state.borrow_mut().rival_waits |= fault == Fault::Pause;
-                self.cue(Cue::Stop);
-                spawn_local(Rc::clone(self).resume(fault, key));
+                self.state.borrow_mut().rival_waits |=
+                    matches!(fault, Fault::Pause | Fault::Blackout);
+                if fault.pauses() {
+                    self.cue(Cue::Stop);
+                } else {
+                    self.cut(step, Some(Outage::Refuses));
+                }
+                spawn_local(Rc::clone(self).resume(step, key));
             }
         }
     }
 
-    /// Ends a pause or a stall when it has had its time.
-    async fn resume(self: Rc<Self>, fault: Fault, key: Key) {
+    fn cut(&self, step: Step, outage: Option<Outage>) {
+        for node in (0..self.nodes.len()).filter(|node| step.is_at(*node)) {
+            self.outages[node].send_replace(outage);
+        }
+    }
+
+    /// Ends a pause, a stall or a blackout when it has had its time.
+    async fn resume(self: Rc<Self>, step: Step, key: Key) {
         let Some(play) = &self.play else { return };
         let lock = &play.profile.locks[play.lock];
-        if fault == Fault::Pause && play.plan.others > 0 {
+        let outlasts_lease = matches!(step.fault, Fault::Pause | Fault::Blackout);
+        let lease = self.state.borrow().ledger.latest(&key).cloned();
+        if outlasts_lease && play.plan.others > 0 {
             self.await_takeover(play).await;
-        } else {
-            // A renewal that was on its way when the pause began moves the end of the lease.
-            let began = self.state.borrow().ledger.latest(&key).cloned();
+        } else if let Some(lease) = lease {
+            let nearly = lease.until - lock.stall_margin();
+            let due = lock.interval.map(|interval| lease.last_grant() + interval + 20 * MS);
+            let limit = lease.until + lock.ttl.unwrap_or(0);
             self.wait(|state, now| {
-                let Some((began, lease)) = began.as_ref().zip(state.ledger.latest(&key)) else {
-                    return true;
-                };
-                let nearly = began.until - lock.stall_margin();
-                now >= match (fault, lock.interval) {
-                    (Fault::Pause, _) => lease.until + PAST_EXPIRY,
-                    (Fault::ShortStall, Some(interval)) => {
-                        nearly.min(began.last_grant() + interval + 20 * MS)
-                    }
+                // A renewal that was on its way when the pause began moves the end of the lease.
+                let end = state.ledger.latest(&key).map_or(0, |lease| lease.until).min(limit);
+                now >= match due {
+                    _ if outlasts_lease => end + PAST_EXPIRY,
+                    Some(due) if step.fault == Fault::ShortStall => nearly.min(due),
                     _ => nearly,
-                } || fault == Fault::Pause && now > began.until + lock.ttl.unwrap_or(0)
+                }
             })
             .await;
         }
         self.state.borrow_mut().last_work = self.now();
         self.record(Event::Resumed);
-        self.cue(Cue::Continue);
+        if step.fault.pauses() { self.cue(Cue::Continue) } else { self.cut(step, None) }
     }
 }

@@ -69,7 +69,7 @@ impl Cast {
             return Some(End::Decided);
         }
         let job = play.profile.duration - play.profile.lead;
-        let limit = job + takeover(play) + 2 * play.profile.work.time_to_notice();
+        let limit = job + takeover(play) + SECOND + 2 * play.profile.work.time_to_notice();
         (now > admitted + limit).then_some(End::CutOff)
     }
 }

@@ -38,6 +38,7 @@ use tap::Tap;
 /// A run with more events is ended.
 pub const MAX_EVENTS: usize = 500_000;
 const MAX_LINE: usize = 500;
+const BACKLOG: u32 = 1_024;
 const TICK: Micros = 20 * MS;
 /// How long a client that expects other servers gets to use these all the same.
 const WRONG_SERVERS: Micros = 5 * SECOND;
@@ -321,31 +322,33 @@ fn wall_clock() -> Micros {
         .map_or(0, |time| time.as_micros() as Micros)
 }
 
-async fn accept(run: Rc<Run>, node: usize, listener: TcpListener) {
+async fn accept(run: Rc<Run>, node: usize, mut listener: TcpListener) -> io::Result<()> {
     let mut outages = run.outages[node].subscribe();
+    let refuses = |outage: &Option<Outage>| *outage == Some(Outage::Refuses);
     for number in 0.. {
         let accepted = tokio::select! {
             biased;
-            _ = outages.wait_for(|outage| *outage == Some(Outage::Refuses)) => break,
-            accepted = listener.accept() => accepted,
+            _ = outages.wait_for(refuses) => None,
+            accepted = listener.accept() => Some(accepted),
         };
         match accepted {
-            Ok((client, _)) => {
+            Some(Ok((client, _))) => {
                 let id = number * crate::MAX_NODES as u32 + node as u32;
                 spawn_local(link::serve(Rc::clone(&run), node, id, client));
             }
-            Err(_) => run.sleep_until(run.now() + TICK).await,
+            Some(Err(_)) => run.sleep_until(run.now() + TICK).await,
+            None => {
+                // A socket that does not listen refuses connections, and keeps the port from other runs.
+                let (address, socket) = (listener.local_addr()?, TcpSocket::new_v4()?);
+                drop(listener);
+                socket.set_reuseaddr(true)?;
+                socket.bind(address)?;
+                outages.wait_for(|outage| !refuses(outage)).await.map_err(io::Error::other)?;
+                listener = socket.listen(BACKLOG)?;
+            }
         }
     }
-    // A socket that does not listen refuses connections, and keeps other runs from getting the port.
-    let address = listener.local_addr();
-    drop(listener);
-    let _reserved = TcpSocket::new_v4().and_then(|socket| {
-        socket.set_reuseaddr(true)?;
-        socket.bind(address?)?;
-        Ok(socket)
-    });
-    std::future::pending::<()>().await;
+    Ok(())
 }
 
 /// Reads the lines of `MONITOR`.
