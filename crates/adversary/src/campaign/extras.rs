@@ -13,14 +13,7 @@ const LATER_LEASES: usize = 3;
 impl Planner<'_> {
     pub(super) fn add_extra(&mut self, plan: Plan) {
         if self.agenda.scenarios.iter().all(|known| known.plans[0] != plan) {
-            let scenario = Scenario {
-                lock: self.index,
-                aims: Vec::new(),
-                plans: vec![plan],
-                hits: 1,
-                is_slow: false,
-            };
-            self.agenda.scenarios.push(scenario);
+            self.agenda.scenarios.push(Scenario::extra(self.index, plan));
         }
     }
 

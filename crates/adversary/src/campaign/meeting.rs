@@ -5,11 +5,12 @@ use std::collections::BTreeSet;
 use super::Campaign;
 use super::choice::first;
 use super::runner::{Play, Player, in_parallel};
+use super::together::plan;
 use crate::judge::copies::{WIPES, company, has_passed_on};
 use crate::learn::{learn_blindly, printed_by_waiter, with_roles};
 use crate::profile::Company;
 use crate::trace::{Event, Hint, Trace};
-use crate::{Fault, Plan, Profile, Role, Step};
+use crate::{Fault, Profile, Role, Step};
 
 /// What two copies have shown about one lock.
 pub(super) struct Meeting {
@@ -35,10 +36,7 @@ impl Meeting {
 }
 
 fn play(profile: &Profile, lock: usize, fault: Fault, role: Role) -> Play {
-    let plan = Plan {
-        skip: first(&profile.locks[lock]).skip,
-        ..Plan::together(&[Step::first(fault, role)])
-    };
+    let plan = plan(first(&profile.locks[lock]), &[Step::first(fault, role)]);
     Play { profile: profile.clone(), lock, plan, wanted: Vec::new() }
 }
 

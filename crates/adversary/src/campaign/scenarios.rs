@@ -27,6 +27,11 @@ pub(crate) struct Scenario {
 }
 
 impl Scenario {
+    /// One run of a plan that aims at no hazard.
+    pub(super) fn extra(lock: usize, plan: Plan) -> Scenario {
+        Scenario { lock, aims: Vec::new(), plans: vec![plan], hits: 1, is_slow: false }
+    }
+
     /// Whether its fault is an imitated rival.
     pub(crate) fn needs_rival(&self) -> bool {
         self.plans[0].has(Fault::Steal) || self.plans[0].has(Fault::Busy)

@@ -1,97 +1,86 @@
 //! Which plans to play with several copies.
 
 use super::choice::{Choice, at_work, first};
-use super::scenarios::{Aim, Planner, SHOW_WORK, no_work, open};
+use super::scenarios::{Aim, Planner, SHOW_WORK, Scenario, no_work, open};
 use crate::profile::Company;
 use crate::verdict::Outcome;
 use crate::{Fault, Hazard, Plan, Role, Step};
 
+pub(super) fn plan(choice: Choice, steps: &[Step]) -> Plan {
+    Plan { skip: choice.skip, ..Plan::together(steps) }
+}
+
 impl Planner<'_> {
     pub(super) fn together(&mut self) {
         let lock = self.lock;
-        let own_keys = match &lock.company {
-            Company::OwnKeys => {
-                let aims = vec![(Hazard::KeyPerInstance, open())];
-                self.add_together(aims, first(lock), &[], false);
-                self.agenda.outcomes.push((
-                    Hazard::TwoHolders,
-                    Outcome::without_copies("each has keys of its own"),
-                ));
-                return;
-            }
+        let pair = plan(first(lock), &[]);
+        let (own_keys, overlap) = match &lock.company {
             // Another lock of the program stands for this one.
             Company::Untried => return,
-            Company::Apart(reason) if lock.has_fresh_keys => Outcome::without_copies(reason),
-            Company::Apart(_) | Company::Excluded => Outcome::clean(),
+            Company::OwnKeys => (open(), Err(Outcome::without_copies("each has keys of its own"))),
+            Company::Apart(reason) => {
+                let unknown = Outcome::without_copies(reason);
+                let own_keys = if lock.has_fresh_keys { unknown.clone() } else { Outcome::clean() };
+                (Err(own_keys), Err(unknown))
+            }
+            Company::Excluded => (Err(Outcome::clean()), self.sees_overlaps()),
         };
-        self.agenda.outcomes.push((Hazard::KeyPerInstance, own_keys));
-        let work = &self.profile.work;
-        let aim = match &lock.company {
-            Company::Apart(reason) => Err(Outcome::without_copies(reason)),
-            _ if !lock.has_work() && !work.trails => Err(no_work(self.profile)),
-            _ if !self.profile.can_attribute(lock) => self.attributes().and_then(Err),
-            _ if work.pace == 0 => Err(Outcome::not_checked("the work ends too soon", SHOW_WORK)),
-            _ => open(),
-        };
-        self.add_together(vec![(Hazard::TwoHolders, aim.clone())], first(lock), &[], false);
-        if aim.is_err() {
-            return;
+        self.aim_at(Hazard::KeyPerInstance, own_keys, pair.clone());
+        self.aim_at(Hazard::TwoHolders, overlap.clone(), pair);
+        if overlap.is_ok() {
+            self.disturb_holder();
+            self.disturb_waiters();
         }
-        let choice = at_work(lock, 3 * work.pace).first().copied();
-        let start = first(lock);
-        if lock.is_opaque {
-            let choice = choice.unwrap_or(start);
-            for (hazard, fault) in [
-                (Hazard::WorksAfterPause, Fault::Pause),
-                (Hazard::WorksAfterExpiry, Fault::Partition),
-            ] {
-                self.add_together(
-                    vec![(hazard, open())],
-                    choice,
-                    &[choice.step(fault, Role::Work)],
-                    false,
-                );
-            }
-        } else {
-            self.add_together(
-                Vec::new(),
-                start,
-                &[Step::first(Fault::Reset, Role::Acquire).of(1)],
-                true,
-            );
-            if let Some(choice) = choice.filter(|_| self.waits().is_ok()) {
-                for fault in [Fault::Pause, Fault::Blackout] {
-                    self.add_together(Vec::new(), choice, &[choice.step(fault, Role::Work)], true);
-                }
-            }
-            if self.profile.servers > lock.nodes.len() {
-                // A waiter that cannot reach the servers of the lock may turn to a spare one.
-                let outage = Step::first(Fault::Outage, Role::Start).at(lock.nodes.iter().copied());
-                self.add_together(Vec::new(), start, &[outage.of(1)], true);
-            }
-        }
-        if let Some(choice) = choice {
-            self.add_together(Vec::new(), choice, &[choice.step(Fault::Term, Role::Work)], true);
-        }
-        let lag = Step::first(Fault::Lag, Role::Start);
-        self.add_together(Vec::new(), start, &[lag.of(1), lag.of(2)], true);
     }
 
-    fn add_together(
-        &mut self,
-        aims: Vec<(Hazard, Aim)>,
-        choice: Choice,
-        steps: &[Step],
-        is_extra: bool,
-    ) {
-        let plan = Plan { skip: choice.skip, ..Plan::together(steps) };
-        if is_extra {
-            return self.add_extra(plan);
+    fn sees_overlaps(&self) -> Aim {
+        let work = &self.profile.work;
+        if !self.lock.has_work() && !work.trails {
+            Err(no_work(self.profile))
+        } else if !self.profile.can_attribute(self.lock) {
+            self.attributes().and_then(Err)
+        } else if work.pace == 0 {
+            Err(Outcome::not_checked("the work ends too soon", SHOW_WORK))
+        } else {
+            open()
         }
-        let count = self.agenda.scenarios.len();
-        self.add(aims, Choice { hits: 1, ..choice }, &[steps]);
-        for scenario in &mut self.agenda.scenarios[count..] {
-            scenario.plans = vec![plan.clone()];
+    }
+
+    fn disturb_holder(&mut self) {
+        let Some(&choice) = at_work(self.lock, 3 * self.profile.work.pace).first() else { return };
+        let at_work = |fault| plan(choice, &[choice.step(fault, Role::Work)]);
+        if self.lock.is_opaque {
+            self.aim_at(Hazard::WorksAfterPause, open(), at_work(Fault::Pause));
+            self.aim_at(Hazard::WorksAfterExpiry, open(), at_work(Fault::Partition));
+        } else if self.waits().is_ok() {
+            self.add_extra(at_work(Fault::Pause));
+            self.add_extra(at_work(Fault::Blackout));
+        }
+        self.add_extra(at_work(Fault::Term));
+    }
+
+    fn disturb_waiters(&mut self) {
+        let lock = self.lock;
+        let lag = Step::first(Fault::Lag, Role::Start);
+        self.add_extra(plan(first(lock), &[lag.of(1), lag.of(2)]));
+        if lock.is_opaque {
+            return;
+        }
+        self.add_extra(plan(first(lock), &[Step::first(Fault::Reset, Role::Acquire).of(1)]));
+        if self.profile.servers > lock.nodes.len() {
+            // A waiter that cannot reach the servers of the lock may turn to a spare one.
+            let outage = Step::first(Fault::Outage, Role::Start).at(lock.nodes.iter().copied());
+            self.add_extra(plan(first(lock), &[outage.of(1)]));
+        }
+    }
+
+    fn aim_at(&mut self, hazard: Hazard, aim: Aim, plan: Plan) {
+        match aim {
+            Ok(outcome) => {
+                let aims = vec![(hazard, outcome)];
+                self.agenda.scenarios.push(Scenario { aims, ..Scenario::extra(self.index, plan) });
+            }
+            Err(outcome) => self.agenda.outcomes.push((hazard, outcome)),
         }
     }
 

@@ -59,21 +59,30 @@ impl Run {
         let lock = play.lock;
         self.record(Event::Fault { step: index, lock, fault, role, node: None, key: key.clone() });
         match fault {
-            Fault::Outage => self.cut(step, Some(Outage::Refuses)),
+            Fault::Outage | Fault::Blackout => self.cut(step, Some(Outage::Refuses)),
             Fault::Partition => self.cut(step, Some(Outage::Silent)),
             Fault::Lag => self.state.borrow_mut().lags = true,
             Fault::Kill => self.cue(Cue::Kill),
             Fault::Term => self.cue(Cue::Term),
-            _ => {
-                self.state.borrow_mut().rival_waits |=
-                    matches!(fault, Fault::Pause | Fault::Blackout);
-                if fault.pauses() {
-                    self.cue(Cue::Stop);
-                } else {
-                    self.cut(step, Some(Outage::Refuses));
-                }
-                spawn_local(Rc::clone(self).resume(step, key));
-            }
+            Fault::Pause | Fault::Stall | Fault::ShortStall => self.cue(Cue::Stop),
+            // A plan has these only at requests.
+            Fault::Steal
+            | Fault::Busy
+            | Fault::Amnesia
+            | Fault::Scripts
+            | Fault::Refusal
+            | Fault::Reset
+            | Fault::ReplyLoss
+            | Fault::ReplyDelay
+            | Fault::SlowReply
+            | Fault::Hold
+            | Fault::Late
+            | Fault::Linger
+            | Fault::Delay
+            | Fault::Down => {}
+        }
+        if fault.pauses() || fault == Fault::Blackout {
+            spawn_local(Rc::clone(self).resume(step, key));
         }
     }
 
@@ -88,6 +97,7 @@ impl Run {
         let Some(play) = &self.play else { return };
         let lock = &play.profile.locks[play.lock];
         let outlasts_lease = matches!(step.fault, Fault::Pause | Fault::Blackout);
+        self.state.borrow_mut().rival_waits |= outlasts_lease;
         let lease = self.state.borrow().ledger.latest(&key).cloned();
         if outlasts_lease && play.plan.others > 0 {
             self.await_takeover(play).await;
