@@ -53,7 +53,7 @@ fn a_shutdown_that_releases_while_the_work_drains_has_two_holders() {
     fs::write(folder.path().join("plan.toml"), plan).unwrap();
     for (handler, code) in [("ask del lock", 1), ("exit", 0)] {
         let script = format!(
-            "ask() {{ redis-cli -u $REDIS_URL \"$@\" | grep -q OK; }}; test \"$PORT\" -gt 0 || exit 1
+            "ask() {{ redis-cli -u $REDIS_URL \"$@\" | grep -q OK; }}; test \"$LEASEHOLD_PORT\" -gt 0 || exit 1
              until ask set lock $$ nx px 9000; do sleep 0.1; done
              trap '{handler}' TERM
              for step in $(seq 20); do echo step $step; sleep 0.1; done; ask del lock; true"
@@ -74,7 +74,9 @@ fn a_key_that_differs_in_each_copy_is_a_warning() {
 #[test]
 fn a_lock_whose_leases_are_unknown_is_tested_with_copies_alone() {
     let careful = Tested::new(&[], "zset no_renewal steps=15");
-    careful.assert("clean", "two_holders key_per_instance works_after_pause works_after_expiry");
+    careful.assert("clean", "two_holders key_per_instance works_after_pause");
+    // Its job ends before a lease that is cut off does.
+    assert_eq!(careful.hazard("works_after_expiry")["reason"], "the work ends too soon");
     assert_eq!((careful.code, &careful.hazard("no_ttl")["verdict"]), (0, &json!("not_checked")));
     Tested::new(&[], "deadline no_renewal deaf steps=15").assert("found", "works_after_pause");
 }
@@ -85,6 +87,39 @@ fn what_only_a_rival_from_an_earlier_run_suggests_is_not_reported() {
     assert_eq!(tested.code, 0, "{:#}", tested.json);
     assert_eq!(tested.hazard("works_after_denial")["verdict"], "not_checked");
     assert_eq!(tested.hazard("two_holders")["verdict"], "clean");
+}
+
+#[test]
+fn a_waiter_that_takes_the_key_from_a_live_holder_does_not_share_it() {
+    let tested = Tested::new(&[], "breaks_lock no_renewal steps=18");
+    let found = tested.hazard("two_holders");
+    assert_eq!((&found["verdict"], &found["plan"]), (&json!("found"), &json!([])), "{found:#}");
+}
+
+#[test]
+fn a_line_that_a_waiter_prints_too_is_no_work() {
+    let tested = Tested::new(&[], "ticks steps=12");
+    tested.assert("found", "");
+    assert_eq!(tested.json["work"]["lines"], json!(["charging order #"]));
+    assert!(tested.json["notes"].to_string().contains("a waiting copy does it too: tick"));
+}
+
+#[test]
+fn a_key_like_a_cache_entry_is_a_lock_if_it_keeps_a_copy_from_its_work() {
+    let lock = Tested::new(&[], "imports tries_once steps=25");
+    let reason = lock.hazard("works_after_pause")["reason"].as_str().unwrap();
+    assert!(lock.code == 1 && reason.starts_with("import:running: "), "{:#}", lock.json);
+
+    let cache = Tested::new(&[], "imports caches steps=8");
+    cache.assert("found", "");
+    assert!(cache.json["notes"].to_string().contains("like a cache entry: import:running"));
+}
+
+#[test]
+fn leases_that_cannot_be_followed_leave_the_work_under_other_locks_unchecked() {
+    let tested = Tested::new(&[], "imports deadline no_renewal steps=8");
+    let reason = tested.hazard("works_after_pause")["reason"].as_str().unwrap();
+    assert_ne!(tested.hazard("works_after_pause")["verdict"], "clean", "{reason}");
 }
 
 #[test]

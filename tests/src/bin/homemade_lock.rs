@@ -3,7 +3,8 @@
 //! `random`, `silent`, `ledger`, `names_key`, `heartbeat` and `fixtures`. With `stops`, any failed renewal ends
 //! the work. With `evalsha`, a renewal names its script by the digest, and sends the text if that fails. The
 //! mistake `spins` needs `setnx`. With `no_renewal`, nothing renews. The lock is a sorted set with `zset`, and has a
-//! deadline in its value with `deadline`. A job takes a second key with `two_keys`.
+//! deadline in its value with `deadline`. A job takes a second key with `two_keys`. With `ticks`, each step and each
+//! failed try print the same line. With `imports`, a careless job follows under a key that looks like a cache entry.
 #![allow(clippy::print_stdout, clippy::disallowed_methods, reason = "it is a user's program")]
 
 use std::hash::{BuildHasher, RandomState};
@@ -27,6 +28,8 @@ const TAKE_MEMBER: &str = "redis.call('zremrangebyscore', KEYS[1], 0, ARGV[3]) \
 const TAKE_OVER: &str = "if tonumber(redis.call('hget', KEYS[1], 'until') or 0) > tonumber(ARGV[3]) then \
     return 0 end redis.call('hset', KEYS[1], 'owner', ARGV[1], 'until', ARGV[3] + ARGV[2]) \
     if ARGV[4] ~= '0' then redis.call('pexpire', KEYS[1], ARGV[4]) end return 1";
+const TAKE_OR_BREAK: &str = "if ARGV[3] == 'false' and redis.call('exists', KEYS[1]) == 1 then return 0 end \
+    return redis.call('set', KEYS[1], ARGV[1], 'px', ARGV[2])";
 const GIVE_BACK: &str = "if redis.call('hget', KEYS[1], 'owner') == ARGV[1] then \
     return redis.call('del', KEYS[1]) end return 0";
 
@@ -41,6 +44,13 @@ fn number(name: &str, default: u64) -> u64 {
 
 fn random() -> u64 {
     RandomState::new().hash_one(())
+}
+
+fn tick() {
+    if has("ticks") {
+        println!("tick");
+    }
+    sleep(STEP);
 }
 
 /// The first line of the reply to one request, on a connection of its own.
@@ -122,6 +132,10 @@ impl Lease {
                     let key_ttl = number("key_ttl", 0).to_string();
                     return ask(node, &["EVAL", script, "1", key, &token, &ms, &now, &key_ttl]);
                 }
+                if has("breaks_lock") {
+                    let is_overdue = (first.elapsed() > 8 * STEP).to_string();
+                    return ask(node, &["EVAL", TAKE_OR_BREAK, "1", key, &token, &ms, &is_overdue]);
+                }
                 if !has("setnx") {
                     return ask(node, &["SET", key, &token, "NX", "PX", &ms]);
                 }
@@ -148,7 +162,7 @@ impl Lease {
             if has("tries_once") || first.elapsed() > Duration::from_secs(20) {
                 return None;
             }
-            sleep(STEP);
+            tick();
         }
     }
 
@@ -277,7 +291,7 @@ fn job(key: &str, is_leaked: bool) -> bool {
         } else if !has("silent") {
             println!("charging order {step}");
         }
-        sleep(STEP);
+        tick();
     }
     drop(stop);
     if !has("unjoined") {
@@ -288,6 +302,19 @@ fn job(key: &str, is_leaked: bool) -> bool {
         sleep(6 * STEP);
     }
     is_released || !has("raises")
+}
+
+/// With `caches`, it ignores who has the key.
+fn import() {
+    let node = &nodes()[0];
+    let reply = ask(node, &["SET", "import:running", "1", "NX", "PX", "2000"]);
+    if has("caches") || reply.is_ok_and(|reply| reply == "+OK") {
+        for row in 0..10 {
+            println!("importing row {row}");
+            sleep(STEP);
+        }
+        let _ = ask(node, &["DEL", "import:running"]);
+    }
 }
 
 /// What tests do before their cases: one leaves a long lease, and one plants another holder.
@@ -321,6 +348,9 @@ fn main() {
             (0..number("workers", 1)).map(|index| scope.spawn(move || worker(index))).collect();
         workers.into_iter().all(|worker| worker.join().unwrap_or(false))
     });
+    if has("imports") && is_done {
+        import();
+    }
     if has("fixtures") {
         let _ = ask(&nodes()[0], &["DEL", "orders:42"]);
     }

@@ -35,7 +35,7 @@ pub(super) struct Instance {
 fn start(command: &[OsString], part: &Part, terminal: &Terminal, folder: &Path) -> io::Result<Job> {
     let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port();
     command::start(command, part.addresses(), |command| {
-        command.env("TMPDIR", folder).env("PORT", port.to_string());
+        command.env("TMPDIR", folder).env("LEASEHOLD_PORT", port.to_string());
         command.env("NO_COLOR", "1").env("TERM", "dumb").stdin(Stdio::null());
         command.stdout(terminal.theirs.try_clone()?).stderr(terminal.theirs.try_clone()?);
         Ok(())

@@ -275,6 +275,11 @@ impl<'a> Summary<'a> {
                 format!("not tested, because it looks like a cache entry: {skipped}; if it is a lock, name it with --key")
             }));
         }
+        let idle = self.results.profile.waiters_output.iter();
+        let idle = list(idle.map(|kind| format!("{:.60}", masked(kind))), 3);
+        notes.extend((!idle.is_empty()).then(|| {
+            format!("not taken for work, because a waiting copy does it too: {idle}; if it is work, name it with --work")
+        }));
         if self.results.runs_collide {
             notes
                 .push("two runs at a time disturbed each other, so the runs took turns".to_owned());

@@ -123,7 +123,7 @@ fn extensions(profile: &Profile, branch: &Branch) -> Vec<Play> {
     let play = |step| {
         let mut plan = branch.plan.clone();
         plan.steps.push(step);
-        Play { profile: profile.clone(), lock: branch.lock, plan, wanted: Vec::new() }
+        Play::new(profile, branch.lock, plan)
     };
     steps.filter(|step| can_happen(lock, step)).map(play).collect()
 }

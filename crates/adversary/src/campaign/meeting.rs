@@ -7,17 +7,18 @@ use super::choice::first;
 use super::runner::{Play, Player, in_parallel};
 use super::together::plan;
 use crate::judge::copies::{WIPES, company, has_passed_on};
-use crate::learn::{learn_blindly, printed_by_waiter, with_roles};
-use crate::profile::Company;
+use crate::judge::waiter::Waiter;
+use crate::learn::{Hints, learn, learn_blindly, printed_by_waiter, with_roles};
+use crate::profile::{Company, Sample};
 use crate::trace::{Event, Hint, Trace};
+use crate::work::{GRACE, STEPS};
 use crate::{Fault, Profile, Role, Step};
 
 /// What two copies have shown about one lock.
 pub(super) struct Meeting {
     lock: usize,
     pub(super) company: Company,
-    /// Whether the second was turned away and did not work.
-    has_waited: bool,
+    pub(super) waiter: Waiter,
     /// Whether a key without a TTL has passed to the second after the first was killed.
     ends_by_itself: bool,
 }
@@ -26,7 +27,7 @@ impl Meeting {
     pub(super) fn tell(self, profile: &mut Profile) {
         let lock = &mut profile.locks[self.lock];
         lock.company = self.company;
-        lock.is_confirmed |= self.has_waited && lock.has_work();
+        lock.is_confirmed |= self.waiter.is_idle && lock.has_work();
         if self.ends_by_itself {
             // Its deadline is in a place that the probe does not read.
             lock.is_opaque = true;
@@ -37,7 +38,7 @@ impl Meeting {
 
 fn play(profile: &Profile, lock: usize, fault: Fault, role: Role) -> Play {
     let plan = plan(first(&profile.locks[lock]), &[Step::first(fault, role)]);
-    Play { profile: profile.clone(), lock, plan, wanted: Vec::new() }
+    Play::new(profile, lock, plan)
 }
 
 impl<P: Player> Campaign<'_, P> {
@@ -47,14 +48,41 @@ impl<P: Player> Campaign<'_, P> {
         let mut locks: Vec<usize> =
             chosen.clone().filter(|lock| profile.locks[*lock].has_work()).collect();
         locks.extend(chosen.take(usize::from(locks.is_empty())));
+        self.meet_at(&locks, profile, traces)
+    }
+
+    /// Those of the keys that look like cache entries which keep a second copy from a job.
+    pub(super) fn locks_among(&self, skipped: &[String], traces: &[Trace]) -> Vec<String> {
+        if skipped.is_empty() {
+            return Vec::new();
+        }
+        let profile =
+            learn(traces, Hints { more_locks: skipped, ..self.hints() }, &BTreeSet::new());
+        let is_job =
+            |lease: &Sample| lease.steps >= STEPS && lease.last_step - lease.first_step > GRACE;
+        let is_open = |index: &usize| {
+            let lock = &profile.locks[*index];
+            // If another key is held too, the copy may be waiting for that.
+            skipped.contains(&lock.pattern)
+                && lock.is_chosen
+                && !lock.is_concurrent
+                && lock.leases().any(is_job)
+        };
+        let open: Vec<usize> = (0..profile.locks.len()).filter(is_open).collect();
+        let meetings = self.meet_at(&open, &profile, traces);
+        let locks = meetings.iter().filter(|meeting| meeting.waiter.is_idle);
+        locks.map(|meeting| profile.locks[meeting.lock].pattern.clone()).collect()
+    }
+
+    fn meet_at(&self, locks: &[usize], profile: &Profile, traces: &[Trace]) -> Vec<Meeting> {
         let obstacle = if self.runner.is_serial() {
             Some("the runs take turns")
         } else {
             traces.iter().any(|trace| wipes(&with_roles(profile, trace))).then_some(WIPES)
         };
-        in_parallel(&locks, self.options.jobs, |&lock| {
-            let (company, is_idle) = match obstacle {
-                Some(reason) => (Company::Apart(reason.to_owned()), false),
+        in_parallel(locks, self.options.jobs, |&lock| {
+            let (company, waiter) = match obstacle {
+                Some(reason) => (Company::Apart(reason.to_owned()), Waiter::default()),
                 None => {
                     let play = play(profile, lock, Fault::Linger, Role::Release);
                     let meet = || company(&play, &self.runner.run(Some(&play)));
@@ -69,7 +97,7 @@ impl<P: Player> Campaign<'_, P> {
                 let play = play(profile, lock, Fault::Kill, Role::Acquire);
                 has_passed_on(&play, &self.runner.run(Some(&play)))
             };
-            Meeting { lock, company, has_waited: is_excluded && is_idle, ends_by_itself }
+            Meeting { lock, company, waiter, ends_by_itself }
         })
     }
 

@@ -118,6 +118,7 @@ impl<'a, P: Player> Campaign<'a, P> {
     pub(crate) fn hints(&self) -> Hints<'_> {
         Hints {
             keys: &self.options.keys,
+            more_locks: &[],
             work: self.options.work.as_deref(),
             patience: self.options.patience,
             servers: self.options.servers,
@@ -169,16 +170,7 @@ impl<'a, P: Player> Campaign<'a, P> {
         let refuted = refute_rivals(profile, &scenarios, &mut tallies);
         self.confirm_the_rest(profile, &undisturbed, &mut tallies);
         let outcomes = scenarios.iter().zip(&tallies).map(|(scenario, tally)| {
-            let unseen = scenario.aims.iter().map(|(hazard, usual)| {
-                let is_void = refuted.contains(&scenario.lock) && scenario.needs_rival();
-                let outcome = if is_void {
-                    stale_rival()
-                } else {
-                    self.unseen(*hazard, usual, tally, scenario.hits)
-                };
-                (*hazard, outcome)
-            });
-            tally.findings().chain(unseen).collect::<Vec<_>>()
+            self.outcomes(scenario, tally, refuted.contains(&scenario.lock))
         });
         let outcomes: Vec<_> = outcomes.collect();
         // The plan that aims at a hazard explains it best.
@@ -190,14 +182,13 @@ impl<'a, P: Player> Campaign<'a, P> {
             }
         }
         results.add(undisturbed.findings());
-        if tallies.iter().any(|tally| tally.has_overlap) {
-            let remark =
-                "two copies worked at once, but only for causes that have names of their own";
-            let outcome = results.outcomes.get_mut(&Hazard::TwoHolders);
-            outcome
-                .filter(|outcome| outcome.verdict == Verdict::Clean)
-                .into_iter()
-                .for_each(|outcome| remark.clone_into(&mut outcome.reason));
+        if tallies.iter().any(|tally| tally.has_overlap)
+            && let Some(outcome) = results.outcomes.get_mut(&Hazard::TwoHolders)
+            && outcome.verdict == Verdict::Clean
+        {
+            outcome.reason =
+                "two copies worked at once, but only for causes that have names of their own"
+                    .into();
         }
         if undisturbed.count(Hit::Yes) == 0 {
             let hazards = [Hazard::ExpiresDespiteRenewals, Hazard::RenewerNeverStops];
@@ -207,6 +198,30 @@ impl<'a, P: Player> Campaign<'a, P> {
                 }),
             );
         }
+    }
+
+    /// What the runs of a scenario have found, and what they say about its other aims.
+    fn outcomes(
+        &self,
+        scenario: &Scenario,
+        tally: &Tally,
+        is_rival_stale: bool,
+    ) -> Vec<(Hazard, Outcome)> {
+        let unseen = |(hazard, usual): &(Hazard, Outcome)| {
+            let is_void = is_rival_stale && scenario.needs_rival();
+            (
+                *hazard,
+                if is_void {
+                    stale_rival()
+                } else {
+                    self.unseen(*hazard, usual, tally, scenario.hits)
+                },
+            )
+        };
+        // An extra makes nothing clean. But if the machine has spoilt all its runs, it may have missed a hazard.
+        let is_spoilt = scenario.aims.is_empty() && tally.count(Hit::Stalled) == tally.hits.len();
+        let missed = is_spoilt.then(|| (Hazard::WorksAfterExpiry, Outcome::clean()));
+        tally.findings().chain(scenario.aims.iter().chain(&missed).map(unseen)).collect()
     }
 
     /// Repeats the runs that have shown a hazard beside their aims, unless that is found anyway.

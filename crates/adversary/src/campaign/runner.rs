@@ -39,8 +39,13 @@ pub struct Play {
 }
 
 impl Play {
+    /// One in which all hazards count.
+    pub(crate) fn new(profile: &Profile, lock: usize, plan: Plan) -> Play {
+        Play { profile: profile.clone(), lock, plan, wanted: Vec::new() }
+    }
+
     pub(crate) fn undisturbed(profile: &Profile) -> Play {
-        Play { profile: profile.clone(), lock: 0, plan: Plan::default(), wanted: Vec::new() }
+        Play::new(profile, 0, Plan::default())
     }
 }
 

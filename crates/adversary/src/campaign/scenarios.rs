@@ -390,7 +390,10 @@ impl Planner<'_> {
     }
 
     pub(super) fn sees_work(&self) -> Aim {
-        if self.lock.has_work() && self.profile.work.problem.is_none() {
+        if let Some(other) = self.profile.locks.iter().find(|lock| lock.is_opaque) {
+            let reason = format!("work may belong to {}, whose leases are unknown", other.name());
+            Err(Outcome::not_checked(reason, "test each lock with a command of its own"))
+        } else if self.lock.has_work() && self.profile.work.problem.is_none() {
             open()
         } else {
             Err(no_work(self.profile))

@@ -1,7 +1,8 @@
 //! Learns, plans and judges without servers, from stored runs of a home-made lock.
 //!
-//! `tests/runs` has two files for each program of `cli/tests/cli/test_hazards.rs`: its runs, and the text that
-//! they must give. `.ci/store-runs` records the runs again; `UPDATE_EXPECT=1` rewrites only the texts.
+//! `tests/runs` has two files for each program of `cli/tests/cli/test_hazards.rs` and `test_copies.rs`: its runs,
+//! and the text that they must give. `.ci/store-runs` records the runs again; `UPDATE_EXPECT=1`
+//! rewrites only the texts.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};

@@ -46,8 +46,10 @@ impl Tally {
         }
     }
 
+    /// Whether the program, and not chance, has kept the faults from hitting.
     fn is_obstructed(&self) -> bool {
-        self.obstacles.values().any(|obstacle| obstacle.needs_copies)
+        self.count(Hit::No) > 1
+            && self.obstacles.values().any(|obstacle| obstacle.verdict == Verdict::NotChecked)
     }
 
     pub(crate) fn count(&self, hit: Hit) -> usize {
@@ -78,8 +80,7 @@ impl<P: Player> Campaign<'_, P> {
             let is_shown = if wanted.is_empty() {
                 tally.hits.iter().any(|hit| *hit != Hit::Stalled)
             } else {
-                wanted.iter().all(|hazard| tally.seen.contains_key(hazard))
-                    || round > 1 && tally.is_obstructed()
+                wanted.iter().all(|hazard| tally.seen.contains_key(hazard)) || tally.is_obstructed()
             };
             let Some(plan) = plans.peek().filter(|_| !is_shown && !enough(&tally)) else { break };
             let play = Play {

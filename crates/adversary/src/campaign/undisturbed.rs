@@ -1,6 +1,7 @@
 //! The runs from which a program is learned, and why they may not suffice.
 
 use std::collections::BTreeSet;
+use std::panic::resume_unwind;
 
 use super::Campaign;
 use super::runner::{Play, Player, Progress, in_parallel};
@@ -88,33 +89,44 @@ impl<P: Player> Campaign<'_, P> {
         signs.iter().any(|sign| matches!(sign.symptom, Symptom::Lost { .. }))
     }
 
-    /// Short runs that tell background activity from work, let two copies meet, and find renewals that short work hides.
+    /// Short runs that tell locks from cache entries and work from background activity, and let two copies meet.
     fn refine(&self, mut profile: Profile, traces: &[Trace]) -> Profile {
-        let play = |profile: &Profile, lock, plan| Play {
-            profile: profile.clone(),
-            lock,
-            plan,
-            wanted: Vec::new(),
-        };
+        let more_locks = self.locks_among(&profile.skipped_keys, traces);
+        let hints = Hints { more_locks: &more_locks, ..self.hints() };
+        if !more_locks.is_empty() {
+            profile = learn(traces, hints, &BTreeSet::new());
+        }
         let with_work =
             profile.locks.iter().position(|lock| lock.has_work() || profile.work.trails);
         let delayed = with_work.filter(|_| profile.work.regex.is_none()).map(|lock| {
-            play(&profile, lock, Plan::alone(0, &[Step::first(Fault::Delay, Role::Acquire)]))
+            Play::new(&profile, lock, Plan::alone(0, &[Step::first(Fault::Delay, Role::Acquire)]))
         });
-        let (background, meetings) = std::thread::scope(|scope| {
+        let (mut background, meetings) = std::thread::scope(|scope| {
             let meetings = scope.spawn(|| self.meet(&profile, traces));
             let background = delayed.map(|play| background(&self.runner.run(Some(&play))));
-            (background.unwrap_or_default(), meetings.join().unwrap_or_default())
+            (
+                background.unwrap_or_default(),
+                meetings.join().unwrap_or_else(|panic| resume_unwind(panic)),
+            )
         });
+        let of_waiters = meetings.iter().flat_map(|meeting| &meeting.waiter.background);
+        let waiters_output: BTreeSet<String> =
+            of_waiters.filter(|kind| !background.contains(*kind)).cloned().collect();
+        background.extend(waiters_output.clone());
         let has_copies = meetings.iter().any(|meeting| meeting.company == Company::Excluded);
         if !background.is_empty() || profile.work.trails && !has_copies {
-            profile = learn(traces, Hints { has_copies, ..self.hints() }, &background);
+            profile = learn(traces, Hints { has_copies, ..hints }, &background);
         }
         meetings.into_iter().for_each(|meeting| meeting.tell(&mut profile));
+        self.with_hidden_renewals(Profile { waiters_output, ..profile })
+    }
+
+    /// Stalls the program, to find the renewals that short work hides.
+    fn with_hidden_renewals(&self, mut profile: Profile) -> Profile {
         let chosen = profile.locks.iter().enumerate().filter(|(_, lock)| lock.is_chosen);
         let plans = chosen
             .filter_map(|(index, lock)| Some((index, provocation(lock, self.longest_ttl())?)));
-        let plays: Vec<Play> = plans.map(|(lock, plan)| play(&profile, lock, plan)).collect();
+        let plays: Vec<Play> = plans.map(|(lock, plan)| Play::new(&profile, lock, plan)).collect();
         if !plays.is_empty() {
             self.runner
                 .player

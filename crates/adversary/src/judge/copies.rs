@@ -5,6 +5,7 @@ use leasehold_history::words::{duration, list};
 use super::encounter::{Encounter, Intrusion, Overlap, Seen, Stretch};
 use super::evidence::{Evidence, Hit, escaped_pause, hazard_of};
 use super::timeline::timeline;
+use super::waiter::Waiter;
 use super::{Sign, Symptom};
 use crate::campaign::Play;
 use crate::profile::{Company, Lock};
@@ -67,9 +68,13 @@ impl<'a> Reading<'a> {
         self.others().iter().filter_map(|other| other.trace.time_of(is_attempt)).min()
     }
 
-    /// When another copy first worked.
+    /// When another copy first worked after its admission.
     fn takeover(&self) -> Option<Micros> {
-        self.others().iter().filter_map(|other| Some(other.judgement.steps.first()?.at)).min()
+        let first_step = |other: &Seen<'_>| {
+            let since = other.admission()?;
+            other.judgement.steps.iter().map(|step| step.at).find(|at| *at >= since)
+        };
+        self.others().iter().filter_map(first_step).min()
     }
 
     fn keys(&self, copy: &Seen<'a>) -> impl Iterator<Item = &'a Key> + Clone + use<'a> {
@@ -138,11 +143,23 @@ impl<'a> Reading<'a> {
         Harm { hazard, remedy: hazard.remedy(), ..harm }
     }
 
+    /// Work without a lease counts although no other copy has worked beside it.
+    fn of_one_copy(&self, Seen { trace, judgement }: &Seen<'_>) -> Option<Harm> {
+        let is_expired = |sign: &&Sign| {
+            judgement.ledger.latest(&sign.key).is_some_and(|lease| !lease.is_released)
+        };
+        let sign = judgement.sign(Symptom::WorksOn).filter(is_expired);
+        // A waiter may take an error for a grant.
+        let starts =
+            judgement.sign(Symptom::StartsWithout).filter(|_| self.play.plan.has(Fault::Reset));
+        let sign = sign.or(starts)?;
+        Some(Harm::new(hazard_of(sign, self.play, trace)?, sign.at, &sign.key, sign.text.clone()))
+    }
+
     /// Each copy has got a key that no other copy, and no other run, has used.
     fn of_own_keys(&self) -> Option<Harm> {
         let (first, second) = (self.first(), self.others().first()?);
-        let lease =
-            second.judgement.ledger.leases.iter().find(|lease| lease.lock == self.play.lock)?;
+        let lease = second.leases(self.play.lock).next()?;
         let is_apart = self.keys(second).all(|key| self.keys(first).all(|own| own != key));
         let keys = [self.keys(first).next()?.clone(), lease.key.clone()];
         (self.lock.has_fresh_keys && is_apart).then(|| {
@@ -196,8 +213,6 @@ impl<'a> Reading<'a> {
         let plan = &self.play.plan;
         let fired =
             |index| self.encounter.copies.iter().any(|copy| copy.trace.fired(index).is_some());
-        let not_checked =
-            |reason| Err(Outcome { needs_copies: true, ..Outcome::not_checked(reason, "") });
         if self.encounter.has_wiped {
             return Err(Outcome::without_copies(WIPES));
         }
@@ -210,12 +225,28 @@ impl<'a> Reading<'a> {
         } else if self.attempt().is_none() {
             Err(Outcome::without_copies("the second never tried to get the lock"))
         } else if needs_takeover && self.takeover().is_none() {
-            not_checked("no other copy took over; if one does later, raise --patience")
+            Err(Outcome::not_checked(
+                "no other copy took over",
+                "if one does later, raise --patience",
+            ))
         } else if plan.has(Fault::Pause) && self.resumed().is_none() {
             Ok(Hit::No)
+        } else if plan.has(Fault::Partition) && self.has_finished_in_time() {
+            Err(Outcome::not_checked(
+                "the work ends too soon",
+                "let a job outlast its lease, if that is renewed",
+            ))
         } else {
             Ok(Hit::Yes)
         }
+    }
+
+    /// Whether the first copy has done its whole job before another could be seen beside it.
+    fn has_finished_in_time(&self) -> bool {
+        let steps = self.first().judgement.steps.len();
+        self.encounter.overlap.is_none()
+            && self.lock.leases().any(|usual| steps >= usual.steps)
+            && self.lock.is_opaque
     }
 
     fn resumed(&self) -> Option<Micros> {
@@ -234,22 +265,22 @@ fn of_intrusion(Intrusion { at, copy, holder, request }: Intrusion<'_>) -> Harm 
     Harm::new(hazard, at, &request.key, text)
 }
 
-/// What the first meeting of two copies has shown about the lock under test. Also whether the second has kept
-/// from working meanwhile.
-pub(crate) fn company(play: &Play, trace: &Trace) -> (Company, bool) {
+/// What the first meeting of two copies has shown about the lock under test.
+pub(crate) fn company(play: &Play, trace: &Trace) -> (Company, Waiter) {
     let reading = Reading::new(play, &trace.copies());
-    (reading.company(), reading.takeover().is_none())
+    let company = reading.company();
+    let attempt = reading.attempt().filter(|_| company == Company::Excluded);
+    let waiter = attempt.map(|at| Waiter::new(play, reading.first(), &reading.others()[0], at));
+    (company, waiter.unwrap_or_default())
 }
 
 /// Whether another copy has got the lock under test.
 pub(crate) fn has_passed_on(play: &Play, trace: &Trace) -> bool {
     let reading = Reading::new(play, &trace.copies());
-    let leases = reading.others().iter().flat_map(|other| &other.judgement.ledger.leases);
+    let mut leases = reading.others().iter().flat_map(|other| other.leases(play.lock));
     !reading.encounter.has_wiped
         && reading.encounter.shared.is_empty()
-        && leases.into_iter().any(|lease| {
-            lease.lock == play.lock && reading.keys(reading.first()).any(|key| *key == lease.key)
-        })
+        && leases.any(|lease| reading.keys(reading.first()).any(|key| *key == lease.key))
 }
 
 /// Whether a run that goes on can show no more.
@@ -258,10 +289,9 @@ pub(crate) fn is_over(play: &Play, traces: &[&Trace]) -> bool {
     let (first, plan, now) = (reading.first(), &play.plan, traces[0].until);
     let notice = play.profile.work.time_to_notice().max(4 * play.profile.work.pace);
     let has_lasted = |since: Option<Micros>, time| since.is_some_and(|since| now > since + time);
-    let exit = |copy: &Seen<'_>| copy.trace.time_of(|event| matches!(event, Event::Exited(_)));
     let last_step = first.judgement.steps.last().map(|step| step.at);
     let is_idle = |since| has_lasted(last_step.max(since), 2 * play.profile.work.pace);
-    let has_ended = exit(first).is_some() && is_idle(None);
+    let has_ended = first.exit().is_some() && is_idle(None);
     let harms = reading.harms();
     // An intrusion is followed by an overlap only if the work goes on.
     let is_shown = harms
@@ -271,14 +301,15 @@ pub(crate) fn is_over(play: &Play, traces: &[&Trace]) -> bool {
         return true;
     }
     if plan.has(Fault::Linger) {
-        let listening = if reading.lock.is_opaque { reading.lead() + notice } else { 0 };
+        let listens = reading.lock.is_opaque || Waiter::is_worth_watching(play);
+        let listening = if listens { reading.lead() + notice } else { 0 };
         let attempt = reading.attempt();
         return has_lasted(attempt, listening + 50 * MS)
-            || attempt.is_none() && exit(&reading.others()[0]).is_some()
+            || attempt.is_none() && reading.others()[0].exit().is_some()
             || has_ended;
     }
     if plan.has(Fault::Kill) {
-        return reading.others().iter().any(|other| !other.judgement.ledger.leases.is_empty())
+        return reading.others().iter().any(|other| other.leases(play.lock).next().is_some())
             || has_lasted(reading.takeover(), notice);
     }
     if plan.has(Fault::Pause) {
@@ -312,28 +343,17 @@ pub(crate) fn evidence(play: &Play, trace: &Trace) -> Evidence {
         )
     };
     let mut harms = reading.harms();
-    // The first copy may work without a lease although no other has come in time.
-    let alone = reading
-        .first()
-        .judgement
-        .sign(Symptom::WorksOn)
-        .filter(|_| reading.encounter.overlap.is_none());
-    let is_expired = |sign: &&Sign| {
-        let lease = reading.first().judgement.ledger.latest(&sign.key);
-        lease.is_some_and(|lease| !lease.is_released)
-            && !reading.encounter.has_wiped
-            && obstacle.is_none()
-    };
-    harms.extend(alone.filter(is_expired).and_then(|sign| {
-        Some(Harm::new(hazard_of(sign, play, trace)?, sign.at, &sign.key, sign.text.clone()))
-    }));
+    let Encounter { copies, overlap, has_wiped, .. } = &reading.encounter;
+    if overlap.is_none() && !has_wiped && escaped_pause(trace).is_none() {
+        harms.extend(copies.iter().filter_map(|copy| reading.of_one_copy(copy)));
+    }
     for Harm { hazard, at, key, text, remedy } in harms {
         if has_stalled(at)
             && !matches!(hazard, Hazard::KeyPerInstance | Hazard::DeletedByAnothersRelease)
         {
             evidence.hit = Hit::Stalled;
         } else if evidence.findings.iter().all(|(known, _)| *known != hazard) {
-            let timeline = timeline(&play.profile, &reading.encounter.copies, at, &key, &text);
+            let timeline = timeline(&play.profile, copies, at, &key, &text);
             let (lock, plan, severity) = (play.lock, play.plan.clone(), hazard.severity());
             evidence
                 .findings
@@ -343,6 +363,6 @@ pub(crate) fn evidence(play: &Play, trace: &Trace) -> Evidence {
     if let Some(obstacle) = obstacle {
         evidence.reservations.extend(play.wanted.iter().map(|hazard| (*hazard, obstacle.clone())));
     }
-    evidence.has_overlap = reading.encounter.overlap.is_some();
+    evidence.has_overlap = overlap.is_some();
     evidence
 }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::ledger::Lease;
 use super::{Judgement, judge};
 use crate::profile::{Company, Profile};
 use crate::trace::{Effect, Event, Key, MS, Micros, Request, Trace};
@@ -12,6 +13,24 @@ use crate::{Fault, Role};
 pub(crate) struct Seen<'a> {
     pub(crate) trace: &'a Trace,
     pub(crate) judgement: Judgement,
+}
+
+impl Seen<'_> {
+    pub(super) fn leases(&self, lock: usize) -> impl Iterator<Item = &Lease> {
+        self.judgement.ledger.leases.iter().filter(move |lease| lease.lock == lock)
+    }
+
+    /// When it came to the lock under test, and was let go on.
+    pub(super) fn admission(&self) -> Option<Micros> {
+        self.trace.time_of(|event| matches!(event, Event::Admitted))
+    }
+
+    /// When its command first ended after that.
+    pub(super) fn exit(&self) -> Option<Micros> {
+        let since = self.admission().unwrap_or(0);
+        let mut later = self.trace.events.iter().filter(|(at, _)| *at >= since);
+        later.find(|(_, event)| matches!(event, Event::Exited(_))).map(|(at, _)| *at)
+    }
 }
 
 /// Steps of one kind that one copy has done without a break, after the same lease or attempt.
@@ -103,6 +122,8 @@ impl<'a> Encounter<'a> {
         let mut wanted: BTreeSet<(usize, usize, &str)> = BTreeSet::new();
         // A disturbed copy may rightly lose a key that still exists, if its value has a deadline.
         let mut disturbed = BTreeSet::new();
+        // Where the present hold has turned a copy away. Whoever replaces such a hold does not share it.
+        let mut exclusive = BTreeSet::new();
         for (at, copy, event) in events {
             if let Event::Fault { fault, node, key, .. } = event {
                 let is_cut_off = matches!(
@@ -122,11 +143,13 @@ impl<'a> Encounter<'a> {
             {
                 let is_holding = !disturbed.contains(&holder);
                 match (role, effect) {
+                    (_, Effect::None) if request.error.is_some() => {}
                     (Role::Acquire, Effect::None | Effect::Renewed | Effect::Armed) => {
-                        self.contended
-                            .extend(request.error.is_none().then(|| (lock, request.key.clone())));
+                        self.contended.insert((lock, request.key.clone()));
+                        exclusive.insert(place);
                     }
-                    (Role::Acquire, Effect::Replaced) if !is_holding => {}
+                    (Role::Acquire, Effect::Replaced)
+                        if !is_holding || exclusive.contains(&place) => {}
                     (Role::Acquire, _) => drop(self.shared.insert(request.key.clone())),
                     (_, Effect::None) => {}
                     _ if self.shared.contains(&request.key) => {}
@@ -145,6 +168,7 @@ impl<'a> Encounter<'a> {
                 || role == Role::Acquire && effect == Effect::Replaced
             {
                 holders.insert(place, copy);
+                exclusive.retain(|other| *other != place || request.before.is_some());
             }
             if role == Role::Acquire {
                 wanted.insert((copy, place.0, place.1));

@@ -9,6 +9,7 @@ pub(crate) mod evidence;
 pub(crate) mod ledger;
 pub(crate) mod symptoms;
 pub(crate) mod timeline;
+pub(crate) mod waiter;
 
 use std::collections::BTreeMap;
 

@@ -85,7 +85,7 @@ pub(crate) fn timeline(
         .or_else(|| leases.clone().rfind(|lease| lease.from <= began && lease.until >= began - MS));
     let from = match copies {
         [_] => own.map_or(began, |lease| lease.from) - 5 * MS,
-        _ => trace.time_of(|event| matches!(event, Event::Admitted)).unwrap_or(0),
+        _ => copies[0].admission().unwrap_or(0),
     };
 
     let mut moments = Vec::new();

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use wildmatch::WildMatch;
 
-use super::by_request;
+use super::{Hints, by_request};
 use crate::profile::{Lock, Usage, mask};
 use crate::trace::{Effect, Hint, NEVER, Request, Token, Trace, tokens};
 
@@ -19,9 +19,10 @@ struct Group<'a> {
     is_chosen: bool,
 }
 
-/// The locks of a program; first those that match one of `chosen`. Also the patterns of keys that are more
+/// The locks of a program; first those that the user has chosen. Also the patterns of keys that are more
 /// likely cache entries.
-pub(super) fn find(traces: &[Trace], chosen: &[String]) -> (Vec<Lock>, Vec<String>) {
+pub(super) fn find(traces: &[Trace], hints: Hints<'_>) -> (Vec<Lock>, Vec<String>) {
+    let chosen = hints.keys;
     let filters: Vec<WildMatch> = chosen.iter().map(|pattern| WildMatch::new(pattern)).collect();
     let mut groups: BTreeMap<String, Group<'_>> = BTreeMap::new();
     for (run, trace) in traces.iter().enumerate() {
@@ -40,8 +41,12 @@ pub(super) fn find(traces: &[Trace], chosen: &[String]) -> (Vec<Lock>, Vec<Strin
     let locks: Vec<Lock> =
         groups.iter().filter_map(|(pattern, group)| lock(pattern, group)).collect();
     let has_confirmed = locks.iter().any(|lock| lock.is_confirmed);
-    let (mut locks, skipped): (Vec<Lock>, Vec<Lock>) =
-        locks.into_iter().partition(|lock| lock.is_confirmed || lock.is_chosen || !has_confirmed);
+    let (mut locks, skipped): (Vec<Lock>, Vec<Lock>) = locks.into_iter().partition(|lock| {
+        lock.is_confirmed
+            || lock.is_chosen
+            || !has_confirmed
+            || hints.more_locks.contains(&lock.pattern)
+    });
     locks.iter_mut().for_each(|lock| lock.is_chosen |= chosen.is_empty());
     locks.sort_by_key(|lock| !lock.is_chosen);
     (locks, skipped.into_iter().map(|lock| lock.pattern).collect())

@@ -12,11 +12,13 @@ use crate::trace::{Effect, Event, MS, Micros, NEVER, Request, Trace};
 use crate::work::{GRACE, Recogniser, candidate, template};
 use crate::{Fault, Role};
 
-/// What the user has said about the program.
+/// What is known about the program, apart from its undisturbed runs.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Hints<'a> {
     /// Patterns of the locks to disturb. Without any, all are.
     pub(crate) keys: &'a [String],
+    /// The patterns of keys that count as locks, although they look like cache entries.
+    pub(crate) more_locks: &'a [String],
     /// The expression for lines of work.
     pub(crate) work: Option<&'a str>,
     pub(crate) patience: Micros,
@@ -27,7 +29,7 @@ pub(crate) struct Hints<'a> {
 
 /// `background` has the kinds of lines and writes that are known not to be work.
 pub(crate) fn learn(traces: &[Trace], hints: Hints<'_>, background: &BTreeSet<String>) -> Profile {
-    let (locks, skipped_keys) = locks::find(traces, hints.keys);
+    let (locks, skipped_keys) = locks::find(traces, hints);
     let mut profile = Profile {
         locks,
         skipped_keys,

@@ -1,18 +1,19 @@
 //! The copies of one run: who goes first, when the others come, and when they have had their time.
 //!
-//! Start-ups differ by seconds. So each copy is stopped at its first attempt until all have got that far. The
-//! last to arrive is never stopped: it is the first copy, and gets the lock before the others are admitted.
+//! Start-ups differ by seconds. So each copy is stopped at its first attempt on the lock under test, until all have
+//! got that far. The last to arrive is never stopped: it is the first copy, and gets the lock before the others are
+//! admitted.
 
 use std::cell::{Cell, OnceCell};
 use std::rc::{Rc, Weak};
 
 use super::Cue;
 use super::run::Run;
-use crate::Fault;
 use crate::campaign::Play;
 use crate::judge::copies::is_over;
-use crate::trace::{End, Event, MS, Micros, NEVER, SECOND, Trace};
+use crate::trace::{End, Event, MS, Micros, NEVER, Request, SECOND, Trace};
 use crate::work::STEPS;
+use crate::{Fault, Role};
 
 /// A stopped copy goes on this long after its request, so that it finds the reply before it reads its clock.
 const HEAD_START: Micros = 15 * MS;
@@ -24,6 +25,8 @@ const REST: Micros = 200 * MS;
 pub(super) struct Cast {
     pub(super) runs: OnceCell<Vec<Weak<Run>>>,
     arrivals: Cell<usize>,
+    /// How often a copy was started again before it had arrived.
+    restarts: Cell<usize>,
     /// When the others were admitted.
     admitted: Cell<Option<Micros>>,
     /// The steps of work of all but the first copy.
@@ -41,6 +44,21 @@ impl Cast {
         runs
     }
 
+    /// A copy may give up at an earlier lock, which another has. It is started again when the way is free. Returns
+    /// whether all can still arrive.
+    fn gather(&self, runs: &[Rc<Run>]) -> bool {
+        let Some(ended) = runs.iter().find(|run| run.exit.get().is_some()) else { return true };
+        let has_given_up = ended.number.get().is_none() && ended.state.borrow().denials > 0;
+        if !has_given_up || self.restarts.get() + 1 >= runs.len() {
+            return false;
+        }
+        if runs.iter().all(|run| run.number.get().is_some() || run.exit.get().is_some()) {
+            self.restarts.set(self.restarts.get() + 1);
+            ended.restart();
+        }
+        true
+    }
+
     /// Admits the others, and starts them again. Returns how the run ends, once it does.
     pub(super) fn direct(&self, play: &Play, now: Micros, may_judge: bool) -> Option<End> {
         let runs = self.in_order();
@@ -48,7 +66,7 @@ impl Cast {
         let Some(admitted) = self.admitted.get() else {
             if first.number.get() == Some(0) && first.is_under_way(play) {
                 self.admitted.set(Some(now));
-            } else if runs.iter().any(|run| run.exit.get().is_some()) {
+            } else if !self.gather(&runs) {
                 return Some(End::Decided);
             }
             return (now > 2 * play.profile.duration + 30 * SECOND).then_some(End::CutOff);
@@ -58,9 +76,7 @@ impl Cast {
         for run in runs[1..].iter().filter(|_| !is_held && !play.plan.has(Fault::Linger)) {
             let has_rested = run.exit.get().is_some_and(|(at, _)| now > at + REST);
             if has_rested && run.state.borrow().steps == 0 {
-                run.exit.set(None);
-                run.is_over.set(false);
-                run.cue(Cue::Restart);
+                run.restart();
             }
         }
         let states: Vec<_> = runs.iter().map(|run| run.state.borrow()).collect();
@@ -82,6 +98,21 @@ pub(super) fn takeover(play: &Play) -> Micros {
 }
 
 impl Run {
+    fn restart(&self) {
+        self.exit.set(None);
+        self.is_over.set(false);
+        self.cue(Cue::Restart);
+    }
+
+    /// Whether the copies wait for each other at this request. Where locks are held together, any attempt will do,
+    /// so that a stopped copy holds none.
+    pub(super) fn needs_admission(&self, request: &Request) -> bool {
+        let (Some(play), Some((lock, Role::Acquire))) = (&self.play, request.part) else {
+            return false;
+        };
+        lock == play.lock || play.profile.locks[play.lock].is_concurrent
+    }
+
     /// Returns when this copy may send its first attempt.
     pub(super) async fn await_admission(self: &Rc<Self>) {
         let Some(play) = self.play.as_ref().filter(|play| play.plan.others > 0) else { return };

@@ -16,7 +16,6 @@ use tokio::sync::Notify;
 use super::node::{Node, Outage, Probe, Upstream, error_code};
 use super::request::{Reader, Received, script_keys, script_signature, upper};
 use super::run::Run;
-use crate::Role;
 use crate::trace::{Effect, Event, MS, Micros, Request, Stored};
 
 /// Further keys of a request are not probed.
@@ -144,7 +143,7 @@ impl Link {
             return self.upstream.send(&received.bytes).await;
         }
         let mut subjects = self.subjects(&received).await?;
-        if subjects.iter().any(|(_, request)| request.role() == Some(Role::Acquire)) {
+        if subjects.iter().any(|(_, request)| run.needs_admission(request)) {
             run.await_admission().await;
         }
         if !subjects.is_empty() && run.state.borrow().lags {
