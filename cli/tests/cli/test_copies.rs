@@ -65,6 +65,35 @@ fn a_shutdown_that_releases_while_the_work_drains_has_two_holders() {
 }
 
 #[test]
+fn a_shutdown_that_ends_the_work_but_not_the_renewals_is_found() {
+    let folder = tempfile::tempdir().unwrap();
+    let plan = "version = 2\nhazard = 'renewer_never_stops'\nnodes = 1\nlock = 'lock'\ncopies = 2\nfaults = ['term work#1']";
+    fs::write(folder.path().join("plan.toml"), plan).unwrap();
+    for (handler, is_found) in [("wait", true), ("exit", false)] {
+        let script = format!(
+            "ask() {{ redis-cli -u $REDIS_URL \"$@\" | grep -q OK; }}
+             until ask set lock $$ nx px 3000; do sleep 0.1; done
+             while sleep 0.4; do ask pexpire lock 3000; done &
+             trap '{handler}' TERM
+             for step in $(seq 10); do echo step $step; sleep 0.1; done; kill $!; ask del lock; true"
+        );
+        let ended =
+            leasehold(folder.path(), &["test", "--replay", "plan.toml", "--", "sh", "-c", &script]);
+        assert_eq!(
+            (ended.code, ended.stdout.contains("after SIGTERM, it still renewed")),
+            (0, is_found),
+            "{ended:?}"
+        );
+    }
+}
+
+#[test]
+fn a_holder_that_releases_when_its_connection_drops_has_two_holders() {
+    let tested = Tested::new(&[], "releases_on_error steps=15");
+    assert_eq!(tested.hazard("two_holders")["plan"], json!(["reset renew#1"]), "{:#}", tested.json);
+}
+
+#[test]
 fn a_key_that_differs_in_each_copy_is_a_warning() {
     let tested = Tested::new(&[], "random_key steps=8");
     tested.assert("found", "key_per_instance");

@@ -250,7 +250,6 @@ fn an_overrun_is_blamed_on_no_fault_and_is_an_error_if_the_program_then_fails() 
     tested.assert("found", "works_after_expiry expired_nobody_holds works_after_pause");
     assert_eq!(tested.hazard("works_after_expiry")["plan"], serde_json::json!([]));
     assert_eq!(tested.json["hazards"][0]["name"], "works_after_expiry");
-    assert_eq!(tested.hazard("expired_nobody_holds")["severity"], "warning");
 
     let folder = tempfile::tempdir().unwrap();
     let (code, text) = test_in(&folder, &[], "no_renewal deaf silent raises").quiet();
@@ -267,6 +266,12 @@ fn a_release_that_never_works_is_an_error_and_one_that_shortens_the_ttl_is_none(
     );
     let cooldown = Tested::new(&[], "cooldown steps=12");
     assert_eq!(cooldown.code, 0, "{:#}", cooldown.json);
+}
+
+#[test]
+fn a_renewal_that_stores_a_new_value_has_not_lost_the_key() {
+    let tested = Tested::new(&[], "progress steps=18");
+    assert_eq!(tested.code, 0, "{:#}", tested.json);
 }
 
 #[test]

@@ -5,6 +5,7 @@
 //! mistake `spins` needs `setnx`. With `no_renewal`, nothing renews. The lock is a sorted set with `zset`, and has a
 //! deadline in its value with `deadline`. A job takes a second key with `two_keys`. With `ticks`, each step and each
 //! failed try print the same line. With `imports`, a careless job follows under a key that looks like a cache entry.
+//! With `progress`, each renewal stores a new value.
 #![allow(clippy::print_stdout, clippy::disallowed_methods, reason = "it is a user's program")]
 
 use std::hash::{BuildHasher, RandomState};
@@ -30,6 +31,8 @@ const TAKE_OVER: &str = "if tonumber(redis.call('hget', KEYS[1], 'until') or 0) 
     if ARGV[4] ~= '0' then redis.call('pexpire', KEYS[1], ARGV[4]) end return 1";
 const TAKE_OR_BREAK: &str = "if ARGV[3] == 'false' and redis.call('exists', KEYS[1]) == 1 then return 0 end \
     return redis.call('set', KEYS[1], ARGV[1], 'px', ARGV[2])";
+const IF_OWN: &str =
+    "if not string.find(redis.call('get', KEYS[1]) or '', ARGV[1]) then return 0 end";
 const GIVE_BACK: &str = "if redis.call('hget', KEYS[1], 'owner') == ARGV[1] then \
     return redis.call('del', KEYS[1]) end return 0";
 
@@ -44,6 +47,10 @@ fn number(name: &str, default: u64) -> u64 {
 
 fn random() -> u64 {
     RandomState::new().hash_one(())
+}
+
+fn value(token: &str) -> String {
+    if has("progress") { format!("{token} at {:016x}", random()) } else { token.to_owned() }
 }
 
 fn tick() {
@@ -137,7 +144,7 @@ impl Lease {
                     return ask(node, &["EVAL", TAKE_OR_BREAK, "1", key, &token, &ms, &is_overdue]);
                 }
                 if !has("setnx") {
-                    return ask(node, &["SET", key, &token, "NX", "PX", &ms]);
+                    return ask(node, &["SET", key, &value(&token), "NX", "PX", &ms]);
                 }
                 let stream = connect(node)?;
                 let mut reply = ask_on(&stream, &["SETNX", key, &token])?;
@@ -186,6 +193,12 @@ impl Lease {
                 ask(node, &["PEXPIRE", &self.key, &self.ttl.as_millis().to_string()])
             });
         }
+        if has("progress") {
+            let script =
+                format!("{IF_OWN} redis.call('set', KEYS[1], ARGV[2], 'px', 2000) return 1");
+            let value = value(&self.token);
+            return vote(|node| ask(node, &["EVAL", &script, "1", &self.key, &self.token, &value]));
+        }
         let token = if has("empty_token") { "" } else { &self.token };
         self.script(if has("recreates") { RENEW_OR_CREATE } else { RENEW }, token, digests)
     }
@@ -201,6 +214,8 @@ impl Lease {
             })
         } else if has("zset") {
             vote(|node| ask(node, &["ZREM", &self.key, &self.token]))
+        } else if has("progress") {
+            self.script(&format!("{IF_OWN} return redis.call('del', KEYS[1])"), &self.token, &[])
         } else if has("cooldown") {
             vote(|node| {
                 ask(node, &["EVAL", &format!("{RENEW} "), "1", &self.key, &self.token, "300"])
@@ -245,6 +260,10 @@ impl Lease {
                     self.set_valid_until(began);
                 }
                 None if has("renewer_quits") => return,
+                None if has("releases_on_error") => {
+                    self.release();
+                    return;
+                }
                 None => {}
             }
         }

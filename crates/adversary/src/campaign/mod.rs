@@ -19,7 +19,7 @@ use crate::learn::{Hints, with_roles};
 use crate::profile::Company;
 use crate::trace::Micros;
 use crate::verdict::{Outcome, Results, Verdict};
-use crate::{Hazard, PlanFile, Profile};
+use crate::{Fault, Hazard, Plan, PlanFile, Profile};
 use explore::explore;
 pub use runner::{Order, Play, Player, Progress};
 use runner::{Runner, in_parallel};
@@ -168,7 +168,7 @@ impl<'a, P: Player> Campaign<'a, P> {
             })
         });
         let refuted = refute_rivals(profile, &scenarios, &mut tallies);
-        self.confirm_the_rest(profile, &undisturbed, &mut tallies);
+        self.confirm_the_rest(profile, &undisturbed, &scenarios, &mut tallies);
         let outcomes = scenarios.iter().zip(&tallies).map(|(scenario, tally)| {
             self.outcomes(scenario, tally, refuted.contains(&scenario.lock))
         });
@@ -176,8 +176,8 @@ impl<'a, P: Player> Campaign<'a, P> {
         // The plan that aims at a hazard explains it best.
         for is_aimed in [true, false] {
             for (scenario, outcomes) in scenarios.iter().zip(&outcomes) {
-                let aims_at = |hazard: &Hazard| scenario.aims.iter().any(|(aim, _)| aim == hazard);
-                let own = outcomes.iter().filter(|(hazard, _)| aims_at(hazard) == is_aimed);
+                let own =
+                    outcomes.iter().filter(|(hazard, _)| scenario.aims_at(*hazard) == is_aimed);
                 results.add(own.map(|outcome| named(scenario.lock, outcome.clone())));
             }
         }
@@ -208,7 +208,7 @@ impl<'a, P: Player> Campaign<'a, P> {
         is_rival_stale: bool,
     ) -> Vec<(Hazard, Outcome)> {
         let unseen = |(hazard, usual): &(Hazard, Outcome)| {
-            let is_void = is_rival_stale && scenario.needs_rival();
+            let is_void = is_rival_stale && rests_on_rival(&scenario.plans[0], *hazard);
             (
                 *hazard,
                 if is_void {
@@ -225,13 +225,20 @@ impl<'a, P: Player> Campaign<'a, P> {
     }
 
     /// Repeats the runs that have shown a hazard beside their aims, unless that is found anyway.
-    fn confirm_the_rest(&self, profile: &Profile, undisturbed: &Tally, tallies: &mut [Tally]) {
+    fn confirm_the_rest(
+        &self,
+        profile: &Profile,
+        undisturbed: &Tally,
+        scenarios: &[Scenario],
+        tallies: &mut [Tally],
+    ) {
         let seen = tallies.iter().chain([undisturbed]).flat_map(|tally| &tally.seen);
         let found: Vec<Hazard> =
             seen.filter(|(_, (_, count))| *count > 1).map(|(hazard, _)| *hazard).collect();
         std::thread::scope(|scope| {
-            for tally in tallies.iter_mut().filter(|tally| !tally.seen.is_empty()) {
-                scope.spawn(|| self.confirm(profile, tally, |hazard| !found.contains(&hazard)));
+            for (scenario, tally) in scenarios.iter().zip(tallies) {
+                let is_open = |hazard| !found.contains(&hazard) && !scenario.aims_at(hazard);
+                scope.spawn(move || self.confirm(profile, tally, is_open));
             }
         });
     }
@@ -257,7 +264,8 @@ impl<'a, P: Player> Campaign<'a, P> {
         {
             self.repeat(&play, 1, &mut tally);
         }
-        if tally.has_passed_rival && profile.locks[lock].company == Company::Excluded {
+        let is_stale = tally.has_passed_rival && profile.locks[lock].company == Company::Excluded;
+        if is_stale && rests_on_rival(&play.plan, file.hazard) {
             return stale_rival();
         }
         match tally.seen.remove(&file.hazard) {
@@ -294,14 +302,15 @@ fn refute_rivals(profile: &Profile, scenarios: &[Scenario], tallies: &mut [Tally
     for (scenario, tally) in
         scenarios.iter().zip(tallies).filter(|(scenario, _)| refuted.contains(&scenario.lock))
     {
-        let is_about_keys = |hazard: &Hazard| {
-            matches!(hazard, Hazard::DeletedByAnothersRelease | Hazard::RenewsAnothersLock)
-        };
-        tally.seen.retain(|hazard, _| {
-            scenario.plans[0].others > 0 || !scenario.needs_rival() && !is_about_keys(hazard)
-        });
+        tally.seen.retain(|hazard, _| !rests_on_rival(&scenario.plans[0], *hazard));
     }
     refuted
+}
+
+fn rests_on_rival(plan: &Plan, hazard: Hazard) -> bool {
+    let is_about_keys =
+        matches!(hazard, Hazard::DeletedByAnothersRelease | Hazard::RenewsAnothersLock);
+    plan.others == 0 && (plan.has(Fault::Steal) || plan.has(Fault::Busy) || is_about_keys)
 }
 
 fn stale_rival() -> Outcome {

@@ -32,9 +32,8 @@ impl Scenario {
         Scenario { lock, aims: Vec::new(), plans: vec![plan], hits: 1, is_slow: false }
     }
 
-    /// Whether its fault is an imitated rival.
-    pub(crate) fn needs_rival(&self) -> bool {
-        self.plans[0].has(Fault::Steal) || self.plans[0].has(Fault::Busy)
+    pub(super) fn aims_at(&self, hazard: Hazard) -> bool {
+        self.aims.iter().any(|(aim, _)| *aim == hazard)
     }
 
     /// Those that tend to take longest, with the run that confirms a finding, have the first turn.

@@ -15,8 +15,8 @@ use flate2::read::GzDecoder;
 use leasehold_history::words::duration;
 use serde::Deserialize;
 
-use super::Campaign;
 use super::scenarios::{Agenda, agenda};
+use super::{Campaign, rests_on_rival};
 use crate::judge::evidence::{Evidence, Hit, evidence};
 use crate::learn::with_roles;
 use crate::verdict::{Outcome, Results};
@@ -120,9 +120,12 @@ impl Judged {
         Judged { path, found_on_servers: stored.found, profile, agendas, runs }
     }
 
-    /// The runs with a finding of this hazard.
+    /// The runs with a finding of this hazard, apart from those that rest on a stale rival.
     fn count_found(&self, hazard: Hazard) -> usize {
-        self.runs.iter().filter(|(_, evidence)| shows(evidence, hazard)).count()
+        let is_stale = self.runs.iter().any(|(_, evidence)| evidence.has_passed_rival);
+        let valid =
+            self.runs.iter().filter(|(play, _)| !(is_stale && rests_on_rival(&play.plan, hazard)));
+        valid.filter(|(_, evidence)| shows(evidence, hazard)).count()
     }
 
     /// Whether a run could have shown this hazard, and has not.

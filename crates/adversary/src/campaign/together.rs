@@ -1,8 +1,8 @@
 //! Which plans to play with several copies.
 
-use super::choice::{Choice, at_work, first};
+use super::choice::{Choice, at_work, choose, first};
 use super::scenarios::{Aim, Planner, SHOW_WORK, Scenario, no_work, open};
-use crate::profile::Company;
+use crate::profile::{Company, Sample};
 use crate::verdict::Outcome;
 use crate::{Fault, Hazard, Plan, Role, Step};
 
@@ -57,6 +57,10 @@ impl Planner<'_> {
             self.add_extra(at_work(Fault::Blackout));
         }
         self.add_extra(at_work(Fault::Term));
+        let is_renewed = |lease: &Sample| lease.renewals > 0 && !self.lock.is_opaque;
+        if let Some(choice) = choose(self.lock, is_renewed, |_| true) {
+            self.add_extra(plan(choice, &[Step::first(Fault::Reset, Role::Renew)]));
+        }
     }
 
     fn disturb_waiters(&mut self) {
@@ -87,8 +91,7 @@ impl Planner<'_> {
     /// What needs to understand single requests.
     pub(super) fn without_leases(&mut self) {
         let is_open = |hazard: &&Hazard| {
-            let mut aims = self.agenda.scenarios.iter().flat_map(|scenario| &scenario.aims);
-            !aims.any(|(aim, _)| aim == *hazard)
+            !self.agenda.scenarios.iter().any(|scenario| scenario.aims_at(**hazard))
                 && self.agenda.outcomes.iter().all(|(known, _)| known != *hazard)
         };
         let unknown = Outcome::not_checked("only copies can test this form of lock", "");

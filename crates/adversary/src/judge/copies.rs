@@ -92,7 +92,12 @@ impl<'a> Reading<'a> {
         }
         let overlap = self.encounter.overlap.as_ref().map(|overlap| self.of_overlap(overlap));
         let intrusion = self.encounter.intrusion.map(of_intrusion);
-        intrusion.into_iter().chain(overlap).chain(self.of_own_keys()).collect()
+        intrusion
+            .into_iter()
+            .chain(overlap)
+            .chain(self.of_own_keys())
+            .chain(self.of_shutdown())
+            .collect()
     }
 
     /// Names an overlap by the cause that was observed.
@@ -134,6 +139,13 @@ impl<'a> Reading<'a> {
                     harm.text += &format!("; copy {} had released the lock", stretch.copy + 1);
                     return Harm { remedy: RELEASE_LAST.to_owned(), ..harm };
                 }
+                (Some(_), _)
+                    if trace
+                        .faults()
+                        .any(|(_, fault, role)| (fault, role) == (Fault::Reset, Role::Renew)) =>
+                {
+                    Hazard::RenewerDies
+                }
                 (Some(_), _) => Hazard::WorksAfterExpiry,
             };
             return Harm { hazard: cause, remedy: cause.remedy(), ..harm };
@@ -154,6 +166,21 @@ impl<'a> Reading<'a> {
             judgement.sign(Symptom::StartsWithout).filter(|_| self.play.plan.has(Fault::Reset));
         let sign = sign.or(starts)?;
         Some(Harm::new(hazard_of(sign, self.play, trace)?, sign.at, &sign.key, sign.text.clone()))
+    }
+
+    /// SIGTERM has ended the work, but the renewals keep the lock for a TTL longer than any job.
+    fn of_shutdown(&self) -> Option<Harm> {
+        let first = self.first();
+        let (signal, ..) = first.trace.faults().find(|(_, fault, _)| *fault == Fault::Term)?;
+        let lease = first.leases(self.play.lock).find(|lease| lease.covers(signal))?;
+        let (renewed, last_step) = (lease.last_grant(), first.judgement.steps.last()?.at);
+        let due = last_step.max(lease.from + self.lock.longest(|usual| usual.length));
+        (renewed > due + lease.ttl?).then(|| {
+            let idle = duration(renewed - last_step);
+            let text =
+                format!("after SIGTERM, it still renewed the lock {idle} after its last step");
+            Harm::new(Hazard::RenewerNeverStops, renewed, &lease.key, text)
+        })
     }
 
     /// Each copy has got a key that no other copy, and no other run, has used.

@@ -10,7 +10,7 @@ use super::timeline::timeline;
 use super::{Judgement, Sign, Symptom, copies, judge};
 use crate::campaign::Play;
 use crate::profile::Lock;
-use crate::trace::{Effect, End, Event, MS, Micros, Request, SECOND, Trace, rounded};
+use crate::trace::{Effect, End, Event, Logged, MS, Micros, Request, SECOND, Trace, rounded};
 use crate::verdict::{Finding, Outcome, Verdict};
 use crate::work::{OUTPUT_LAG, Work};
 use crate::{Fault, Hazard, Role, Step};
@@ -96,6 +96,9 @@ pub(super) fn hazard_of(sign: &Sign, play: &Play, trace: &Trace) -> Option<Hazar
         (Symptom::Lost { is_taken: false }, None) if play.plan.is_plain() => {
             Hazard::Logged(Cause::ExpiredNobodyHolds)
         }
+        (Symptom::FutileReleases, None) if play.plan.is_plain() => {
+            Hazard::Logged(Cause::ReleaseRefused)
+        }
         (Symptom::FutileRenewals, _) => Hazard::ExpiresDespiteRenewals,
         (Symptom::EndlessRenewer, _) => Hazard::RenewerNeverStops,
         (Symptom::LeftKey, _) => Hazard::KeyLeft,
@@ -104,6 +107,7 @@ pub(super) fn hazard_of(sign: &Sign, play: &Play, trace: &Trace) -> Option<Hazar
         (
             Symptom::NotServed
             | Symptom::Overruns
+            | Symptom::FutileReleases
             | Symptom::ScriptNotResent
             | Symptom::StartsWithout
             | Symptom::IdleKey
@@ -187,7 +191,7 @@ pub(crate) fn evidence(play: &Play, trace: &Trace) -> Evidence {
         }
         if is_sure && lock.is_chosen && findings.iter().all(|(known, _)| !known.is_like(hazard)) {
             let timeline = timeline(profile, &seen, sign.at, &sign.key, &sign.text);
-            let (text, severity) = (sign.text.clone(), severity(hazard, trace, index));
+            let (text, severity) = (sign.text.clone(), severity(sign, hazard));
             let finding =
                 Finding { lock: index, plan: plan.clone(), text, timeline, remedy, severity };
             findings.push((hazard, finding));
@@ -198,15 +202,13 @@ pub(crate) fn evidence(play: &Play, trace: &Trace) -> Evidence {
             !matches!(hazard, Hazard::Logged(_)) || !is_explained(*hazard, &sign.key, judgement)
         });
         if let Some(hazard) = hazard {
-            let remedy =
-                if hazard == Hazard::KeyLeft { RELEASE_ALL.to_owned() } else { hazard.remedy() };
-            add(hazard, sign, remedy);
+            add(hazard, sign, remedy(sign, hazard, trace));
         }
     }
     for logged in
         trace.logged.iter().filter(|logged| judgement.ledger.latest(&logged.key).is_some())
     {
-        if !is_explained(logged.hazard, &logged.key, judgement) {
+        if !is_explained(logged.hazard, &logged.key, judgement) && !is_new_value(logged, trace) {
             let text = format!(
                 "{} of {} in an undisturbed run",
                 counted(logged.count, "lease"),
@@ -226,14 +228,19 @@ pub(crate) fn evidence(play: &Play, trace: &Trace) -> Evidence {
     Evidence { hit, findings, reservations, has_overlap: false, has_passed_rival }
 }
 
-/// What a log can only warn of is an error if it breaks every run.
-fn severity(hazard: Hazard, trace: &Trace, lock: usize) -> Severity {
-    let removes = |(_, request): (Micros, &Request)| {
-        request.part == Some((lock, Role::Release)) && request.effect() != Effect::None
-    };
-    let is_fatal = hazard.is_expiry() && trace.end != End::Exited(Some(0))
-        || hazard == Hazard::Logged(Cause::ReleaseRefused) && !trace.requests().any(removes);
-    if is_fatal { Severity::Error } else { hazard.severity() }
+/// A refused release is only a warning, unless none works.
+fn severity(sign: &Sign, hazard: Hazard) -> Severity {
+    if sign.symptom == Symptom::FutileReleases { Severity::Error } else { hazard.severity() }
+}
+
+fn remedy(sign: &Sign, hazard: Hazard, trace: &Trace) -> String {
+    let logged = trace.logged.iter().find(|logged| logged.hazard == hazard);
+    match logged {
+        // The history has compared the tokens.
+        Some(logged) if sign.symptom == Symptom::FutileReleases => logged.remedy.clone(),
+        _ if hazard == Hazard::KeyLeft => RELEASE_ALL.to_owned(),
+        _ => hazard.remedy(),
+    }
 }
 
 fn reservations(play: &Play, trace: &Trace, judgement: &Judgement) -> Vec<(Hazard, Outcome)> {
@@ -310,6 +317,20 @@ fn is_explained(logged: Hazard, key: &str, judgement: &Judgement) -> bool {
             | Hazard::ExpiresDespiteRenewals
             | Hazard::Logged(Cause::LongHold | Cause::Contention)
     ) || is_expiry && is_futile
+}
+
+/// A renewal may store a new value, such as the progress of the job. In a log, that looks like a key that was gone.
+/// The probes show that it was there whenever its holder came back.
+fn is_new_value(logged: &Logged, trace: &Trace) -> bool {
+    let of_holders = trace.requests().map(|(_, request)| request).filter(|request| {
+        request.key == logged.key
+            && request.error.is_none()
+            && matches!(request.role(), Some(Role::Renew | Role::Release))
+    });
+    let effects: Vec<Effect> = of_holders.map(Request::effect).collect();
+    logged.hazard == Hazard::Logged(Cause::GoneEarly)
+        && effects.contains(&Effect::Replaced)
+        && effects.iter().all(|effect| !matches!(effect, Effect::None | Effect::Added))
 }
 
 fn hit(play: &Play, trace: &Trace, judgement: &Judgement) -> Hit {

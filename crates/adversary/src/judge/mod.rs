@@ -60,6 +60,8 @@ pub(crate) enum Symptom {
     EndlessRenewer,
     /// The program has ended with a key that it had no use for.
     LeftKey,
+    /// No release has ever had an effect.
+    FutileReleases,
     /// It was killed with far more of its lease left than it needs.
     BlocksAfterCrash,
     /// It has failed after the reply to a release was lost.

@@ -1,6 +1,6 @@
 //! The rules that need the whole course of a lease, or the end of the run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use leasehold_history::words::duration;
 use leasehold_world::counted;
@@ -9,7 +9,7 @@ use super::ledger::Lease;
 use super::{Judgement, Symptom};
 use crate::profile::{Lock, Profile};
 use crate::trace::{Effect, End, Event, MS, Micros, NEVER, Request, SECOND, Trace, tokens};
-use crate::work::{GRACE, template};
+use crate::work::{GRACE, OUTPUT_LAG, template};
 use crate::{Fault, Role};
 
 /// Without visible work, a shorter lease cannot be told from an attempt that was given up.
@@ -42,6 +42,7 @@ pub(crate) fn of_whole_run(profile: &Profile, trace: &Trace, judgement: &mut Jud
     }
     endless_strays(profile, judgement);
     left_key(profile, trace, judgement);
+    futile_releases(profile, trace, judgement);
     after_kill(profile, trace, judgement);
     after_lost_release(trace, judgement);
     late_complaint(profile, trace, judgement);
@@ -90,6 +91,35 @@ fn left_key(profile: &Profile, trace: &Trace, judgement: &mut Judgement) {
         let (key, rest) = (lease.key.clone(), duration(lease.until - trace.until));
         let text = format!("it ended without releasing {key}, which stays locked for {rest}");
         judgement.add(Symptom::LeftKey, trace.until, &key, text);
+    }
+}
+
+/// A job has ended with a release that left its key, and no request of that kind has ever had an effect. A test
+/// that releases another's lock on purpose has releases that work, too.
+fn futile_releases(profile: &Profile, trace: &Trace, judgement: &mut Judgement) {
+    if !matches!(trace.end, End::Exited(_)) {
+        return;
+    }
+    let effective = trace.requests().filter(|(_, request)| request.effect() != Effect::None);
+    let effective: BTreeSet<&str> = effective.map(|(_, request)| &*request.signature).collect();
+    let futile = trace.requests().find(|(at, request)| {
+        let is_ineffective =
+            request.role() == Some(Role::Release) && !effective.contains(&*request.signature);
+        let ends_job = |(index, lease): (usize, &Lease)| {
+            let is_left = lease.key == request.key && lease.covers(*at) && !lease.is_released;
+            is_left
+                && lease.last_grant() < *at
+                && match judgement.steps_of(index).last() {
+                    Some(step) => step < at + OUTPUT_LAG,
+                    None => profile.locks[lease.lock].is_confirmed,
+                }
+        };
+        is_ineffective && judgement.ledger.leases.iter().enumerate().any(ends_job)
+    });
+    if let Some((at, request)) = futile {
+        let text =
+            format!("its release left {} locked, and no release had any effect", request.key);
+        judgement.add(Symptom::FutileReleases, at, &request.key, text);
     }
 }
 

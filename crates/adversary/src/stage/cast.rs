@@ -94,7 +94,13 @@ impl Cast {
 pub(super) fn takeover(play: &Play) -> Micros {
     let lock = &play.profile.locks[play.lock];
     let start = 2 * play.profile.lead + lock.longest(|lease| lease.first_step);
-    lock.ttl.map_or(play.profile.patience, |ttl| ttl + 2 * SECOND) + start
+    let patience = play.profile.patience;
+    // Other plans do not wait for a long TTL, as that of a key which is never released.
+    let faults = [Fault::Pause, Fault::Blackout, Fault::Partition, Fault::Outage, Fault::Kill];
+    let needs_expiry =
+        play.plan.steps.iter().any(|step| step.copy == 0 && faults.contains(&step.fault));
+    let ttl = lock.ttl.filter(|ttl| needs_expiry || *ttl < patience);
+    ttl.map_or(patience, |ttl| ttl + 2 * SECOND) + start
 }
 
 impl Run {
