@@ -35,6 +35,12 @@ fn work_after_the_release_has_two_holders_and_its_plan_needs_copies() {
 }
 
 #[test]
+fn lines_after_a_lease_that_has_protected_a_read_are_no_work() {
+    let tested = Tested::new(&[], "reads releases_first no_renewal steps=15");
+    assert_eq!((tested.code, &tested.hazard("two_holders")["verdict"]), (0, &json!("not_checked")));
+}
+
+#[test]
 fn three_steps_after_a_pause_show_beside_a_copy_that_is_started_again() {
     let tested = Tested::new(&[], "checks_batches tries_once no_renewal steps=15");
     let found = tested.hazard("works_after_pause");
@@ -147,8 +153,9 @@ fn a_key_like_a_cache_entry_is_a_lock_if_it_keeps_a_copy_from_its_work() {
 #[test]
 fn leases_that_cannot_be_followed_leave_the_work_under_other_locks_unchecked() {
     let tested = Tested::new(&[], "imports deadline no_renewal steps=8");
-    let reason = tested.hazard("works_after_pause")["reason"].as_str().unwrap();
-    assert_ne!(tested.hazard("works_after_pause")["verdict"], "clean", "{reason}");
+    let reason = tested.hazard("fails_open")["reason"].as_str().unwrap();
+    assert!(reason.contains("work may belong to orders:42"), "{reason}");
+    assert_ne!(tested.hazard("works_after_pause")["verdict"], "clean");
 }
 
 #[test]
@@ -159,7 +166,7 @@ fn a_pause_that_does_not_stop_the_program_proves_nothing() {
     // A daemon runs the job for each client that leaves it a request.
     let daemon = format!(
         "while [ -e plan.toml ]; do for request in *.request; do [ -e $request ] || continue; job=${{request%.*}}
-         mv $request $job.urls; (REDIS_URLS=$(cat $job.urls) {} deaf no_renewal steps=15 >$job.out) & done; sleep 0.02; done",
+         mv $request $job.urls; (REDIS_URLS=$(cat $job.urls) {} deaf no_renewal steps=15 >$job.out 2>&1) & done; sleep 0.02; done",
         homemade()
     );
     let mut daemon = std::process::Command::new("sh")

@@ -5,7 +5,7 @@
 //! mistake `spins` needs `setnx`. With `no_renewal`, nothing renews. The lock is a sorted set with `zset`, and has a
 //! deadline in its value with `deadline`. A job takes a second key with `two_keys`. With `ticks`, each step and each
 //! failed try print the same line. With `imports`, a careless job follows under a key that looks like a cache entry.
-//! With `progress`, each renewal stores a new value.
+//! With `progress`, each renewal stores a new value. With `reads`, a job begins by reading another key.
 #![allow(clippy::print_stdout, clippy::disallowed_methods, reason = "it is a user's program")]
 
 use std::hash::{BuildHasher, RandomState};
@@ -277,6 +277,9 @@ fn job(key: &str, is_leaked: bool) -> bool {
             return has("leaves_first") || lease.release().is_some();
         };
         second.release();
+    }
+    if has("reads") {
+        let _ = ask(&nodes()[0], &["GET", "schema"]);
     }
     if has("releases_first") {
         lease.release();

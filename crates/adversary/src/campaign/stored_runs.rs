@@ -6,7 +6,6 @@
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
-use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
@@ -83,15 +82,17 @@ fn judged_tests() -> Vec<Judged> {
     let paths = folder.map(|entry| entry.unwrap().path());
     let paths: BTreeSet<PathBuf> = paths.filter(|path| path.extension().unwrap() == "gz").collect();
     assert!(!paths.is_empty(), "no runs are stored; run .ci/store-runs");
-    paths.into_iter().map(Judged::new).collect()
+    paths.iter().map(|path| Judged::new(path, &unpacked(path))).collect()
+}
+
+fn unpacked(path: &Path) -> String {
+    std::io::read_to_string(GzDecoder::new(File::open(path).unwrap())).unwrap()
 }
 
 impl Judged {
-    fn new(path: PathBuf) -> Judged {
-        let mut json = String::new();
-        GzDecoder::new(File::open(&path).unwrap()).read_to_string(&mut json).unwrap();
+    fn new(path: &Path, json: &str) -> Judged {
         let stored: StoredTest =
-            serde_json::from_str(&json).expect("a new format; run .ci/store-runs");
+            serde_json::from_str(json).expect("a new format; run .ci/store-runs");
         let value =
             |option: &str| stored.options.iter().skip_while(|word| *word != option).nth(1).cloned();
         let patience: i64 = value("--patience").unwrap().trim_end_matches('s').parse().unwrap();
@@ -117,7 +118,7 @@ impl Judged {
         let runs = learned_from.chain(stored.runs.into_inner().unwrap());
         let mut runs: Vec<_> = runs.map(|run| judge(&profile, run)).collect();
         runs.sort_by_cached_key(|(play, _)| (!play.plan.is_plain(), plan_text(&play.plan)));
-        Judged { path, found_on_servers: stored.found, profile, agendas, runs }
+        Judged { path: path.to_owned(), found_on_servers: stored.found, profile, agendas, runs }
     }
 
     /// The runs with a finding of this hazard, apart from those that rest on a stale rival.
@@ -282,6 +283,18 @@ fn the_hazards_that_recur_are_those_that_the_test_on_servers_has_found() {
             seen.filter(|hazard| test.count_found(*hazard) > 1).collect();
         assert_eq!(recurring, test.found_on_servers, "{}", test.path.display());
     }
+}
+
+#[test]
+fn a_timeout_of_the_delayed_release_is_no_complaint_about_a_renewal() {
+    let name = "tests/runs/unjoined-deaf-renewer_quits-only_evalsha.json.gz";
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(name);
+    let count = |line| {
+        let json = unpacked(&path).replace("the lock is already taken", line);
+        Judged::new(&path, &json).count_found(Hazard::RenewalAfterOwnRelease)
+    };
+    assert!(count("extend: no such lock") > 1);
+    assert_eq!(count("release: RedisResponseTimeoutException"), 0);
 }
 
 #[test]

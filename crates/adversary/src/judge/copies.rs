@@ -20,6 +20,7 @@ const RECONNECTION: Micros = SECOND;
 const FAILS: &str = "one fails beside the other, and not because of the lock";
 const RELEASE_LAST: &str = "Release only when the work has ended: await it, also in a signal handler, and \
                             let only the outermost holder release.";
+const NAME_WORK: &str = " If these lines need no lock, name those that do with --work.";
 
 /// A hazard that the copies show.
 struct Harm {
@@ -137,14 +138,9 @@ impl<'a> Reading<'a> {
                 (None, _) => Hazard::WorksAfterDenial,
                 (Some(lease), _) if lease.is_released => {
                     harm.text += &format!("; copy {} had released the lock", stretch.copy + 1);
-                    return Harm { remedy: RELEASE_LAST.to_owned(), ..harm };
-                }
-                (Some(_), _)
-                    if trace
-                        .faults()
-                        .any(|(_, fault, role)| (fault, role) == (Fault::Reset, Role::Renew)) =>
-                {
-                    Hazard::RenewerDies
+                    let work = &self.play.profile.work;
+                    let doubt = if work.trails && work.regex.is_none() { NAME_WORK } else { "" };
+                    return Harm { remedy: format!("{RELEASE_LAST}{doubt}"), ..harm };
                 }
                 (Some(_), _) => Hazard::WorksAfterExpiry,
             };

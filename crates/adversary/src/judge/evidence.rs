@@ -54,7 +54,8 @@ pub(super) fn hazard_of(sign: &Sign, play: &Play, trace: &Trace) -> Option<Hazar
         |(index, _): &(usize, &Step)| trace.fired(*index).is_some_and(|(at, _)| at <= sign.at);
     let last = play.plan.steps.iter().enumerate().rfind(has_fired).map(|(_, step)| step);
     let symptom = sign.symptom;
-    let is_at_renewal = last.is_some_and(|step| step.role == Role::Renew);
+    // With copies, the connection is reset. Redisson then waits for its timeout, so its renewer only seems dead.
+    let is_at_renewal = play.plan.others == 0 && last.is_some_and(|step| step.role == Role::Renew);
     let is_at_one_node = last.is_some_and(|step| {
         step.is_at_one_node() && matches!(step.fault, Fault::Down | Fault::Partition)
     });

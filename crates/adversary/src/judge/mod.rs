@@ -265,7 +265,13 @@ impl<'a> Judge<'a> {
 
     fn line(&mut self, at: Micros, line: &str) {
         let Some((key, until)) = self.pending.listening else { return };
-        if at < until && !self.profile.usual_lines.contains(&template(line)) {
+        if at >= until || self.profile.usual_lines.contains(&template(line)) {
+            return;
+        }
+        if symptoms::is_about_timeout(line) {
+            // Redisson gives up on its release without closing the connection.
+            self.pending.listening = None;
+        } else {
             let line: String = line.chars().take(80).collect();
             let text = format!("a renewal ran after the release, and then it printed: {line}");
             self.result.add(Symptom::Stray, at, key, text);

@@ -247,7 +247,7 @@ fn late_complaint(profile: &Profile, trace: &Trace, judgement: &mut Judgement) {
         let has = |words: &[&str]| words.iter().any(|word| text.contains(word));
         (at - stray.at < 20 * MS || has(&["lock", "lease", "renew", "extend", "refresh"]))
             && has(&["error", "exception", "fail", "taken", "lost"])
-            && !has(&["timeout", "timed out", "deadline"])
+            && !is_about_timeout(line)
             && !profile.usual_lines.contains(&template(line))
     });
     if let Some((at, line)) = complaint {
@@ -255,6 +255,11 @@ fn late_complaint(profile: &Profile, trace: &Trace, judgement: &mut Judgement) {
             format!("a renewal ran after the release, and later it printed: {:.80}", line.trim());
         judgement.add(Symptom::Stray, at, &stray.key, text);
     }
+}
+
+/// Such a line is about a request that the test has delayed, and not about a reply.
+pub(super) fn is_about_timeout(line: &str) -> bool {
+    ["timeout", "timed out", "deadline"].iter().any(|word| line.to_lowercase().contains(word))
 }
 
 /// A line of work may change a word once the lock is lost. But so may one that says that the work is skipped.

@@ -40,10 +40,12 @@ pub(crate) fn learn(traces: &[Trace], hints: Hints<'_>, background: &BTreeSet<St
         lead: traces.iter().filter_map(|trace| Some(trace.requests().next()?.0)).max().unwrap_or(0),
         ..Profile::default()
     };
+    let mut data_times = Vec::new();
     for trace in traces {
         let keys = lock_keys(&profile, trace);
         let of_locks = keys_of_locks(trace, &keys);
         let data = trace.requests().filter(|(_, request)| !of_locks.contains(&*request.key));
+        data_times.push(data.clone().map(|(at, _)| at).collect());
         profile.data_nodes.extend(data.map(|(_, request)| request.node));
     }
     let traces: Vec<Trace> = traces.iter().map(|trace| with_roles(&profile, trace)).collect();
@@ -55,7 +57,7 @@ pub(crate) fn learn(traces: &[Trace], hints: Hints<'_>, background: &BTreeSet<St
     let workers = workers.max().unwrap_or(1);
     let runs: Vec<(&Trace, &Judgement)> = traces.iter().zip(&judgements).collect();
     profile.usual_lines = usual_lines(&runs);
-    profile.work = work::find(&profile, &runs, hints, background);
+    profile.work = work::find(&profile, &runs, &data_times, hints, background);
     profile.work.workers = workers;
     let judgements = judged(&profile);
     let names_keys = profile.work.names_keys;
