@@ -4,8 +4,9 @@ mod store;
 
 use std::collections::BTreeSet;
 
-use leasehold_tests::binary;
+use leasehold_rig::Program;
 use leasehold_tests::command::{Ended, leasehold};
+use leasehold_tests::{binary, is_installed};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -272,6 +273,29 @@ fn a_release_that_never_works_is_an_error_and_one_that_shortens_the_ttl_is_none(
 fn a_renewal_that_stores_a_new_value_has_not_lost_the_key() {
     let tested = Tested::new(&[], "progress steps=18");
     assert_eq!(tested.code, 0, "{:#}", tested.json);
+}
+
+#[test]
+fn a_hash_whose_fields_all_expire_has_a_ttl() {
+    if !is_installed(Program::Redis8_6) {
+        return;
+    }
+    let server = Program::Redis8_6.path().unwrap().unwrap().to_str().unwrap();
+    let folder = tempfile::tempdir().unwrap();
+    let plan =
+        "version = 1\nhazard = 'no_ttl'\nnodes = 1\nlock = 'lock'\nfaults = ['kill acquire#1']";
+    std::fs::write(folder.path().join("plan.toml"), plan).unwrap();
+    for (fields, code) in [("2, 'owner', 'host'", 0), ("1, 'owner'", 1)] {
+        let script = format!(
+            "redis-cli -u $REDIS_URL eval \"redis.call('hset', KEYS[1], 'owner', ARGV[1], 'host', 'a')
+             redis.call('hpexpire', KEYS[1], 9000, 'FIELDS', {fields})\" 1 lock job$$
+             redis-cli -u $REDIS_URL del lock"
+        );
+        let options = ["test", "--jobs", "1", "--server", server, "--replay", "plan.toml"];
+        let ended =
+            leasehold(folder.path(), &[&options[..], &["--", "sh", "-c", &script]].concat());
+        assert_eq!(ended.code, code, "{ended:?}");
+    }
 }
 
 #[test]

@@ -13,7 +13,8 @@ use tokio::sync::Mutex;
 use super::request::upper;
 
 /// What each key has: its expiry in milliseconds since 1970 or -1, whether that is exact, its dump, and
-/// its value or its fields. Arguments: the database, whether to dump, and the [`Probe`].
+/// its value or its fields. A hash without a TTL expires with its last field.
+/// Arguments: the database, whether to dump, and the [`Probe`].
 const PROBE: &str = "\
 redis.call('select', ARGV[1])
 local states = {}
@@ -25,7 +26,16 @@ for i, key in ipairs(KEYS) do
     expires, exact = left < 0 and left or now[1] * 1000 + math.floor(now[2] / 1000) + left, 0
   end
   if kind == 'string' and redis.call('strlen', key) <= 1024 then values = {redis.call('get', key)} end
-  if kind == 'hash' and redis.call('hlen', key) <= 256 then values = redis.call('hgetall', key) end
+  if kind == 'hash' and redis.call('hlen', key) <= 256 then
+    values = redis.call('hgetall', key)
+    local last = -2
+    for field = 1, #values, 2 do
+      local own = expires == -1 and redis.pcall('hpexpiretime', key, 'FIELDS', 1, values[field])[1] or -1
+      if own == -1 then last = expires break end
+      last = math.max(last, own)
+    end
+    expires = last
+  end
   states[i] = {expires, exact, ARGV[2] == '1' and #values > 0 and redis.call('dump', key) or '', values}
 end
 return states";
