@@ -28,6 +28,7 @@ fn work_after_the_release_has_two_holders_and_its_plan_needs_copies() {
     };
     assert_eq!(replay(&[], "releases_first no_renewal steps=15").code, 1);
     assert_eq!(replay(&[], "no_renewal steps=15").code, 0);
+    assert_eq!(replay(&[], "denied_by_error steps=15").code, 0);
     let refused = replay(&["--jobs", "1"], "steps=15");
     assert!(refused.code == 2 && refused.stderr.contains("runs 2 copies at once"), "{refused:?}");
     let flushing = replay(&[], "fixtures steps=5");

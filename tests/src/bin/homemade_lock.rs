@@ -6,6 +6,7 @@
 //! deadline in its value with `deadline`. A job takes a second key with `two_keys`. With `ticks`, each step and each
 //! failed try print the same line. With `imports`, a careless job follows under a key that looks like a cache entry.
 //! With `progress`, each renewal stores a new value. With `reads`, a job begins by reading another key.
+//! With `denied_by_error`, a denial is an error reply.
 #![allow(clippy::print_stdout, clippy::disallowed_methods, reason = "it is a user's program")]
 
 use std::hash::{BuildHasher, RandomState};
@@ -31,6 +32,8 @@ const TAKE_OVER: &str = "if tonumber(redis.call('hget', KEYS[1], 'until') or 0) 
     if ARGV[4] ~= '0' then redis.call('pexpire', KEYS[1], ARGV[4]) end return 1";
 const TAKE_OR_BREAK: &str = "if ARGV[3] == 'false' and redis.call('exists', KEYS[1]) == 1 then return 0 end \
     return redis.call('set', KEYS[1], ARGV[1], 'px', ARGV[2])";
+const TAKE_OR_FAIL: &str =
+    "return redis.call('set', KEYS[1], ARGV[1], 'nx', 'px', ARGV[2]) or redis.error_reply('taken')";
 const IF_OWN: &str =
     "if not string.find(redis.call('get', KEYS[1]) or '', ARGV[1]) then return 0 end";
 const GIVE_BACK: &str = "if redis.call('hget', KEYS[1], 'owner') == ARGV[1] then \
@@ -138,6 +141,9 @@ impl Lease {
                     let script = if has("zset") { TAKE_MEMBER } else { TAKE_OVER };
                     let key_ttl = number("key_ttl", 0).to_string();
                     return ask(node, &["EVAL", script, "1", key, &token, &ms, &now, &key_ttl]);
+                }
+                if has("denied_by_error") {
+                    return ask(node, &["EVAL", TAKE_OR_FAIL, "1", key, &token, &ms]);
                 }
                 if has("breaks_lock") {
                     let is_overdue = (first.elapsed() > 8 * STEP).to_string();

@@ -80,7 +80,8 @@ impl<P: Player> Campaign<'_, P> {
             let is_shown = if wanted.is_empty() {
                 tally.hits.iter().any(|hit| *hit != Hit::Stalled)
             } else {
-                wanted.iter().all(|hazard| tally.seen.contains_key(hazard)) || tally.is_obstructed()
+                wanted.iter().all(|hazard| tally.seen.contains_key(hazard))
+                    || (round >= scenario.plans.len() && tally.is_obstructed())
             };
             let Some(plan) = plans.peek().filter(|_| !is_shown && !enough(&tally)) else { break };
             let play = Play {

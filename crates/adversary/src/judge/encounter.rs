@@ -143,7 +143,8 @@ impl<'a> Encounter<'a> {
             {
                 let is_holding = !disturbed.contains(&holder);
                 match (role, effect) {
-                    (_, Effect::None) if request.error.is_some() => {}
+                    // Other errors may be denials, as in aioredlock.
+                    (_, Effect::None) if request.error.as_deref() == Some("NOSCRIPT") => {}
                     (Role::Acquire, Effect::None | Effect::Renewed | Effect::Armed) => {
                         self.contended.insert((lock, request.key.clone()));
                         exclusive.insert(place);

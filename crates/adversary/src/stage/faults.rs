@@ -63,6 +63,13 @@ impl Link {
                 let limit = run.now() + lock.ttl.unwrap_or(SECOND).min(4 * SECOND) / 2;
                 run.wait(|_, now| run.cast.has_other_tried.get() || now > limit).await;
             }
+            Some(Step { fault: Fault::Busy, .. }) => {
+                run.state.borrow_mut().busy_nodes.insert(self.node);
+            }
+            // The rival of another worker's request would take this one's key with it when it leaves.
+            Some(Step { fault: Fault::Steal, .. }) => {
+                run.wait(|state, _| !state.busy_nodes.contains(&self.node)).await;
+            }
             Some(_) | None => {}
         }
         let is_busy = self.change_server(play, fault, received.database, &subject).await?;
@@ -79,6 +86,9 @@ impl Link {
             let mut admin = run.nodes[self.node].admin.lock().await;
             admin.ask_in(received.database, &[b"DEL", &subject.0]).await?;
             run.tap.rival_left(self.node, &subject.0);
+        }
+        if fault == Some(Fault::Busy) {
+            run.state.borrow_mut().busy_nodes.remove(&self.node);
         }
         if fault == Some(Fault::Kill) {
             run.cue(Cue::Kill);

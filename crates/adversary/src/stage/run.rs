@@ -1,7 +1,7 @@
 //! The state of one copy in a run, which all its connections share.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -60,6 +60,8 @@ pub(super) struct State {
     /// Whether a rival takes the disturbed key as soon as it expires. Otherwise, another worker of
     /// the program could get it, and hide the work of the first.
     pub(super) rival_waits: bool,
+    /// The servers at which a rival is about to come and go.
+    pub(super) busy_nodes: BTreeSet<usize>,
     pub(super) delayed_until: Micros,
     pub(super) last_work: Micros,
     pub(super) steps: usize,

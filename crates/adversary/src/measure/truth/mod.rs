@@ -13,9 +13,9 @@ use serde::Serialize;
 
 use super::LoggedRun;
 use super::commands::Command;
-use crate::Fault;
 use crate::profile::Lock;
 use crate::trace::{End, Key, Micros, Trace};
+use crate::{Fault, Role};
 use storage::{Owner, Stay, Storage};
 use traces::{Looks, Loss};
 
@@ -135,6 +135,12 @@ impl Scene<'_> {
             later.any(|ran| (grant.at..replied).contains(&ran.request.arrived))
         };
         let is_delayed = grant.request.fault == Some(Fault::ReplyDelay);
-        !(grant.request.is_abandoned || is_delayed && has_given_up())
+        // Behind a slow reply, a client may already have sent the release of this try.
+        let is_withdrawn = self.requests().any(|ran| {
+            matches!(ran.role, Role::Release | Role::Cleanup)
+                && (ran.request.node, ran.request.token) == (stay.node, grant.request.token)
+                && (grant.request.arrived..replied).contains(&ran.request.arrived)
+        });
+        !(grant.request.is_abandoned || is_withdrawn || is_delayed && has_given_up())
     }
 }
