@@ -74,6 +74,8 @@ class Tested(TypedDict):
     # By mode and hazard. Only a finding has a plan, which is empty if it needs no fault.
     verdicts: dict[str, dict[str, str]]
     plans: dict[str, dict[str, list[str]]]
+    # The same for the findings whose plan has more than one copy of the program.
+    copies: dict[str, dict[str, int]]
 
 
 class Results(TypedDict):
@@ -238,10 +240,11 @@ def plan_path(library: Library, mode: str, hazard: str) -> Path:
 def store(results: Results, library: Library, runs: dict[str, list[dict[str, Any]]]) -> None:
     """Replaces the library's verdicts and plans. Keeps a finding that shows only sometimes."""
     old = results["libraries"].get(library.name)
-    new = Tested(version=library.version, verdicts={}, plans={})
+    new = Tested(version=library.version, verdicts={}, plans={}, copies={})
     files: dict[Path, str] = {}
     for mode, hazards in runs.items():
         verdicts, plans = new["verdicts"].setdefault(mode, {}), new["plans"].setdefault(mode, {})
+        copies = new["copies"].setdefault(mode, {})
         old_plans = old["plans"][mode] if old and old["version"] == library.version else {}
         for hazard in hazards:
             name = hazard["name"]
@@ -252,10 +255,14 @@ def store(results: Results, library: Library, runs: dict[str, list[dict[str, Any
             verdicts[name] = hazard["verdict"]
             if hazard["verdict"] == "found":
                 plans[name] = hazard["plan"] or []
+                if (hazard["copies"] or 1) > 1:
+                    copies[name] = hazard["copies"]
                 if hazard["plan_file"]:
                     files[path] = (ROOT / hazard["plan_file"]).read_text()
             elif name in old_plans and library.varies(mode, name):
                 verdicts[name], plans[name] = "found", old_plans[name]
+                if old and name in old["copies"][mode]:
+                    copies[name] = old["copies"][mode][name]
                 if path.exists():
                     files[path] = path.read_text()
     shutil.rmtree(PLANS / library.name, ignore_errors=True)
@@ -332,6 +339,7 @@ def summary(results: Results, libraries: list[Library]) -> str:
 
 def findings(results: Results, library: Library, mode: str) -> list[str]:
     plans = results["libraries"][library.name]["plans"][mode]
+    copies = results["libraries"][library.name]["copies"][mode]
     items = []
     for note in library.notes:
         found = [hazard for hazard in note.hazards if mode in note.modes and hazard in plans]
@@ -341,6 +349,8 @@ def findings(results: Results, library: Library, mode: str) -> list[str]:
         for hazard in found:
             path = plan_path(library, mode, hazard)
             plan = f"`{'; '.join(plans[hazard])}`" if plans[hazard] else "no fault"
+            if hazard in copies:
+                plan = f"{copies[hazard]} copies, {plan}"
             if path.exists():
                 plan = f"[{plan}]({path.relative_to(REPORT.parent)})"
             lines.append(f"  - {label(results, note, hazard)}: {plan}")

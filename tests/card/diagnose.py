@@ -200,7 +200,8 @@ def diagnose_test(program: Path, test: Path) -> list[Diagnosis]:
         raise CardError(f"{test.relative_to(ROOT)} has no logs: leave out --no-tests")
     # The recording and the truth are those of this program, not of the one that ran the test.
     card.output_of(program, "test-logs", test)
-    runs = sorted(path for path in test.iterdir() if path.is_dir())
+    # A run with several copies has neither logs nor a truth.
+    runs = sorted(truth.parent for truth in test.glob("*/truth.json"))
     return [diagnose(program, run, form) for run in runs for form in FORMS]
 
 

@@ -64,7 +64,7 @@ final class Work {
                 try {
                     workUnder(lease, sent);
                 } finally {
-                    lease.release();
+                    releaseOrLog(lease);
                 }
                 return;
             }
@@ -84,6 +84,14 @@ final class Work {
             return lease.acquire();
         } catch (RuntimeException error) {
             return false;
+        }
+    }
+
+    private static void releaseOrLog(Lease lease) {
+        try {
+            lease.release();
+        } catch (RuntimeException error) {
+            System.err.println("release: " + error);
         }
     }
 

@@ -69,7 +69,7 @@ export async function workCarefully(newLease) {
           if ((await lease.renew()) === false) return false;
         }
         return !expired();
-      }).finally(lease.release);
+      }).finally(() => lease.release().catch((error) => console.error(`release: ${error}`)));
     }
     // A try that failed may still have set the key.
     await lease.release().catch(() => {});

@@ -85,13 +85,20 @@ def work_carefully(new_lease: Callable[[], Lease]) -> None:
             try:
                 work_under(lease, sent)
             finally:
-                lease.release()
+                release_or_log(lease)
             return
         # A try that failed may still have set the key.
         with contextlib.suppress(Exception):
             lease.release()
         time.sleep(BACKOFF)
     sys.exit("the lock was not acquired")
+
+
+def release_or_log(lease: Lease) -> None:
+    try:
+        lease.release()
+    except Exception as error:
+        print("release:", repr(error), file=sys.stderr, flush=True)
 
 
 def work_under(lease: Lease, sent: float) -> None:

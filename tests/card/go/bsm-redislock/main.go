@@ -4,7 +4,6 @@ package main
 import (
 	"context"
 	"crypto/rand"
-	"errors"
 	"log"
 	"time"
 
@@ -29,7 +28,9 @@ func readme() error {
 	if err != nil {
 		return err
 	}
+	defer lock.Release(context.Background())
 	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
 	go func() {
 		defer stop()
 		for ticks := time.Tick(card.TTL / 3); ; {
@@ -44,9 +45,7 @@ func readme() error {
 			}
 		}
 	}()
-	err = card.Work(ctx, card.Steps)
-	stop()
-	return errors.Join(err, lock.Release(context.Background()))
+	return card.Work(ctx, card.Steps)
 }
 
 func careful() error {

@@ -95,7 +95,11 @@ func Careful(newLease func() Lease) error {
 		lease := newLease()
 		sent := time.Now()
 		if withTimeout(lease.Acquire) == nil && time.Since(sent) < TTL-margin {
-			return errors.Join(workUnder(lease, sent), withTimeout(lease.Release))
+			outcome := workUnder(lease, sent)
+			if err := withTimeout(lease.Release); err != nil {
+				log.Println("release:", err)
+			}
+			return outcome
 		}
 		// A try that failed may still have set the key.
 		_ = withTimeout(lease.Release)

@@ -3,7 +3,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/zeromicro/go-zero/core/stores/redis"
@@ -29,7 +28,8 @@ func readme() error {
 	if err := card.Check(lock.Acquire()); err != nil {
 		return err
 	}
-	return errors.Join(card.Work(context.Background(), card.ShortSteps), card.Check(lock.Release()))
+	defer lock.Release()
+	return card.Work(context.Background(), card.ShortSteps)
 }
 
 func careful() error {

@@ -15,7 +15,10 @@ async fn main() -> Outcome {
     let client = builder.connect().await?;
     let guard = client.acquire(KEY).await?;
     let outcome = if mode() == "careful" { careful(&guard).await } else { readme(&guard).await };
-    guard.release().await?;
+    match guard.release().await {
+        Err(error) if mode() == "careful" => eprintln!("release: {error}"),
+        released => drop(released?),
+    }
     client.shutdown().await?;
     outcome
 }
