@@ -343,6 +343,7 @@ fn hit(play: &Play, trace: &Trace, judgement: &Judgement) -> Hit {
         let has_fired = trace.fired(index).is_some();
         let mut met = trace.requests().filter(|(_, request)| request.fault == Some(step.fault));
         match (step.fault, step.role) {
+            (Fault::Hold, _) if has_killed_renewal(trace, index) => true,
             (Fault::Hold, _) => met.any(|(at, held)| {
                 has_raced(lock, trace, at, held)
                     || has_held_work(&play.profile.work, judgement, at, held)
@@ -364,6 +365,21 @@ fn hit(play: &Play, trace: &Trace, judgement: &Judgement) -> Hit {
     } else {
         Hit::Yes
     }
+}
+
+/// Whether a held renewal has never run, although its release was answered. The proxy lets it run before that
+/// answer, so the client has had the server close its connection, as our own library does.
+fn has_killed_renewal(trace: &Trace, step: usize) -> bool {
+    let Some((since, key)) = trace.fired(step) else { return false };
+    let later = trace.requests().filter(|(at, request)| *at >= since && request.key == *key);
+    let mut later = later.map(|(_, request)| request);
+    trace.end == End::Exited(Some(0))
+        && later.clone().all(|request| request.role() != Some(Role::Renew))
+        && later.any(|request| {
+            request.role() == Some(Role::Release)
+                && request.replied.is_some()
+                && !request.is_abandoned
+        })
 }
 
 /// Whether the work stood still while a renewal was held, and went on when that ran `at` this time. Then the
