@@ -97,7 +97,7 @@ def work_carefully(new_lease: Callable[[], Lease]) -> None:
 def release_or_log(lease: Lease) -> None:
     try:
         lease.release()
-    except Exception as error:
+    except Exception as error:  # noqa: BLE001 (each library has errors of its own)
         print("release:", repr(error), file=sys.stderr, flush=True)
 
 
