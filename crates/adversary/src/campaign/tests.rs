@@ -88,9 +88,8 @@ impl Player for Scripted {
     fn show(&self, _: Progress<'_>) {}
 }
 
-#[track_caller]
-fn assert_verdict(courses: &'static [Course], verdict: Verdict, reason: &str) {
-    let options = Options {
+fn options() -> Options {
+    Options {
         task: Task::Scenarios,
         keys: Vec::new(),
         work: None,
@@ -98,10 +97,34 @@ fn assert_verdict(courses: &'static [Course], verdict: Verdict, reason: &str) {
         servers: 1,
         jobs: 1,
         timeout: 60 * SECOND,
-    };
-    let results = test(&Scripted(courses, AtomicUsize::new(0)), &options).unwrap();
+    }
+}
+
+#[track_caller]
+fn assert_verdict(courses: &'static [Course], verdict: Verdict, reason: &str) {
+    let results = test(&Scripted(courses, AtomicUsize::new(0)), &options()).unwrap();
     let outcome = &results.outcomes[&Hazard::DeletedByAnothersRelease];
     assert_eq!((outcome.verdict, outcome.reason.as_str()), (verdict, reason));
+}
+
+/// The user ends the test during its first run with copies.
+struct EndedAtMeeting;
+
+impl Player for EndedAtMeeting {
+    type Error = ();
+
+    fn play(&self, order: &Order, started: &mut dyn FnMut()) -> Result<Trace, ()> {
+        let trace = Scripted(&[], AtomicUsize::new(0)).play(order, started)?;
+        Ok(if order.copies() > 1 { Trace { end: End::Interrupted, ..trace } } else { trace })
+    }
+
+    fn show(&self, _: Progress<'_>) {}
+}
+
+#[test]
+fn an_interrupted_meeting_says_nothing_about_copies() {
+    let results = test(&EndedAtMeeting, &Options { jobs: 2, ..options() }).unwrap();
+    assert_eq!(results.outcomes[&Hazard::TwoHolders].reason, "the test was interrupted");
 }
 
 #[test]

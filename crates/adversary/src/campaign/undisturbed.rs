@@ -41,7 +41,7 @@ impl<P: Player> Campaign<'_, P> {
                 failed.lines().rev().take(OUTPUT_LINES).map(|(_, line)| line.to_owned()).collect();
             results.output.reverse();
         }
-        (traces, is_ready)
+        (traces, is_ready && !self.runner.is_stopped())
     }
 
     /// Two runs, at the same time if they can be.
