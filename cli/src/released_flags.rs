@@ -1,4 +1,4 @@
-//! Every command, flag and named value of the releases db5fa1c, b36f5d9 and 1d794d2 (0.1.1) must
+//! Every command, flag and named value of the releases db5fa1c, b36f5d9, 0.1.1 and 0.1.2 must
 //! still be accepted. Left out are the hidden commands that only the program itself calls.
 
 use clap::Parser;
@@ -224,6 +224,26 @@ fn the_options_of_0_1_1_for_servers_are_accepted() {
     );
     accepts("fake --key a* --key b? --allow evicted,flushed -- true");
     accepts("soak --report a.md");
+}
+
+#[test]
+fn the_options_of_0_1_2_are_accepted() {
+    accepts_each("explain", "- late_renewal");
+    accepts("explain ERROR job 7 failed: lock already taken --json");
+    accepts("diagnose a.log --allow crash_blocks_lock");
+    accepts("replay 7 --description a.toml --property residue --save a --svg b --html c --json");
+    accepts("shrink 7 --description a.toml --property residue --save a --svg b --json");
+}
+
+#[cfg(servers)]
+#[test]
+fn the_options_of_test_in_0_1_2_are_accepted() {
+    accepts("test");
+    accepts("test jobs worker --project a.toml --for 8s --json");
+    accepts("test jobs --replay a.toml b.toml --replay d");
+    accepts("test jobs --for 8s --allow no_ttl@cache:*,fails_open -- ls -l");
+    let hazards = "two_holders,key_per_instance,key_left,crash_blocks_lock,release_fails_job";
+    accepts(&format!("test --allow {hazards} --require {hazards} -- true"));
 }
 
 #[test]

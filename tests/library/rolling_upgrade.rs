@@ -45,6 +45,9 @@ static B36F5D9: Release = Release::new("b36f5d9c11670903f66e700fe2dec3b9ec232248
 static V0_1_1: Release =
     Release::new("1d794d2108d48b62cf521b48e800638229a0cc80", &["hand_over", "label"]);
 
+static V0_1_2: Release =
+    Release::new("d72e991d0b781af07051818443fe567c9cf12b2e", &["hand_over", "label"]);
+
 /// Builds [`SOURCE`] as a program of the released package, with that release's dependencies.
 fn build(commit: &str, abilities: &[&str]) -> Option<PathBuf> {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(commit);
@@ -83,6 +86,7 @@ struct OldClient {
 
 impl OldClient {
     fn start(release: &Release, urls: &[String]) -> Option<OldClient> {
+        leasehold_tests::needs_external("the git history");
         let program = release.program.get_or_init(|| build(release.commit, release.abilities));
         let mut command = Command::new(program.as_ref()?);
         command.args(urls).env_remove("LEASEHOLD_RECORD");
@@ -245,22 +249,29 @@ fn assert_compatible(release: &Release, urls: &[String], servers: &[Server], dat
 /// Makes a test of each function for each release.
 macro_rules! for_each_release {
     ($($test:ident),*) => {
+        mod v0_1_2 {
+            $(#[test]
+            fn $test() {
+                super::$test(&super::V0_1_2);
+            })*
+        }
         mod db5fa1c {
             $(#[test]
+            #[ignore = "nightly: builds an older release"]
             fn $test() {
                 super::$test(&super::DB5FA1C);
             })*
         }
         mod b36f5d9 {
             $(#[test]
-            #[ignore = "nightly: builds a second release"]
+            #[ignore = "nightly: builds an older release"]
             fn $test() {
                 super::$test(&super::B36F5D9);
             })*
         }
         mod v0_1_1 {
             $(#[test]
-            #[ignore = "nightly: builds a third release"]
+            #[ignore = "nightly: builds an older release"]
             fn $test() {
                 super::$test(&super::V0_1_1);
             })*
@@ -277,11 +288,20 @@ for_each_release!(
 );
 
 #[test]
-#[ignore = "nightly: builds a third release"]
+#[ignore = "nightly: builds an older release"]
 fn v0_1_1_and_this_version_read_each_others_labels() {
+    read_each_others_labels(&V0_1_1);
+}
+
+#[test]
+fn v0_1_2_and_this_version_read_each_others_labels() {
+    read_each_others_labels(&V0_1_2);
+}
+
+fn read_each_others_labels(release: &Release) {
     let servers = servers(1);
     let urls = urls(&servers);
-    let Some(mut old) = OldClient::start(&V0_1_1, &urls) else { return };
+    let Some(mut old) = OldClient::start(release, &urls) else { return };
     let [_, labelled] = new_clients(|| builder(&urls));
     old.acquire("a");
     let KeyState::Locked { label, .. } = labelled.status("a").state else { panic!("not locked") };

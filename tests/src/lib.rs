@@ -13,8 +13,10 @@ pub mod command;
 pub mod proxy;
 pub mod relay;
 pub mod tls;
+mod waiting;
 
 pub use leasehold_rig::{Clock, Program, RigError, TIMEOUT, eventually, now};
+pub use waiting::{await_work, lengthening};
 
 /// A TTL that is longer than any test, for leases that must not expire.
 pub const LONG_TTL: Duration = Duration::from_secs(60);
@@ -40,6 +42,7 @@ pub fn binary() -> PathBuf {
 /// The paths of the programs that use other lock libraries. `ours` is the command line of the
 /// program that uses this library.
 pub fn library_paths(ours: Vec<OsString>) -> Paths {
+    needs_external("other lock libraries");
     let interop = Path::new(env!("CARGO_MANIFEST_DIR")).join("interop");
     Paths { ours, interop, built: build_directory().join("interop") }
 }
@@ -140,6 +143,9 @@ pub fn done<T>(result: Result<T, RigError>) -> T {
 
 /// Returns `program`, which from now on is also found where `tests/get_servers.sh` puts it.
 fn with_downloads(program: Program) -> Program {
+    if program != Program::Redis {
+        needs_external(program.name());
+    }
     Program::search_first_in(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/servers"));
     program
 }
@@ -147,6 +153,15 @@ fn with_downloads(program: Program) -> Program {
 /// The path of a server program that is installed or downloaded.
 pub fn program_path(program: Program) -> Option<&'static Path> {
     done(with_downloads(program).path())
+}
+
+/// Declares that the running test needs more than `./test.sh` installs for the quick tests.
+///
+/// # Panics
+/// If it runs as one of them.
+pub fn needs_external(what: &str) {
+    let is_quick = std::env::var_os("LEASEHOLD_QUICK_TESTS").is_some();
+    assert!(!is_quick, "this test needs {what}; list it under [external] in tests/groups.txt");
 }
 
 /// Reports that the running test leaves something out. `./test.sh` repeats these lines at its end.

@@ -11,6 +11,7 @@ use tempfile::TempDir;
 mod b36f5d9;
 mod checks;
 mod v0_1_1;
+mod v0_1_2;
 
 /// Searches the case in `expected.json`.
 pub(crate) const CHECK_EXPECTED: &str = "check --scope hazards --lifecycle detached --extend touch \
@@ -41,11 +42,13 @@ impl Files {
         Files::copy_of(&["files"])
     }
 
-    /// Also has the files of later releases: those of b36f5d9 beside them, and those of 0.1.1 in the
-    /// folder `1d794d2`.
+    /// Also has the files of later releases: those of b36f5d9 beside them, and the others in folders
+    /// that are named after their commits.
     pub(crate) fn of_all_releases() -> Files {
         let files = Files::copy_of(&["files", "b36f5d9"]);
-        copy(&released("1d794d2"), &files.path().join("1d794d2"));
+        for commit in ["1d794d2", "d72e991"] {
+            copy(&released(commit), &files.path().join(commit));
+        }
         files
     }
 

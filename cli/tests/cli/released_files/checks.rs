@@ -1,5 +1,7 @@
 //! What must hold for the files of each release.
 
+#[cfg(feature = "servers")]
+use leasehold_adversary::{Fault, Plan, Role};
 use serde_json::{Value, json};
 
 use super::{Files, assert_read};
@@ -125,5 +127,40 @@ pub(super) fn tickets_are_adopted_once(files: &Files, all_left: &[Left<'_>]) {
         assert_eq!(guard.try_fencing_token().is_some(), left.is_fenced, "{text}");
         guard.release().unwrap();
         assert!(matches!(client.adopt(&ticket), Err(AcquireError::TicketExpired { .. })));
+    }
+}
+
+/// Each command of `exit-codes.txt` ends with its code.
+#[cfg(all(feature = "servers", target_os = "linux"))]
+pub(super) fn commands_keep_their_exit_codes(files: &Files) {
+    let server = leasehold_tests::Server::start();
+    server.query::<()>(&["SET", "taken", "a", "PX", "3600000"]);
+    for row in files.read("exit-codes.txt").lines().skip(1).filter(|row| !row.is_empty()) {
+        let (code, line) = row.split_once(' ').unwrap();
+        let ended = files.run(&line.replace("URL", &server.url()));
+        assert_eq!(ended.code.to_string(), code, "{line}: {ended:?}");
+    }
+}
+
+/// Each name in a row of `failure-names.txt` leads to the first.
+pub(super) fn failures_keep_their_names(files: &Files) {
+    use leasehold_failures::LockFailure;
+
+    for row in files.read("failure-names.txt").lines() {
+        let id = row.split(", ").next().unwrap();
+        for name in row.split(", ") {
+            assert!(LockFailure::all_named(name).any(|failure| failure.id() == id), "{name}");
+        }
+    }
+}
+
+/// Each step of a plan of `test` has this fault and role, and its text has this end.
+#[cfg(feature = "servers")]
+pub(super) fn steps_are(plan: &Plan, expected: &[(Fault, Role, &str)]) {
+    let steps = &plan.steps;
+    assert_eq!(steps.len(), expected.len());
+    for (step, &(fault, role, end)) in steps.iter().zip(expected) {
+        assert_eq!((step.fault, step.role), (fault, role));
+        assert!(step.to_string().ends_with(end), "{step}");
     }
 }

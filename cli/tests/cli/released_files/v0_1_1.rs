@@ -31,7 +31,7 @@ fn every_file_is_used() {
         include_str!("v0_1_1.rs"),
         include_str!("checks.rs"),
         include_str!("../released_json.rs"),
-        include_str!("../../../../crates/playground/web/tests/link.test.js"),
+        include_str!("../../../../crates/playground/web/tests/link.js"),
         files.read("readings.json").as_str(),
         files.read("json-fields.txt").as_str(),
     ]
@@ -64,26 +64,12 @@ fn logs_and_recordings_give_the_findings_and_figures_that_the_release_gave() {
 #[cfg(all(feature = "servers", target_os = "linux"))]
 #[test]
 fn commands_keep_their_exit_codes() {
-    let files = files();
-    let server = leasehold_tests::Server::start();
-    server.query::<()>(&["SET", "taken", "a", "PX", "3600000"]);
-    for row in files.read("exit-codes.txt").lines().skip(1).filter(|row| !row.is_empty()) {
-        let (code, line) = row.split_once(' ').unwrap();
-        let ended = files.run(&line.replace("URL", &server.url()));
-        assert_eq!(ended.code.to_string(), code, "{line}: {ended:?}");
-    }
+    checks::commands_keep_their_exit_codes(&files());
 }
 
 #[test]
 fn failures_keep_their_names_and_aliases() {
-    use leasehold_failures::LockFailure;
-
-    for row in files().read("failure-names.txt").lines() {
-        let id = row.split(", ").next().unwrap();
-        for name in row.split(", ") {
-            assert!(LockFailure::all_named(name).any(|failure| failure.id() == id), "{name}");
-        }
-    }
+    checks::failures_keep_their_names(&files());
 }
 
 /// Together, their scopes have every new field.
@@ -312,12 +298,7 @@ mod plans_of_test {
             (Fault::Stall, Role::Work, "#2"),
             (Fault::ShortStall, Role::Work, "#3"),
         ];
-        let steps = file.plan().steps;
-        assert_eq!(steps.len(), expected.len());
-        for (step, (fault, role, end)) in steps.iter().zip(expected) {
-            assert_eq!((step.fault, step.role), (fault, role));
-            assert!(step.to_string().ends_with(end), "{step}");
-        }
+        super::checks::steps_are(&file.plan(), &expected);
     }
 
     /// Asserts that a replay finds just this hazard, by this fault, and has the released fields.
