@@ -77,8 +77,19 @@ def has_test() -> bool:
     if words("test") or text("install-only") == "true":
         return bool(words("test"))
     # A description may have had that name before there were project files.
-    is_description = PROJECT_FILE in map(os.path.relpath, descriptions())
-    return has_option("--project") or (os.path.isfile(PROJECT_FILE) and not is_description)
+    others = [None, *(Path(path).resolve() for path in descriptions())]
+    return has_option("--project") or project_file() not in others
+
+
+def project_file() -> Path | None:
+    """The file that the program finds: here, or above within the git repository."""
+    folders = [Path.cwd(), *Path.cwd().parents]
+    top = next((up for up, folder in enumerate(folders) if (folder / ".git").exists()), 0)
+    # A step that only checks the descriptions of a subdirectory does not ask for the tests above.
+    if words("check") and not words("test-options"):
+        top = 0
+    paths = (folder / PROJECT_FILE for folder in folders[: top + 1])
+    return next((path.resolve() for path in paths if path.is_file()), None)
 
 
 def has_option(name: str) -> bool:

@@ -13,6 +13,7 @@ MAIN = Path(__file__).with_name("main.py")
 class Action(unittest.TestCase):
     def setUp(self) -> None:
         self.root = Path(self.enterContext(tempfile.TemporaryDirectory())).resolve()
+        self.directory = self.root
         self.main = self.root / "checkout/.github/action/main.py"
         self.main.parent.mkdir(parents=True)
         shutil.copy(MAIN, self.main)
@@ -39,7 +40,7 @@ class Action(unittest.TestCase):
         }
         command = [sys.executable, str(self.main), name]
         return subprocess.run(
-            command, cwd=self.root, env=variables, capture_output=True, text=True, check=False
+            command, cwd=self.directory, env=variables, capture_output=True, text=True, check=False
         )
 
     def read(self, name: str) -> str:
@@ -68,6 +69,17 @@ class Action(unittest.TestCase):
         )
         self.step("run", check="./leasehold.toml")
         self.step("run", install_only="true")
+        self.assertEqual(self.read("calls").count("[test]"), 1)
+
+    def test_the_project_file_is_found_from_below_but_only_within_the_repository(self) -> None:
+        (self.root / "leasehold.toml").touch()
+        self.stand_in(self.program)
+        self.directory = self.root / "services/billing"
+        self.directory.mkdir(parents=True)
+        self.assertEqual(self.step("run").returncode, 2)
+        (self.root / ".git").mkdir()
+        self.assertEqual(self.step("run").returncode, 0)
+        self.assertEqual(self.step("run", check="../../a.toml").returncode, 0)
         self.assertEqual(self.read("calls").count("[test]"), 1)
 
     def test_bad_inputs_are_refused_in_one_line(self) -> None:
