@@ -126,6 +126,7 @@ mod tests {
     fn keys_counts_and_the_tokens_of_locks_stay() {
         for line in [
             "--key orders:42 LOCK_KEY=nightly-billing-run-2026 MAX_TOKENS=5 lock:token:abc",
+            "QUEUE_KEY=nightly-billing BILLING_KEY=billing:nightly order_key=order-1234",
             "token=42 fencing_token=a7 lockToken: 3f2504e0 token=#",
             "wrong token: lock is not held at redis://127.0.0.1:6379.",
             "--- PASS: TestJob pass=3 auth=false TOKEN= PWD=/srv --password-file a.txt",
@@ -139,6 +140,8 @@ mod tests {
         for (name, value, printed) in [
             ("CI_JOB_TOKEN", "swordfish", "swordfish"),
             ("STRIPE_KEY", "sk_live_4eC39HqLyjWDarjt", "sk_live_4eC3"),
+            ("STRIPE_KEY", "sk_test_abcdef", "sk_test_abcdef"),
+            ("APP_KEY", "base64:c2VjcmV0", "base64:c2VjcmV0"),
             ("DB_PASSWORD", "Horse 7 Battery", "Horse_#_Battery"),
             ("DATABASE_URL", "postgres://app:sword%40fish@db", "sword@fish"),
             ("PRIVATE_KEY", "-----BEGIN-----\nMIIEvQIBADAN\n-----END-----", "MIIEvQIBADAN"),
@@ -159,18 +162,22 @@ mod tests {
         }
     }
 
-    /// In quadratic time, this would take minutes.
     #[test]
-    fn a_long_line_is_masked_at_once() {
+    fn a_secret_at_the_end_of_a_long_line_is_hidden() {
         for part in ["token=", "?token=1&", "a://b:c@", "token='", "a_key=", "auth={", " "] {
-            mask_line(&part.repeat(150_000 / part.len()), &[]);
+            let line = part.repeat(150_000 / part.len()) + " and password=Horse-7-Battery";
+            assert!(mask_line(&line, &[]).ends_with(HIDDEN), "{part}");
         }
     }
 
     proptest! {
         #[test]
-        fn any_line_can_be_masked(line in r#"(token|-u|Bearer|://|[ä=:@ "'\\\[{?&a1]){0,20}"#) {
-            mask_line(&line, &variable("TOKEN", &line));
+        fn a_known_secret_is_hidden_beside_any_text(line in r#"(token|-u|Bearer|://|[ä=:@ "'\\\[{?&a1]){0,20}"#) {
+            let mut secrets = variable("TOKEN", &line);
+            secrets.extend(variable("APP_SECRET", "swordfish"));
+            for line in [format!("{line}swordfish"), format!("swordfish{line}")] {
+                prop_assert!(!mask_line(&line, &secrets).contains("swordfish"));
+            }
         }
     }
 }

@@ -12,6 +12,8 @@ const LAST_WORDS: &str = "pass pwd pw auth jwt";
 const VARIANTS: &str = "prod production live staging dev test ci old new base64 b64";
 /// Their tokens and keys are what the user wants to read about.
 const LOCKS: &str = "lock lease fence fencing owner mutex leader idempotency";
+/// A variable with such a word, like `QUEUE_KEY`, names data.
+const DATA: &str = "redis cache queue stream job task routing partition sort";
 const SWITCHES: &str = "true false yes no on off none null nil undefined";
 const AUTH_SCHEMES: &str = "bearer basic token";
 
@@ -34,7 +36,9 @@ enum Name {
     Secret,
     /// A number is rather a fencing token or a count.
     SecretUnlessNumber,
-    /// `STRIPE_KEY` is a secret, and `QUEUE_KEY` is not.
+    /// A variable such as `STRIPE_KEY`. A value such as `orders:42` is a key in Redis.
+    SecretUnlessRedisKey,
+    /// Other keys, such as `QUEUE_KEY` or the field `order_key` of a log, are mostly data.
     SecretIfRandom,
 }
 
@@ -43,6 +47,7 @@ impl Name {
         if name.starts_with("--no-") || name == "PWD" {
             return None;
         }
+        let is_variable = !name.contains(char::is_lowercase);
         let name = name.to_ascii_lowercase();
         let mut words: Vec<&str> = name.split(['_', '-']).filter(|word| !word.is_empty()).collect();
         words.pop_if(|last| is_among(VARIANTS, last) || last.parse::<u8>().is_ok());
@@ -54,8 +59,12 @@ impl Name {
             Some(Name::SecretUnlessNumber)
         } else if NAMES.split(' ').any(|end| joined.ends_with(end)) || is_among(LAST_WORDS, last) {
             Some(Name::Secret)
+        } else if last != "key" || words.len() == 1 || is_of_lock {
+            None
+        } else if is_variable && !words.iter().any(|word| is_among(DATA, word)) {
+            Some(Name::SecretUnlessRedisKey)
         } else {
-            (last == "key" && words.len() > 1 && !is_of_lock).then_some(Name::SecretIfRandom)
+            Some(Name::SecretIfRandom)
         }
     }
 
@@ -66,6 +75,9 @@ impl Name {
             && match self {
                 Name::Secret => true,
                 Name::SecretUnlessNumber => value.parse::<u64>().is_err(),
+                Name::SecretUnlessRedisKey => {
+                    value.len() >= 8 && !value.trim_start_matches("base64:").contains(':')
+                }
                 Name::SecretIfRandom => {
                     value.len() >= 20 && is_unusual(value) && !value.contains(':')
                 }
@@ -171,7 +183,7 @@ fn named(text: &str) -> Vec<&str> {
         };
         let ends = match kind {
             // It must not take a secret with it, as in `sort_key=id,password=…`.
-            Name::SecretIfRandom => "&,;",
+            Name::SecretUnlessRedisKey | Name::SecretIfRandom => "&,;",
             _ if text[..at.start].ends_with(['?', '&']) => "&",
             Name::Secret | Name::SecretUnlessNumber => "",
         };
