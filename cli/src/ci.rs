@@ -1,14 +1,15 @@
 //! Results for continuous integration: JUnit files, and annotations for GitHub Actions.
 
+use std::ffi::OsString;
 use std::io::Write;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use quick_xml::Writer;
 use quick_xml::events::BytesText;
 
-use crate::exit::{ExitStatus, Failure, check_writable, print_unchanged, write};
-use crate::input::read_text;
-use crate::layout::printable;
+use crate::exit::{ExitStatus, Failure, print_unchanged};
+use crate::layout::printable_quote;
+use crate::output::{Kind, check_files, has_earlier, write};
 
 /// How a test ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -32,6 +33,8 @@ pub(crate) struct TestCase {
     /// The line, if the suite is a file.
     pub(crate) line: Option<usize>,
     pub(crate) name: String,
+    /// What it is about, for an annotation that has no file to show that.
+    pub(crate) subject: Option<String>,
     pub(crate) result: TestResult,
     pub(crate) message: String,
     pub(crate) details: Vec<String>,
@@ -45,18 +48,9 @@ pub(crate) fn publishing(
     json: bool,
     run: impl FnOnce(&mut Vec<TestCase>) -> Result<ExitStatus, Failure>,
 ) -> Result<ExitStatus, Failure> {
-    if let Some(folder) = junit.and_then(Path::parent) {
-        check_writable(folder)?;
-    }
-    // `--junit *.toml` must not replace a description.
-    let is_other_text = |text: String| !text.trim().is_empty() && !text.trim().starts_with('<');
-    if let Some(path) =
-        junit.filter(|path| path.is_file() && read_text(path).is_ok_and(is_other_text))
-    {
-        return Err(Failure::Argument(format!(
-            "--junit would replace {}, which is not XML; name a file such as results.xml",
-            path.display()
-        )));
+    check_files(&[("--junit", junit, Kind::Junit)])?;
+    if let Some(path) = junit {
+        outdate(command, path, "the command was killed, or is still running")?;
     }
     let mut cases = Vec::new();
     let status = run(&mut cases);
@@ -72,11 +66,46 @@ pub(crate) fn publishing(
         }
     }
     if let Some(path) = junit {
-        let xml = xml(command, &cases)
-            .map_err(|error| Failure::Write { path: path.to_owned(), error })?;
-        write(path, &xml)?;
+        write_report(command, path, &cases)?;
     }
     status
+}
+
+/// Outdates the report that an invalid command line would have written.
+pub(crate) fn publish_usage_error(arguments: &[OsString]) {
+    let words: Vec<_> = arguments.iter().map(|word| word.to_string_lossy()).collect();
+    let own = words.split(|word| word == "--").next().unwrap_or_default();
+    let Some(command) = own.get(1) else { return };
+    let value = |option: &str| {
+        own.windows(2).find_map(|pair| {
+            let joined = pair[1].strip_prefix(option).and_then(|rest| rest.strip_prefix('='));
+            joined.or((pair[0] == option).then_some(&pair[1])).map(PathBuf::from)
+        })
+    };
+    let junit = value("--junit");
+    #[cfg(servers)]
+    let junit = junit.or_else(|| {
+        let runs_project = command == "test" && words.len() <= own.len() + 1;
+        runs_project.then(|| crate::servers::junit_of_project(value("--project")))?
+    });
+    if let Some(path) = junit {
+        // The error in the command line is the one to show.
+        let _ = outdate(command, &path, "the command line is invalid");
+    }
+}
+
+/// Replaces an earlier report by an error. Otherwise, CI would show its pass for a run that writes none.
+fn outdate(command: &str, path: &Path, reason: &str) -> Result<(), Failure> {
+    if !has_earlier(path, Kind::Junit) {
+        return Ok(());
+    }
+    let case = whole_command(command, &Err(Failure::Argument(reason.to_owned())));
+    write_report(command, path, &[case])
+}
+
+fn write_report(command: &str, path: &Path, cases: &[TestCase]) -> Result<(), Failure> {
+    let failed = |error| Failure::Write { path: path.to_owned(), error };
+    write(path, &xml(command, cases).map_err(failed)?)
 }
 
 /// Escapes what GitHub Actions would execute: `::name::` at the start of a line, even after spaces,
@@ -109,7 +138,7 @@ fn whole_command(command: &str, status: &Result<ExitStatus, Failure>) -> TestCas
         Err(Failure::Lock { path, error }) => (path.display().to_string(), Some(error.line)),
         _ => (command.to_owned(), None),
     };
-    TestCase { suite, line, name: command.to_owned(), result, message, details: Vec::new() }
+    TestCase { suite, line, name: command.to_owned(), result, message, ..TestCase::default() }
 }
 
 fn count(cases: &[TestCase], result: TestResult) -> usize {
@@ -122,12 +151,13 @@ fn annotation(case: &TestCase) -> Option<String> {
         TestResult::Warning => "warning",
         TestResult::Failed | TestResult::Error => "error",
     };
-    let text = |text: &str| printable(text).replace('%', "%25").replace('\n', "%0A");
+    let text = |text: &str| printable_quote(text).replace('%', "%25").replace('\n', "%0A");
     let value = |value: &str| text(value).replace(':', "%3A").replace(',', "%2C");
     let place = case.line.map_or(String::new(), |line| {
         format!("file={},line={line},", value(&in_repository(&case.suite)))
     });
-    Some(format!("::{level} {place}title={}::{}", value(&case.name), text(&case.message)))
+    let subject = case.subject.as_ref().map_or(String::new(), |subject| text(subject) + ": ");
+    Some(format!("::{level} {place}title={}::{subject}{}", value(&case.name), text(&case.message)))
 }
 
 /// GitHub wants paths from the root of the repository, wherever a step runs.
@@ -161,7 +191,7 @@ fn group(
     content: impl FnOnce(&mut Writer<Vec<u8>>) -> std::io::Result<()>,
 ) -> std::io::Result<()> {
     let attributes = [
-        ("name", printable(name)),
+        ("name", printable_quote(name)),
         ("tests", cases.len().to_string()),
         ("failures", count(cases, TestResult::Failed).to_string()),
         ("errors", count(cases, TestResult::Error).to_string()),
@@ -175,15 +205,18 @@ fn group(
 }
 
 fn test_case(writer: &mut Writer<Vec<u8>>, case: &TestCase) -> std::io::Result<()> {
-    let [suite, name, message] = [&case.suite, &case.name, &case.message].map(|it| printable(it));
+    let [suite, name, message] =
+        [&case.suite, &case.name, &case.message].map(|it| printable_quote(it));
     let element = writer
         .create_element("testcase")
         .with_attributes([("classname", &*suite), ("name", &*name)]);
     if message.is_empty() && case.result == TestResult::Passed {
         return element.write_empty().map(drop);
     }
-    let text =
-        case.details.iter().fold(message.clone(), |text, line| text + "\n" + &printable(line));
+    let text = case
+        .details
+        .iter()
+        .fold(message.clone(), |text, line| text + "\n" + &printable_quote(line));
     let content = |writer: &mut Writer<Vec<u8>>| {
         let element = match case.result {
             TestResult::Passed | TestResult::Warning => writer.create_element("system-out"),

@@ -1,4 +1,4 @@
-//! Exit codes, errors, and writing files.
+//! Exit codes, errors, and printing.
 
 use std::ffi::OsString;
 use std::io::{self, Write};
@@ -220,37 +220,4 @@ pub(crate) fn print_unchanged(text: &str) {
 /// The last step for finished lines, before they leave the program.
 pub(crate) fn guarded(text: &str) -> String {
     without_workflow_commands(&masked(text))
-}
-
-/// Checks that files can be written to `folder`, which need not exist yet. Commands call it before
-/// long work, so that they do not fail after it.
-pub(crate) fn check_writable(folder: &std::path::Path) -> Result<(), Failure> {
-    let failed = |error| Failure::Write { path: folder.to_owned(), error };
-    // The folder of a file name without a path is empty.
-    let absolute = std::path::absolute(std::path::Path::new(".").join(folder)).map_err(failed)?;
-    if let Some(existing) = absolute.ancestors().find(|ancestor| ancestor.exists()) {
-        tempfile::NamedTempFile::new_in(existing).map_err(failed)?;
-    }
-    Ok(())
-}
-
-/// Writes `text` to `path` atomically, without passwords. If the file already has this content, it
-/// keeps its modification time, so that build tools do not rebuild what depends on it.
-pub(crate) fn write(path: &std::path::Path, text: &str) -> Result<(), Failure> {
-    let text = masked(text);
-    if std::fs::read(path).is_ok_and(|bytes| bytes == text.as_bytes()) {
-        return Ok(());
-    }
-    let failed = |error| Failure::Write { path: path.to_owned(), error };
-    let folder = path.parent().unwrap_or(std::path::Path::new("."));
-    std::fs::create_dir_all(folder).map_err(failed)?;
-    let mut builder = tempfile::Builder::new();
-    #[cfg(unix)]
-    let readable = std::os::unix::fs::PermissionsExt::from_mode(0o644);
-    #[cfg(unix)]
-    builder.permissions(readable);
-    let mut file = builder.tempfile_in(folder).map_err(failed)?;
-    file.write_all(text.as_bytes()).map_err(failed)?;
-    file.persist(path).map_err(|error| failed(error.error))?;
-    Ok(())
 }

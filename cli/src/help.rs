@@ -16,6 +16,7 @@ use clap::CommandFactory;
 use crate::Cli;
 use crate::exit::{ExitStatus, Failure, print_line, print_unchanged};
 use crate::layout::{fitted, shell_word, width};
+use crate::output::write;
 use topics::{EXIT_CODES, TOPICS, Topic};
 
 /// Printed by `--version`.
@@ -144,12 +145,23 @@ pub(crate) fn man(args: &ManArgs) -> Result<ExitStatus, Failure> {
         let text = parts.map(ToString::to_string).collect::<Vec<_>>().join("\n\n");
         command.after_help(text)
     });
-    std::fs::create_dir_all(&args.folder)
-        .and_then(|()| clap_mangen::generate_to(pages, &args.folder))
-        .map_err(|error| Failure::Write { path: args.folder.clone(), error })?;
+    let mut pages = pages.disable_help_subcommand(true);
+    pages.build();
+    write_pages(&pages, &args.folder)?;
     print_line(format!(
         "Written. To read one: man {}",
         shell_word(&args.folder.join("leasehold.1"))
     ));
     Ok(ExitStatus::Success)
+}
+
+/// Writes the man pages of a command and of its subcommands.
+fn write_pages(command: &clap::Command, folder: &std::path::Path) -> Result<(), Failure> {
+    let page = clap_mangen::Man::new(command.clone());
+    let path = folder.join(page.get_filename());
+    let mut text = Vec::new();
+    page.render(&mut text).map_err(|error| Failure::Write { path: path.clone(), error })?;
+    write(&path, &String::from_utf8_lossy(&text))?;
+    let mut shown = command.get_subcommands().filter(|command| !command.is_hide_set());
+    shown.try_for_each(|command| write_pages(command, folder))
 }

@@ -5,8 +5,9 @@ use std::path::PathBuf;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use leasehold_model::description::{Library, template};
 
-use crate::exit::{ExitStatus, Failure, print_verbatim, write};
+use crate::exit::{ExitStatus, Failure, print_verbatim};
 use crate::layout::shell_word;
+use crate::output::write;
 use crate::report::Report;
 
 /// Options of `leasehold init`.

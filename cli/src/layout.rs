@@ -83,6 +83,12 @@ pub(crate) fn printable(text: &str) -> String {
     escaped(&masked(text), &[])
 }
 
+/// Like [`printable`], for text that may quote a program's output. Its tabs, as in a stack trace,
+/// become spaces.
+pub(crate) fn printable_quote(text: &str) -> String {
+    escaped(&masked(text), &['\t']).replace('\t', "    ")
+}
+
 /// Like [`printable`], but keeps line breaks and tabs.
 pub(crate) fn printable_lines(text: &str) -> String {
     escaped(&masked(text), &['\n', '\t'])

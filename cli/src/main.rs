@@ -21,6 +21,7 @@ mod input;
 mod layout;
 mod lock;
 mod merge;
+mod output;
 mod page;
 mod progress;
 #[cfg(test)]
@@ -110,7 +111,11 @@ fn parse() -> Result<Cli, ExitCode> {
 fn main() -> ExitCode {
     let cli = match parse() {
         Ok(cli) => cli,
-        Err(code) => return code,
+        Err(code) if code == ExitCode::SUCCESS => return code,
+        Err(code) => {
+            ci::publish_usage_error(&std::env::args_os().collect::<Vec<_>>());
+            return code;
+        }
     };
     match cli.command {
         Command::Diagnose(args) => exit::code(diagnose::run(&args)),

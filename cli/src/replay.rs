@@ -15,6 +15,7 @@ use leasehold_world::{LockFailure, Named, Property, Replay, Trace, counted, fail
 use crate::exit::{ExitStatus, Failure, print_line, print_verbatim};
 use crate::help::{OUTPUT, RESEARCH};
 use crate::input::read_history;
+use crate::output::{Kind, check_files, write};
 use crate::root_causes;
 #[cfg(servers)]
 use crate::sim::client;
@@ -58,6 +59,11 @@ pub(crate) struct ReplayArgs {
 /// Runs the command.
 pub(crate) fn run(args: &ReplayArgs) -> Result<ExitStatus, Failure> {
     args.given.warn_if_file(&args.source.name);
+    check_files(&[
+        ("--save", args.save.as_deref(), Kind::Run),
+        ("--svg", args.svg.as_deref(), Kind::Picture),
+        ("--html", args.html.as_deref(), Kind::Page),
+    ])?;
     #[cfg(servers)]
     if let Some(plan) = client::load(&args.source.name, args.client)? {
         args.given.warn_for_plan();
@@ -67,14 +73,14 @@ pub(crate) fn run(args: &ReplayArgs) -> Result<ExitStatus, Failure> {
     let failed = |error| Failure::Replay { path: path.clone(), error };
     let replayed = Replayed::new(&trace).map_err(failed)?;
     if let Some(save) = &args.save {
-        crate::exit::write(save, &replayed.with_notes().to_string())?;
+        write(save, &replayed.with_notes().to_string())?;
     }
     if let Some(svg) = &args.svg {
-        crate::exit::write(svg, &space_time(&replayed).map_err(failed)?)?;
+        write(svg, &space_time(&replayed).map_err(failed)?)?;
     }
     if let Some(html) = &args.html {
         let diagram = space_time_in_parts(&replayed).map_err(failed)?;
-        crate::exit::write(html, &page::page(&path.to_string_lossy(), &replayed, &diagram))?;
+        write(html, &page::page(&path.to_string_lossy(), &replayed, &diagram))?;
     }
     let Replayed { replay: replayed, explained, .. } = replayed;
     if args.json {

@@ -12,6 +12,7 @@ use leasehold_world::{Property, Trace, counted, failure_of, replay};
 use crate::exit::{ExitStatus, Failure, print_line, print_verbatim};
 use crate::help::{OUTPUT, RESEARCH};
 use crate::layout::{bar, printable, shell_word, wrapped};
+use crate::output::{Kind, check_files, write};
 use crate::progress::stop_on_signal;
 use crate::replay::{Findings, GivenOptions, Source, json as timeline, print as print_timeline};
 use crate::root_causes;
@@ -57,25 +58,25 @@ pub(crate) struct ShrinkArgs {
 /// Runs the command.
 pub(crate) fn run(args: &ShrinkArgs) -> Result<ExitStatus, Failure> {
     args.given.warn_if_file(&args.source.name);
+    check_files(&[
+        ("--save", args.save.as_deref(), Kind::Run),
+        ("--svg", args.svg.as_deref(), Kind::Picture),
+    ])?;
     #[cfg(servers)]
     if let Some(plan) = client::load(&args.source.name, args.client)? {
         args.given.warn_for_plan();
         return client::shrink_plan(&plan, args.save.as_deref(), args.attempts, args.json);
     }
     let (path, trace) = args.source.load(&args.seed_options, args.property)?;
-    for file in [&args.save, &args.svg].into_iter().flatten() {
-        let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty());
-        crate::exit::check_writable(folder.unwrap_or(Path::new(".")))?;
-    }
     let shrunk = shrink_trace(args, &path, &trace)?;
     let failed = |error| Failure::Replay { path: path.clone(), error };
     let replayed = replay(&shrunk.trace).map_err(failed)?;
     if let Some(save) = &args.save {
-        crate::exit::write(save, &shrunk.trace.to_string())?;
+        write(save, &shrunk.trace.to_string())?;
     }
     if let Some(svg) = &args.svg {
         let diagram = root_causes::diagram(&shrunk.trace);
-        crate::exit::write(svg, &diagram.map_err(failed)?)?;
+        write(svg, &diagram.map_err(failed)?)?;
     }
     if args.json {
         let explained = explain(&shrunk.trace).map_err(failed)?;

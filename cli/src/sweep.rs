@@ -14,7 +14,8 @@ use leasehold_world::{Trace, counted};
 use serde_json::{Value, json};
 
 use crate::check::{trace_name, write_trace};
-use crate::exit::{ExitStatus, Failure, check_writable, write};
+use crate::exit::{ExitStatus, Failure};
+use crate::output::{check_folder, write};
 use crate::progress::{now, progress_bar, stop_on_signal};
 use crate::report::{Level, Report};
 
@@ -49,7 +50,7 @@ pub(crate) fn run(kind: SweepKind, options: &Options<'_>) -> Result<ExitStatus, 
         .write
         .map(|reports| if is_of_topologies { reports.to_owned() } else { reports.join("sweeps") });
     if let Some(folder) = &folder {
-        check_writable(folder)?;
+        check_folder(folder)?;
     }
     let swept = search(kind, options, &stop_on_signal())?;
     let report = swept.report();

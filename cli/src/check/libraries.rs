@@ -7,7 +7,8 @@ use serde::Serialize;
 use super::CheckArgs;
 use super::files::{Checked, check_built_in};
 use super::search::Limits;
-use crate::exit::{ExitStatus, Failure, check_writable, write};
+use crate::exit::{ExitStatus, Failure};
+use crate::output::{check_folder, write};
 use crate::report::{Level, Report};
 
 #[derive(Debug, Serialize)]
@@ -22,7 +23,7 @@ struct Row {
 
 /// Runs the command.
 pub(super) fn run(args: &CheckArgs) -> Result<ExitStatus, Failure> {
-    args.write.as_deref().map(check_writable).transpose()?;
+    args.write.as_deref().map(check_folder).transpose()?;
     let limits = Limits::new(args);
     let mut rows = Vec::new();
     for usage in Usage::all() {

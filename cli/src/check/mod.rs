@@ -11,10 +11,11 @@ use leasehold_world::Lifecycle;
 pub(crate) use reports::simulated_states;
 
 use crate::duration::parse_duration;
-use crate::exit::{ExitStatus, Failure, check_writable};
+use crate::exit::{ExitStatus, Failure};
 use crate::help::{OUTPUT, RESEARCH};
 use crate::layout::printable;
 use crate::lock::LockFile;
+use crate::output::check_folder;
 use crate::shard::Shard;
 use crate::sim::lifecycle_help;
 use crate::sweep::parse_sweep;
@@ -239,7 +240,7 @@ pub(crate) fn run(args: &CheckArgs) -> Result<ExitStatus, Failure> {
             let CheckArgs { timeout, ref write, json, .. } = *args;
             return sweep::run(kind, &sweep::Options { timeout, write: write.as_deref(), json });
         }
-        args.save.as_deref().map(check_writable).transpose()?;
+        args.save.as_deref().map(check_folder).transpose()?;
         let paths = args.files.iter().chain(&args.settings);
         let files = paths
             .map(|path| Ok((path, LockFile::read(path)?)))

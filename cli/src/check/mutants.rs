@@ -8,7 +8,8 @@ use serde::Serialize;
 
 use super::search::Limits;
 use super::{CheckArgs, reports};
-use crate::exit::{ExitStatus, Failure, write};
+use crate::exit::{ExitStatus, Failure};
+use crate::output::{check_folder, write};
 use crate::progress::progress_bar;
 use crate::report::Level;
 use seeds::{SeedSearch, search_seeds};
@@ -74,7 +75,7 @@ impl MutantResult {
 /// Runs the command.
 pub(super) fn run(args: &CheckArgs) -> Result<ExitStatus, Failure> {
     if let Some(folder) = &args.write {
-        crate::exit::check_writable(&folder.join("mutants"))?;
+        check_folder(&folder.join("mutants"))?;
     }
     let limits = Limits::new(args);
     let trials = mutant_scopes();

@@ -8,8 +8,9 @@ use leasehold_model::scopes::ScopeName;
 use leasehold_sim::{Plan, record_plan};
 use leasehold_world::{Property, Trace};
 
-use crate::exit::{Failure, write};
+use crate::exit::Failure;
 use crate::layout::shell_word;
+use crate::output::write;
 use crate::root_causes;
 use crate::verdict::{BrokenProperty, Verdict};
 

@@ -10,8 +10,9 @@ use serde_json::{Value, json};
 
 use super::{mismatches, reports};
 use crate::ci::{TestCase, TestResult};
-use crate::exit::{ExitStatus, Failure, check_writable, print_line};
+use crate::exit::{ExitStatus, Failure, print_line};
 use crate::merge::{MergeArgs, Parts};
+use crate::output::check_folder;
 use crate::report::{Level, Report};
 use crate::shard::Stamp;
 use crate::verdict::Verdict;
@@ -202,7 +203,7 @@ pub(crate) fn merge(
     let results = Results::of_shards(parts)?;
     if let Some(folder) = &args.write {
         reports::check_whole(results.is_whole_scope)?;
-        check_writable(folder)?;
+        check_folder(folder)?;
     }
     tests.extend(results.test_cases());
     let mut report = results.tables();

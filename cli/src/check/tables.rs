@@ -10,9 +10,10 @@ use super::results::Results;
 use super::search::{Limits, search_all};
 use super::{CheckArgs, mismatches, reports};
 use crate::ci::TestCase;
-use crate::exit::{ExitStatus, Failure, check_writable, print_line};
+use crate::exit::{ExitStatus, Failure, print_line};
 use crate::expected;
 use crate::lock::SettingsFile;
+use crate::output::check_folder;
 use crate::report::{Level, Report};
 use crate::shard::Stamp;
 use crate::verdict::Verdict;
@@ -30,7 +31,7 @@ pub(super) fn run(
     let expectations = expected::read(args.expected.as_deref())?;
     if let Some(folder) = &args.write {
         reports::check_whole(args.is_complete())?;
-        check_writable(&folder.join("counterexamples"))?;
+        check_folder(&folder.join("counterexamples"))?;
     }
     let say = |text: &str| {
         if !args.json {

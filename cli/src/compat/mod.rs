@@ -6,7 +6,8 @@ pub(crate) mod recording;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use crate::exit::{ExitStatus, Failure, check_writable, print_line, print_warning, write};
+use crate::exit::{ExitStatus, Failure, print_line, print_warning};
+use crate::output::{check_folder, write};
 
 /// What has become of an option.
 #[derive(Clone, Copy)]
@@ -170,7 +171,7 @@ pub(crate) struct ReportArgs {
 pub(crate) fn run(command: &Command) -> Result<ExitStatus, Failure> {
     let (Command::Covers(args) | Command::Drift(args)) = command;
     if let Some(folder) = &args.reports {
-        check_writable(folder)?;
+        check_folder(folder)?;
     }
     let (name, report) = match command {
         Command::Covers(_) => ("simulated_states.md", crate::check::simulated_states()?),

@@ -14,16 +14,17 @@ mod timelines;
 mod unpack;
 mod words;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use leasehold_history::monitor::Reading;
 use leasehold_history::{Cause, Options, Summary, SummaryOptions};
 use leasehold_model::description::Library;
 
-use crate::exit::{ExitStatus, Failure, check_writable, write};
+use crate::exit::{ExitStatus, Failure};
 use crate::help::OUTPUT;
 use crate::layout::shell_word;
+use crate::output::{Kind, check_files, write};
 
 /// Options of `leasehold diagnose`.
 #[derive(clap::Args, Debug)]
@@ -132,25 +133,23 @@ fn write_files(
     Ok(())
 }
 
-/// Fails before the long work. Only a page is ever replaced: `--html *.log` must not cost a log.
+/// Fails before the long work.
 fn check_outputs(args: &DiagnoseArgs) -> Result<(), Failure> {
-    let absolute = |path: &Option<PathBuf>| std::path::absolute(path.as_ref()?).ok();
-    for (option, path) in [("--html", &args.html), ("--description", &args.description)] {
+    let outputs = [
+        ("--description", args.description.as_deref(), Kind::New),
+        ("--html", args.html.as_deref(), Kind::Page),
+    ];
+    for (option, path, _) in outputs {
         let Some(path) = path else { continue };
-        let is_input = args.files.iter().any(|file| read::is_same_file(file, path));
-        let may_replace = option == "--html" && !is_input && crate::page::may_replace(path);
         let problem = if path.as_os_str() == "-" {
             "standard output is for the verdict"
-        } else if absolute(&args.html) == absolute(&args.description) {
-            "--description names it, too"
-        } else if path.symlink_metadata().is_ok() && !may_replace {
-            "it exists and is left as it is"
+        } else if args.files.iter().any(|file| read::is_same_file(file, path)) {
+            "it is one of the logs"
         } else {
-            check_writable(path.parent().unwrap_or(Path::new(".")))?;
             continue;
         };
         let path = path.display();
         return Err(Failure::Argument(format!("{option} {path}: {problem}; name another file")));
     }
-    Ok(())
+    check_files(&outputs)
 }

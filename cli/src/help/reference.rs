@@ -38,7 +38,9 @@ are 100 columns wide, and there are no colours and no progress bars. For scripts
 A secret in an argument is shown as `***`, also in files and in the commands that Leasehold prints:
 put it back before you run one. Secrets are recognised in URLs, in `user:password@host:port`, and
 after the names of passwords, tokens, API keys, credentials and DSNs, such as `--password` and
-`API_TOKEN=`. A URL with a password is refused where a file belongs.
+`API_TOKEN=`. A URL with a password is refused where a file belongs. A variable such as `STRIPE_KEY`
+is a secret if its value has 8 characters or more, unless it names data, as `QUEUE_KEY=…` and
+`BILLING_KEY=billing:1` do.
 
 `test` also hides secrets in the output that it quotes, and there the values of variables with such
 names too, if they have at least 6 characters. It misses those that are encoded or have no such name,
@@ -47,6 +49,15 @@ directly to the terminal, as under `run`, is not filtered.
 
 Control characters and characters that change the direction of writing are shown as escapes, such as
 `\\u001b`. So is the start of any text that GitHub Actions would take for a workflow command.
+
+## Output files
+
+An option such as `--junit`, `--html`, `--svg` or `--save` replaces only an empty file or one of its
+own kind. Any other file is refused before the work begins. Within a directory that you name,
+Leasehold chooses the names, and replaces the files that have them.
+
+A file is replaced in one step, and keeps its permissions. A symbolic link is followed. A pipe or a
+device such as `/dev/stdout` is written to; a named pipe needs a reader within 5 seconds.
 ";
 
 /// Help text as Markdown: options, and words that Markdown would change, become code.

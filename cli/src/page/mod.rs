@@ -4,26 +4,13 @@
 pub(crate) mod folds;
 pub(crate) mod timeline;
 
-use std::fs::File;
-use std::io::Read;
-use std::path::Path;
-
 use leasehold_world::counted;
 use quick_xml::escape::escape;
 
-use crate::layout::printable;
+use crate::layout::printable_quote;
 
 const STYLE: &str = include_str!("style.css");
 const DOCTYPE: &str = "<!doctype html>";
-
-/// Whether the file is empty or a page.
-pub(crate) fn may_replace(path: &Path) -> bool {
-    let mut start = Vec::new();
-    let read = |file: File| file.take(DOCTYPE.len() as u64).read_to_end(&mut start);
-    path.is_file()
-        && File::open(path).and_then(read).is_ok()
-        && (start.is_empty() || start.eq_ignore_ascii_case(DOCTYPE.as_bytes()))
-}
 
 /// A page with this markup as its title and its body. It is also XML if they are.
 pub(crate) fn document(title: &str, body: &str) -> String {
@@ -47,7 +34,7 @@ pub(crate) fn document(title: &str, body: &str) -> String {
 
 /// Any text as the content of an element or an attribute.
 pub(crate) fn escaped(text: &str) -> String {
-    escape(printable(text)).into_owned()
+    escape(printable_quote(text)).into_owned()
 }
 
 pub(crate) fn element(name: &str, text: &str) -> String {

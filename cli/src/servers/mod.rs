@@ -23,6 +23,7 @@ use leasehold::{BadUrl, Endpoint};
 use leasehold_rig::RigError;
 
 use crate::exit::{self, Failure};
+pub(crate) use test::junit_of_project;
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum Command {

@@ -9,8 +9,9 @@ use leasehold_rig::soak::{KEYS, NODES, Soak, SoakResult, TASKS, TTL, WORKERS};
 use leasehold_world::{LockFailure, counted};
 
 use crate::duration::positive_duration;
-use crate::exit::{ExitStatus, Failure, check_writable, write};
+use crate::exit::{ExitStatus, Failure};
 use crate::layout::bar;
+use crate::output::{Kind, check_files, check_folder, write};
 use crate::progress::stop_on_signal;
 use crate::report::{Level, Report};
 use crate::servers::worker::{WorkerKind, worker_command};
@@ -49,10 +50,8 @@ pub(crate) struct SoakArgs {
 
 /// Runs the command.
 pub(crate) fn run(args: &SoakArgs) -> Result<ExitStatus, Failure> {
-    let report_folder = args.report.as_deref().and_then(std::path::Path::parent);
-    for folder in args.write.as_deref().into_iter().chain(report_folder) {
-        check_writable(folder)?;
-    }
+    args.write.as_deref().map(check_folder).transpose()?;
+    check_files(&[("--report", args.report.as_deref(), Kind::Soak)])?;
     let temporary = tempfile::tempdir();
     let temporary =
         temporary.map_err(|error| Failure::Write { path: std::env::temp_dir(), error })?;

@@ -16,9 +16,10 @@ use serde::Serialize;
 use super::report::count;
 use super::results::Stamped;
 use super::{Output, SimArgs};
-use crate::exit::{ExitStatus, Failure, print_line, write};
+use crate::exit::{ExitStatus, Failure, print_line};
 use crate::input::read_json;
 use crate::layout::bar;
+use crate::output::write;
 use crate::progress::stop_on_signal;
 use crate::report::{Level, Report};
 

@@ -23,9 +23,10 @@ pub(crate) use args::{SeedOptions, Seeds, lifecycle_help, parse_property};
 
 use crate::ci::{self, TestCase};
 use crate::duration::positive_duration;
-use crate::exit::{ExitStatus, Failure, check_writable, print_line, write};
+use crate::exit::{ExitStatus, Failure, print_line};
 use crate::help::OUTPUT;
 use crate::merge::{Kind, MergeArgs, Parts};
+use crate::output::{check_folder, write};
 use crate::progress::{now, stop_on_signal, work_bar};
 use crate::shard::{Shard, Stamp};
 use results::Stamped;
@@ -117,7 +118,7 @@ pub(crate) fn run(args: &SimArgs) -> Result<ExitStatus, Failure> {
 fn dispatch(args: &SimArgs, tests: &mut Vec<TestCase>) -> Result<ExitStatus, Failure> {
     let stop = stop_on_signal();
     if let Some(folder) = &args.output.save {
-        check_writable(folder)?;
+        check_folder(folder)?;
     }
     #[cfg(servers)]
     if args.client {

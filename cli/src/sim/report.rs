@@ -90,6 +90,7 @@ pub(super) fn failures(results: &Results) -> impl Iterator<Item = TestCase> {
     results.stats.broken.iter().map(|(property, count)| TestCase {
         suite: "leasehold sim".to_owned(),
         line: None,
+        subject: None,
         name: property.failure().id().to_owned(),
         result: TestResult::Failed,
         message: format!(

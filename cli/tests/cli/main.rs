@@ -39,6 +39,8 @@ mod libraries;
 #[cfg(feature = "servers")]
 mod libraries_counted;
 mod output;
+#[cfg(all(feature = "servers", target_os = "linux"))]
+mod output_files;
 mod own_lock;
 mod parsers;
 mod proxy;

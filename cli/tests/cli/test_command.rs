@@ -135,7 +135,10 @@ fn a_finding_saves_its_plan_and_reaches_junit_annotations_and_the_page() {
         &["test", "--replay", plan, "--", &homemade(), "plain_del", "steps=1"],
     );
     let ended = Ended::from(replay.env("GITHUB_ACTIONS", "true").output().unwrap());
-    assert!(ended.stdout.contains("\n::error title=deleted_by_anothers_release::"), "{ended:?}");
+    assert!(
+        ended.stdout.contains("\n::error title=deleted_by_anothers_release::lock orders:"),
+        "{ended:?}"
+    );
     assert!(
         ended.stderr.starts_with("leasehold test: the command will run many times"),
         "{ended:?}"

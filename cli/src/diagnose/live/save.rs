@@ -9,6 +9,7 @@ use leasehold_history::{Event, Note, Redactor, Request, SAVED_CAVEAT, monitor};
 
 use crate::exit::Failure;
 use crate::layout::printable;
+use crate::output::create_private;
 use crate::servers::saved_logs;
 
 pub(super) struct Saver {
@@ -54,7 +55,7 @@ impl Saver {
     /// Begins the log of the next server. An error is kept for [`finish`](Self::finish).
     pub(super) fn add(&mut self, name: &str) {
         let path = saved_logs::path(&self.folder, self.logs.len(), self.first_nodes);
-        let mut log = Log { file: saved_logs::create(&path).map(BufWriter::new), path, lines: 0 };
+        let mut log = Log { file: create_private(&path).map(BufWriter::new), path, lines: 0 };
         let values = if self.keeps_values { "as they are" } else { "hashed" };
         log.comment(&format!("leasehold 1: lock traffic of {name}, with values {values}"));
         self.logs.push(log);

@@ -17,8 +17,9 @@ use leasehold_rig::proxy::Rule;
 
 use crate::ci::{TestCase, publishing};
 use crate::duration::{parse_duration, positive_duration};
-use crate::exit::{ExitStatus, Failure, check_writable, print_notice};
+use crate::exit::{ExitStatus, Failure, print_notice};
 use crate::help::OUTPUT;
+use crate::output::{Kind, check_files};
 use crate::servers::proxy::{Signals, log_faults, parse_rules, wait};
 use crate::sim::Seeds;
 use nodes::Nodes;
@@ -93,9 +94,10 @@ impl FakeArgs {
 pub(crate) fn run(args: &FakeArgs) -> Result<ExitStatus, Failure> {
     publishing("fake", args.junit.as_deref(), args.json, |cases| {
         let rules = parse_rules(&args.faults)?;
-        if let Some(folder) = args.svg.as_ref().and_then(|file| file.parent()) {
-            check_writable(folder)?;
-        }
+        check_files(&[
+            ("--junit", args.junit.as_deref(), Kind::Junit),
+            ("--svg", args.svg.as_deref(), Kind::Picture),
+        ])?;
         if !args.quiet && args.runs() == 1 {
             log_faults();
         }

@@ -7,8 +7,9 @@ use leasehold_world::counted;
 use super::FakeArgs;
 use super::nodes::Observed;
 use super::verdict::{Message, add_hint};
-use crate::exit::{Failure, write};
+use crate::exit::Failure;
 use crate::layout::printable;
+use crate::output::write;
 use crate::report::Report;
 
 /// The maximum number of leases in the table.

@@ -94,6 +94,7 @@ pub(super) fn test_case(name: &str, messages: &[Message]) -> TestCase {
     TestCase {
         suite: "fake".to_owned(),
         line: None,
+        subject: None,
         name: name.to_owned(),
         result,
         message: lines.next().unwrap_or_default(),

@@ -9,6 +9,7 @@ use leasehold_world::counted;
 use serde::Serialize;
 
 use crate::exit::{Failure, print_warning};
+use crate::output::create_private;
 use crate::servers::saved_logs;
 
 /// The recording of one server.
@@ -37,8 +38,8 @@ pub(super) fn start(folder: &Path, servers: usize, keys: &[String]) -> Result<Ve
     let salt = saved_logs::salt();
     let start = |node| {
         let path = saved_logs::path(folder, node, servers);
-        let file = saved_logs::create(&path)
-            .map_err(|error| Failure::Write { path: path.clone(), error })?;
+        let file =
+            create_private(&path).map_err(|error| Failure::Write { path: path.clone(), error })?;
         let name = path.display().to_string();
         let report = move |trouble: Trouble<'_>| {
             print_warning(&match trouble {

@@ -8,8 +8,9 @@ use leasehold_adversary::{KeptRun, Profile, logs};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::exit::{ExitStatus, Failure, check_writable, write};
+use crate::exit::{ExitStatus, Failure};
 use crate::input::read_history;
+use crate::output::{check_folder, write};
 
 const PROFILE: &str = "profile.json";
 const RUN: &str = "run.json";
@@ -41,7 +42,7 @@ impl Keeper {
                 folder.display()
             )));
         }
-        check_writable(folder)?;
+        check_folder(folder)?;
         Ok(Keeper { folder: folder.to_owned(), runs: AtomicUsize::new(0) })
     }
 

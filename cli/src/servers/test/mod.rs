@@ -18,14 +18,14 @@ mod terminal;
 mod text;
 mod worker;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
 
 use leasehold_adversary::{End, Refusal, Results, Servers};
 
 use crate::ci::publishing;
-use crate::exit::{ExitStatus, Failure, check_writable, print_unchanged, write};
-use crate::page::may_replace;
+use crate::exit::{ExitStatus, Failure, print_unchanged};
+use crate::output::{Kind, check_files, check_folder, write};
 use crate::progress::stop_on_signal;
 use crate::report::Report;
 use crate::secrets::program;
@@ -35,6 +35,7 @@ use logs::Keeper;
 pub(crate) use logs::{LogsArgs, write_logs_again};
 use player::Workers;
 use project::Project;
+pub(crate) use project::junit_of_project;
 use selection::Test;
 use summary::Summary;
 pub(crate) use worker::{RunArgs, play_one_run};
@@ -46,13 +47,17 @@ pub(crate) fn run(args: &TestArgs) -> Result<ExitStatus, Failure> {
     let output = |own: &Option<PathBuf>, field: fn(&Project) -> &Option<PathBuf>| {
         own.clone().or_else(|| field(project.as_ref().ok()?.as_ref()?).clone())
     };
-    let junit = output(&args.junit, |project| &project.junit);
+    let junit = output(&args.junit, |project| &project.junit)
+        .or_else(|| project.is_err().then(|| junit_of_project(args.project.clone()))?);
     let html = output(&args.html, |project| &project.html);
     let save = output(&args.save, |project| &project.save);
     publishing("test", junit.as_deref(), args.json, |cases| {
         let tests = selection::select(args, project?.as_ref())?;
-        save.as_deref().map(check_writable).transpose()?;
-        html.as_deref().map(check_page).transpose()?;
+        save.as_deref().map(check_folder).transpose()?;
+        check_files(&[
+            ("--junit", junit.as_deref(), Kind::Junit),
+            ("--html", html.as_deref(), Kind::Page),
+        ])?;
         let servers: Vec<Servers> = tests.iter().map(Test::servers).collect::<Result<_, _>>()?;
         let stop = stop_on_signal();
         let mut ended = Vec::new();
@@ -104,14 +109,4 @@ fn play(
         command::check_executed(&test.command, *code)?;
     }
     Ok(results)
-}
-
-fn check_page(path: &Path) -> Result<(), Failure> {
-    if path.symlink_metadata().is_ok() && !may_replace(path) {
-        return Err(Failure::Argument(format!(
-            "--html would replace {}, which is not a page; name a file such as report.html",
-            path.display()
-        )));
-    }
-    check_writable(path.parent().unwrap_or(Path::new(".")))
 }

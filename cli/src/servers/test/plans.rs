@@ -7,8 +7,9 @@ use leasehold_adversary::{Hazard, PlanFile, Results, Scope};
 
 use super::args::Settings;
 use super::selection::Test;
-use crate::exit::{Failure, print_warning, write};
+use crate::exit::{Failure, print_warning};
 use crate::input::read_text;
+use crate::output::write;
 use crate::secrets::program::masked_regex;
 
 const DEFAULT_FOLDER: &str = "counterexamples";

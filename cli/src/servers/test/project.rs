@@ -68,6 +68,19 @@ impl Project {
     }
 }
 
+/// The report that a project file names, even if it is invalid: an earlier pass must not stay there.
+pub(crate) fn junit_of_project(path: Option<PathBuf>) -> Option<PathBuf> {
+    let path = path.or_else(find).filter(|path| path.is_file())?;
+    let text = read_text(&path).ok()?;
+    let mut top = text.lines().take_while(|line| !line.trim_start().starts_with('['));
+    // Each line by itself, because a syntax error can swallow the next ones.
+    let name = top.find_map(|line| {
+        let table = DeTable::parse(line).ok()?;
+        fields(table.get_ref()).iter().find(|field| field.name == "junit")?.text().ok()
+    });
+    Some(path.parent()?.join(name?))
+}
+
 /// A file outside the repository may be somebody else's, and its command must not run.
 fn find() -> Option<PathBuf> {
     let here = std::env::current_dir().ok()?;
@@ -315,7 +328,6 @@ mod tests {
 
     use super::*;
 
-    /// As version 1 of the format has it. It must open in every later release.
     const FILE: &str = r#"version = 1
 junit = "results.xml"
 
@@ -344,6 +356,34 @@ replay = "plans"
         assert_eq!(again.command, ["./job", "$1"]);
         assert_eq!(again.settings.replay, [Path::new("../plans")]);
         assert_eq!(project.junit.unwrap(), Path::new("../results.xml"));
+    }
+
+    #[test]
+    fn every_field_of_0_1_2_keeps_its_meaning() {
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/d72e991");
+        let text = read_text(&root.join("project-every-field.toml")).unwrap();
+        let Project { tests, save, junit, html } = parse(&text, &root).unwrap();
+        let outputs = ["results", "results/test.xml", "results/test.html"];
+        assert_eq!([save, junit, html], outputs.map(|path| Some(root.join(path))));
+
+        let [worker, fixed] = &tests[..] else { panic!("{tests:?}") };
+        assert_eq!(worker.command, ["false", "two words"]);
+        assert_eq!(worker.directory(), root.join("plans"));
+        assert_eq!(Vec::from_iter(worker.variables.values()), ["0.5", "2", "true", "$HOME é"]);
+        assert_eq!(fixed.name.as_deref(), Some("fixed-port_2"));
+        for (test, line) in [
+            (
+                worker,
+                r"--for 8s --nodes 3 --work '^charging \d+' --explore 2 --jobs 4 --patience 3s
+                --timeout 1m --server redis --key orders:* --key lock:? --require all
+                --allow no_ttl,works_after_pause@cache:*",
+            ),
+            (fixed, "--port 16379 --key orders:* --require two_holders,key_left"),
+        ] {
+            let matches = options().try_get_matches_from(shlex::split(line).unwrap()).unwrap();
+            let expected = Settings::from_arg_matches(&matches).unwrap();
+            assert_eq!(format!("{:?}", test.settings), format!("{expected:?}"));
+        }
     }
 
     #[test]

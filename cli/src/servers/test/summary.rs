@@ -365,17 +365,18 @@ impl<'a> Summary<'a> {
     }
 
     pub(super) fn test_cases(&self) -> Vec<TestCase> {
-        let case = |name: &str, result, message, details| TestCase {
+        let case = |name: &str, lock, result, message, details| TestCase {
             suite: self.test.name.clone().unwrap_or_else(|| "test".to_owned()),
             line: None,
             name: name.to_owned(),
+            subject: self.subject(lock),
             result,
             message,
             details,
         };
         let refusal = self.refusal().map(|(reason, advice)| {
             let details = [format!("→ {advice}")].into_iter().chain(self.results.output.clone());
-            case("undisturbed run", TestResult::Failed, reason, details.collect())
+            case("undisturbed run", None, TestResult::Failed, reason, details.collect())
         });
         let hazards = self.entries.iter().map(|entry| {
             let Outcome { verdict, reason, hint, finding, .. } = entry.outcome;
@@ -397,9 +398,16 @@ impl<'a> Summary<'a> {
                 finding.iter().flat_map(|found| super::text::timeline(&found.timeline)).collect();
             details.extend((!hint.is_empty()).then(|| format!("→ {hint}")));
             details.extend(self.replay(entry).map(|line| format!("replay: {line}")));
-            case(&entry.name(), result, message, details)
+            case(&entry.name(), finding.as_ref().map(|found| found.lock), result, message, details)
         });
         refusal.into_iter().chain(hazards).collect()
+    }
+
+    /// The test and the lock with this index, as far as there are any.
+    fn subject(&self, lock: Option<usize>) -> Option<String> {
+        let test = self.test.name.as_ref().map(|name| format!("test {name}"));
+        let lock = lock.map(|lock| format!("lock {}", self.results.profile.locks[lock].name()));
+        test.into_iter().chain(lock).reduce(|test, lock| format!("{test}, {lock}"))
     }
 }
 

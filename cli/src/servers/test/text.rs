@@ -5,7 +5,7 @@ use serde::Serialize;
 
 use super::summary::{ASSUMED, Entry, Summary, share_fix, verdict_of};
 use crate::exit::ExitStatus;
-use crate::layout::printable;
+use crate::layout::printable_quote;
 use crate::report::{Level, Report, coloured, uncoloured};
 
 /// So many locks are described.
@@ -118,7 +118,7 @@ fn next_commands(report: &mut Report<()>, summary: &Summary<'_>, worst: &Entry<'
 
 /// Keys and output are the user's text.
 fn shown(text: &str) -> String {
-    uncoloured(&printable(text))
+    uncoloured(&printable_quote(text))
 }
 
 /// Findings that one change fixes.

@@ -6,7 +6,8 @@ use leasehold_rig::libraries::{
 };
 
 use super::{ValidateArgs, write_report};
-use crate::exit::{ExitStatus, Failure, check_writable};
+use crate::exit::{ExitStatus, Failure};
+use crate::output::check_folder;
 use crate::progress::progress_bar;
 use crate::report::Report;
 use crate::servers::worker::{WorkerKind, worker_command};
@@ -16,7 +17,7 @@ const SEED: u64 = 158;
 
 pub(super) fn run(args: &ValidateArgs) -> Result<ExitStatus, Failure> {
     if let Some(folder) = &args.write {
-        check_writable(folder)?;
+        check_folder(folder)?;
     }
     let options = Options {
         paths: Paths {

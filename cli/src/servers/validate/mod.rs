@@ -16,8 +16,9 @@ use leasehold_world::{Named, Property, Trace, counted, failure_of};
 use serde::Serialize;
 
 use crate::duration::positive_duration;
-use crate::exit::{ExitStatus, Failure, check_writable, print_line, write};
+use crate::exit::{ExitStatus, Failure, print_line};
 use crate::help::RESEARCH;
+use crate::output::{check_folder, write};
 use crate::progress::stop_on_signal;
 use crate::report::{Level, Report};
 use crate::servers::connection::ConnectionArgs;
@@ -129,7 +130,7 @@ fn exit_status(as_expected: bool, truncated: bool) -> ExitStatus {
 /// Replays all known traces, and runs the schedules that violate an assumption.
 fn run_suite(args: &ValidateArgs, stop: &AtomicBool) -> Result<ExitStatus, Failure> {
     if let Some(folder) = &args.write {
-        check_writable(folder)?;
+        check_folder(folder)?;
     }
     let validation = suite::run(args, stop)?;
     suite::report(&validation, false).print(args.json)?;

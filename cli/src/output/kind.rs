@@ -1,0 +1,68 @@
+//! The kinds of output files, and how an existing file is recognised as one of them.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::Path;
+
+/// So many bytes tell the kind, also after comments that the user has added.
+const START: u64 = 1 << 16;
+
+/// What an option writes, and thus may replace.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Junit,
+    Page,
+    Picture,
+    /// A trace, or a plan of `sim --client`.
+    Run,
+    /// The report of `soak`.
+    Soak,
+    /// It replaces nothing, such as a description, which the user goes on to edit.
+    New,
+}
+
+impl Kind {
+    pub(super) fn of(text: &str) -> Kind {
+        let text = text.trim_start().to_ascii_lowercase();
+        let has_line = |start| text.lines().any(|line| line.trim_start().starts_with(start));
+        let has_element = |tag| text.starts_with('<') && text.contains(tag);
+        if text.starts_with("<!doctype html>") {
+            Kind::Page
+        } else if has_element("<testsuite") {
+            Kind::Junit
+        } else if has_element("<svg") {
+            Kind::Picture
+        } else if has_line("leasehold trace ") || has_line("{") && text.contains("\"delay_ms\"") {
+            Kind::Run
+        } else if text.starts_with("# soak of") || text.starts_with("# a soak of") {
+            Kind::Soak
+        } else {
+            Kind::New
+        }
+    }
+
+    /// Whether this regular file is missing, empty or of this kind.
+    pub(super) fn may_replace(self, file: &Path) -> io::Result<bool> {
+        if !file.exists() {
+            return Ok(true);
+        }
+        let mut start = Vec::new();
+        File::open(file)?.take(START).read_to_end(&mut start)?;
+        let is_empty = start.trim_ascii().is_empty();
+        // What remains is the same in UTF-8 and UTF-16, with or without a byte order mark.
+        start.retain(|byte| (1..0x80).contains(byte));
+        Ok(self != Kind::New && (is_empty || Kind::of(&String::from_utf8_lossy(&start)) == self))
+    }
+
+    /// What is wrong with a file that may not be replaced.
+    pub(super) fn objection(self) -> &'static str {
+        match self {
+            Kind::Junit => "is not a JUnit report",
+            Kind::Page => "is not a page",
+            Kind::Picture => "is not an SVG picture",
+            Kind::Run => "is neither a trace nor a plan",
+            Kind::Soak => "is not the report of a soak",
+            Kind::New => "exists and is left as it is",
+        }
+    }
+}
