@@ -75,6 +75,11 @@ async fn measure(deployment: &str, url: &str, kill: impl FnOnce()) {
         }
     }
     sleep(ms(1_000)).await;
+    let started = now();
+    while holds.lock().unwrap().len() < KEYS {
+        assert!(started.elapsed() < LIMIT, "not every lock was acquired before the failover");
+        sleep(ms(10)).await;
+    }
     let killed = now();
     kill();
     *killed_at.lock().unwrap() = Some(killed);

@@ -10,6 +10,7 @@ pub(crate) struct Browser(&'static str);
 
 impl Browser {
     pub(crate) fn find() -> Option<Browser> {
+        leasehold_tests::needs_external("Chromium");
         let works = |name: &&str| {
             Command::new(name).arg("--version").output().is_ok_and(|it| it.status.success())
         };

@@ -2,8 +2,6 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::thread;
-use std::time::Duration;
 
 use leasehold_sim::Results;
 use leasehold_tests::command::{Ended, command, leasehold};
@@ -189,9 +187,10 @@ fn an_interrupted_campaign_prints_its_results_so_far() {
     ];
     let running =
         campaigns.map(|arguments| (arguments, command(folder.path(), arguments).spawn().unwrap()));
-    // Long enough to start all of them on a busy machine.
-    thread::sleep(Duration::from_secs(3));
-    running.iter().for_each(|(_, child)| signal(child.id(), "INT"));
+    for (_, child) in &running {
+        leasehold_tests::await_work(child.id());
+        signal(child.id(), "INT");
+    }
     for (arguments, child) in running {
         let (code, text) = Ended::from(child.wait_with_output().unwrap()).quiet();
         assert_eq!(code, 3, "{arguments:?}: {text}");

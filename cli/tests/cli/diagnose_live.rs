@@ -295,6 +295,7 @@ fn refusals_have_a_remedy() {
 fn a_server_without_headroom_is_left_alone() {
     let server = Server::start_with(&SMALL);
     let capture = Capture::of(&server);
+    await_polls(&server);
     run(&server, "CONFIG SET maxmemory 4mb");
     capture.wait().assert(3, &[], "left until maxmemory");
     assert_ends(&["--node", &server.url()], 4, "--risk-eviction");

@@ -62,9 +62,8 @@ fn serve_beside(explorer: SocketAddr, page: String) -> SocketAddr {
     address
 }
 
-#[test]
-fn the_diagram_is_on_the_first_screen() {
-    let Some(browser) = Browser::find() else { return };
+/// Also returns its address, and the path that it tells the user to open.
+fn start() -> (Explorer, SocketAddr, String) {
     let folder = tempfile::tempdir().unwrap();
     let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     let mut explorer = Explorer(
@@ -75,9 +74,25 @@ fn the_diagram_is_on_the_first_screen() {
     let printed =
         first.split(' ').find_map(|it| it.strip_prefix(&format!("http://{address}"))).unwrap();
     assert!(eventually(|| TcpStream::connect(address).is_ok()));
+    (explorer, address, printed.to_owned())
+}
+
+#[test]
+fn the_first_steps_are_served() {
+    let (_explorer, address, _) = start();
+    let mut connection = TcpStream::connect(address).unwrap();
+    connection.write_all(b"GET /.states/0 HTTP/1.0\r\n\r\n").unwrap();
+    let reply = io::read_to_string(connection).unwrap();
+    assert!(reply.contains("c0 tries to acquire the lock") && reply.contains("<svg"), "{reply}");
+}
+
+#[test]
+fn the_diagram_is_on_the_first_screen() {
+    let Some(browser) = Browser::find() else { return };
+    let (_explorer, address, printed) = start();
 
     let mut frames = String::new();
-    for path in [printed, "/#/steps/0/0/0"] {
+    for path in [&printed, "/#/steps/0/0/0"] {
         for width in [1400, 800] {
             frames += &format!("<iframe width={width} height=900 src='{path}'></iframe>");
         }

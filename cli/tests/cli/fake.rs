@@ -7,7 +7,7 @@ use std::process::{Child, Command, Stdio};
 
 use leasehold_rig::libraries::Library;
 use leasehold_tests::command::{command, leasehold};
-use leasehold_tests::{library_paths, signal};
+use leasehold_tests::{lengthening, library_paths, signal};
 use serde_json::Value;
 
 /// The digest of the script with which go-redsync renews a lock.
@@ -38,13 +38,13 @@ impl Fake {
         (self.child.wait().unwrap().code().unwrap(), serde_json::from_str(&report).unwrap())
     }
 
-    /// Runs a workload of `tests/interop/README.md` for a second. Returns its events; `None` if the library is
+    /// Runs a workload of `tests/interop/README.md`. Returns its events; `None` if the library is
     /// not available.
-    fn run(&self, library: Library, workload: &str) -> Option<Vec<Value>> {
+    fn run(&self, library: Library, workload: &str, run_ms: u64) -> Option<Vec<Value>> {
         let program = available(library_paths(Vec::new()).program(library))?;
         let (program, words) = program.split_first().unwrap();
         let mut command = Command::new(program);
-        command.args(words).args([workload, "lock", "200", "8", "1000", "7", "plain"]);
+        command.args(words).args([workload, "lock", "200", "8", &run_ms.to_string(), "7", "plain"]);
         let output = command.args(&self.urls).stderr(Stdio::inherit()).output().unwrap();
         let lines = String::from_utf8(output.stdout).unwrap();
         Some(lines.lines().map(|line| serde_json::from_str(line).unwrap()).collect())
@@ -68,27 +68,35 @@ fn count(report: &Value, what: &str) -> usize {
 fn go_redsync_reports_a_taken_lock_after_its_own_release() {
     let folder = tempfile::tempdir().unwrap();
     let fault = format!("delay 10ms EVALSHA with={GO_REDSYNC_RENEWAL}");
-    let fake = Fake::start(folder.path(), &["--fault", &fault]);
-    let Some(events) = fake.run(Library::GoRedsync, "renew") else { return };
-    assert!(events.iter().any(|it| it["event"] == "failed" && it["taken"] == true), "{events:?}");
-    let (code, report) = fake.end();
-    assert!(code == 1 && count(&report, "late_renewals") > 0, "{report}");
-    // Nobody else wanted these locks.
-    assert_eq!(count(&report, "overlaps"), 0, "{report}");
+    lengthening(1_000, |run_ms| {
+        let fake = Fake::start(folder.path(), &["--fault", &fault]);
+        let events = fake.run(Library::GoRedsync, "renew", run_ms);
+        let (code, report) = fake.end();
+        let Some(events) = events else { return true };
+        // Nobody else wanted these locks.
+        assert_eq!(count(&report, "overlaps"), 0, "{report}");
+        let is_late = count(&report, "late_renewals") > 0;
+        assert!(code == 1 || !is_late, "{report}");
+        is_late && events.iter().any(|it| it["event"] == "failed" && it["taken"] == true)
+    });
 }
 
 #[test]
 fn competing_clients_of_other_libraries_exclude_each_other() {
     for library in [Library::GoRedsync, Library::NodeRedlock] {
-        let folder = tempfile::tempdir().unwrap();
-        let fake = Fake::start(folder.path(), &[]);
-        let Some(events) = fake.run(library, "contend") else { continue };
-        let acquired = events.iter().filter(|event| event["event"] == "held").count();
-        let (code, report) = fake.end();
-        let leases = report["leases"].as_array().unwrap().iter();
-        let held = leases.filter(|lease| !lease["held_from_ms"].is_null()).count();
-        assert!(acquired > 0 && held >= acquired, "{acquired} {report}");
-        assert_eq!((code, count(&report, "overlaps")), (0, 0), "{report}");
+        lengthening(1_000, |run_ms| {
+            let folder = tempfile::tempdir().unwrap();
+            let fake = Fake::start(folder.path(), &[]);
+            let events = fake.run(library, "contend", run_ms);
+            let (code, report) = fake.end();
+            let Some(events) = events else { return true };
+            let acquired = events.iter().filter(|event| event["event"] == "held").count();
+            let leases = report["leases"].as_array().unwrap().iter();
+            let held = leases.filter(|lease| !lease["held_from_ms"].is_null()).count();
+            assert!(held >= acquired, "{acquired} {report}");
+            assert_eq!((code, count(&report, "overlaps")), (0, 0), "{report}");
+            acquired > 0
+        });
     }
 }
 

@@ -4,8 +4,10 @@
 //! with
 //! `REQUIRE_ALL=1` an error.
 
-use leasehold_rig::libraries::{Faults, Library, Options, Workload, compare_libraries};
-use leasehold_tests::{binary, done, library_paths};
+use std::collections::BTreeSet;
+
+use leasehold_rig::libraries::{Faults, Library, Options, compare_libraries};
+use leasehold_tests::{binary, done, lengthening, library_paths};
 
 fn options(libraries: Vec<Library>, trial_ms: u64) -> Options {
     let paths = library_paths(vec![binary().into(), "worker".into(), "library".into()]);
@@ -33,35 +35,60 @@ fn a_missing_library_is_skipped_unless_all_are_required() {
 
 #[test]
 fn this_library_is_correct_under_all_faults() {
-    let options = options(vec![Library::Leasehold, Library::LeaseholdUnguarded], 3_500);
-    let comparison = done(compare_libraries(&options, &mut |trial| eprintln!("{trial}")));
-    assert_eq!(comparison.trials.len(), 8);
-    for trial in &comparison.trials {
-        let counts = trial.counts;
-        assert!(counts.acquired > 0, "{trial:?}");
-        assert!(trial.blind_spots.is_empty(), "{trial:?}");
-        let wrong = [counts.strays, counts.zombies, counts.orphans, counts.ended_badly];
-        assert_eq!((wrong, counts.false_taken), ([0; 4], 0), "{trial:?}");
-        if trial.library == Library::Leasehold {
-            assert_eq!(counts.overlaps, 0, "{trial:?}");
+    let mut exercised = BTreeSet::new();
+    lengthening(3_500, |trial_ms| {
+        let options = options(vec![Library::Leasehold, Library::LeaseholdUnguarded], trial_ms);
+        let comparison = done(compare_libraries(&options, &mut |_| ()));
+        assert_eq!(comparison.trials.len(), 8);
+        for trial in &comparison.trials {
+            eprintln!("{trial:?}");
+            let counts = trial.counts;
+            assert_eq!(trial.blind_spots.len(), usize::from(counts.renewals == 0));
+            let wrong = [counts.strays, counts.zombies, counts.orphans, counts.ended_badly];
+            assert_eq!((wrong, counts.false_taken), ([0; 4], 0));
+            if trial.library == Library::Leasehold {
+                assert_eq!(counts.overlaps, 0);
+            }
+            let kinds = trial.injected.values().filter(|count| **count > 0).count();
+            let has_faults = kinds > usize::from(trial.faults == Faults::Mixed);
+            if counts.acquired > 0 && counts.renewals > 0 && has_faults {
+                exercised.insert((trial.library, trial.workload, trial.faults));
+            }
         }
-        if trial.workload == Workload::Renew {
-            assert!(counts.renewals > 0, "{trial:?}");
-        }
-        let kinds = trial.injected.values().filter(|count| **count > 0).count();
-        assert!(kinds > 0, "{trial:?}");
-        assert!(trial.faults != Faults::Mixed || kinds > 1, "{trial:?}");
+        exercised.len() == comparison.trials.len()
+    });
+}
+
+/// With this TTL, go-redsync gives a server 10 ms to answer, so on a busy machine most tries fail.
+#[test]
+fn other_libraries_run_the_same_trials() {
+    for library in other_libraries() {
+        let mut without_lease = library.trials().to_vec();
+        without_lease.retain(|(_, faults)| *faults == Faults::Delays);
+        lengthening(400, |trial_ms| {
+            let options = options(vec![library], trial_ms);
+            let comparison = done(compare_libraries(&options, &mut |trial| eprintln!("{trial}")));
+            if let [(_, reason)] = &comparison.skipped[..] {
+                leasehold_tests::skip(&format!("{}: {reason}", library.name()));
+                return true;
+            }
+            for trial in comparison.trials.iter().filter(|trial| trial.counts.acquired > 0) {
+                without_lease.retain(|kind| *kind != (trial.workload, trial.faults));
+            }
+            without_lease.is_empty()
+        });
     }
 }
 
 #[test]
-fn other_libraries_run_the_same_trials() {
-    let options = options(other_libraries(), 400);
-    let comparison = done(compare_libraries(&options, &mut |trial| eprintln!("{trial}")));
-    for (library, reason) in &comparison.skipped {
-        leasehold_tests::skip(&format!("{}: {reason}", library.name()));
-    }
-    for trial in comparison.trials.iter().filter(|trial| trial.faults == Faults::Delays) {
-        assert!(trial.counts.acquired > 0, "{trial:?}");
-    }
+fn a_program_that_starts_slowly_still_meets_the_faults() {
+    lengthening(200, |trial_ms| {
+        let mut options = options(vec![Library::LeaseholdUnguarded], trial_ms);
+        // Longer than the trial, which takes twice its time because it has restarts.
+        let script = format!("sleep {}; exec \"$0\" \"$@\"", 2 * trial_ms / 1_000 + 1);
+        options.paths.ours.splice(0..0, ["sh", "-c", &script].map(Into::into));
+        let trial = done(compare_libraries(&options, &mut |_| ())).trials.remove(0);
+        assert!(trial.injected.values().any(|count| *count > 0), "{trial:?}");
+        trial.counts.acquired > 0
+    });
 }

@@ -1,7 +1,7 @@
 //! `validate --libraries` passes only if it has counted what the servers ran.
 
 use leasehold_tests::command::{Ended, command};
-use leasehold_tests::{Program, is_installed, program_path};
+use leasehold_tests::{Program, is_installed, lengthening, program_path};
 use serde_json::Value;
 
 /// The exit code, and the trials of this library.
@@ -21,16 +21,18 @@ fn renewals_without_scripts_are_counted_and_a_trial_without_any_fails() {
     for program in
         [Program::Redis8_6, Program::Valkey9_1].into_iter().filter(|it| is_installed(*it))
     {
-        // Too short for the restart guard to admit the new servers.
-        let (code, trials) = validate(program, "400ms");
-        let (blind, counted): (Vec<_>, Vec<_>) =
-            trials.iter().partition(|it| it["counts"]["renewals"] == 0);
-        assert!(!counted.is_empty(), "{trials:?}");
-        assert!(counted.iter().all(|it| it["blind_spots"][0].is_null()), "{counted:?}");
-        assert!(
-            blind.iter().all(|it| it["blind_spots"].to_string().contains("no renewal")),
-            "{blind:?}"
-        );
-        assert_eq!(code, i32::from(!blind.is_empty()), "{trials:?}");
+        // At first too short for the restart guard to admit the new servers.
+        lengthening(400, |trial_ms| {
+            let (code, trials) = validate(program, &format!("{trial_ms}ms"));
+            let (blind, counted): (Vec<_>, Vec<_>) =
+                trials.iter().partition(|it| it["counts"]["renewals"] == 0);
+            assert!(counted.iter().all(|it| it["blind_spots"][0].is_null()), "{counted:?}");
+            assert!(
+                blind.iter().all(|it| it["blind_spots"].to_string().contains("no renewal")),
+                "{blind:?}"
+            );
+            assert_eq!(code, i32::from(!blind.is_empty()), "{trials:?}");
+            !counted.is_empty()
+        });
     }
 }

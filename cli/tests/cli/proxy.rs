@@ -4,7 +4,6 @@ use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt;
 use std::process::{Child, ChildStderr, Command, Stdio};
-use std::thread;
 
 use leasehold_tests::command::leasehold;
 use leasehold_tests::tls::TlsServer;
@@ -118,7 +117,6 @@ fn sigterm_ends_the_proxy_and_the_counts_can_be_json() {
 fn the_proxy_ends_after_the_given_time() {
     let server = Server::start();
     let proxy = Proxy::start(&server.url(), &["--seed", "7", "--for", "100ms"]);
-    thread::sleep(ms(100));
     let Proxy { child, .. } = proxy;
     let ended = child.wait_with_output().unwrap();
     assert_eq!(ended.status.code(), Some(0));

@@ -1,8 +1,5 @@
 //! `--shard` and `leasehold merge`.
 
-use std::thread;
-use std::time::Duration;
-
 use leasehold_tests::command::{Ended, command};
 use leasehold_tests::signal;
 use serde_json::{Value, json};
@@ -176,7 +173,7 @@ fn sigterm_keeps_the_results_so_far() {
     for line in lines {
         let arguments: Vec<&str> = line.split(' ').chain(["--json"]).collect();
         let child = command(files.path(), &arguments).spawn().unwrap();
-        wait_for_handler(child.id());
+        leasehold_tests::await_work(child.id());
         // As `timeout` does.
         signal(child.id(), "TERM");
         signal(child.id(), "TERM");
@@ -187,18 +184,4 @@ fn sigterm_keeps_the_results_so_far() {
             if line.contains("--shard") { "shard 1/1 was interrupted" } else { "part.json lacks" };
         assert_ends(&files, "merge part.json", 3, words);
     }
-}
-
-/// Waits until the process catches SIGTERM.
-fn wait_for_handler(process: u32) {
-    let catches = || {
-        let status = std::fs::read_to_string(format!("/proc/{process}/status")).unwrap();
-        let mask = status.lines().find_map(|line| line.strip_prefix("SigCgt:")).unwrap();
-        u64::from_str_radix(mask.trim(), 16).unwrap() >> 14 & 1 == 1
-    };
-    while !catches() {
-        thread::sleep(Duration::from_millis(10));
-    }
-    // The handler is installed just before it gets its action.
-    thread::sleep(Duration::from_millis(200));
 }

@@ -1,8 +1,9 @@
 //! `leasehold soak` on real servers.
 
+use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
-use leasehold_tests::{binary, eventually, ms, signal};
+use leasehold_tests::{binary, eventually, lengthening, signal};
 use serde_json::Value;
 
 fn soak(options: &[&str]) -> Command {
@@ -18,13 +19,27 @@ fn json(output: &Output) -> Value {
 
 #[test]
 fn overlaps_are_detected_when_clocks_run_too_fast() {
-    let output = soak(&["--for", "15s", "--fast-clocks", "--json"]).output().unwrap();
-    assert_eq!(output.status.code(), Some(1), "{output:?}");
-    let result = json(&output);
-    assert!(!result["overlaps"].as_array().unwrap().is_empty(), "{result}");
-    #[cfg(feature = "servers")]
-    crate::released_json::assert_released_fields("soak", &result);
-    assert!(result["complete"].as_bool().unwrap(), "{result}");
+    lengthening(15_000, |run_ms| {
+        let time = format!("{run_ms}ms");
+        let output = soak(&["--for", &time, "--fast-clocks", "--json"]).output().unwrap();
+        let result = json(&output);
+        assert!(result["complete"].as_bool().unwrap(), "{result}");
+        if result["overlaps"].as_array().unwrap().is_empty() {
+            return false;
+        }
+        assert_eq!(output.status.code(), Some(1), "{output:?}");
+        #[cfg(feature = "servers")]
+        crate::released_json::assert_released_fields("soak", &result);
+        true
+    });
+}
+
+/// Whether a worker has recorded a lease, anywhere below `path`.
+fn has_lease(path: &Path) -> bool {
+    match path.read_dir() {
+        Ok(entries) => entries.flatten().any(|entry| has_lease(&entry.path())),
+        Err(_) => std::fs::read_to_string(path).is_ok_and(|text| text.contains("\"held\"")),
+    }
 }
 
 #[test]
@@ -33,10 +48,7 @@ fn a_stopped_soak_reports_its_results_and_leaves_no_files() {
     let mut command = soak(&["--for", "9m", "--write", folder.path().to_str().unwrap()]);
     command.env("TMPDIR", folder.path());
     let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
-    // The folders of the five servers, and the one for recordings.
-    let is_started = || std::fs::read_dir(folder.path()).unwrap().count() >= 6;
-    assert!(eventually(is_started));
-    std::thread::sleep(ms(6_000));
+    assert!(eventually(|| has_lease(folder.path())));
     signal(child.id(), "INT");
     assert_eq!(child.wait().unwrap().code(), Some(3));
     let text = std::fs::read_to_string(folder.path().join("soak.md")).unwrap();

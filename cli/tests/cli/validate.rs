@@ -192,7 +192,10 @@ fn violations_happen_if_and_only_if_they_are_expected() {
 fn validate(arguments: &[&str]) -> Output {
     let mut command = Command::new(fs::canonicalize(binary()).unwrap());
     let command = command.current_dir(root()).arg("validate").args(arguments);
-    command.envs(program_path(Program::Valkey).map(|path| ("VALKEY_SERVER", path)));
+    // The report covers both programs.
+    if arguments.contains(&"--write") {
+        command.envs(program_path(Program::Valkey).map(|path| ("VALKEY_SERVER", path)));
+    }
     command.stdin(Stdio::null()).output().unwrap()
 }
 
@@ -285,19 +288,22 @@ fn a_missing_server_is_reported_with_the_command_that_installs_it() {
 
 #[test]
 fn ctrl_c_keeps_the_results_so_far() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut command = Command::new(fs::canonicalize(binary()).unwrap());
-    command.current_dir(root()).args(["validate", "--write"]).arg(folder.path());
-    let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap();
-    // After this time some traces have been replayed, and the violations are not finished.
-    std::thread::sleep(leasehold_tests::ms(2_500));
-    leasehold_tests::signal(child.id(), "INT");
-    let output = child.wait_with_output().unwrap();
-    assert_eq!(output.status.code(), Some(3), "{output:?}");
-    assert!(printed(&output).contains("TRUNCATED"), "{output:?}");
-    let written = fs::read_to_string(folder.path().join("validation.truncated.md")).unwrap();
-    assert!(written.contains("TRUNCATED") && written.contains("| counterexamples/"));
-    assert!(!folder.path().join("validation.md").exists());
+    leasehold_tests::lengthening(500, |run_ms| {
+        let folder = tempfile::tempdir().unwrap();
+        let mut command = Command::new(fs::canonicalize(binary()).unwrap());
+        command.current_dir(root()).args(["validate", "--write"]).arg(folder.path());
+        let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap();
+        leasehold_tests::await_work(child.id());
+        std::thread::sleep(leasehold_tests::ms(run_ms));
+        leasehold_tests::signal(child.id(), "INT");
+        let output = child.wait_with_output().unwrap();
+        assert_eq!(output.status.code(), Some(3), "{output:?}");
+        assert!(printed(&output).contains("TRUNCATED"), "{output:?}");
+        let written = fs::read_to_string(folder.path().join("validation.truncated.md")).unwrap();
+        assert!(written.contains("TRUNCATED"));
+        assert!(!folder.path().join("validation.md").exists());
+        written.contains("| counterexamples/")
+    });
 }
 
 #[test]

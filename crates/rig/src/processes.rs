@@ -48,9 +48,13 @@ impl Process {
         self.0.try_wait()
     }
 
+    pub(crate) fn close_input(&mut self) {
+        drop(self.0.stdin.take());
+    }
+
     /// Closes its standard input and waits until it exits. Kills it after `timeout`.
     pub(crate) fn end(&mut self, timeout: Duration) -> io::Result<ExitStatus> {
-        drop(self.0.stdin.take());
+        self.close_input();
         let started = now();
         while started.elapsed() < timeout {
             if let Some(status) = self.status()? {

@@ -252,26 +252,23 @@ mod tests {
 
     const FILE: &str = "LEASEHOLD_TEST_FILE";
 
-    /// Does nothing unless [`servers_die_with_their_killed_parent`] runs it in a process, which it
-    /// then kills.
     #[test]
-    fn parent_process_of_a_server() {
+    fn servers_die_with_their_killed_parent() {
+        // The test runs itself as the parent.
         if let Some(file) = std::env::var_os(FILE) {
             let server = Server::start(Program::Redis, &[]).unwrap();
             fs::write(file, server.process().to_string()).unwrap();
             thread::sleep(TIMEOUT);
+            panic!("the parent was not killed");
         }
-    }
-
-    #[test]
-    fn servers_die_with_their_killed_parent() {
         if !has_setpriv() {
-            return;
+            return leasehold_tests::skip("setpriv is missing; install util-linux");
         }
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("server");
         let mut test = Command::new(std::env::current_exe().unwrap());
-        test.args(["--exact", "server::tests::parent_process_of_a_server"]).env(FILE, &file);
+        test.args(["--exact", "server::tests::servers_die_with_their_killed_parent"])
+            .env(FILE, &file);
         // A killed process cannot remove its server's directory, so that is created inside this
         // one.
         test.env("TMPDIR", directory.path());

@@ -15,6 +15,7 @@ impl Postgres {
     /// Starts a server with an empty database. If none is installed, prints that the test is skipped,
     /// or panics with `REQUIRE_ALL=1`.
     pub(crate) fn start() -> Option<Postgres> {
+        leasehold_tests::needs_external("PostgreSQL");
         let Some(programs) = programs() else {
             leasehold_tests::skip(
                 "PostgreSQL is missing; install it with apt-get install postgresql",

@@ -102,6 +102,8 @@ pub(super) fn run(
         }
         workers.push(Worker::start(command)?);
     }
+    // Otherwise, a program that starts slowly would run after the faults have ended.
+    workers.iter().for_each(Worker::await_first_event);
     wait(&mut nodes, faults, Duration::from_millis(run_ms))?;
 
     // Without faults, so that the programs can finish.

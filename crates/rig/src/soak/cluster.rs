@@ -104,6 +104,8 @@ impl Cluster {
 
     /// Ends all workers and checks their events, their recordings and the keys that are left.
     pub(super) fn stop(mut self) -> Result<SoakResult, RigError> {
+        // All at once, or the last tries of each would compete with all that go on.
+        self.workers.iter_mut().for_each(Worker::ask_to_end);
         let workers: Vec<(Worker, usize)> =
             self.workers.drain(..).zip(std::mem::take(&mut self.numbers)).collect();
         for (worker, number) in workers {

@@ -7,15 +7,16 @@ pub(crate) use holdings::{Holding, compare, holdings};
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::process::{Command, ExitStatus, Stdio};
+use std::sync::mpsc::{self, Receiver, SyncSender};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
 
-use crate::RigError;
 use crate::clock::monotonic_us;
 use crate::processes::{Process, spawn};
+use crate::{RigError, TIMEOUT};
 
 /// An event of a task, which a worker prints as a line of JSON. `tests/interop/README.md` describes the
 /// format.
@@ -88,6 +89,7 @@ pub(crate) struct Worker {
     process: Process,
     events: JoinHandle<Vec<Event>>,
     stderr: JoinHandle<String>,
+    first_event: Receiver<()>,
 }
 
 impl Worker {
@@ -96,18 +98,32 @@ impl Worker {
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut process = spawn(command).map_err(RigError::system("starting a worker process"))?;
         let (stdout, stderr) = (process.take_stdout(), process.take_stderr());
-        let events = thread::spawn(move || stdout.map(read_events).unwrap_or_default());
+        let (on_event, first_event) = mpsc::sync_channel(1);
+        let events = thread::spawn(move || {
+            stdout.map(|stdout| read_events(stdout, &on_event)).unwrap_or_default()
+        });
         let stderr = thread::spawn(move || {
             let mut text = String::new();
             // An error is ignored, because the text is only used in error messages.
             let _ = stderr.map(|mut stderr| stderr.read_to_string(&mut text));
             text
         });
-        Ok(Worker { process, events, stderr })
+        Ok(Worker { process, events, stderr, first_event })
+    }
+
+    /// Waits until the worker has reported an event or has ended, for at most [`TIMEOUT`].
+    pub(crate) fn await_first_event(&self) {
+        // A worker without events shows when it ends.
+        let _ = self.first_event.recv_timeout(TIMEOUT);
     }
 
     pub(crate) fn signal(&self, signal: Signal) -> Result<(), RigError> {
         self.process.signal(signal).map_err(RigError::system("sending a signal to a worker"))
+    }
+
+    /// Tells the worker to end, and does not wait for that.
+    pub(crate) fn ask_to_end(&mut self) {
+        self.process.close_input();
     }
 
     /// Closes the worker's standard input, waits until it exits, and kills it after `timeout`.
@@ -127,7 +143,8 @@ pub(crate) struct WorkerOutput {
 }
 
 /// Reads all events. If the process was killed, its last line may be incomplete and is skipped.
-fn read_events(stdout: impl Read) -> Vec<Event> {
+fn read_events(stdout: impl Read, on_event: &SyncSender<()>) -> Vec<Event> {
     let lines = BufReader::new(stdout).lines().map_while(Result::ok);
-    lines.filter_map(|line| serde_json::from_str(&line).ok()).collect()
+    let events = lines.filter_map(|line| serde_json::from_str(&line).ok());
+    events.inspect(|_| _ = on_event.try_send(())).collect()
 }
