@@ -20,7 +20,6 @@ use leasehold_record::{ClusterLine, LeaseStart, Line, Recording, Step as Recorde
 use crate::narrate::verb;
 use crate::properties::Property;
 use crate::scope::{Faults, Role, Scope, ScopeError, Settings};
-use crate::with_size;
 use path::Path;
 
 pub use judge::{CheckError, CheckedRecording, judge, judge_recording};
@@ -167,17 +166,12 @@ fn follow_lease(config: &Config, steps: &Lines<'_>) -> (Progress, Result<(), Sto
         Ok(scope) => scope,
         Err(error) => return (Progress::default(), Err(PathMismatchKind::Scope(error).into())),
     };
-    // This fails only with more than five nodes, because the scope has one client.
-    with_size!(
-        scope,
-        [1 1, 2 1, 3 1, 4 1, 5 1],
-        |N, _C| {
-            let mut path = Path::<N>::new(&scope);
-            let result = path.follow(steps);
-            (path.progress, result)
-        },
-        (Progress::default(), Err(Stop::NotModelled("more than five nodes")))
-    )
+    if usize::from(config.nodes()) > path::NODES {
+        return (Progress::default(), Err(Stop::NotModelled("more than five nodes")));
+    }
+    let mut path = Path::new(&scope);
+    let result = path.follow(steps);
+    (path.progress, result)
 }
 
 /// A scope with one client that may do anything, and all faults that affect it.

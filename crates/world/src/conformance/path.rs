@@ -18,15 +18,18 @@ const FOREIGN: (u8, u8) = (1, 1);
 /// The value of the lease that an adopter gets the lock from.
 const TICKET: (u8, u8) = (2, 1);
 
+/// The world has room for so many nodes. The model is compiled once for each size.
+pub(super) const NODES: usize = 5;
+
 /// The path of one lease in the model.
-pub(super) struct Path<'a, const N: usize> {
+pub(super) struct Path<'a> {
     scope: &'a Scope,
-    world: World<Micros, N, 1>,
+    world: World<Micros, NODES, 1>,
     pub(super) progress: Progress,
 }
 
-impl<'a, const N: usize> Path<'a, N> {
-    pub(super) fn new(scope: &'a Scope) -> Path<'a, N> {
+impl<'a> Path<'a> {
+    pub(super) fn new(scope: &'a Scope) -> Path<'a> {
         Path { scope, world: World::new(scope), progress: Progress::default() }
     }
 
@@ -70,14 +73,14 @@ impl<'a, const N: usize> Path<'a, N> {
         if late {
             self.apply_step(Step::Pause(0))?;
         }
-        self.apply_step(Step::Advance { nodes: [Micros(0); N], clients: [Micros(by)] })?;
+        self.apply_step(Step::Advance { nodes: [Micros(0); NODES], clients: [Micros(by)] })?;
         if late {
             self.apply_step(Step::Resume(0))?;
         }
         Ok(())
     }
 
-    fn apply_step(&mut self, step: Step<Micros, N, 1>) -> Result<Effects<Micros>, Stop> {
+    fn apply_step(&mut self, step: Step<Micros, NODES, 1>) -> Result<Effects<Micros>, Stop> {
         if !self.world.permits(self.scope, &step) {
             return Err(PathMismatchKind::NotEnabled(step.to_string()).into());
         }
@@ -100,7 +103,7 @@ impl<'a, const N: usize> Path<'a, N> {
     /// Applies `step`, which must have the recorded output and lead to the recorded state.
     fn apply_recorded(
         &mut self,
-        step: Step<Micros, N, 1>,
+        step: Step<Micros, NODES, 1>,
         recorded: &Recorded,
     ) -> Result<(), Stop> {
         self.set_guarded(recorded.moment.guarded);
@@ -139,7 +142,7 @@ impl<'a, const N: usize> Path<'a, N> {
         &mut self,
         step: &Recorded,
         later: &Lines<'_>,
-    ) -> Result<Option<Step<Micros, N, 1>>, Stop> {
+    ) -> Result<Option<Step<Micros, NODES, 1>>, Stop> {
         let next = match step.input {
             Input::Start(_) if step.transfers => {
                 self.world.tickets.last = Value::new(TICKET.0, TICKET.1);
@@ -165,7 +168,7 @@ impl<'a, const N: usize> Path<'a, N> {
 
     /// The library may send ticks, and users may stop, at any time. If the model has no step for
     /// it, the input must have no effect.
-    fn if_permitted(&self, step: Step<Micros, N, 1>) -> Option<Step<Micros, N, 1>> {
+    fn if_permitted(&self, step: Step<Micros, NODES, 1>) -> Option<Step<Micros, NODES, 1>> {
         self.world.permits(self.scope, &step).then_some(step)
     }
 
@@ -173,7 +176,7 @@ impl<'a, const N: usize> Path<'a, N> {
         &mut self,
         node: u8,
         new_process: bool,
-    ) -> Result<Option<Step<Micros, N, 1>>, Stop> {
+    ) -> Result<Option<Step<Micros, NODES, 1>>, Stop> {
         let at = usize::from(node);
         let Some(pipe) = self.world.pipes[0].get_mut(at) else { return Ok(None) };
         if pipe.link == Link::Up {
@@ -195,7 +198,7 @@ impl<'a, const N: usize> Path<'a, N> {
         node: u8,
         command: Command,
         answer: Answer,
-    ) -> Result<Option<Step<Micros, N, 1>>, Stop> {
+    ) -> Result<Option<Step<Micros, NODES, 1>>, Stop> {
         let Some(pipe) = self.world.pipes[0].get(usize::from(node)).copied() else {
             return Ok(None);
         };
