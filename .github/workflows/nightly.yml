@@ -1,0 +1,49 @@
+name: Nightly
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  nightly:
+    strategy:
+      fail-fast: false
+      matrix:
+        stage: [audit, search, test, programs, slurm, packages]
+    runs-on: ubuntu-latest
+    timeout-minutes: 360
+    # As for pull requests. The test on Slurm also creates network namespaces.
+    container:
+      image: rust:1.95-bookworm
+      options: --init --shm-size 1g ${{ matrix.stage == 'slurm' && '--privileged' || '' }}
+    steps:
+      - name: Install Python, Java and Maven
+        run: |
+          apt-get update -qq
+          apt-get install -y -qq --no-install-recommends default-jdk-headless maven python3-venv shellcheck
+          git config --global --add safe.directory "$GITHUB_WORKSPACE"
+
+      # The tests of upgrades build earlier versions from the history.
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+
+      - uses: actions/setup-go@v6
+        with:
+          go-version: "1.26"
+          cache: false
+
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 20
+
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+
+      - run: .ci/nightly ${{ matrix.stage }}
