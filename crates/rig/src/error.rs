@@ -47,7 +47,7 @@ pub enum RigError {
         /// The contents of its log file.
         log: String,
     },
-    /// A trace needs commands that this library does not send.
+    /// Never returned: the traces of home-made locks are replayed, too.
     #[error(
         "the trace has the commands of a home-made lock, and only this library's are replayed; try \
          that lock on real servers with `leasehold test`"

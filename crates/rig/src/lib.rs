@@ -16,6 +16,7 @@ mod built_in;
 mod clock;
 mod connection;
 mod error;
+mod home_made;
 pub mod libraries;
 pub mod live;
 mod processes;

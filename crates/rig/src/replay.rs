@@ -2,7 +2,8 @@
 //!
 //! The model ([`World`]) takes every step first, which determines what the clients send. Each
 //! command that runs at a node of the model is then sent to the corresponding server, with the
-//! library's own bytes. The server must give the same answer and store the same key, to the
+//! library's own bytes or the plain commands of a home-made lock.
+//! The server must give the same answer and store the same key, to the
 //! millisecond; the replay ends at the first difference. So if a trace violates a property, real
 //! servers allow that violation.
 //!
@@ -23,10 +24,14 @@ use leasehold_world::{
 use redis::{Value as Reply, cmd};
 use serde::Serialize;
 
+use crate::home_made::PlainCommand;
 use crate::{Clock, Connection, Program, Replica, RigError, Server};
 
 /// The duration of one tick of the model checker on a server.
 const TICK_US: i64 = 1_000_000;
+
+/// What `PTTL` replies for a key that never expires.
+const NO_TTL: i64 = -1;
 
 /// The key of all leases.
 const KEY: &str = "lock";
@@ -124,9 +129,6 @@ impl Replayer {
     /// If a server fails, or the model does not allow a step of the trace.
     pub fn replay(&mut self, trace: &Trace) -> Result<ServerReplay, RigError> {
         let scope = &trace.scope;
-        if !scope.tasks().calls.are_atomic_and_compare() {
-            return Err(RigError::HomeMade);
-        }
         let replay = self.begin(trace)?;
         visit(scope, &trace.unit, replay)?
     }
@@ -224,7 +226,8 @@ impl Replay<'_> {
             if meets_rival {
                 self.nodes[node].ask(cmd("SET").arg(KEY).arg("rival"))?;
             }
-            self.execute(scope, executed, u64::try_from(ttl_ms).unwrap_or(0))?;
+            let plain = PlainCommand::of(scope, executed.command, effects.half);
+            self.execute(scope, executed, plain, u64::try_from(ttl_ms).unwrap_or(0))?;
             if meets_rival && world.nodes[node].key.is_none() {
                 self.nodes[node].ask(cmd("DEL").arg(KEY))?;
             }
@@ -273,7 +276,13 @@ impl Replay<'_> {
     }
 
     /// Sends a command that has just run in the model to the server, and compares the answers.
-    fn execute(&mut self, scope: &Scope, executed: &Executed, ttl_ms: u64) -> Result<(), RigError> {
+    fn execute(
+        &mut self,
+        scope: &Scope,
+        executed: &Executed,
+        plain: Option<PlainCommand>,
+        ttl_ms: u64,
+    ) -> Result<(), RigError> {
         let Executed { client, node, command, value, answer: expected, stray, .. } = *executed;
         if command == Command::Kill {
             return self.kill_failed_connections(client, node);
@@ -283,7 +292,9 @@ impl Replay<'_> {
         self.values.insert(lease.value(), value);
         let mut bytes = Vec::new();
         let capabilities = &self.nodes[usize::from(node)].capabilities;
-        if let Some(giver) = &giver {
+        if let Some(plain) = plain {
+            bytes = plain.request(KEY, &lease.value(), ttl_ms).get_packed_command();
+        } else if let Some(giver) = &giver {
             lease.encode_exchange(&mut bytes, giver, capabilities, ttl_ms);
         } else {
             lease.encode(&mut bytes, command, capabilities, ttl_ms, false);
@@ -291,16 +302,21 @@ impl Replay<'_> {
         let connection = self.connection(client, node, stray)?;
         connection.send(&bytes)?;
         let reply = connection.reply()?;
-        let mut actual = match &giver {
-            Some(giver) => giver.exchange_answer(&reply),
-            None => lease.answer(command, &reply),
+        let mut actual = match (plain, &giver) {
+            (Some(plain), _) => plain.answer(&reply, &lease.value()),
+            (None, Some(giver)) => giver.exchange_answer(&reply),
+            (None, None) => lease.answer(command, &reply),
         };
-        let reply = reply_text(&reply);
+        let token = self
+            .values
+            .iter()
+            .find(|(token, _)| matches!(&reply, Reply::BulkString(it) if it == *token));
+        let reply = token.map_or_else(|| reply_text(&reply), |(_, value)| format!("{value:?}"));
         let needed = scope.settings().confirmations;
         if needed > 0 {
             // The last replica lags. With a frozen clock, waiting for it would never time out.
             let others = scope.settings().replicas.saturating_sub(1);
-            let confirmed = confirmed_replicas(connection, others)?;
+            let confirmed = confirmed_replicas(self.connection(client, node, stray)?, others)?;
             actual = actual.map(|answer| answer.with_replicas(command, confirmed, needed));
         }
         if actual != Some(expected) {
@@ -373,6 +389,9 @@ impl Replay<'_> {
             let (now_us, gone_us) = (now * unit_us::<I>(), gone_at * unit_us::<I>());
             // PTTL counts whole milliseconds, and is 0 in the last one.
             let pttl_ms = (gone_us - 1).div_euclid(1_000) - now_us.div_euclid(1_000);
+            let lacks_ttl = modelled.gone_at == I::never()
+                && self.trace.scope.tasks().calls.sets_ttl_separately;
+            let pttl_ms = if lacks_ttl { NO_TTL } else { pttl_ms };
             let expected =
                 describe(&format!("{:?}", modelled.key), pttl_ms, modelled.key.is_none());
             let (value, pttl) = (node.ask(cmd("GET").arg(KEY))?, node.ask(cmd("PTTL").arg(KEY))?);
@@ -414,7 +433,13 @@ pub(crate) fn reply_text(reply: &Reply) -> String {
 }
 
 fn describe(value: &str, pttl_ms: i64, is_missing: bool) -> String {
-    if is_missing { "-".to_owned() } else { format!("{value} {pttl_ms} ms") }
+    if is_missing {
+        "-".to_owned()
+    } else if pttl_ms == NO_TTL {
+        format!("{value} no TTL")
+    } else {
+        format!("{value} {pttl_ms} ms")
+    }
 }
 
 fn unit_us<I: WorldTime>() -> i64 {

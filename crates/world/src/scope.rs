@@ -572,7 +572,7 @@ impl Scope {
 
     /// Whether the calls of another library tell its own value from others when they run `command`.
     #[inline]
-    pub(crate) fn compares(&self, command: Command) -> bool {
+    pub fn compares(&self, command: Command) -> bool {
         match command {
             Command::Extend => !self.tasks.calls.renews_any_value,
             Command::Release => !self.tasks.calls.releases_any_value,

@@ -12,6 +12,7 @@ use super::expiry::{longest_life, shortest_life};
 use super::link::{describe, is_forbidden};
 use super::session::{Lease, Session};
 use super::{Problem, TTL, unless_stopped};
+use crate::home_made::PlainCommand;
 
 /// The TTL of a key that is to expire before the next command.
 const EXPIRING: Duration = Duration::from_millis(1);
@@ -21,6 +22,8 @@ const EXPIRING: Duration = Duration::from_millis(1);
 pub(super) struct Call {
     pub(super) lease: Lease,
     pub(super) command: Command,
+    /// What a home-made lock sends in place of the library's command.
+    pub(super) plain: Option<PlainCommand>,
     /// The numbers of its keys.
     pub(super) keys: Range<usize>,
     pub(super) ttl: Duration,
@@ -30,7 +33,7 @@ pub(super) struct Call {
 impl Call {
     /// A command for the first key, with the full TTL.
     pub(super) fn new(lease: Lease, command: Command, answer: Answer) -> Call {
-        Call { lease, command, keys: 0..1, ttl: TTL, answer }
+        Call { lease, command, plain: None, keys: 0..1, ttl: TTL, answer }
     }
 
     /// Halves the TTL as if time had passed, so that the effect of the next renewal shows.
@@ -102,14 +105,18 @@ impl Sequence {
         keys: &[String],
         stored: &mut [Option<Stored>],
     ) -> Result<(), Problem> {
-        let Call { lease, command, ttl, answer, .. } = *call;
-        let exchange = session.run(lease, command, keys, ttl)?;
-        let is_optional = keys.len() > 1 || self.extend != Extend::Touch;
+        let Call { lease, command, plain, ttl, answer, .. } = *call;
+        let exchange = match plain {
+            Some(plain) => session.run_plain(lease, (command, plain), keys, ttl)?,
+            None => session.run(lease, command, keys, ttl)?,
+        };
+        let is_optional = plain.is_some() || keys.len() > 1 || self.extend != Extend::Touch;
         if is_optional && is_forbidden(&exchange.reply) {
             return Err(Problem::Skipped(describe(&exchange.reply)));
         }
         // DELIFEQ and DELEX reply the same for a missing key as for that of another lease.
-        let is_ambiguous = command == Command::Release
+        let is_ambiguous = plain.is_none()
+            && command == Command::Release
             && session.capabilities.delete.is_some()
             && (answer, exchange.answer) == (Answer::Missing, Some(Answer::Foreign));
         if !is_ambiguous {
@@ -121,7 +128,7 @@ impl Sequence {
             // Reading the key would delete it. The next command must be the first to find it expired.
             return Ok(());
         }
-        if answer == Answer::Done {
+        if answer == Answer::Done && !matches!(plain, Some(PlainCommand::Get { .. })) {
             stored.fill((command != Command::Release).then_some(Stored {
                 lease,
                 ttl,

@@ -10,6 +10,7 @@ use redis::{Value, cmd};
 
 use super::link::{Link, describe, is_forbidden};
 use super::{Problem, TTL, TestedServer};
+use crate::home_made::PlainCommand;
 use crate::now;
 use crate::server::version;
 
@@ -122,11 +123,7 @@ impl Session {
         keys: &[String],
         ttl: Duration,
     ) -> Result<Exchange, Problem> {
-        for key in keys {
-            if let Some(leases) = self.keys.get_mut(key) {
-                leases.insert(lease);
-            }
-        }
+        self.note_use(lease, keys);
         let commands = lease.commands(keys)?;
         let mut bytes = Vec::new();
         let ttl_ms = ttl.as_millis() as u64;
@@ -144,6 +141,31 @@ impl Session {
         }
         let answer = commands.answer(command, &reply);
         Ok(Exchange { command, sent, received: now(), answer, reply })
+    }
+
+    /// Sends a command as a home-made lock does, for the first key.
+    pub(super) fn run_plain(
+        &mut self,
+        lease: Lease,
+        (command, plain): (Command, PlainCommand),
+        keys: &[String],
+        ttl: Duration,
+    ) -> Result<Exchange, Problem> {
+        self.note_use(lease, keys);
+        let token = lease.commands(keys)?.value();
+        let request = plain.request(&keys[0], &token, ttl.as_millis() as u64);
+        let sent = now();
+        let reply = self.links[usize::from(lease.client % 2)].ask(&request)?;
+        let answer = plain.answer(&reply, &token);
+        Ok(Exchange { command, sent, received: now(), answer, reply })
+    }
+
+    fn note_use(&mut self, lease: Lease, keys: &[String]) {
+        for key in keys {
+            if let Some(leases) = self.keys.get_mut(key) {
+                leases.insert(lease);
+            }
+        }
     }
 
     /// Runs a command such as `GET` on the connection that [`HOLDER`] does not use.

@@ -9,6 +9,7 @@ use leasehold_world::{
 
 use super::sequence::{Call, Sequence};
 use super::session::Lease;
+use crate::home_made::PlainCommand;
 use crate::replay::breaks_a_script;
 
 /// The commands of a trace, or why it cannot be replayed on a server that others use.
@@ -32,6 +33,9 @@ impl Visitor for Translation<'_> {
         if scope.settings().replicas > 0 {
             return Ok(Err("needs control of replication"));
         }
+        if scope.tasks().calls.sets_ttl_separately {
+            return Ok(Err("stores a key without a TTL, which could stay for ever"));
+        }
         let mut calls = Vec::new();
         let mut has_aged = [false; N];
         for transition in world.replay(self.0) {
@@ -41,7 +45,12 @@ impl Visitor for Translation<'_> {
             }
             let mut add = |call: Call, node: usize| calls.push((number, call.on(node..node + 1)));
             if let Some(Executed { node, command, value, answer, .. }) = effects.executed {
-                add(Call::new(lease(value), command, answer), node.into());
+                let plain = PlainCommand::of(scope, command, effects.half);
+                // A renewal that does not compare leaves the key with its holder.
+                let holder = after.nodes[usize::from(node)].key;
+                let renews_any = plain.is_some() && command == Command::Extend && !holder.is_none();
+                let lease = lease(if renews_any { holder } else { value });
+                add(Call { plain, ..Call::new(lease, command, answer) }, node.into());
                 has_aged[usize::from(node)] &= answer != Answer::Done;
             }
             if matches!(step, Step::Advance { .. }) {
