@@ -122,7 +122,7 @@ pub(super) fn article(failure: LockFailure) -> Article {
             fix: Some(NO_EVICTION),
         },
         LockFailure::ClockJumped => Article {
-            found_by: &["fake", "sim"],
+            found_by: &["check", "fake", "sim"],
             steps: &[
                 "A holds the lock.",
                 "The server's clock moves forward by more than A's does.",

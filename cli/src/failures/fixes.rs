@@ -194,7 +194,12 @@ pub(super) const SLEW: Fix = fix(
     "configuration",
     "\
 # chrony.conf: step the clock only at boot
-makestep 1 3",
+makestep 1 3
+
+# lock.toml: `leasehold check` and `sim` tell whether your lock survives your clocks
+[clocks]
+drift = \"200ppm\"
+jump = \"5s\"",
 );
 
 pub(super) const ERRORS: Fix =

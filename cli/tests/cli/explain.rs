@@ -152,7 +152,8 @@ fn a_cause_is_named_only_if_the_trace_shows_it() {
     for (scenario, cause) in [
         ("13-restart-while-held", Some(LockFailure::RestartedEmpty)),
         ("19-shared-object-deletes-the-others-lease", Some(LockFailure::DeletedByAnothersRelease)),
-        ("node-clock-runs-ahead", None),
+        ("node-clock-runs-ahead", Some(LockFailure::ClockJumped)),
+        ("../../reports/mutants/believes-at-end", None),
     ] {
         let path = root().join(format!("tests/scenarios/{scenario}.trace"));
         let trace: Trace = fs::read_to_string(path).unwrap().parse().unwrap();

@@ -46,7 +46,8 @@ failures! {
     Evicted "evicted" []
         "The server evicted keys for lack of memory, and the lock was gone."
         "Set `maxmemory-policy noeviction`, or keep locks apart from caches.";
-    ClockJumped "clock_jumped" ["node clock ran ahead or jumped", "node_clock_ahead"]
+    ClockJumped "clock_jumped"
+        ["node clock ran ahead or jumped", "node_clock_ahead", "clock skew", "clock drift", "clock jump"]
         "The server's clock jumped or ran ahead, so the lock expired early."
         "Let the time service slew the server's clock instead of stepping it.";
     GoneEarly "gone_early" []

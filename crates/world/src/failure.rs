@@ -1,7 +1,9 @@
 //! Names the failure behind a violated property, as all commands name it.
 
+use std::collections::BTreeMap;
+
 use leasehold_failures::LockFailure;
-use leasehold_protocol::Command;
+use leasehold_protocol::{Command, Span};
 
 use crate::effects::{Effects, Executed};
 use crate::message::Value;
@@ -88,7 +90,8 @@ pub struct Named {
 
 impl Named {
     /// All that can be a cause.
-    pub const CAUSES: [LockFailure; 5] = [
+    pub const CAUSES: [LockFailure; 6] = [
+        LockFailure::ClockJumped,
         LockFailure::DeletedByAnothersRelease,
         LockFailure::DeletedByLateCleanup,
         LockFailure::ReleasedByFailedRenewal,
@@ -150,6 +153,8 @@ struct Lease {
     damage: Vec<(usize, LockFailure)>,
     /// What it means if its own release deletes its key before it is stopped.
     early_release: Option<LockFailure>,
+    /// Until when the key of each node must last, on the client's clock.
+    lasts_until: BTreeMap<usize, Span>,
     has_renewed: bool,
     was_paused: bool,
 }
@@ -169,7 +174,7 @@ impl Observer for Witness {
         self.leases.resize(C, Lease::default());
         self.follow_client(scope, step, effects);
         for node in 0..N {
-            self.follow_node(world, node, step, effects.executed);
+            self.follow_node(world, scope, node, step, effects.executed);
         }
         if !self.property.holds(world, scope) {
             self.named = Some(self.name(world, scope, effects.executed));
@@ -212,6 +217,7 @@ impl Witness {
     fn follow_node<I: WorldTime, const N: usize, const C: usize>(
         &mut self,
         world: &World<I, N, C>,
+        scope: &Scope,
         node: usize,
         step: &Step<I, N, C>,
         executed: Option<Executed>,
@@ -227,6 +233,18 @@ impl Witness {
         for (number, (client, lease)) in (0..).zip(world.clients.iter().zip(&mut self.leases)) {
             let own = client.value(number);
             let is_stopped = client.task_client().is_none_or(|tasks| tasks.has_released());
+            if [Command::Set, Command::Extend].map(value_of).contains(&Some(own)) {
+                // A mutant's validity can exceed the TTL, which is no fault of a clock.
+                let config = scope.config_of(number);
+                let until = client.now.offset() + config.validity().min(config.ttl());
+                lease.lasts_until.insert(node, until);
+            }
+            // Neither a suspended client nor a replica that was always ahead is a server's jump.
+            let is_suspended = client.paused
+                && matches!(step, Step::Advance { clients, .. } if clients[usize::from(number)].offset() == 0);
+            if is_suspended || scope.settings().replica_clock_ahead != 0 {
+                lease.lasts_until.clear();
+            }
             let damage = if now == own {
                 lease.damage.retain(|(damaged, _)| *damaged != node);
                 None
@@ -239,6 +257,11 @@ impl Witness {
                 } else {
                     Some(LockFailure::DeletedByAnothersRelease)
                 }
+            } else if matches!(step, Step::Advance { .. }) {
+                let until = lease.lasts_until.get(&node);
+                until
+                    .filter(|until| client.now.offset() < **until)
+                    .map(|_| LockFailure::ClockJumped)
             } else {
                 let loses_data =
                     matches!(step, Step::Crash { .. } | Step::FailOver(_) | Step::Promote(_));

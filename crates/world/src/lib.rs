@@ -38,6 +38,7 @@ pub mod replay;
 pub mod replication;
 pub mod rivals;
 pub mod scope;
+mod skew;
 pub mod step;
 pub mod task_client;
 pub mod tickets;
@@ -71,6 +72,7 @@ pub use replay::{
     replay, visit,
 };
 pub use scope::{Faults, Role, Scope, ScopeError, Settings};
+pub use skew::Skew;
 pub use step::{ParseStepError, Step};
 pub use time::WorldTime;
 pub use trace::{Trace, TraceError};

@@ -1,0 +1,53 @@
+//! How wrong a user says that the clocks can be.
+
+use leasehold_protocol::{Config, Span};
+
+const MILLION: i128 = 1_000_000;
+
+/// Clocks show whole microseconds, so two that drift can seem this much further apart.
+const ROUNDING: Span = 4;
+
+/// The errors of the clocks, with times in microseconds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Skew {
+    /// Each clock runs too fast or too slow by at most so many parts per million.
+    pub drift_ppm: u32,
+    /// The clock of one server jumps ahead by so much, once. 0 if none does.
+    pub jump: Span,
+}
+
+impl Skew {
+    /// How long before the end of its TTL a key can expire, on the clock of its client. That is the
+    /// case of a slow client, and a fast server whose clock also jumps.
+    pub fn needed_margin(self, ttl: Span) -> Span {
+        let (drift, at_server) = (i128::from(self.drift_ppm), i128::from((ttl - self.jump).max(0)));
+        let at_client = (at_server * (MILLION - drift) / (MILLION + drift)) as Span;
+        (ttl - at_client + if drift > 0 { ROUNDING } else { 0 }).min(ttl)
+    }
+
+    /// Whether a key can expire while its client still relies on it.
+    pub fn exceeds_margin_of(self, config: &Config) -> bool {
+        self.needed_margin(config.ttl()) > config.ttl() - config.validity()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use leasehold_protocol::Drift;
+
+    use super::*;
+
+    #[test]
+    fn the_limit_of_the_drift_is_that_of_the_protocol() {
+        let (drift, ttl) = (Drift { factor_ppm: 10_000, floor: 2_000 }, 8_000_000);
+        let limit = (drift.tolerated_ppb(ttl) / 1_000) as u32;
+        let needed = |drift_ppm| Skew { drift_ppm, jump: 0 }.needed_margin(ttl);
+        assert!((needed(limit - 1)..needed(limit + 1)).contains(&drift.allowance(ttl)));
+    }
+
+    #[test]
+    fn a_jump_needs_its_own_size_up_to_the_ttl() {
+        let needed = |jump| Skew { drift_ppm: 0, jump }.needed_margin(8_000);
+        assert_eq!([0, 3_000, 9_000].map(needed), [0, 3_000, 8_000]);
+    }
+}
