@@ -256,9 +256,8 @@ pub fn ensure_simulable(description: &Description) -> Result<(), InvalidFile> {
 /// # Errors
 /// Those of the searcher.
 pub fn check<S: Searcher>(description: &Description, searcher: &S) -> Result<Verdict, S::Error> {
-    let Description { policy, scope, .. } = description;
-    let expects_renewal = scope.renews();
-    Checker { searcher, policy, expects_renewal, drops_idle_client: true }
+    let policy = &description.policy;
+    Checker { searcher, policy, expects_renewal: None, drops_idle_client: true }
         .run(description.searches())
 }
 
@@ -272,9 +271,13 @@ pub fn check_settings<S: Searcher>(
     searcher: &S,
 ) -> Result<Verdict, S::Error> {
     let search = Search::as_given(settings.clone());
-    let mut verdict =
-        Checker { searcher, policy: &Policy::default(), expects_renewal, drops_idle_client: false }
-            .run(vec![search])?;
+    let mut verdict = Checker {
+        searcher,
+        policy: &Policy::default(),
+        expects_renewal: Some(expects_renewal),
+        drops_idle_client: false,
+    }
+    .run(vec![search])?;
     if let Some(mutant) = settings.mutant.as_ref().filter(|_| verdict.status() == Status::Passes) {
         verdict.unchecked.push(format!(
             "nothing is violated, so the search may never reach the mutant {mutant}"
@@ -286,7 +289,8 @@ pub fn check_settings<S: Searcher>(
 struct Checker<'a, S> {
     searcher: &'a S,
     policy: &'a Policy,
-    expects_renewal: bool,
+    /// `None` if that depends on whether the clients of each search renew.
+    expects_renewal: Option<bool>,
     /// Whether a trace loses its second client if that takes no part. It would only widen the picture.
     drops_idle_client: bool,
 }
@@ -312,7 +316,7 @@ impl<S: Searcher> Checker<'_, S> {
                 verdict.add(self.violation(property, &traces, &scope));
             }
             if !truncated {
-                let gaps = unchecked(&unseen, self.expects_renewal);
+                let gaps = unchecked(&unseen, self.expects_renewal.unwrap_or(scope.renews()));
                 verdict.unchecked.extend(gaps.iter().map(|gap| format!("{name}: {gap}")));
             }
             verdict.truncated |= truncated;
@@ -423,7 +427,8 @@ pub fn summary(description: &Description) -> String {
 pub fn premises(description: &Description) -> String {
     let preset = description.library.preset();
     format!(
-        "Model: {}; assumes that no step of work is under way when a lease ends. Left out: {}.",
+        "{}Model: {}; assumes that no step of work is under way when a lease ends. Left out: {}.",
+        description.clocks().map_or(String::new(), |clocks| clocks + " "),
         preset.source,
         preset.leaves_out.join("; ")
     )

@@ -1,6 +1,7 @@
 //! The description of a user's lock: one TOML file for the checker, the simulator and `advise`.
 
 mod cautions;
+mod clocks;
 mod fields;
 mod home_made;
 mod parse;
@@ -14,7 +15,7 @@ mod usage;
 
 use leasehold_protocol::Span;
 use leasehold_world::lifecycle::{Calls, OnFailure, Operation, WorkEnds};
-use leasehold_world::{Property, Scope, Settings, enum_table};
+use leasehold_world::{Property, Scope, Settings, Skew, enum_table};
 
 use home_made::HomeMade;
 use preset::Work;
@@ -78,6 +79,8 @@ pub struct Description {
     pub scope: Scope,
     /// The faults that the file asks for. Those of the [`Preset`] come on top.
     pub faults: Vec<Fault>,
+    /// The errors of the clocks. Without any, they drift only as far as the margin allows.
+    pub skew: Option<Skew>,
     /// Which violations fail.
     pub policy: Policy,
     /// Where its fields are.
@@ -96,6 +99,8 @@ pub struct Lines {
     pub nodes: usize,
     /// That of `faults`.
     pub faults: usize,
+    /// That of `clocks`.
+    pub clocks: usize,
     stop: usize,
     on_failure: usize,
     work_ends: usize,

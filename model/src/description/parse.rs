@@ -22,13 +22,14 @@ const MAX_BYTES: usize = 64 << 10;
 /// The library's default for the restart guard.
 const MAX_TTL: Span = 30_000 * MS;
 
-pub(super) const FIELDS: [&str; 10] = [
+pub(super) const FIELDS: [&str; 11] = [
     "version",
     "library",
     "nodes",
     "ttl",
     "renew_every",
     "faults",
+    "clocks",
     "lifecycle",
     "timeouts",
     "options",
@@ -54,6 +55,7 @@ impl FromStr for Description {
         file.get("options").has_only(&options)?;
 
         let mut settings = basics(&file, preset)?;
+        let skew = super::clocks::read(&file.get("clocks"), &mut settings)?;
         let lifecycle = file.get("lifecycle");
         settings.work_ends = lifecycle.get("work_ends").choice(&WorkEnds::ALL, WorkEnds::name)?;
         match &preset.calls {
@@ -74,6 +76,7 @@ impl FromStr for Description {
             library,
             scope,
             faults,
+            skew,
             has_lifecycle: has_lifecycle(&file),
             home_made,
             policy: policy(&file.get("properties"), preset)?,
@@ -81,6 +84,7 @@ impl FromStr for Description {
                 library: file.get("library").line(),
                 nodes: file.get("nodes").line(),
                 faults: file.get("faults").line(),
+                clocks: file.get("clocks").line(),
                 stop: lifecycle.get("stop").line(),
                 on_failure: lifecycle.get("on_failure").line(),
                 work_ends: lifecycle.get("work_ends").line(),

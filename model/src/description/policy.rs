@@ -1,6 +1,6 @@
 //! Who is to blame for a violation, and whether it fails a check.
 
-use leasehold_world::{Property, Trace};
+use leasehold_world::{LockFailure, Property, Trace, failure_of};
 use serde::Serialize;
 
 /// What causes a violation.
@@ -9,7 +9,7 @@ use serde::Serialize;
 pub enum Origin {
     /// The way the program renews and stops.
     Lifecycle,
-    /// A server that lost its data.
+    /// A server that lost its data, or whose clock was wrong.
     Fault,
     /// A known limit of the lock library.
     Library,
@@ -51,11 +51,14 @@ impl Policy {
     /// What causes this violation of `property`.
     pub fn origin(&self, property: Property, trace: Option<&Trace>) -> Origin {
         let property = property.for_real_clients();
+        let is_fault = |trace| {
+            loses_data(trace) || failure_of(property, trace).cause == Some(LockFailure::ClockJumped)
+        };
         if self.limits.contains(&property) {
             Origin::Library
         } else if self.hides_steps && property.is_intermediate() {
             Origin::Step
-        } else if property.is_exclusion() && trace.is_some_and(loses_data) {
+        } else if property.is_exclusion() && trace.is_some_and(is_fault) {
             Origin::Fault
         } else {
             Origin::Lifecycle

@@ -70,6 +70,10 @@ fn change(
         reason = "no field of a description changes the others"
     )]
     let change = match property {
+        _ if named.cause == Some(LockFailure::ClockJumped) => {
+            "Or end each lease earlier by what the clocks can be off, or let your storage check \
+             fencing tokens. In the description: margin in [clocks]"
+        }
         _ if has_lost_data && scope.settings().faults.failovers > 0 => {
             "Here a replica took over without the lock: lock on independent servers, wait for all \
              replicas, or let your storage check fencing tokens."

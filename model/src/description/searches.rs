@@ -3,7 +3,8 @@
 //! Every fault, further try, node and real client multiplies the number of states. So each search has only
 //! some of them.
 
-use leasehold_world::{Role, Settings, counted};
+use leasehold_world::lifecycle::WorkEnds;
+use leasehold_world::{Faults, Role, Settings, Skew, counted};
 
 use super::{Description, Fault};
 
@@ -106,6 +107,32 @@ impl Description {
     /// The searches that check the lock, the smaller ones first.
     pub fn searches(&self) -> Vec<Search> {
         let given = self.mapping().apply(self.scope.settings());
+        let with_slip = self.search_with_slip(&given);
+        self.searches_with_exact_clocks(given).into_iter().chain(with_slip).collect()
+    }
+
+    /// In ticks, a lease has no margin, and any slip ends a key early. So there is a slip only if the
+    /// real sizes exceed the real margin.
+    fn search_with_slip(&self, given: &Settings) -> Option<Search> {
+        let config = &self.scope.config;
+        let skew = self.skew.filter(|skew| skew.exceeds_margin_of(config))?;
+        // All servers can drift alike, so one stands for them. A jump is that of only one.
+        let mut search = if given.nodes == 1 || (Skew { jump: 0, ..skew }).exceeds_margin_of(config)
+        {
+            Search::two_clients(given, [0, 0])
+        } else if given.nodes.is_multiple_of(2) {
+            // The holder loses its majority, but half of the servers are too few for a rival.
+            Search::any_number(given, given.nodes, 0).without_rivals()
+        } else {
+            Search::any_number(given, given.nodes, 0)
+        };
+        search.settings.faults = Faults { node_slips: 1, ..Faults::default() };
+        // Renewals and the end of the work are left to the other searches.
+        search.settings.work_ends = Some(WorkEnds::AtExpiry);
+        Some(search.noting("1 clock slip"))
+    }
+
+    fn searches_with_exact_clocks(&self, given: Settings) -> Vec<Search> {
         let usual = &self.library.preset().faults;
         let not_listed: Vec<Fault> =
             usual.iter().copied().filter(|it| !self.faults.contains(it)).collect();

@@ -58,6 +58,10 @@ ttl = "8s"
 [timeouts]
 # command = "{timeout}"    # how long a call waits for a reply, with all resends
 
+[clocks]
+# drift = "200ppm"    # how much too fast or too slow each clock can run
+# jump = "5s"         # how far the clock of one server can jump ahead
+
 [options]
 {options}
 [properties]
