@@ -4,25 +4,29 @@ mod findings;
 mod ignored;
 mod page;
 mod source;
+mod summary;
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use leasehold_draw::{space_time, space_time_in_parts};
+use leasehold_model::description::Description;
 use leasehold_protocol::{Extend, Transport};
-use leasehold_sim::{Explanation, Replayed};
+use leasehold_sim::{Explanation, Replayed, notes};
 use leasehold_world::{LockFailure, Named, Property, Replay, Trace, counted, failure_of};
 
 use crate::exit::{ExitStatus, Failure, print_line, print_verbatim};
 use crate::help::{OUTPUT, RESEARCH};
 use crate::input::read_history;
 use crate::output::{Kind, check_files, write};
+use crate::report::Report;
 use crate::root_causes;
 #[cfg(servers)]
 use crate::sim::client;
 use crate::sim::{SeedOptions, parse_property};
 pub(crate) use findings::Findings;
 pub(crate) use ignored::GivenOptions;
-pub(crate) use source::Source;
+pub(crate) use source::{Run, Source};
 
 /// Options of `leasehold replay`.
 #[derive(clap::Args, Debug)]
@@ -41,13 +45,16 @@ pub(crate) struct ReplayArgs {
     /// Also write the steps to FILE
     #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
     save: Option<PathBuf>,
+    /// Show all steps of a seed, and not only those that lead to its failure
+    #[arg(long, short, help_heading = OUTPUT)]
+    verbose: bool,
     /// Print JSON instead of text
     #[arg(long, help_heading = OUTPUT)]
     json: bool,
     #[command(flatten)]
     seed_options: SeedOptions,
-    /// Stop the seed at the step that breaks this rule, such as "no orphan"
-    #[arg(long, value_parser = parse_property, help_heading = RESEARCH)]
+    /// Show the seed up to this failure, such as two_holders
+    #[arg(long, value_parser = parse_property, help_heading = OUTPUT)]
     property: Option<Property>,
     /// The seed is one of `sim --client`
     #[cfg(servers)]
@@ -69,9 +76,13 @@ pub(crate) fn run(args: &ReplayArgs) -> Result<ExitStatus, Failure> {
         args.given.warn_for_plan();
         return client::replay_plan(&plan, args.save.as_deref(), args.json);
     }
-    let (path, trace) = args.source.load(&args.seed_options, args.property)?;
-    let failed = |error| Failure::Replay { path: path.clone(), error };
-    let replayed = Replayed::new(&trace).map_err(failed)?;
+    let mut run = args.source.load(&args.seed_options, args.property)?;
+    let of_whole_seed = run.findings.take();
+    let Run { name, trace, lock, .. } = &run;
+    let failed = |error| Failure::Replay { path: name.clone(), error };
+    let replayed = Replayed::new(trace).map_err(failed)?;
+    let findings =
+        of_whole_seed.unwrap_or_else(|| Findings::of(trace, &replayed.replay, lock.as_ref()));
     if let Some(save) = &args.save {
         write(save, &replayed.with_notes().to_string())?;
     }
@@ -80,22 +91,47 @@ pub(crate) fn run(args: &ReplayArgs) -> Result<ExitStatus, Failure> {
     }
     if let Some(html) = &args.html {
         let diagram = space_time_in_parts(&replayed).map_err(failed)?;
-        write(html, &page::page(&path.to_string_lossy(), &replayed, &diagram))?;
+        write(html, &page::page(&run, &replayed, &findings, &diagram))?;
     }
     let Replayed { replay: replayed, explained, .. } = replayed;
     if args.json {
-        print_verbatim(json(&trace, &replayed, &explained));
+        let mut json = json(trace, &replayed, &explained);
+        json["findings"] = findings.json();
+        json["passed"] = (findings.status() == ExitStatus::Success).into();
+        print_verbatim(json);
+        return Ok(findings.status());
+    }
+    let report = if args.source.seed().is_some() && !args.verbose {
+        summary::report(&run, &findings, &explained)?
     } else {
-        let findings = Findings::of(&trace, &replayed);
-        print(&args.source, &trace, &replayed, &findings);
+        print(&args.source, (trace, lock.as_ref()), &replayed, &findings);
         if !explained.is_empty() {
             print_line(root_causes::text(&explained));
         }
-        findings.report(replayed.frames.len(), &explained).print(false)?;
-        args.source.print_reminder();
-        findings.hint(&explained).into_iter().for_each(print_line);
+        findings.report(replayed.frames.len(), &explained)
+    };
+    with_next_steps(report, args, &run, &findings)?.print(false)?;
+    args.source.print_reminder();
+    findings.hint(&explained).into_iter().for_each(print_line);
+    Ok(findings.status())
+}
+
+fn with_next_steps(
+    mut report: Report<()>,
+    args: &ReplayArgs,
+    run: &Run,
+    findings: &Findings,
+) -> Result<Report<()>, Failure> {
+    // After a fix, the command that `sim` has printed ends here.
+    if let Some(property) = args.property.filter(|_| !run.is_cut_on_request) {
+        report.text(format!("This run does not have {}.", property.failure().id()));
     }
-    Ok(if replayed.broken.is_empty() { ExitStatus::Success } else { ExitStatus::Failed })
+    if let Some(main) = findings.shown().next().filter(|_| findings.status() != ExitStatus::Success)
+    {
+        report.text("To repeat it on real Redis:");
+        report.code(args.source.on_real_redis(&args.seed_options, main)?);
+    }
+    Ok(report)
 }
 
 /// Reads a trace file.
@@ -105,7 +141,12 @@ pub(crate) fn read(path: &Path) -> Result<Trace, Failure> {
 }
 
 /// The settings in one line.
-fn settings(trace: &Trace) -> String {
+fn settings(trace: &Trace, lock: Option<&Description>) -> String {
+    // A trace does not name its library.
+    let library = lock.filter(|lock| {
+        lock.scope.is_custom() && lock.scope.tasks().calls.error == trace.scope.tasks().calls.error
+    });
+    let lifecycle = trace.scope.describe_lifecycle();
     let settings = trace.scope.settings();
     format!(
         "{}, {}, TTL {}; {}{}{}",
@@ -114,9 +155,13 @@ fn settings(trace: &Trace) -> String {
         if trace.unit == "ticks" {
             counted(settings.ttl, "tick")
         } else {
-            format!("{} {}", settings.ttl, trace.unit)
+            format!("{:?}", Duration::from_micros(settings.ttl.unsigned_abs()))
         },
-        trace.scope.describe_lifecycle(),
+        library.map_or(lifecycle.clone(), |it| lifecycle.replacen(
+            "another library",
+            it.library.name(),
+            1
+        )),
         match trace.scope.config.extend() {
             Extend::Touch => "",
             Extend::TouchOrSet => "; a renewal may create the key",
@@ -129,32 +174,50 @@ fn settings(trace: &Trace) -> String {
 }
 
 /// Prints the settings and the timeline.
-pub(crate) fn print(source: &Source, trace: &Trace, replayed: &Replay, findings: &Findings) {
-    print_line(source.title().map(|title| title + ": ").unwrap_or_default() + &settings(trace));
+pub(crate) fn print(
+    source: &Source,
+    (trace, lock): (&Trace, Option<&Description>),
+    replayed: &Replay,
+    findings: &Findings,
+) {
+    print_line(
+        source.title().map(|title| title + ": ").unwrap_or_default() + &settings(trace, lock),
+    );
     let states = aligned_states(replayed);
     let state_width = states.iter().map(String::len).fold("state".len(), usize::max);
     let step_width = replayed.frames.len().to_string().len().max(5);
-    let times = replayed.frames.iter().map(|frame| frame.elapsed.to_string().len());
-    let time_width = times.fold(trace.unit.len(), usize::max);
+    let times = replayed.frames.iter().map(|frame| time(trace, frame.elapsed).len());
+    let time_width = times.fold(time_unit(trace).len(), usize::max);
     let print_row = |step: &str, time: &str, state: &str, note: &str| {
         print_line(format!(
             "{step:>step_width$}  {time:>time_width$}  {state:<state_width$}  {note}"
         ));
     };
-    print_row("step", &trace.unit, "state", "what happens");
-    for (index, frame) in replayed.frames.iter().enumerate() {
-        let number = index + 1;
-        let time = frame.elapsed;
-        let is_violation = replayed.broken.iter().any(|(at, _)| *at == number);
-        if frame.line.step.starts_with("advance") && trace.unit != "ticks" && !is_violation {
+    print_row("step", time_unit(trace), "state", "what happens");
+    // The trace has been replayed, so this cannot fail.
+    let notes = notes(trace).unwrap_or_default();
+    for (number, ((frame, state), note)) in
+        (1..).zip(replayed.frames.iter().zip(&states).zip(&notes))
+    {
+        if note.is_idle && replayed.broken.iter().all(|(at, _)| *at != number) {
             // The time column of the next line shows how much time has passed.
             continue;
         }
-        print_row(&number.to_string(), &time.to_string(), &states[index], &frame.line.note);
-        for named in findings.in_step(number) {
-            print_line(format!("{:>step_width$} {}", "***", named.failure.id()));
+        print_row(&number.to_string(), &time(trace, frame.elapsed), state, &note.text);
+        for found in findings.in_step(number) {
+            print_line(format!("{:>step_width$} {}", "***", found.named.failure.id()));
         }
     }
+}
+
+/// The heading of a column with [`time`].
+pub(crate) fn time_unit(trace: &Trace) -> &'static str {
+    if trace.unit == "ticks" { "ticks" } else { "seconds" }
+}
+
+/// A moment of the trace, as a number.
+pub(crate) fn time(trace: &Trace, elapsed: i64) -> String {
+    if trace.unit == "ticks" { elapsed.to_string() } else { format!("{:.6}", elapsed as f64 / 1e6) }
 }
 
 /// The state after each step, with a column for each node.

@@ -14,7 +14,9 @@ use crate::help::{OUTPUT, RESEARCH};
 use crate::layout::{bar, printable, shell_word, wrapped};
 use crate::output::{Kind, check_files, write};
 use crate::progress::stop_on_signal;
-use crate::replay::{Findings, GivenOptions, Source, json as timeline, print as print_timeline};
+use crate::replay::{
+    Findings, GivenOptions, Run, Source, json as timeline, print as print_timeline,
+};
 use crate::root_causes;
 #[cfg(servers)]
 use crate::sim::client;
@@ -67,7 +69,15 @@ pub(crate) fn run(args: &ShrinkArgs) -> Result<ExitStatus, Failure> {
         args.given.warn_for_plan();
         return client::shrink_plan(&plan, args.save.as_deref(), args.attempts, args.json);
     }
-    let (path, trace) = args.source.load(&args.seed_options, args.property)?;
+    let mut run = args.source.load(&args.seed_options, args.property)?;
+    run.end_at_main_failure();
+    let Run { name: path, trace, lock, is_cut_on_request, .. } = run;
+    if let Some(property) = args.property.filter(|_| !is_cut_on_request) {
+        let (seed, failure) = (path.display(), property.failure().id());
+        return Err(Failure::Argument(format!(
+            "{seed} does not have {failure}; leave --property out"
+        )));
+    }
     let shrunk = shrink_trace(args, &path, &trace)?;
     let failed = |error| Failure::Replay { path: path.clone(), error };
     let replayed = replay(&shrunk.trace).map_err(failed)?;
@@ -82,9 +92,9 @@ pub(crate) fn run(args: &ShrinkArgs) -> Result<ExitStatus, Failure> {
         let explained = explain(&shrunk.trace).map_err(failed)?;
         print_verbatim(json(&shrunk, timeline(&shrunk.trace, &replayed, &explained)));
     } else {
-        let findings = Findings::of(&shrunk.trace, &replayed);
+        let findings = Findings::of(&shrunk.trace, &replayed, lock.as_ref());
         let explained = shrunk.explanation.as_slice();
-        print_timeline(&args.source, &shrunk.trace, &replayed, &findings);
+        print_timeline(&args.source, (&shrunk.trace, lock.as_ref()), &replayed, &findings);
         findings.report(replayed.frames.len(), explained).print(false)?;
         print(args, &shrunk);
         args.source.print_reminder();
@@ -154,6 +164,7 @@ fn print(args: &ShrinkArgs, shrunk: &Shrunk) {
         Some(save) => {
             let (path, word) = (printable(&save.to_string_lossy()), shell_word(save));
             print_line(format!("Written to {path}. To replay it:\n    leasehold replay {word}"));
+            print_line(format!("To repeat it on real Redis:\n    leasehold validate {word}"));
         }
         None => print_line("Not written to a file; use --save FILE to keep the trace."),
     }

@@ -2,8 +2,9 @@
 
 use std::ops::Range;
 
-use leasehold_protocol::Drift;
-use leasehold_world::{Faults, Property, Role, Scope, Settings, Trace};
+use leasehold_protocol::{Drift, Span};
+use leasehold_world::lifecycle::WorkEnds;
+use leasehold_world::{Faults, Property, Role, Scope, Settings, Skew, Trace};
 
 use crate::campaign::{Results, campaign_of};
 use crate::fault::{Fault, FaultPlan, Frequency, Profile};
@@ -12,18 +13,27 @@ use crate::plan::{Clocks, Latency, Plan, Workload};
 use crate::record_plan_breaking;
 use crate::rng::Rng;
 use crate::stats::{ReportKind, Stats};
+use crate::threshold::{Rounding, worst_case};
 
 /// The faults that only make messages late or lost.
 const OF_MESSAGES: [Fault; 4] = [Fault::Delay, Fault::Loss, Fault::Partition, Fault::Freeze];
 
-/// The share of seeds in which clients of another library keep competing while many messages are late for
-/// longer than a lease. Their timeouts are so long that milder seeds seldom reach them.
+/// The share of seeds in which clients keep competing while many messages are late for longer than a
+/// lease. Milder seeds seldom reach long timeouts, or a holder that is cut off while another waits.
 const ROUGH_PPM: u32 = 400_000;
+
+/// The share of seeds with the worst case for a given drift. Its window is too short to hit by chance.
+const WORST_DRIFT_PPM: u32 = 20_000;
 
 /// A lock with exact durations, in microseconds. All clients are like the first one of its scope, and
 /// every fault with a budget occurs in some seeds.
 #[derive(Clone, Debug)]
-pub struct DescribedLock(pub Scope);
+pub struct DescribedLock {
+    /// Its settings.
+    pub scope: Scope,
+    /// The errors of the clocks. Without any, they drift only as far as the margin allows.
+    pub skew: Option<Skew>,
+}
 
 impl DescribedLock {
     /// Runs `seeds`, like [`campaign`](crate::campaign()).
@@ -33,7 +43,7 @@ impl DescribedLock {
         threads: usize,
         should_continue: &(dyn Fn(&Results) -> bool + Sync),
     ) -> Results {
-        let Scope { lifecycle, config, .. } = self.0;
+        let Scope { lifecycle, config, .. } = self.scope;
         let options = Options {
             lifecycle,
             extend: config.extend(),
@@ -51,7 +61,7 @@ impl DescribedLock {
 
     /// What should have happened in a campaign with these statistics, and did not.
     pub fn unseen(&self, stats: &Stats) -> Vec<String> {
-        let renews = self.0.renews();
+        let renews = self.scope.renews();
         let events = [
             (stats.reports.of(ReportKind::Acquired) == 0, "no client acquired the lock"),
             (stats.reports.of(ReportKind::Denied) == 0, "no client was denied the lock"),
@@ -59,6 +69,11 @@ impl DescribedLock {
             (
                 renews && stats.coverage.of(Property::NoRenewalAfterStop) == 0,
                 "no stop met a renewal",
+            ),
+            (
+                self.skew.is_some_and(|skew| skew.exceeds_margin_of(&self.scope.config))
+                    && stats.broken.of(Property::ValidityBacked) == 0,
+                "the clocks exceed the margin, but no seed hit that moment; `leasehold check` shows it",
             ),
         ];
         let events =
@@ -71,19 +86,42 @@ impl DescribedLock {
 
     /// The faults that are injected.
     pub fn faults(&self) -> impl Iterator<Item = Fault> {
-        let mut budgets = self.0.settings().faults;
+        let mut budgets = self.scope.settings().faults;
         Fault::ALL.into_iter().filter(move |fault| {
             // A suspend only shares its budget with pauses.
             OF_MESSAGES.contains(fault)
+                || *fault == Fault::Jump && self.jump().is_some()
                 || *fault != Fault::Suspend
                     && fault.budget_in(&mut budgets).is_some_and(|it| *it > 0)
         })
     }
 
+    fn jump(&self) -> Option<Span> {
+        self.skew.map(|skew| skew.jump).filter(|jump| *jump > 0)
+    }
+
+    /// A slow holder gets no renewal through, and another client asks as soon as fast servers let it.
+    fn worst_drift(&self, drift_ppm: u32) -> Plan {
+        let settings = Settings {
+            roles: vec![Role { starts: 1, ..Role::default() }; 2],
+            faults: Faults::default(),
+            // The other seeds show whether work outlasts its lease.
+            work_ends: Some(WorkEnds::AtExpiry),
+            ..self.scope.settings().clone()
+        };
+        worst_case(valid(settings), drift_ppm.into(), Rounding::Least)
+    }
+
     /// The plan of `seed`.
     pub fn plan(&self, seed: u64) -> Plan {
         let rng = &mut Rng::new(seed);
-        let given = self.0.settings();
+        let drift_ppm = self.skew.map(|skew| skew.drift_ppm);
+        if let Some(drift_ppm @ 1..) = drift_ppm
+            && rng.chance(WORST_DRIFT_PPM)
+        {
+            return Plan { seed, ..self.worst_drift(drift_ppm) };
+        }
+        let given = self.scope.settings();
         let ttl = given.ttl;
         let frequency = |fault| {
             if self.faults().any(|it| it == fault) {
@@ -94,15 +132,21 @@ impl DescribedLock {
         };
         let mut faults = FaultPlan::draw_with(frequency, ttl, rng);
         // No sleep is so long that a stall could not be longer.
-        faults[Fault::Stall].max_duration += 2 * self.0.tasks().sleep.unwrap_or(given.renew_every);
-        let is_rough = self.0.is_custom() && rng.chance(ROUGH_PPM);
+        faults[Fault::Stall].max_duration +=
+            2 * self.scope.tasks().sleep.unwrap_or(given.renew_every);
+        if self.jump().is_some() {
+            // Two jumps would add up to more than the given size.
+            faults[Fault::Jump].max_count = 1;
+            faults[Fault::Jump].ppm = rng.between(10_000, 200_000) as u32;
+        }
+        let is_rough = rng.chance(ROUGH_PPM);
         if is_rough {
             faults[Fault::Delay].ppm = rng.between(50_000, 400_000) as u32;
             faults[Fault::Delay].max_duration = rng.between(ttl / 2, 3 * ttl);
         }
         let clients = rng.pick(if is_rough { [2, 2, 3, 3] } else { [1, 2, 2, 3] });
         let (fewest, most) = if is_rough { (30, 60) } else { (1, 10) };
-        let role = |_| Role { starts: rng.between(fewest, most) as u8, ..self.0.role(0) };
+        let role = |_| Role { starts: rng.between(fewest, most) as u8, ..self.scope.role(0) };
         let settings = Settings {
             roles: (0..clients).map(role).collect(),
             faults: Faults { heals: 0, ..faults.budgets() },
@@ -115,11 +159,14 @@ impl DescribedLock {
         // Clocks show whole microseconds, which uses up a little of the allowance.
         let drift = Drift { factor_ppm: given.drift_ppm, floor: given.drift_floor - 4 };
         let tolerated_ppm = (drift.tolerated_ppb(given.max_ttl.unwrap_or(ttl)) / 1_000).max(0);
+        let drift_ppm = drift_ppm.map_or(tolerated_ppm, i64::from);
         Plan {
             seed,
-            scope: Scope::new(settings)
-                .unwrap_or_else(|_| unreachable!("only roles and budgets differ")),
-            clocks: Clocks::draw_within(Profile::Swarm, tolerated_ppm, rng),
+            scope: valid(settings),
+            clocks: Clocks {
+                jump: self.jump(),
+                ..Clocks::draw_within(Profile::Swarm, drift_ppm, rng)
+            },
             latency: Latency::Uniform(fastest, slowest),
             faults,
             workload: Workload::draw(ttl, 4 * slowest, rng),
@@ -129,4 +176,9 @@ impl DescribedLock {
             in_ticks: false,
         }
     }
+}
+
+fn valid(settings: Settings) -> Scope {
+    Scope::new(settings)
+        .unwrap_or_else(|_| unreachable!("the durations are those of a valid scope"))
 }

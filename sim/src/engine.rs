@@ -564,7 +564,8 @@ impl<'a, I: WorldTime, const N: usize, const C: usize> Engine<'a, I, N, C> {
             }
             Fault::Jump => {
                 let mut nodes = [I::at(0); N];
-                nodes[n] = I::at(if self.rng.chance(500_000) { length } else { -length });
+                let drawn = if self.rng.chance(500_000) { length } else { -length };
+                nodes[n] = I::at(self.plan.clocks.jump.unwrap_or(drawn));
                 self.try_take(Step::Advance { nodes, clients: [I::at(0); C] });
             }
             Fault::Resend => {

@@ -47,6 +47,8 @@ pub struct Clocks {
     pub node_offsets: [Span; MAX_NODES],
     /// The initial readings of the clients' clocks.
     pub client_offsets: [Span; MAX_CLIENTS],
+    /// How far the clock of a node jumps. Without a size, that and the direction are drawn.
+    pub jump: Option<Span>,
 }
 
 /// Network delays.
@@ -253,6 +255,7 @@ impl Clocks {
             client_rates: [MILLION; MAX_CLIENTS],
             node_offsets: [0; MAX_NODES],
             client_offsets: [0; MAX_CLIENTS],
+            jump: None,
         }
     }
 }

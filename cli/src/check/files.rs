@@ -51,6 +51,9 @@ pub(super) fn run(
             LockFile::Settings(file) => check_settings(file, &limits, args.json)?,
         };
         checked.outcome.file = path.display().to_string();
+        if matches!(file, LockFile::Description(_)) {
+            checked.outcome.findings.iter_mut().for_each(|finding| finding.set_description(path));
+        }
         let folder = args.save.as_deref().or(args.write.as_deref());
         saved = saved.and(checked.outcome.save(folder, &new_prefix(path, &mut prefixes)));
         tests.extend(checked.outcome.test_cases());

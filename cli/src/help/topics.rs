@@ -314,7 +314,7 @@ pub(super) const TOPICS: &[Topic] = &[
         ],
         notes: &[],
         exit_codes: &[
-            ("0", "the run has no failure"),
+            ("0", "the run has no failure, or none that is an error for --description"),
             ("1", "the run has a failure"),
             INVALID_FILE,
             FILE_ERROR,

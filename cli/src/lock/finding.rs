@@ -1,14 +1,13 @@
 //! A violated property of a user's lock: what it means, its trace, and what to do.
 
 use std::path::Path;
-use std::time::Duration;
 
 use leasehold_model::description::{Lines, Origin, Policy, Severity};
 use leasehold_model::verdict::Violation;
-use leasehold_protocol::Micros;
-use leasehold_world::{LockFailure, Named, Property, Trace, WorldTime, counted};
+use leasehold_world::{LockFailure, Named, Property, Trace};
 use serde::{Serialize, Serializer};
 
+use super::{short_story, story};
 use crate::check::{trace_name, write_trace};
 use crate::exit::Failure;
 use crate::layout::{printable, shell_word};
@@ -38,6 +37,9 @@ pub(crate) struct Finding {
     /// The command that shows the whole run of that seed.
     #[serde(skip_serializing_if = "Option::is_none")]
     seed_command: Option<String>,
+    /// The option with which a replay gives the same verdict.
+    #[serde(skip)]
+    description_option: String,
     trace_file: Option<String>,
     picture_file: Option<String>,
     /// `None` if the search for it was stopped.
@@ -65,24 +67,33 @@ impl Finding {
             severity,
             origin,
             possible_only,
-            line: lines.map_or(1, |lines| lines.of(property, origin)),
+            line: lines.map_or(1, |lines| {
+                if named.cause == Some(LockFailure::ClockJumped) {
+                    lines.clocks
+                } else {
+                    lines.of(property, origin)
+                }
+            }),
             sentence: printable(&sentence),
             remedy,
             steps: trace.as_ref().map(|trace| trace.steps.len()),
             seed: trace.as_ref().and_then(|trace| trace.seed),
             seed_command: None,
+            description_option: String::new(),
             trace_file: None,
             picture_file: None,
             trace,
         }
     }
 
-    /// A seed means nothing without its description, and can have several failures.
-    pub(crate) fn set_seed_command(&mut self, description: &Path) {
-        let id = self.named.failure.id();
-        let is_exact = Property::named(id) == Some(self.property);
-        let property = if is_exact { id.to_owned() } else { trace_name(self.property.name()) };
+    /// A seed means nothing without its description, and a trace does not say what is allowed.
+    pub(crate) fn set_description(&mut self, description: &Path) {
+        let property = property_word(self.property, self.named);
         let file = shell_word(description);
+        // A pipe cannot be read again.
+        if description.is_file() {
+            self.description_option = format!(" --description {file}");
+        }
         self.seed_command = self.seed.map(|seed| {
             format!("leasehold replay {seed} --description {file} --property {property}")
         });
@@ -102,15 +113,19 @@ impl Finding {
         Ok(())
     }
 
-    /// Where the trace and the picture are.
-    pub(super) fn files(&self) -> Vec<String> {
-        let replay = self
-            .trace_file
-            .iter()
-            .map(|it| format!("replay:  leasehold replay {}", shell_word(it.as_ref())));
-        replay
-            .chain(self.picture_file.iter().map(|it| format!("picture: {}", printable(it))))
-            .collect()
+    /// Its picture and seed, and the commands that repeat it.
+    pub(super) fn next_steps(&self) -> Vec<String> {
+        let trace = self.trace_file.as_ref().map(|file| shell_word(file.as_ref()));
+        let lines = [
+            self.picture_file.as_ref().map(|file| format!("picture: {}", printable(file))),
+            self.seed.map(|seed| format!("seed:    {seed}")),
+            self.seed_command.as_ref().map(|command| format!("rerun:   {command}")),
+            trace
+                .as_ref()
+                .map(|it| format!("replay:  leasehold replay {it}{}", self.description_option)),
+            trace.as_ref().map(|it| format!("on real Redis: leasehold validate {it}")),
+        ];
+        lines.into_iter().flatten().collect()
     }
 
     /// Its sentence and identifier, and on a second line those of its cause.
@@ -119,10 +134,12 @@ impl Finding {
         format!("{} [{}]{}", self.sentence, self.named.failure.id(), cause.unwrap_or_default())
     }
 
-    /// Adds it to a report. Only the first error shows its trace, unless `verbose`.
+    /// Adds it to a report, for the `group` of failures that have its cause.
+    /// Only the first error shows its trace, unless `verbose`.
     pub(super) fn add_to<T: Serialize>(
         &self,
         report: &mut Report<T>,
+        group: &[Named],
         is_first: bool,
         verbose: bool,
     ) {
@@ -138,7 +155,7 @@ impl Finding {
         };
         let fails = self.severity == Severity::Error;
         let is_detailed = fails || verbose && self.severity != Severity::Harmless;
-        let text = format!("{label}{}", self.labelled());
+        let text = format!("{label}{}{}", self.labelled(), same_cause(group));
         let remedy = match self.origin {
             _ if !is_detailed => String::new(),
             Origin::Library if fails => {
@@ -156,44 +173,29 @@ impl Finding {
             None => vec![
                 "The search for its trace was stopped; raise --timeout or --memory.".to_owned(),
             ],
-            Some(trace) if verbose || is_first => story(trace),
+            Some(trace) if verbose => story(trace),
+            Some(trace) if is_first => short_story(trace, MOST_LINES),
             Some(_) => Vec::new(),
         };
-        if !verbose && lines.len() > MOST_LINES {
-            lines.splice(..=lines.len() - MOST_LINES, ["…".to_owned()]);
-        }
-        lines.extend(self.files());
-        lines.extend(self.seed.map(|seed| format!("seed:    {seed}")));
-        lines.extend(self.seed_command.iter().map(|command| format!("in full: {command}")));
+        lines.extend(self.next_steps());
         report.code(lines.join("\n"));
     }
 }
 
-/// The numbered steps of a trace, with successive ticks on one line.
-pub(crate) fn story(trace: &Trace) -> Vec<String> {
-    const TICK: &str = "1 tick passes";
-    let error = trace.scope.tasks().calls.error.as_deref().unwrap_or("lock already taken");
-    let mut number = 1;
-    let mut lines = Vec::new();
-    for steps in trace.steps.chunk_by(|a, b| a.note == TICK && b.note == TICK) {
-        let note = match steps {
-            [step] => step.note.replace("lock already taken", &printable(error)),
-            ticks => format!("{} pass, one in each step", counted(ticks.len(), "tick")),
-        };
-        let note = if trace.unit == Micros::UNIT { with_units(&note) } else { note };
-        lines.push(format!("{number:>2}  {note}"));
-        number += steps.len();
-    }
-    if trace.breaks == Some(Property::WorkExclusion) {
-        lines.push("    The earlier lease has ended, but its work goes on.".to_owned());
-    }
-    lines
+/// A value for `--property`: the name of the failure, if that means only this property.
+pub(crate) fn property_word(property: Property, named: Named) -> String {
+    let id = named.failure.id();
+    if Property::named(id) == Some(property) { id.to_owned() } else { trace_name(property.name()) }
 }
 
-/// Writes `2s` for `2000000`. Every bare number in a note is a time.
-fn with_units(note: &str) -> String {
-    let word = |word: &str| {
-        word.parse().map_or(word.to_owned(), |us| format!("{:?}", Duration::from_micros(us)))
-    };
-    note.split(' ').filter(|word| *word != Micros::UNIT).map(word).collect::<Vec<_>>().join(" ")
+/// For failures with one cause, of which the first is shown: a line that names the others.
+pub(crate) fn same_cause(group: &[Named]) -> String {
+    let is_new = |it: &LockFailure| ![group[0].failure, group[0].root()].contains(it);
+    let others = group.iter().map(|named| named.failure).filter(is_new);
+    let others: Vec<&str> = others.map(LockFailure::id).collect();
+    if others.is_empty() {
+        String::new()
+    } else {
+        format!("\nIt also leads to {}.", others.join(", "))
+    }
 }

@@ -3,15 +3,21 @@
 mod finding;
 mod outcome;
 mod settings;
+mod story;
 
 use std::path::{Component, Path};
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use leasehold_model::description::{Description, InvalidFile};
+use leasehold_model::description::{Description, InvalidFile, Severity};
+use leasehold_model::verdict::{Violation, ensure_simulable};
+use leasehold_sim::{DescribedLock, ShrinkError, shrink_keeping_durations};
+use leasehold_world::{Property, Scope};
 
 use finding::Finding;
-pub(crate) use finding::story;
+pub(crate) use finding::{property_word, same_cause};
 pub(crate) use outcome::Outcome;
 pub(crate) use settings::SettingsFile;
+pub(crate) use story::{short_story, story};
 
 use crate::exit::Failure;
 use crate::input::read_text;
@@ -64,6 +70,31 @@ pub(crate) fn parse_description(path: &Path, text: &str) -> Result<Description, 
             "only `leasehold check` reads JSON settings; `leasehold init` writes a description for this command",
         )),
     }
+}
+
+/// The lock of a description, for the simulator.
+pub(crate) fn simulated(path: &Path, description: &Description) -> Result<DescribedLock, Failure> {
+    ensure_simulable(description)
+        .map_err(|error| Failure::Lock { path: path.to_owned(), error })?;
+    Ok(DescribedLock { scope: Scope::new(description.with_faults())?, skew: description.skew })
+}
+
+/// Names and rates what a seed violates, for both `sim` and `replay`. Unless that is harmless or does
+/// not recur, it gets a trace, which is shrunk until `stop` is set.
+pub(crate) fn violation_in_seed(
+    Description { policy, .. }: &Description,
+    lock: &DescribedLock,
+    (seed, property): (u64, Property),
+    stop: &AtomicBool,
+) -> Result<Violation, ShrinkError> {
+    let mut trace = None;
+    if policy.severity(property) != Severity::Harmless
+        && let Some(whole) = lock.record_breaking(seed, property)
+    {
+        trace =
+            Some(shrink_keeping_durations(&whole, &mut |_| !stop.load(Ordering::Relaxed))?.trace);
+    }
+    Ok(Violation::new(property, trace, &lock.scope, policy))
 }
 
 pub(crate) fn invalid(path: &Path, line: usize, problem: impl Into<String>) -> Failure {

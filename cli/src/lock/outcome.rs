@@ -108,7 +108,17 @@ impl Outcome {
             report.finding(Level::Error, text, "");
         }
         for (index, finding) in self.findings.iter().enumerate() {
-            finding.add_to(report, index == 0, verbose);
+            // One mistake is one error.
+            let has_same_cause = |other: &&Finding| {
+                !verbose
+                    && (other.severity, other.named.root())
+                        == (finding.severity, finding.named.root())
+            };
+            if !self.findings[..index].iter().any(|earlier| has_same_cause(&earlier)) {
+                let group: Vec<_> =
+                    self.findings.iter().filter(has_same_cause).map(|it| it.named).collect();
+                finding.add_to(report, &group, index == 0, verbose);
+            }
         }
         for caution in &self.cautions {
             report.finding(Level::Warning, labelled(caution), how_to_allow(caution));
@@ -177,7 +187,7 @@ impl Outcome {
                     finding.labelled().replace('\n', " "),
                     finding.remedy
                 ),
-                details: finding.trace.iter().flat_map(story).chain(finding.files()).collect(),
+                details: finding.trace.iter().flat_map(story).chain(finding.next_steps()).collect(),
                 ..case(finding.named.failure.id())
             });
         }

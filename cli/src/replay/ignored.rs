@@ -18,7 +18,6 @@ impl GivenOptions {
             return;
         }
         let reason = format!("it is for seeds, and the file {source} has its own settings");
-        self.warn("description", &reason);
         for option in SeedOptions::augment_args(Command::new("seed")).get_arguments() {
             self.warn(option.get_id().as_str(), &reason);
         }
@@ -26,6 +25,7 @@ impl GivenOptions {
 
     /// Warns about the options that the simulation of the complete client does not have.
     pub(crate) fn warn_for_plan(&self) {
+        self.warn("description", "a plan of `sim --client` has its own settings");
         self.warn("svg", "a run of `sim --client` has no diagram, so none is written");
         self.warn("html", "a run of `sim --client` has no diagram, so no page is written");
         self.warn("property", "a run of `sim --client` has other checks than these properties");

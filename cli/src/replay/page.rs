@@ -1,9 +1,12 @@
 //! A replay as one page, without scripts or anything to load.
 
 use leasehold_draw::Diagram;
-use leasehold_sim::{Explanation, Replayed, TraceFailure};
+use leasehold_sim::{Explanation, Replayed, notes};
 use leasehold_world::counted;
 
+use super::findings::{Findings, Found};
+use super::{Run, time, time_unit};
+use crate::exit::ExitStatus;
 use crate::page::{document, element, escaped, with_code};
 use crate::report::Level;
 
@@ -13,9 +16,13 @@ const MAX_HEIGHT: f64 = 1_000.0;
 const NOTATION: &str = "c0 is a client, n0 a server, and c0/1 the first lease of c0. The state shows \
     whose key each server stores (- for none), and after the bar who believes that it holds the lock.";
 
-/// `source` names the file or seed.
-pub(super) fn page(source: &str, replayed: &Replayed<'_>, diagram: &Diagram) -> String {
-    let Replayed { trace, explained, failures, .. } = replayed;
+pub(super) fn page(
+    source: &Run,
+    replayed: &Replayed<'_>,
+    found: &Findings,
+    diagram: &Diagram,
+) -> String {
+    let Replayed { trace, explained, .. } = replayed;
     let run = format!(
         "{} with {} and {}",
         counted(trace.steps.len(), "step"),
@@ -23,14 +30,15 @@ pub(super) fn page(source: &str, replayed: &Replayed<'_>, diagram: &Diagram) -> 
         counted(trace.scope.settings().nodes, "server"),
     );
     let figure = figure(replayed, diagram);
-    let (level, verdict, findings) = match failures.split_first() {
-        Some((main, others)) => {
-            let others: String = others.iter().map(|other| finding(other, "")).collect();
-            let verdict = "the lock fails in this run";
-            (Level::Error, verdict, finding(main, &figure) + &headed("Also in this run", &others))
-        }
-        None => (Level::Ok, "no failure in this run", figure),
+    let (level, verdict) = if found.status() == ExitStatus::Success {
+        (Level::Ok, "no failure in this run")
+    } else {
+        (Level::Error, "the lock fails in this run")
     };
+    let mut shown = found.shown();
+    let main = shown.next().map_or(figure.clone(), |main| finding(main, &figure));
+    let others: String = shown.map(|other| finding(other, "")).collect();
+    let findings = main + &headed("Also in this run", &others);
     let reports: String = explained.iter().map(report).collect();
     let body = format!(
         "<header class=\"{}\">{}{}</header>\n<main>{findings}{}{}</main>\n\
@@ -39,10 +47,10 @@ pub(super) fn page(source: &str, replayed: &Replayed<'_>, diagram: &Diagram) -> 
         element("h1", verdict),
         element("p", &run),
         headed("What the clients report, and why", &reports),
-        headed("All steps", &steps(replayed)),
-        escaped(&super::settings(trace)),
+        headed("All steps", &steps(replayed, found)),
+        escaped(&super::settings(trace, source.lock.as_ref())),
         env!("CARGO_PKG_VERSION"),
-        escaped(source),
+        escaped(&source.name.to_string_lossy()),
     );
     document(&format!("{verdict} · leasehold replay"), &body)
 }
@@ -55,20 +63,21 @@ fn link(step: usize) -> String {
     format!("<a href=\"#step-{step}\">Step {step}</a>")
 }
 
-fn finding(found: &TraceFailure, figure: &str) -> String {
-    let TraceFailure { step, named, .. } = found;
+fn finding(found: &Found, figure: &str) -> String {
+    let Found { step, named, remedy, .. } = found;
+    let level = found.level().name();
     let cause = named.cause.map(|cause| {
         let (sentence, id) = (escaped(cause.sentence()), element("code", cause.id()));
         format!("<p><strong>Cause.</strong> {sentence} {id}</p>")
     });
     format!(
-        "<section class=\"cause error\"><p class=\"level\">error · {} · {}</p>{}{}\
+        "<section class=\"cause {level}\"><p class=\"level\">{level} · {} · {}</p>{}{}\
          <p><strong>What to change.</strong> {}</p>{figure}<p>More: {}</p></section>\n",
         element("code", named.failure.id()),
         link(*step),
         element("h2", named.failure.sentence()),
         cause.unwrap_or_default(),
-        with_code(named.remedy()),
+        with_code(remedy),
         element("code", &format!("leasehold explain {}", named.root().id())),
     )
 }
@@ -114,17 +123,19 @@ fn report(explained: &Explanation) -> String {
     )
 }
 
-fn steps(replayed: &Replayed<'_>) -> String {
-    let header = ["step", &replayed.trace.unit, "what happens", "state"];
+fn steps(replayed: &Replayed<'_>, findings: &Findings) -> String {
+    let header = ["step", time_unit(replayed.trace), "what happens", "state"];
     let mut rows = String::new();
-    for (frame, number) in replayed.replay.frames.iter().zip(1..) {
-        let mut note = escaped(&frame.line.note);
-        for failure in replayed.failures_in(number) {
-            note += &format!("<p class=\"level error\">{}</p>", escaped(&failure.labelled()));
+    let notes = notes(replayed.trace).unwrap_or_default();
+    for ((frame, note), number) in replayed.replay.frames.iter().zip(notes).zip(1..) {
+        let mut note = escaped(&note.text);
+        for found in findings.in_step(number) {
+            let (level, text) = (found.level().name(), escaped(&found.named.failure.labelled()));
+            note += &format!("<p class=\"level {level}\">{text}</p>");
         }
         rows += &format!(
             "<tr id=\"step-{number}\"><td>{number}</td><td>{}</td><td>{note}</td><td>{}</td></tr>\n",
-            frame.elapsed,
+            time(replayed.trace, frame.elapsed),
             element("code", &frame.state)
         );
     }

@@ -1,16 +1,41 @@
 //! The run that `replay` and `shrink` work on: a file, or a seed and the lock that it belongs to.
 
 use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicBool;
 
-use leasehold_model::description::Severity;
-use leasehold_model::verdict::ensure_simulable;
-use leasehold_sim::{DescribedLock, record_plan};
-use leasehold_world::{Property, Scope, Trace};
+use leasehold_model::description::{Description, Severity};
+use leasehold_model::verdict::Verdict;
+use leasehold_sim::record_plan;
+use leasehold_world::{Property, Trace};
 
+use super::findings::{Findings, Found};
 use crate::exit::{Failure, print_line};
-use crate::layout::{printable, wrapped};
-use crate::lock::read_description;
-use crate::sim::{OPTION_NAMES, SeedOptions};
+use crate::layout::{printable, shell_word, wrapped};
+use crate::lock::{property_word, read_description, simulated, violation_in_seed};
+use crate::sim::{OPTION_NAMES, SeedOptions, command_line};
+
+/// A run that has been loaded.
+pub(crate) struct Run {
+    /// The file or the seed, for messages.
+    pub(crate) name: PathBuf,
+    /// That of a seed ends with the violation that the user has asked for, or else with its last error.
+    pub(crate) trace: Trace,
+    /// Whether the trace ends where the user has asked.
+    pub(crate) is_cut_on_request: bool,
+    pub(crate) lock: Option<Description>,
+    /// For a seed of a description: those of the whole run, wherever the trace ends.
+    pub(super) findings: Option<Findings>,
+}
+
+impl Run {
+    /// Drops the steps after the main failure.
+    pub(crate) fn end_at_main_failure(&mut self) {
+        if let Some(main) = self.findings.as_ref().and_then(|all| all.shown().next()) {
+            self.trace.steps.truncate(main.step);
+            self.trace.breaks = Some(main.property);
+        }
+    }
+}
 
 /// The arguments that name a run.
 #[derive(clap::Args, Debug)]
@@ -18,13 +43,14 @@ pub(crate) struct Source {
     /// A file that `check` or `sim` has saved, or a seed of `sim`
     #[arg(value_name = "SEED|FILE")]
     pub(crate) name: String,
-    /// The seed is one of `sim FILE`. Without this, it is a run of the built-in lock
+    /// Your lock, which says what is an error. Without this, every failure is one, and a seed is
+    /// a run of the built-in lock
     #[arg(long, value_name = "FILE", conflicts_with_all = OPTION_NAMES)]
     description: Option<PathBuf>,
 }
 
 impl Source {
-    fn seed(&self) -> Option<u64> {
+    pub(super) fn seed(&self) -> Option<u64> {
         self.name.parse().ok()
     }
 
@@ -32,15 +58,15 @@ impl Source {
         self.seed().is_some() && self.description.is_some()
     }
 
-    /// Loads the trace. That of a seed ends with the step that violates `property`, if one is given.
-    /// The returned path is for error messages.
+    /// Loads the run.
     pub(crate) fn load(
         &self,
         options: &SeedOptions,
         property: Option<Property>,
-    ) -> Result<(PathBuf, Trace), Failure> {
+    ) -> Result<Run, Failure> {
+        let name = self.title().unwrap_or_else(|| self.name.clone()).into();
         let trace = match (self.seed(), &self.description) {
-            (Some(seed), Some(path)) => record(seed, path, property)?,
+            (Some(seed), Some(path)) => return record(name, seed, path, property),
             (Some(seed), None) => options.record(seed, property)?,
             (None, _) if property.is_some() => {
                 return Err(Failure::Argument(format!(
@@ -51,7 +77,28 @@ impl Source {
             }
             (None, _) => super::read(self.name.as_ref())?,
         };
-        Ok((self.title().unwrap_or_else(|| self.name.clone()).into(), trace))
+        let lock = self.description.as_deref().map(read_description).transpose()?;
+        Ok(Run { name, trace, is_cut_on_request: property.is_some(), lock, findings: None })
+    }
+
+    /// The commands that repeat a failure of this run on real servers.
+    pub(super) fn on_real_redis(
+        &self,
+        options: &SeedOptions,
+        found: &Found,
+    ) -> Result<String, Failure> {
+        let Some(seed) = self.seed() else {
+            return Ok(format!("leasehold validate {}", shell_word(self.name.as_ref())));
+        };
+        let lock = match &self.description {
+            Some(path) => format!(" --description {}", shell_word(path)),
+            None => command_line(&options.options()?),
+        };
+        let property = property_word(found.property, found.named);
+        Ok(format!(
+            "leasehold shrink {seed}{lock} --property {property} --save {seed}.trace\n\
+             leasehold validate {seed}.trace"
+        ))
     }
 
     /// For a seed, whose lock it shows.
@@ -60,31 +107,40 @@ impl Source {
         Some(format!("seed {} of {}", self.seed()?, lock.as_deref().unwrap_or("the built-in lock")))
     }
 
-    /// Says that a bare seed is not the user's lock. The title has scrolled away by the end of a run.
+    /// Says so if the run is not one of the user's lock as it is now. The title may have scrolled away.
     pub(crate) fn print_reminder(&self) {
-        if self.seed().is_some() && self.description.is_none() {
-            let text = "This was Leasehold's built-in lock. For a seed of `sim FILE`, add --description FILE.";
-            print_line(wrapped(text, 0));
-        }
+        let text = match (self.seed(), &self.description) {
+            (Some(_), None) => {
+                "This was Leasehold's built-in lock. For a seed of `sim FILE`, add --description FILE."
+            }
+            (None, Some(_)) => {
+                "A trace keeps the lock that it was saved with. To test a fix, run `check` or `sim` again."
+            }
+            (Some(_), Some(_)) | (None, None) => return,
+        };
+        print_line(wrapped(text, 0));
     }
 }
 
-/// A seed of `sim FILE`, up to the violation of `property`, or else up to its worst one.
-fn record(seed: u64, path: &Path, property: Option<Property>) -> Result<Trace, Failure> {
+/// Runs a seed of `sim FILE`, and judges it as that does.
+fn record(name: PathBuf, seed: u64, path: &Path, wanted: Option<Property>) -> Result<Run, Failure> {
     let description = read_description(path)?;
-    ensure_simulable(&description)
-        .map_err(|error| Failure::Lock { path: path.to_owned(), error })?;
-    let lock = DescribedLock(Scope::new(description.with_faults())?);
-    let (outcome, whole) = record_plan(&lock.plan(seed));
-    let severity = |property: &Property| description.policy.severity(*property);
-    let broken = outcome.broken.iter().map(|broken| broken.property);
-    let worst = broken.filter(|it| severity(it) != Severity::Harmless).min_by_key(severity);
-    let Some(property) = property.or(worst) else { return Ok(whole) };
-    lock.record_breaking(seed, property).ok_or_else(|| {
-        Failure::Argument(format!(
-            "seed {seed} of {} does not have {}; leave --property out to replay it anyway",
-            path.display(),
-            property.failure().id()
-        ))
-    })
+    let lock = simulated(path, &description)?;
+    let (outcome, mut trace) = record_plan(&lock.plan(seed));
+    let steps: Vec<_> = outcome.broken.iter().map(|it| (it.step as usize, it.property)).collect();
+    let mut verdict = Verdict::default();
+    for &(_, property) in &steps {
+        let violation =
+            violation_in_seed(&description, &lock, (seed, property), &AtomicBool::new(false));
+        verdict.add(violation.map_err(|error| Failure::Shrink { path: name.clone(), error })?);
+    }
+    let findings = Findings::of_verdict(&verdict, &steps, wanted);
+    let asked = findings.shown().find(|found| Some(found.property) == wanted);
+    let errors = findings.shown().filter(|found| found.severity == Severity::Error);
+    if let Some(last) = asked.or(errors.min_by_key(|found| std::cmp::Reverse(found.step))) {
+        trace.steps.truncate(last.step);
+        trace.breaks = Some(last.property);
+    }
+    let is_cut_on_request = asked.is_some();
+    Ok(Run { name, trace, is_cut_on_request, lock: Some(description), findings: Some(findings) })
 }

@@ -58,7 +58,7 @@ pub(crate) const OPTION_NAMES: [&str; 7] =
     ["profile", "lifecycle", "extend", "transport", "nodes", "clients", "mutant"];
 
 impl SeedOptions {
-    pub(super) fn options(&self) -> Result<Options, Failure> {
+    pub(crate) fn options(&self) -> Result<Options, Failure> {
         let SeedOptions { profile, lifecycle, extend, transport, mutant, nodes, clients } = *self;
         if profile == Profile::HandOver && (lifecycle != Lifecycle::Joined || clients == Some(1)) {
             return Err(Failure::Argument(
@@ -99,7 +99,7 @@ impl SeedOptions {
 }
 
 /// The options that differ from the defaults, as on a command line.
-pub(super) fn command_line(options: &Options) -> String {
+pub(crate) fn command_line(options: &Options) -> String {
     let Options { profile, lifecycle, extend, transport, mutant, nodes, clients } = *options;
     let defaults = Options::default();
     let options = [

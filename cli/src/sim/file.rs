@@ -2,12 +2,12 @@
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 
 use indicatif::HumanCount;
 use leasehold_model::description::{Description, Severity};
-use leasehold_model::verdict::{self, Verdict, Violation};
-use leasehold_sim::{DescribedLock, Options, ReportKind, Results, Stats, shrink_keeping_durations};
+use leasehold_model::verdict::{self, Verdict};
+use leasehold_sim::{DescribedLock, Options, ReportKind, Results, Stats};
 use leasehold_world::Scope;
 use serde::{Deserialize, Serialize};
 
@@ -54,9 +54,7 @@ struct Lock<'a> {
 impl<'a> Lock<'a> {
     fn parse(path: &'a Path, text: &'a str) -> Result<Lock<'a>, Failure> {
         let description = lock::parse_description(path, text)?;
-        verdict::ensure_simulable(&description)
-            .map_err(|error| Failure::Lock { path: path.to_owned(), error })?;
-        let described = DescribedLock(Scope::new(description.with_faults())?);
+        let described = lock::simulated(path, &description)?;
         Ok(Lock { path, text, description, described })
     }
 }
@@ -118,29 +116,24 @@ fn conclude(
     tests: &mut Vec<TestCase>,
 ) -> Result<ExitStatus, Failure> {
     let Lock { path, text, description, described } = lock;
-    let (Stamped { stamp, results, .. }, policy) = (stamped, &description.policy);
+    let Stamped { stamp, results, .. } = stamped;
     let Results { seeds, stats, digest, .. } = results;
     let mut found = Verdict::of_simulation(description)?;
     found.truncated = stamp.truncated;
     for (property, count) in stats.broken.iter() {
-        let mut trace = None;
-        if policy.severity(property) != Severity::Harmless {
-            if let Some(whole) = described.record_breaking(count.first_seed, property) {
-                let shrunk =
-                    shrink_keeping_durations(&whole, &mut |_| !stop.load(Ordering::Relaxed))
-                        .map_err(|error| Failure::Shrink { path: path.to_path_buf(), error })?;
-                trace = Some(shrunk.trace);
-            } else {
-                stamped.not_reproduced(format!("the trace of seed {}", count.first_seed).into())?;
-            }
+        let violation =
+            lock::violation_in_seed(description, described, (count.first_seed, property), stop)
+                .map_err(|error| Failure::Shrink { path: path.to_path_buf(), error })?;
+        if violation.severity != Severity::Harmless && violation.trace.is_none() {
+            stamped.not_reproduced(format!("the trace of seed {}", count.first_seed).into())?;
         }
-        found.add(Violation::new(property, trace, &described.0, policy));
+        found.add(violation);
     }
     // Another build may have had other faults by default.
     let expected = if stamped.is_of_this_build() {
         described.clone()
     } else {
-        DescribedLock(Scope::new(description.with_listed_faults())?)
+        DescribedLock { scope: Scope::new(description.with_listed_faults())?, ..*described }
     };
     if stamp.is_whole() {
         found.require_seen(&expected.unseen(stats));
@@ -148,7 +141,7 @@ fn conclude(
     let mut outcome = Outcome::of_description(&found, description);
     outcome.file = path.display().to_string();
     if stamped.is_of_this_build() {
-        outcome.findings.iter_mut().for_each(|finding| finding.set_seed_command(path));
+        outcome.findings.iter_mut().for_each(|finding| finding.set_description(path));
     }
 
     let model = if stamped.is_of_this_build() {

@@ -19,11 +19,11 @@ mod report;
 mod results;
 
 pub(crate) use args::OPTION_NAMES;
-pub(crate) use args::{SeedOptions, Seeds, lifecycle_help, parse_property};
+pub(crate) use args::{SeedOptions, Seeds, command_line, lifecycle_help, parse_property};
 
 use crate::ci::{self, TestCase};
 use crate::duration::positive_duration;
-use crate::exit::{ExitStatus, Failure, print_line};
+use crate::exit::{ExitStatus, Failure, print_line, print_warning};
 use crate::help::OUTPUT;
 use crate::merge::{Kind, MergeArgs, Parts};
 use crate::output::{check_folder, write};
@@ -138,7 +138,11 @@ fn dispatch(args: &SimArgs, tests: &mut Vec<TestCase>) -> Result<ExitStatus, Fai
     let results = simulate(args, &stop, |seeds, threads, progress| {
         campaign(seeds, &options, threads, &|results| progress(results.runs(), results.failed))
     })?;
-    print_and_save(&results, &args.output, &stop, tests)
+    let status = print_and_save(&results, &args.output, &stop, tests);
+    if options == Options::default() && !args.output.json && Path::new("lock.toml").exists() {
+        print_warning("lock.toml was not simulated; name it: leasehold sim lock.toml");
+    }
+    status
 }
 
 /// Runs `leasehold merge` for results of simulations.

@@ -21,6 +21,7 @@ pub(super) fn report(stamped: &Stamped<Stats>) -> Report<&Stamped<Stats>> {
     report.heading(1, format!("Seeds {}..{}{options}", seeds.start, seeds.end));
     statistics(&mut report, stats);
     report.text(speed(results));
+    report.text("These are runs of Leasehold's built-in lock. For yours: leasehold sim lock.toml");
     stamped.add_to(&mut report);
     if *failed == 0 {
         let level =

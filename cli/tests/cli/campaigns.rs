@@ -103,7 +103,10 @@ fn failing_seeds_of_other_lifecycles_are_saved_only_with_the_option_save() {
 fn a_replay_ends_with_the_violation_of_the_given_property() {
     let folder = tempfile::tempdir().unwrap();
     let replay = |property: &str| {
-        run(folder.path(), &["replay", "1", "--lifecycle", "detached", "--property", property])
+        run(
+            folder.path(),
+            &["replay", "1", "-v", "--lifecycle", "detached", "--property", property],
+        )
     };
     for (property, failure) in [
         ("no renewal after stop", "renewal_after_stop"),

@@ -26,7 +26,8 @@ fn a_replay_ends_with_the_root_cause_and_the_steps_that_prove_it() {
     let path = scenario("03-tick-wins-tie-with-cancel");
     let (code, text) = leasehold(&["replay", path.to_str().unwrap()]);
     assert_eq!(code, 1);
-    let end = text.find("Step 13: c0 reads").map(|at| &text[at..]).unwrap();
+    let end = &text[text.find("Step 13: c0 reads").unwrap()..]
+        .replace(&*shlex::try_quote(path.to_str().unwrap()).unwrap(), "FILE");
     let wanted = "\
 Step 13: c0 reads \"lock already taken\".
     Cause: A renewal arrived after the release of the same lease. [renewal_after_own_release]
@@ -38,6 +39,8 @@ Step 13: c0 reads \"lock already taken\".
 error: step 13: A renewal arrived after the release of the same lease.
   [renewal_after_own_release]
   → Change the order of calls: cancel the renewer, wait until it has ended, then release.
+To repeat it on real Redis:
+    leasehold validate FILE
 More: leasehold explain renewal_after_own_release
 ";
     assert_eq!(end, wanted);

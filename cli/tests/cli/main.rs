@@ -8,6 +8,7 @@ mod campaigns;
 mod causes;
 #[cfg(feature = "servers")]
 mod client_sim;
+mod clock_skew;
 mod command_line;
 mod conform;
 mod counterexamples;
@@ -81,3 +82,4 @@ mod test_traffic;
 mod validate;
 #[cfg(feature = "servers")]
 mod validate_nodes;
+mod workflow;

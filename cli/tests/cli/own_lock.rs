@@ -35,34 +35,38 @@ fn fix() -> String {
     recipe().replace("nodes = 3", "nodes = 1")
 }
 
-struct Folder(TempDir);
+pub(crate) struct Folder(TempDir);
 
 impl Folder {
-    fn with(name: &str, contents: impl AsRef<[u8]>) -> Folder {
+    pub(crate) fn with(name: &str, contents: impl AsRef<[u8]>) -> Folder {
         let folder = Folder(tempfile::tempdir().unwrap());
         folder.write(name, contents);
         folder
     }
 
-    fn write(&self, name: &str, contents: impl AsRef<[u8]>) {
+    pub(crate) fn write(&self, name: &str, contents: impl AsRef<[u8]>) {
         let path = self.0.path().join(name);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(path, contents).unwrap();
     }
 
-    fn read(&self, name: &str) -> String {
+    pub(crate) fn read(&self, name: &str) -> String {
         fs::read_to_string(self.0.path().join(name)).unwrap()
     }
 
-    /// Runs a command line that must end with `code`, and returns all that it prints.
-    fn run(&self, line: &str, code: i32) -> String {
+    pub(crate) fn ended(&self, line: &str) -> Ended {
         let words = shlex::split(line).unwrap();
-        let ended = leasehold(self.0.path(), &words.iter().map(String::as_str).collect::<Vec<_>>());
+        leasehold(self.0.path(), &words.iter().map(String::as_str).collect::<Vec<_>>())
+    }
+
+    /// Runs a command line that must end with `code`, and returns all that it prints.
+    pub(crate) fn run(&self, line: &str, code: i32) -> String {
+        let ended = self.ended(line);
         assert_eq!(ended.code, code, "{line}: {}{}", ended.stdout, ended.stderr);
         ended.stdout + &ended.stderr
     }
 
-    fn expect(&self, line: &str, code: i32, words: &str) {
+    pub(crate) fn expect(&self, line: &str, code: i32, words: &str) {
         let output = self.run(line, code);
         assert!(
             output.split_whitespace().collect::<Vec<_>>().join(" ").contains(words),
@@ -70,7 +74,7 @@ impl Folder {
         );
     }
 
-    fn json(&self, line: &str, code: i32) -> Value {
+    pub(crate) fn json(&self, line: &str, code: i32) -> Value {
         serde_json::from_str(&self.run(&format!("{line} --json"), code)).unwrap()
     }
 
@@ -132,7 +136,8 @@ fn the_simulator_agrees_with_the_checker_on_every_usage() {
         let start = format!("| {} | {} |", usage.library, usage.name);
         let row = table.lines().find(|row| row.starts_with(&start)).unwrap();
         let description: Description = usage.text().parse().unwrap();
-        let lock = DescribedLock(Scope::new(description.with_faults()).unwrap());
+        let lock =
+            DescribedLock { scope: Scope::new(description.with_faults()).unwrap(), skew: None };
         let broken = lock.campaign(0..1_000, 1, &|_| true).stats.broken;
         let is_error =
             |property: &Property| description.policy.severity(*property) == Severity::Error;
@@ -227,9 +232,8 @@ fn simulated_runs_have_the_exact_durations_and_miss_no_violation() {
                  [lifecycle]\nstop = [{steps}]\non_failure = '{on_failure}'\n\
                  renewer = ['take_mutex', 'check_flag', 'extend', 'drop_mutex']"
             );
-            let lock = DescribedLock(
-                Scope::new(text.parse::<Description>().unwrap().with_faults()).unwrap(),
-            );
+            let scope = Scope::new(text.parse::<Description>().unwrap().with_faults()).unwrap();
+            let lock = DescribedLock { scope, skew: None };
             for seed in 0..150 {
                 let (outcome, trace) = record_plan(&lock.plan(seed));
                 assert_eq!(outcome.settings.ttl, 8_123_000);
@@ -426,7 +430,7 @@ fn a_renewer_of_ones_own_is_not_taken_for_that_of_the_library() {
     let own = "[lifecycle]\nstop = ['cancel', 'join', 'release']\non_failure = 'stop'";
     folder.write("lock.toml", format!("{lock}{own}"));
     folder.expect("check lock.toml", 1, "[two_holders] Cause: A renewal failed, and the library");
-    folder.expect("sim lock.toml", 1, "[held_without_majority]");
+    folder.expect("sim lock.toml", 1, "[released_by_failed_renewal]");
     folder.write("lock.toml", "library = 'node-redlock'\nttl = '400ms'");
     folder.expect("check lock.toml", 2, "is below the 600ms");
 }
@@ -474,15 +478,15 @@ fn simulated_errors() -> (Folder, Vec<Value>) {
 #[test]
 fn a_printed_seed_replays_its_failure() {
     let (folder, errors) = simulated_errors();
-    let text = folder.run("sim 'my lock.toml' --seeds 0..200", 1);
+    let text = folder.run("sim 'my lock.toml' --seeds 0..200 --verbose", 1);
     for error in errors {
         let command = error["seed_command"].as_str().unwrap();
         assert!(text.contains(command), "{text}");
         let failure = format!("[{}]", error["failure"].as_str().unwrap());
         folder.expect(&command.replace("leasehold ", ""), 1, &failure);
-        folder.expect(&command.replace("leasehold replay", "shrink"), 0, "TTL 45000000 us");
+        folder.expect(&command.replace("leasehold replay", "shrink"), 0, "TTL 45s");
         let line = format!("replay {} --description 'my lock.toml'", error["seed"]);
-        folder.expect(&line, 1, "of my lock.toml: 1 node");
+        folder.expect(&line, 1, "of my lock.toml FAILS");
     }
 }
 

@@ -22,7 +22,7 @@ fn issue_158() -> [&'static str; 5] {
     let detached = ["--lifecycle", "detached", "--nodes", "3"];
     let folder = tempfile::tempdir().unwrap();
     let shows_issue = |seed: &&str| {
-        let arguments = [&["replay", seed][..], &detached].concat();
+        let arguments = [&["replay", seed, "--verbose"][..], &detached].concat();
         leasehold(folder.path(), &arguments).stdout.contains("*** renewal_after_own_release")
     };
     let seeds = ["0", "1", "2", "3", "4", "5", "6", "7", "8", "9"];

@@ -342,7 +342,7 @@ fn installed_it_replays_directories_but_no_empty_ones() {
     let empty = run();
     assert!(empty.code == 2 && empty.stderr.contains("nothing would be checked"), "{empty:?}");
     fs::copy(root().join("reports/mutants/no-drift.trace"), inner.join("a.trace")).unwrap();
-    assert_eq!(run().quiet(), (0, "ok: mine/inner/a.trace\n".to_owned()));
+    assert_eq!(run().quiet(), (0, "ok: mine/inner/a.trace: reproduced two_holders\n".to_owned()));
     fs::copy(root().join("reports/mutants/extend-any-value.trace"), inner.join("b.trace")).unwrap();
     let refuted = run();
     assert!(refuted.code == 1 && refuted.stdout.contains("confirmed 1 of 2"), "{refuted:?}");

@@ -13,7 +13,8 @@ use crate::{Error, Reply};
 /// Runs `seeds`, and shrinks the first run that violates each property.
 pub(crate) fn simulate(description: &Description, seeds: Range<u64>) -> Result<Outcome, Error> {
     ensure_simulable(description).map_err(Error::invalid)?;
-    let lock = DescribedLock(Scope::new(description.with_faults())?);
+    let lock =
+        DescribedLock { scope: Scope::new(description.with_faults())?, skew: description.skew };
     let results = lock.campaign(seeds, 1, &|results| {
         Reply::Progress { task: "seeds", count: results.runs() }.send();
         true
@@ -28,7 +29,7 @@ pub(crate) fn simulate(description: &Description, seeds: Range<u64>) -> Result<O
             Reply::Progress { task: &task, count: results.runs() }.send();
             trace = Some(shrink_keeping_durations(&whole, &mut |_| true)?.trace);
         }
-        verdict.add(Violation::new(property, trace, &lock.0, &description.policy));
+        verdict.add(Violation::new(property, trace, &lock.scope, &description.policy));
         Reply::Partial(Outcome::partial(&verdict, description)).send();
     }
     verdict.require_seen(&lock.unseen(&results.stats));

@@ -4,6 +4,7 @@
 use leasehold_protocol::Span;
 
 use super::schedule::Schedule;
+use super::sizes::Durations;
 
 const MILLION: i128 = 1_000_000;
 
@@ -18,17 +19,21 @@ const MIN_ADVANCE: Span = 1_000;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct ClockSkew {
     max_ppm: i128,
+    /// A jump that stays a step of its own and keeps its size, because a user has given that.
+    jump: Option<Span>,
 }
 
 impl ClockSkew {
-    /// Returns the skew of `schedule`. If a clock jumps or stops, it is a million.
-    pub(super) fn of(schedule: &Schedule) -> ClockSkew {
+    /// Returns the skew of `schedule`. If a clock stops, or a jump is not kept, it is a million.
+    pub(super) fn of(schedule: &Schedule, durations: Durations) -> ClockSkew {
+        let jump = advances(schedule).find_map(|amounts| jump_in(schedule, &amounts));
+        let jump = jump.filter(|_| durations == Durations::Kept);
         let ppm = |(apart, most): (Span, Span)| {
             (i128::from((apart - ROUNDING).max(0)) * MILLION + i128::from(most) - 1)
                 / i128::from(most)
         };
-        let measurable = skews(schedule).filter(|&(_, most)| most >= MIN_ADVANCE);
-        ClockSkew { max_ppm: measurable.map(ppm).max().unwrap_or(0) }
+        let measurable = skews(schedule, jump).filter(|&(_, most)| most >= MIN_ADVANCE);
+        ClockSkew { max_ppm: measurable.map(ppm).max().unwrap_or(0), jump }
     }
 
     /// Whether the clocks of `schedule` stay within this skew.
@@ -36,14 +41,27 @@ impl ClockSkew {
         let within = |(apart, most): (Span, Span)| {
             i128::from(apart - ROUNDING) * MILLION <= self.max_ppm * i128::from(most)
         };
-        skews(schedule).all(within)
+        skews(schedule, self.jump).all(within)
     }
 }
 
-/// Returns the difference between the slowest and the fastest clock in each advance of time, and
-/// the amount of the fastest. Skips the first step, which sets the clocks.
-fn skews(schedule: &Schedule) -> impl Iterator<Item = (Span, Span)> + '_ {
-    let amounts = schedule.steps.iter().skip(1).filter_map(|step_ref| schedule.amounts(step_ref));
+/// The amounts of each advance of time. Skips the first step, which sets the clocks.
+fn advances(schedule: &Schedule) -> impl Iterator<Item = Vec<Span>> + '_ {
+    schedule.steps.iter().skip(1).filter_map(|step_ref| schedule.amounts(step_ref))
+}
+
+/// The amount of a node's clock, if that is the only one that moves.
+fn jump_in(schedule: &Schedule, amounts: &[Span]) -> Option<Span> {
+    let nodes = &amounts[..schedule.scope.config.nodes().into()];
+    let is_alone = amounts.iter().filter(|by| **by != 0).count() == 1;
+    nodes.iter().copied().find(|by| is_alone && *by >= MIN_ADVANCE)
+}
+
+/// Returns the difference between the slowest and the fastest clock in each advance of time except
+/// `jump`, and the amount of the fastest.
+fn skews(schedule: &Schedule, jump: Option<Span>) -> impl Iterator<Item = (Span, Span)> + '_ {
+    let amounts =
+        advances(schedule).filter(move |it| jump.is_none() || jump_in(schedule, it) != jump);
     amounts.map(|amounts| {
         let most = amounts.iter().copied().max().unwrap_or(0);
         let least = amounts.iter().copied().min().unwrap_or(0);

@@ -156,7 +156,7 @@ fn shrink_with(
     let goal = Goal {
         property,
         needs_report: cause.is_some(),
-        clock_skew: ClockSkew::of(&whole),
+        clock_skew: ClockSkew::of(&whole, durations),
         needs_renewer: property == Property::WorkExclusion && trace.scope.renews(),
     };
     let mut search = Search::new(whole, unit, (goal, cause), &like, progress);

@@ -9,21 +9,35 @@ use leasehold_world::Trace;
 use crate::exit::Failure;
 use crate::replay::read;
 
-/// Reads these files, and the traces in these directories. Each directory must have one.
+/// Reads the files of [`list_all`].
 pub(super) fn read_all(paths: &[PathBuf]) -> Result<Vec<(PathBuf, Trace)>, Failure> {
+    read_each(list_all(paths)?)
+}
+
+/// Reads the files of [`list_directories`].
+pub(super) fn read_directories(directories: &[PathBuf]) -> Result<Vec<(PathBuf, Trace)>, Failure> {
+    read_each(list_directories(directories)?)
+}
+
+fn read_each(files: Vec<PathBuf>) -> Result<Vec<(PathBuf, Trace)>, Failure> {
+    files.into_iter().map(|file| read(&file).map(|trace| (file, trace))).collect()
+}
+
+/// These files, and the traces in these directories. Each directory must have one.
+pub(super) fn list_all(paths: &[PathBuf]) -> Result<Vec<PathBuf>, Failure> {
     let mut traces = Vec::new();
     for path in paths {
         if path.is_dir() {
-            traces.extend(read_directories(std::slice::from_ref(path))?);
+            traces.extend(list_directories(std::slice::from_ref(path))?);
         } else {
-            traces.push((path.clone(), read(path)?));
+            traces.push(path.clone());
         }
     }
     Ok(traces)
 }
 
-/// Reads the traces in these directories and their subdirectories. There must be at least one.
-pub(super) fn read_directories(directories: &[PathBuf]) -> Result<Vec<(PathBuf, Trace)>, Failure> {
+/// The traces in these directories and their subdirectories. There must be at least one.
+fn list_directories(directories: &[PathBuf]) -> Result<Vec<PathBuf>, Failure> {
     let mut traces = Vec::new();
     for directory in directories {
         collect(directory, &mut BTreeSet::new(), &mut traces)?;
@@ -42,7 +56,7 @@ pub(super) fn read_directories(directories: &[PathBuf]) -> Result<Vec<(PathBuf, 
 fn collect(
     directory: &Path,
     visited: &mut BTreeSet<PathBuf>,
-    traces: &mut Vec<(PathBuf, Trace)>,
+    traces: &mut Vec<PathBuf>,
 ) -> Result<(), Failure> {
     let failed = |error| Failure::Read { path: directory.to_owned(), error };
     // Symbolic links may form a cycle.
@@ -57,8 +71,7 @@ fn collect(
         if path.is_dir() {
             collect(&path, visited, traces)?;
         } else if path.extension().is_some_and(|extension| extension == "trace") {
-            let trace = read(&path)?;
-            traces.push((path, trace));
+            traces.push(path);
         }
     }
     Ok(())

@@ -20,6 +20,7 @@ use crate::exit::{ExitStatus, Failure, print_line};
 use crate::help::RESEARCH;
 use crate::output::{check_folder, write};
 use crate::progress::stop_on_signal;
+use crate::replay::{time, time_unit};
 use crate::report::{Level, Report};
 use crate::servers::connection::ConnectionArgs;
 
@@ -161,49 +162,88 @@ struct Replayed {
     confirmed: bool,
     #[serde(flatten)]
     replay: ServerReplay,
+    #[serde(skip)]
+    trace: Trace,
 }
 
-/// Replays the given traces.
+/// Replays the given traces. An invalid one does not stop the others, but decides the exit code.
 fn replay(args: &ValidateArgs, stop: &AtomicBool) -> Result<ExitStatus, Failure> {
-    let traces = files::read_all(&args.traces)?;
-    let program = args.server.unwrap_or(Program::Redis);
-    let mut replayer = Replayer::start(program)?;
-    let mut replayed = Vec::new();
-    for (file, trace) in &traces {
-        let replay = replayer.replay(trace);
+    let files = files::list_all(&args.traces)?;
+    let mut replayer = None;
+    let (mut replayed, mut invalid) = (Vec::new(), Vec::new());
+    for file in &files {
+        let result = replay_file(file, args.server.unwrap_or(Program::Redis), &mut replayer);
         // On a terminal, Ctrl-C also ends the servers, so this result may be an error.
         if stop.load(Ordering::Relaxed) {
             break;
         }
-        let replay = replay.map_err(|error| crate::servers::replay_failure(file, error))?;
-        let confirmed = replay.confirms(trace);
-        replayed.push(Replayed { file: file.clone(), confirmed, replay });
-    }
-    let truncated = replayed.len() < traces.len();
-    let confirmed = replayed.iter().all(|replayed| replayed.confirmed);
-    let mut report = Report::new(&replayed);
-    for (replayed, (file, trace)) in replayed.iter().zip(&traces) {
-        // A directory may have hundreds of traces.
-        if replayed.confirmed && !args.traces.contains(file) {
-            report.finding(Level::Ok, file.display().to_string(), "");
-        } else {
-            add_replay(&mut report, replayed, trace);
+        match result {
+            Ok(result) => replayed.push(result),
+            Err(failure) if files.len() == 1 || matches!(failure, Failure::Server(_)) => {
+                return Err(failure);
+            }
+            Err(failure) => invalid.push(failure),
         }
     }
-    if traces.len() > 1 {
+    let truncated = replayed.len() + invalid.len() < files.len();
+    let confirmed = replayed.iter().all(|replayed| replayed.confirmed);
+    let mut report = Report::new(&replayed);
+    for replayed in &replayed {
+        // A directory may have hundreds of traces.
+        if replayed.confirmed && !args.traces.contains(&replayed.file) {
+            report.finding(
+                Level::Ok,
+                format!("{}{}", replayed.file.display(), reproduces(&replayed.trace)),
+                "",
+            );
+        } else {
+            add_replay(&mut report, replayed);
+        }
+    }
+    for failure in &invalid {
+        report.finding(Level::Error, format!("not replayed: {failure}"), "");
+    }
+    if files.len() > 1 {
         let good = replayed.iter().filter(|replayed| replayed.confirmed).count();
-        report.text(format!("The servers confirmed {good} of {} traces.", traces.len()));
+        report.text(format!("The servers confirmed {good} of {} traces.", files.len()));
     }
     if truncated {
-        let (done, all) = (replayed.len(), counted(traces.len(), "trace"));
+        let (done, all) = (replayed.len(), counted(files.len(), "trace"));
         report.finding(Level::Warning, format!("TRUNCATED: {done} of {all} replayed"), "");
     }
     report.print(args.json)?;
-    Ok(exit_status(confirmed, truncated))
+    invalid.into_iter().next().map_or(Ok(exit_status(confirmed, truncated)), Err)
 }
 
-fn add_replay<T: Serialize>(report: &mut Report<T>, replayed: &Replayed, trace: &Trace) {
-    let Replayed { file, replay, .. } = replayed;
+/// Starts the servers when the first trace needs them.
+fn replay_file(
+    file: &Path,
+    program: Program,
+    replayer: &mut Option<Replayer>,
+) -> Result<Replayed, Failure> {
+    let trace = crate::replay::read(file)?;
+    let replayer = match replayer {
+        Some(replayer) => replayer,
+        None => replayer.insert(Replayer::start(program)?),
+    };
+    let replay =
+        replayer.replay(&trace).map_err(|error| crate::servers::replay_failure(file, error))?;
+    Ok(Replayed { file: file.to_owned(), confirmed: replay.confirms(&trace), replay, trace })
+}
+
+/// The main failure of a valid trace, if it has any.
+fn main_failure(trace: &Trace) -> Option<Named> {
+    let replayed = leasehold_world::replay(trace).ok()?;
+    Some(leasehold_sim::failures(trace, &replayed).first()?.named)
+}
+
+/// A bare "ok" would read as if the lock were safe.
+fn reproduces(trace: &Trace) -> String {
+    main_failure(trace).map_or(String::new(), |it| format!(": reproduced {}", it.failure.id()))
+}
+
+fn add_replay<T: Serialize>(report: &mut Report<T>, replayed: &Replayed) {
+    let Replayed { file, replay, trace, .. } = replayed;
     let settings = trace.scope.settings();
     report.heading(1, Path::display(file).to_string());
     report.text(format!(
@@ -215,10 +255,17 @@ fn add_replay<T: Serialize>(report: &mut Report<T>, replayed: &Replayed, trace: 
         counted(settings.roles.len(), "client"),
         replay.server,
     ));
-    let header = ["step", &trace.unit, "what happens", "reply", "stored"];
-    let rows = (1..).zip(&replay.steps).map(|(number, step)| {
-        let (note, reply, stored) = (step.note.clone(), step.reply.clone(), step.stored.clone());
-        [format!("{number}"), step.elapsed.to_string(), note, reply, stored]
+    let header = ["step", time_unit(trace), "what happens", "reply", "stored"];
+    let notes = leasehold_sim::notes(trace).unwrap_or_default();
+    let rows = replay.steps.iter().enumerate().map(|(index, step)| {
+        let note = notes.get(index).map_or(&step.note, |note| &note.text).clone();
+        [
+            (index + 1).to_string(),
+            time(trace, step.elapsed),
+            note,
+            step.reply.clone(),
+            step.stored.clone(),
+        ]
     });
     report.table(header, rows);
     for (step, property) in &replay.violations {
@@ -233,7 +280,11 @@ fn add_replay<T: Serialize>(report: &mut Report<T>, replayed: &Replayed, trace: 
         }
         Some(difference) => report.finding(Level::Error, difference.to_string(), ""),
         None if replayed.confirmed => {
-            report.finding(Level::Ok, "the servers behaved as in the trace", "");
+            report.finding(
+                Level::Ok,
+                format!("the servers behaved as in the trace{}", reproduces(trace)),
+                "",
+            );
         }
         None => report.finding(
             Level::Error,

@@ -14,7 +14,7 @@ use leasehold_rig::built_in_traces;
 use leasehold_rig::live::{LiveError, MAX_TIMEOUT, Options, validate};
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::{ValidateArgs, files};
+use super::{ValidateArgs, files, main_failure};
 use crate::exit::{ExitStatus, Failure};
 use crate::servers::connection::with_shell_remedy;
 use crate::servers::endpoints;
@@ -24,6 +24,10 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) fn run(args: &ValidateArgs) -> Result<ExitStatus, Failure> {
     let options = options(args)?;
+    let has_own_traces = !args.traces.iter().all(|argument| is_url(argument));
+    let failures: Vec<_> = (options.traces.iter().filter(|_| has_own_traces))
+        .filter_map(|(file, trace)| Some((file.display().to_string(), main_failure(trace)?)))
+        .collect();
     let bar = if args.json { ProgressBar::hidden() } else { ProgressBar::new_spinner() };
     bar.set_message("testing the servers");
     bar.enable_steady_tick(Duration::from_millis(200));
@@ -33,7 +37,7 @@ pub(super) fn run(args: &ValidateArgs) -> Result<ExitStatus, Failure> {
         .map_err(|error| Failure::Server(format!("cannot run the checks: {error}")))?
         .map_err(|error| failure(error, args))?;
     let verdict = Verdict::of(&validation);
-    report(&validation, verdict).print(args.json)?;
+    report(&validation, verdict, failures).print(args.json)?;
     match verdict {
         Verdict::Passed => Ok(ExitStatus::Success),
         Verdict::Failed | Verdict::Unchecked => Ok(ExitStatus::Failed),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use leasehold_rig::live::{Check, Group, Outcome, TTL, Validation};
-use leasehold_world::counted;
+use leasehold_world::{LockFailure, Named, counted};
 use serde::Serialize;
 
 use crate::report::{Level, Report, coloured};
@@ -70,13 +70,40 @@ impl Verdict {
 #[derive(Serialize)]
 pub(super) struct Results<'a> {
     verdict: Verdict,
+    /// The failures of the user's traces that the servers have repeated.
+    reproduced: Vec<serde_json::Value>,
     #[serde(flatten)]
     validation: &'a Validation,
 }
 
-pub(super) fn report(validation: &Validation, verdict: Verdict) -> Report<Results<'_>> {
-    let mut report = Report::new(Results { verdict, validation });
+/// `failures` are those of the user's own traces, by file.
+pub(super) fn report(
+    validation: &Validation,
+    verdict: Verdict,
+    mut failures: Vec<(String, Named)>,
+) -> Report<Results<'_>> {
+    failures.retain(|(file, _)| {
+        let mut checks = validation.checks.iter().filter(|check| check.group == Group::Traces);
+        checks.any(|check| check.name == *file && check.outcome == Outcome::Passed)
+    });
+    let reproduced = failures.iter().map(|(file, Named { failure, cause })| {
+        serde_json::json!({ "file": file, "failure": failure.id(), "cause": cause.map(LockFailure::id) })
+    });
+    let mut report = Report::new(Results { verdict, reproduced: reproduced.collect(), validation });
+    let mut shown = BTreeSet::new();
+    for (file, named) in failures.iter().filter(|(_, it)| shown.insert((it.failure, it.cause))) {
+        report.text(format!(
+            "{} {file}: {}",
+            coloured(Level::Error, "REPRODUCED"),
+            named.labelled()
+        ));
+    }
     report.text(verdict.sentence());
+    if verdict == Verdict::Passed && !failures.is_empty() {
+        report.text(
+            "So these servers allow what is reproduced above: it is the lock that needs a fix.",
+        );
+    }
     for (number, server) in (1..).zip(&validation.servers) {
         let version = server.version.as_deref().unwrap_or("unknown version");
         report.text(format!("{number}  {}, database {}, {version}", server.name, server.database));

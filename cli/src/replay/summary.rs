@@ -1,0 +1,76 @@
+//! A replayed seed on one screen: its verdict, and the steps that lead to its main failure.
+
+use std::collections::BTreeSet;
+
+use leasehold_model::description::Severity;
+use leasehold_model::verdict::summary;
+use leasehold_sim::{Explanation, shrink_keeping_durations};
+use leasehold_world::{Trace, counted};
+
+use super::findings::{Findings, Found};
+use super::source::Run;
+use crate::exit::{ExitStatus, Failure};
+use crate::lock::{same_cause, short_story};
+use crate::report::{Level, Report, coloured};
+
+/// So many steps leave room for the rest on one screen.
+const MOST_LINES: usize = 20;
+
+pub(super) fn report(
+    run: &Run,
+    findings: &Findings,
+    explained: &[Explanation],
+) -> Result<Report<()>, Failure> {
+    let mut report = Report::new(());
+    let verdict = if findings.status() == ExitStatus::Success {
+        coloured(Level::Ok, "passes")
+    } else {
+        coloured(Level::Error, "FAILS")
+    };
+    let lock = run.lock.as_ref().map_or_else(|| super::settings(&run.trace, None), summary);
+    report.heading(1, format!("{} {verdict}: {lock}", run.name.display()));
+
+    let mut rest: Vec<&Found> = findings.shown().collect();
+    let is_told = |found: &&Found| found.severity == Severity::Error || run.is_cut_on_request;
+    let main = rest.first().copied().filter(is_told);
+    while let Some(&first) = rest.first() {
+        let has_same_cause = |other: &mut &Found| {
+            (other.severity, other.named.root()) == (first.severity, first.named.root())
+        };
+        let group: Vec<_> = rest.extract_if(.., has_same_cause).map(|found| found.named).collect();
+        let is_main = main.is_some_and(|main| main.property == first.property);
+        let remedy = if is_main { first.remedy.as_str() } else { "" };
+        report.finding(first.level(), first.text() + &same_cause(&group), remedy);
+        if is_main {
+            add_steps(&mut report, run, first)?;
+        }
+    }
+    if findings.status() == ExitStatus::Success {
+        let causes: BTreeSet<_> = explained.iter().map(|it| it.failure.id()).collect();
+        if !causes.is_empty() {
+            let causes = Vec::from_iter(causes).join(", ");
+            report.finding(Level::Note, format!("causes of lost leases and errors: {causes}"), "");
+        }
+        report.finding(Level::Ok, "no failure", "");
+    }
+    let steps = counted(run.trace.steps.len(), "step");
+    let others =
+        if findings.shown().count() > 1 { ", and --property NAME another failure" } else { "" };
+    report.text(format!("--verbose shows all {steps}{others}."));
+    Ok(report)
+}
+
+fn add_steps(report: &mut Report<()>, run: &Run, found: &Found) -> Result<(), Failure> {
+    let steps = run.trace.steps[..found.step].to_vec();
+    let failing = Trace { breaks: Some(found.property), steps, ..run.trace.clone() };
+    let shrunk = shrink_keeping_durations(&failing, &mut |_| true)
+        .map_err(|error| Failure::Shrink { path: run.name.clone(), error })?;
+    let (clients, nodes) = (shrunk.after.clients, shrunk.after.nodes);
+    report.code(format!(
+        "Reduced to the steps that matter, with {} and {}:\n{}",
+        counted(clients, "client"),
+        counted(nodes, "node"),
+        short_story(&shrunk.trace, MOST_LINES).join("\n")
+    ));
+    Ok(())
+}
