@@ -42,7 +42,13 @@
 //!
 //! [`server::Server`] is the simulated server by itself, without a network.
 
+#[doc(hidden)]
+pub mod injector;
 mod network;
+#[doc(hidden)]
+pub mod panics;
+#[doc(hidden)]
+pub mod rng;
 pub mod server;
 
 use std::future::{Future, poll_fn};

@@ -2,9 +2,10 @@
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use leasehold::testing::injector::{Injector, NodeFault, tolerated_drift_ppm};
+use leasehold::testing::rng::Rng;
 use leasehold::testing::server::{Options, ServerClock, State, User, Version};
 use leasehold::testing::{Direction, Nodes};
 use leasehold_world::enum_table;
@@ -14,7 +15,6 @@ use tokio::time::{sleep, sleep_until};
 use crate::deployment::operator::{self, Operator};
 use crate::monitor::Monitor;
 use crate::plan::{Plan, is_default};
-use crate::rng::Rng;
 
 /// A fault of one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -119,8 +119,8 @@ impl FaultKind {
     }
 }
 
-/// The drift allowance covers two clocks that run too fast and too slow by this rate.
-pub(crate) const DRIFT_PPM: i32 = 4_900;
+/// The default drift allowance covers two clocks that run too fast and too slow by this rate.
+pub(crate) const DRIFT_PPM: i32 = tolerated_drift_ppm(10_000);
 
 impl Fault {
     /// When its last effect on the network ends: messages can be as late as the fault lasts.
@@ -228,12 +228,11 @@ impl Plan {
     }
 }
 
-/// The nodes of a run, and the longest delay of a message to or from each of them.
+/// The nodes of a run, and what injects their faults.
 #[derive(Clone)]
 pub(crate) struct FaultyNodes {
     pub(crate) nodes: Nodes,
-    longest_delay_us: Arc<[AtomicU64]>,
-    calm_us: u64,
+    injector: Injector,
     is_restricted: Arc<[bool]>,
 }
 
@@ -258,14 +257,8 @@ impl FaultyNodes {
         if let Some(deployment) = &plan.deployment {
             operator::set_up(deployment, &nodes);
         }
-        let calm_us = plan.delay_ms * 1_000;
-        let longest_delay_us: Arc<[AtomicU64]> =
-            (0..plan.servers()).map(|_| AtomicU64::new(calm_us)).collect();
-        let (mut rng, longest) = (Rng::new(plan.seed, 1), Arc::clone(&longest_delay_us));
-        nodes.set_delay(move |message| {
-            Duration::from_micros(rng.log_between(1, longest[message.node].load(Ordering::Relaxed)))
-        });
-        FaultyNodes { nodes, longest_delay_us, calm_us, is_restricted }
+        let injector = Injector::new(&nodes, plan.delay_ms * 1_000, Rng::new(plan.seed, 1));
+        FaultyNodes { nodes, injector, is_restricted }
     }
 
     /// Injects all faults of the plan, and returns when they are over.
@@ -296,23 +289,20 @@ impl FaultyNodes {
         let Fault { kind, node, client, lasts_ms, .. } = fault;
         let (nodes, lasts) = (&self.nodes, Duration::from_millis(lasts_ms));
         let set_state = |state| nodes.server(node, |server, _| server.set_state(state));
+        let begin = |fault| self.injector.begin(node, fault);
         match kind {
-            FaultKind::Delay => {
-                self.longest_delay_us[node].store(lasts_ms.max(1) * 1_000, Ordering::Relaxed);
-            }
+            FaultKind::Delay => begin(NodeFault::Delay { longest_ms: lasts_ms }),
             FaultKind::RequestLoss => nodes.lose(node, Direction::Request),
             FaultKind::ReplyLoss => nodes.lose(node, Direction::Reply),
             FaultKind::HalfOpen => nodes.silence_connections(node),
             FaultKind::Reset => nodes.reset_connections(node),
             FaultKind::LateExecution => nodes.delay_requests(node, lasts),
-            FaultKind::Partition => match client {
-                Some(client) => monitor.host(client).separate(node),
-                None => nodes.isolate(node),
-            },
+            FaultKind::Partition => begin(NodeFault::Partition(client.map(|it| monitor.host(it)))),
             FaultKind::Freeze => nodes.freeze(node),
-            FaultKind::Crash | FaultKind::Amnesia => nodes.stop(node),
-            FaultKind::FastClock => self.set_drift(node, DRIFT_PPM),
-            FaultKind::SlowClock => self.set_drift(node, -DRIFT_PPM),
+            FaultKind::Crash => begin(NodeFault::Restart { keeps_data: true }),
+            FaultKind::Amnesia => begin(NodeFault::Restart { keeps_data: false }),
+            FaultKind::FastClock => begin(NodeFault::Drift { ppm: DRIFT_PPM }),
+            FaultKind::SlowClock => begin(NodeFault::Drift { ppm: -DRIFT_PPM }),
             FaultKind::Scripts => {
                 nodes.command(node, &["SCRIPT", "FLUSH"]);
             }
@@ -348,17 +338,16 @@ impl FaultyNodes {
     pub(crate) fn end(&self, fault: Fault, monitor: &Monitor) {
         let Fault { kind, node, client, lasts_ms, .. } = fault;
         let nodes = &self.nodes;
+        let end = |fault| self.injector.end(node, fault);
         match kind {
-            FaultKind::Delay => self.longest_delay_us[node].store(self.calm_us, Ordering::Relaxed),
+            FaultKind::Delay => end(NodeFault::Delay { longest_ms: lasts_ms }),
             FaultKind::LateExecution => nodes.reset_connections(node),
-            FaultKind::Partition => match client {
-                Some(client) => monitor.host(client).rejoin(node),
-                None => nodes.reconnect(node),
-            },
+            FaultKind::Partition => end(NodeFault::Partition(client.map(|it| monitor.host(it)))),
             FaultKind::Freeze => nodes.reconnect(node),
-            FaultKind::Crash => nodes.restart(node, true),
-            FaultKind::Amnesia => nodes.restart(node, false),
-            FaultKind::FastClock | FaultKind::SlowClock => self.set_drift(node, 0),
+            FaultKind::Crash => end(NodeFault::Restart { keeps_data: true }),
+            FaultKind::Amnesia => end(NodeFault::Restart { keeps_data: false }),
+            FaultKind::FastClock => end(NodeFault::Drift { ppm: DRIFT_PPM }),
+            FaultKind::SlowClock => end(NodeFault::Drift { ppm: -DRIFT_PPM }),
             FaultKind::OutOfMemory | FaultKind::Loading | FaultKind::Busy => {
                 nodes.server(node, |server, _| server.set_state(State::Normal));
             }
@@ -380,10 +369,6 @@ impl FaultyNodes {
             | FaultKind::SlotMove
             | FaultKind::CancelledSlotMove => {}
         }
-    }
-
-    fn set_drift(&self, node: usize, drift_ppm: i32) {
-        self.nodes.server(node, |server, now| server.clock().set_drift(now, drift_ppm.into()));
     }
 
     fn step_clock(&self, node: usize, step_us: i64) {

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
+use leasehold::testing::rng::Rng;
 use leasehold_protocol::node_set::MAX_NODES;
 use leasehold_protocol::{Settings, Span};
 use serde::{Deserialize, Serialize};
@@ -10,7 +11,6 @@ use serde::{Deserialize, Serialize};
 use crate::deployment::{Deployment, hash_tag};
 use crate::episode::Episode;
 use crate::fault::{DRIFT_PPM, Fault, FaultKind};
-use crate::rng::Rng;
 
 /// Everything that determines a run. All times are in milliseconds since its start.
 ///

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use leasehold::testing::panics;
 use leasehold::{Builder, Client};
 use leasehold_record::Recorder;
 use serde::{Deserialize, Serialize};
@@ -13,7 +14,6 @@ use crate::events;
 use crate::fault::FaultyNodes;
 use crate::health::{check_clients, check_end};
 use crate::monitor::{Monitor, Predicted, Violation, ViolationKind};
-use crate::panics;
 use crate::plan::Plan;
 use crate::stats::{Situation, Stats};
 use crate::timeline::Entry;
@@ -63,7 +63,7 @@ fn run(plan: &Plan, has_timeline: bool) -> Outcome {
     // Both need the time of the runtime.
     runtime.block_on(async {
         for panic in panics {
-            monitor.violation(ViolationKind::Broken, panic);
+            monitor.violation(ViolationKind::Broken, panic.replace('\n', " "));
         }
         monitor.check_recordings();
         monitor.finish()

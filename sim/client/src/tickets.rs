@@ -4,12 +4,12 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use leasehold::Ticket;
+use leasehold::testing::rng::Rng;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
 use crate::monitor::{Monitor, ViolationKind};
 use crate::plan::{Plan, Request};
-use crate::rng::Rng;
 
 /// The stream of random numbers for hand-overs, so that they change nothing else in a plan.
 const STREAM: u64 = 0x7469_636b;

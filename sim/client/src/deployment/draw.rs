@@ -1,10 +1,11 @@
 //! Draws a plan with Sentinels or a cluster.
 
+use leasehold::testing::rng::Rng;
+
 use super::sentinel::CONVERSION_MS;
 use super::{Deployment, Topology, hash_tag};
 use crate::fault::{Fault, FaultKind};
 use crate::plan::{ClientPlan, Plan, Request, draw_repair, longest_delay_ms};
-use crate::rng::Rng;
 
 /// When the last fault begins. Runs are short, because clients ask each Sentinel all the time.
 const DURATION_MS: u64 = 20_000;

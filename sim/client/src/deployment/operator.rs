@@ -5,6 +5,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use leasehold::testing::Nodes;
+use leasehold::testing::rng::Rng;
 use tokio::time::{sleep, sleep_until};
 
 use super::history::{Announcement, Failover, confirmation_ms};
@@ -12,7 +13,6 @@ use super::sentinel::{self, Step};
 use super::{Deployment, hash_tag};
 use crate::fault::{Fault, FaultKind};
 use crate::monitor::Monitor;
-use crate::rng::Rng;
 
 pub(crate) fn set_up(deployment: &Deployment, nodes: &Nodes) {
     for server in 0..deployment.data_servers() {

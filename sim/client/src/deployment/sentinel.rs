@@ -1,9 +1,9 @@
 //! What clients see of Sentinels: their answers, their notifications, and when these change.
 
 use leasehold::testing::Nodes;
+use leasehold::testing::rng::Rng;
 
 use super::Deployment;
-use crate::rng::Rng;
 
 pub(super) const PRIMARY_NAME: &str = "mymaster";
 

@@ -11,6 +11,7 @@ mod new_primary;
 
 use std::time::Duration;
 
+use leasehold::testing::rng::Rng;
 use leasehold::{Client, Guard, Lock};
 use leasehold_world::enum_table;
 use tokio::time::{sleep, timeout};
@@ -19,7 +20,6 @@ use crate::deployment::Deployment;
 use crate::fault::{Fault, FaultKind, FaultyNodes, RECONNECT_MS};
 use crate::monitor::{Monitor, ViolationKind};
 use crate::plan::Plan;
-use crate::rng::Rng;
 
 enum_table! {
     /// What is tried at the end of a run.

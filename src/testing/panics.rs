@@ -11,7 +11,7 @@ thread_local! {
 
 /// Calls `run` and returns its result with the messages of all panics that occurred on this thread.
 /// They are not printed.
-pub(crate) fn collect<T>(run: impl FnOnce() -> T) -> (T, Vec<String>) {
+pub fn collect<T>(run: impl FnOnce() -> T) -> (T, Vec<String>) {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
         let previous = std::panic::take_hook();
@@ -29,6 +29,6 @@ pub(crate) fn collect<T>(run: impl FnOnce() -> T) -> (T, Vec<String>) {
 /// Returns false if there is no run on this thread.
 fn keep(panic: &PanicHookInfo<'_>) -> bool {
     PANICS.with_borrow_mut(|panics| {
-        panics.as_mut().map(|panics| panics.push(panic.to_string().replace('\n', " "))).is_some()
+        panics.as_mut().map(|panics| panics.push(panic.to_string())).is_some()
     })
 }
