@@ -50,10 +50,12 @@ pub struct Builder {
     label: Option<Result<Label, LabelError>>,
     fresh_servers: bool,
     ordered_commands: bool,
-    replicas: u8,
+    pub(crate) replicas: u8,
     recording_folder: Option<std::path::PathBuf>,
     recorder: ClientRecorder,
     pub(crate) removed: RemovedSettings,
+    #[cfg(feature = "testing")]
+    observer: Option<crate::testing::Observer>,
 }
 
 impl std::fmt::Debug for Builder {
@@ -86,6 +88,8 @@ impl Default for Builder {
             recording_folder: None,
             recorder: ClientRecorder::default(),
             removed: RemovedSettings::default(),
+            #[cfg(feature = "testing")]
+            observer: None,
         }
     }
 }
@@ -489,7 +493,27 @@ impl Builder {
             is_cluster,
             prefix: self.prefix,
             label,
+            #[cfg(feature = "testing")]
+            observer: self.observer,
         })
+    }
+
+    /// The same settings for a process of a seeded test, without all that describes the real servers.
+    #[cfg(feature = "testing")]
+    pub(crate) fn simulated(
+        &self,
+        host: &crate::testing::Host,
+        observer: crate::testing::Observer,
+    ) -> Builder {
+        Builder {
+            nodes: host.into_iter().map(Ok).collect(),
+            mapped_addresses: Vec::new(),
+            credentials: None,
+            // It would be untrue for a process that starts after a restart.
+            fresh_servers: false,
+            observer: Some(observer),
+            ..self.clone()
+        }
     }
 
     /// The time limit for opening one connection, and for its handshake.

@@ -43,6 +43,9 @@ pub(crate) struct Shared {
     pub(crate) is_cluster: bool,
     pub(crate) prefix: Prefix,
     pub(crate) label: Option<Label>,
+    /// Set in a seeded test, which aims its faults at requests and leases.
+    #[cfg(feature = "testing")]
+    pub(crate) observer: Option<crate::testing::Observer>,
 }
 
 /// How to acquire a lock.
@@ -83,6 +86,8 @@ impl Shared {
                 return Err(AcquireError::Unavailable { key, attempts: 1, last });
             }
         }
+        #[cfg(feature = "testing")]
+        let observed = self.observer.as_ref().map(|it| it.requested(config.settings().ttl));
         let request = RequestId(self.next_request.fetch_add(1, Ordering::Relaxed));
         let (handle, snapshot) = Publisher::new();
         let lease = Lease::new(request, key.clone(), Arc::clone(self), snapshot);
@@ -112,6 +117,10 @@ impl Shared {
         };
         if guard.lease().was_not_acquired() {
             guard.disarm();
+        }
+        #[cfg(feature = "testing")]
+        if let (Some(request), Ok(())) = (observed, &result) {
+            request.granted(guard.lease());
         }
         result.map(|()| guard)
     }

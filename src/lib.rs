@@ -127,6 +127,11 @@ pub struct Readme;
 #[doc = include_str!("../docs/library.md")]
 pub struct Guide;
 
+/// The examples of the page on seeded tests, compiled.
+#[cfg(all(doctest, feature = "testing"))]
+#[doc = include_str!("../docs/seeds.md")]
+pub struct SeededTests;
+
 /// The example of the page on fencing tokens, compiled.
 #[cfg(doctest)]
 #[doc = include_str!("../docs/fencing.md")]

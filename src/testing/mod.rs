@@ -40,6 +40,9 @@
 //! time. To let time pass, use `tokio::time::sleep`; `tokio::time::advance` jumps, which is to a
 //! client as if it had been suspended.
 //!
+//! With [`Nodes`] you choose each fault. [`simulate`] runs a test many times, with faults that are drawn
+//! from seeds.
+//!
 //! [`server::Server`] is the simulated server by itself, without a network.
 
 #[doc(hidden)]
@@ -49,6 +52,7 @@ mod network;
 pub mod panics;
 #[doc(hidden)]
 pub mod rng;
+mod seeds;
 pub mod server;
 
 use std::future::{Future, poll_fn};
@@ -74,6 +78,8 @@ pub(crate) use network::SimulatedStream;
 pub use network::Write;
 pub use network::{Direction, Message};
 use network::{Network, Reach};
+pub(crate) use seeds::Observer;
+pub use seeds::{Coverage, Process, Seeds, Sim, TestResult, simulate};
 use server::{Options, Server, SlotTable, State, slot_of};
 
 /// Simulated Redis nodes and the network to them. See the [module](self) for an example.

@@ -280,7 +280,7 @@ async fn deliver(network: Weak<Network>, earlier_event: Arc<Notify>) {
 }
 
 #[expect(clippy::disallowed_methods, reason = "simulated nodes follow the time of the runtime")]
-fn now() -> Instant {
+pub(super) fn now() -> Instant {
     Instant::now()
 }
 

@@ -1,0 +1,132 @@
+//! Draws the faults of a seed, to fit its run without faults.
+
+use super::Seeds;
+use super::fault::{Fault, Kind, Trigger};
+use super::observer::Moment;
+use super::run::Outcome;
+use crate::protocol::Config;
+use crate::testing::rng::Rng;
+
+const MAX_FAULTS: u64 = 6;
+
+/// More than a client needs to connect again.
+const RECONNECT_MS: u64 = 5_000;
+
+/// Each use of a seed has its own numbers, so that drawing more for one does not change the others.
+pub(super) enum Stream {
+    Faults,
+    Delays,
+    Test,
+}
+
+impl Stream {
+    pub(super) fn of(self, seed: u64) -> Rng {
+        Rng::new(seed, self as u64)
+    }
+}
+
+pub(super) fn faults(seed: u64, seeds: &Seeds, config: &Config, calm: &Outcome) -> Vec<Fault> {
+    if calm.grants.is_empty() {
+        return Vec::new();
+    }
+    let mut draw = Draw { rng: Stream::Faults.of(seed), seeds, config, calm };
+    let count = draw.rng.between(1, MAX_FAULTS);
+    let mut faults: Vec<Fault> = (0..count).map(|_| draw.fault()).collect();
+    if seeds.drift_ppm() > 0 && draw.rng.percent(30) {
+        faults.push(draw.client_drift());
+    }
+    faults
+}
+
+struct Draw<'a> {
+    rng: Rng,
+    seeds: &'a Seeds,
+    config: &'a Config,
+    calm: &'a Outcome,
+}
+
+impl Draw<'_> {
+    fn fault(&mut self) -> Fault {
+        let (trigger, Moment { at_ms, ttl_ms }) = self.trigger();
+        let lasts_ms = if self.rng.percent(50) {
+            self.rng.log_between(1, ttl_ms)
+        } else {
+            self.rng.between(ttl_ms / 2, 3 * ttl_ms)
+        };
+        let guard_ms = self.config.max_ttl().unwrap_or(0).unsigned_abs() / 1_000;
+        Fault {
+            kind: self.kind(lasts_ms),
+            trigger,
+            after_ms: self.countdown_ms(at_ms),
+            lasts_ms,
+            process: self.rng.percent(25).then(|| self.index(self.calm.processes)),
+            nodes: self.nodes(),
+            // Messages can be as late as the fault is long. Then keys expire, and the work starts again.
+            may_cost_ms: 2 * lasts_ms + RECONNECT_MS + guard_ms + ttl_ms + self.calm.end_ms,
+        }
+    }
+
+    fn client_drift(&mut self) -> Fault {
+        Fault {
+            kind: Kind::ClientDrift { ppm: self.drift_ppm() },
+            trigger: Trigger::Start(self.index(self.calm.processes)),
+            after_ms: 0,
+            lasts_ms: 0,
+            process: None,
+            nodes: Vec::new(),
+            may_cost_ms: self.calm.end_ms,
+        }
+    }
+
+    fn trigger(&mut self) -> (Trigger, Moment) {
+        if self.rng.percent(75) {
+            let number = self.index(self.calm.grants.len());
+            (Trigger::Grant(number), self.calm.grants[number])
+        } else {
+            let number = self.index(self.calm.requests.len());
+            (Trigger::Request(number), self.calm.requests[number])
+        }
+    }
+
+    fn countdown_ms(&mut self, from_ms: u64) -> u64 {
+        let next_grant = self.calm.grants.iter().find(|grant| grant.at_ms > from_ms);
+        let gap_ms = next_grant.map_or(self.calm.end_ms, |grant| grant.at_ms) - from_ms;
+        match self.rng.between(0, 4) {
+            // For short work that is followed by a long rest.
+            0 | 1 => self.rng.log_between(1, gap_ms) - 1,
+            2 | 3 => self.rng.between(0, gap_ms),
+            // For a long lease beside the short ones of other keys.
+            _ => self.rng.between(0, self.calm.end_ms - from_ms),
+        }
+    }
+
+    fn kind(&mut self, lasts_ms: u64) -> Kind {
+        match self.rng.between(0, 11) {
+            0..=2 => Kind::Partition,
+            3 => Kind::Isolation,
+            4..=6 => Kind::Pause,
+            7 | 8 => {
+                let loses_data = self.rng.percent(50) && self.seeds.may_lose_data(self.config);
+                Kind::Restart { keeps_data: !loses_data }
+            }
+            9 if self.seeds.drift_ppm() > 0 => Kind::NodeDrift { ppm: self.drift_ppm() },
+            _ => Kind::Delay { longest_ms: lasts_ms },
+        }
+    }
+
+    fn drift_ppm(&mut self) -> i32 {
+        self.rng.pick(&[-1, 1]) * self.seeds.drift_ppm()
+    }
+
+    fn nodes(&mut self) -> Vec<usize> {
+        let mut nodes: Vec<usize> = (0..self.seeds.nodes).collect();
+        self.rng.shuffle(&mut nodes);
+        nodes.truncate(1 + self.index(self.seeds.nodes));
+        nodes.sort_unstable();
+        nodes
+    }
+
+    fn index(&mut self, count: usize) -> usize {
+        self.rng.between(0, count as u64 - 1) as usize
+    }
+}

@@ -1,0 +1,116 @@
+//! The faults of a seeded test, as they are planned and as they have happened.
+
+use std::fmt;
+
+/// What starts the countdown to a fault. A fixed time would miss its aim once an earlier fault has
+/// delayed the test.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Trigger {
+    /// The process with this number starts.
+    Start(usize),
+    /// A process asks for a lock, after so many earlier requests of all processes.
+    Request(usize),
+    /// A process gets a lock, after so many earlier grants.
+    Grant(usize),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    Delay {
+        longest_ms: u64,
+    },
+    /// Between one process and the nodes.
+    Partition,
+    /// Between all processes and the nodes.
+    Isolation,
+    Pause,
+    Restart {
+        keeps_data: bool,
+    },
+    NodeDrift {
+        ppm: i32,
+    },
+    /// It lasts for the whole run.
+    ClientDrift {
+        ppm: i32,
+    },
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Fault {
+    pub(super) kind: Kind,
+    pub(super) trigger: Trigger,
+    pub(super) after_ms: u64,
+    pub(super) lasts_ms: u64,
+    /// `None` for the process of the trigger.
+    pub(super) process: Option<usize>,
+    pub(super) nodes: Vec<usize>,
+    /// By how much it may lengthen the run of a correct test.
+    pub(super) may_cost_ms: u64,
+}
+
+/// A fault that has begun.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Injected {
+    pub(super) kind: Kind,
+    pub(super) at_ms: u64,
+    pub(super) lasts_ms: u64,
+    pub(super) process: usize,
+    pub(super) nodes: Vec<usize>,
+}
+
+impl Injected {
+    /// Whether the end of one fault would end the other too, which would make the report untrue.
+    pub(super) fn conflicts_with(&self, later: &Injected) -> bool {
+        let shares_node = self.nodes.iter().any(|node| later.nodes.contains(node));
+        let has_same_target = match (self.kind, later.kind) {
+            (Kind::Pause, Kind::Pause) => self.process == later.process,
+            (Kind::Partition, Kind::Partition) => self.process == later.process && shares_node,
+            (Kind::Delay { .. }, Kind::Delay { .. })
+            | (Kind::NodeDrift { .. }, Kind::NodeDrift { .. })
+            | (Kind::Isolation | Kind::Restart { .. }, Kind::Isolation | Kind::Restart { .. }) => {
+                shares_node
+            }
+            _ => false,
+        };
+        has_same_target && later.at_ms <= self.at_ms + self.lasts_ms
+    }
+}
+
+impl fmt::Display for Injected {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let process = self.process;
+        let lasts = Seconds(self.lasts_ms);
+        let numbers: Vec<String> = self.nodes.iter().map(usize::to_string).collect();
+        let plural = if numbers.len() == 1 { "" } else { "s" };
+        let nodes = format!("node{plural} {}", numbers.join(", "));
+        let rate =
+            |ppm: i32| format!("{} ppm {}", ppm.abs(), if ppm < 0 { "slow" } else { "fast" });
+        write!(f, "at {}: ", Seconds(self.at_ms))?;
+        match self.kind {
+            Kind::Delay { longest_ms } => {
+                write!(f, "messages of {nodes} take up to {}, for {lasts}", Seconds(longest_ms))
+            }
+            Kind::Partition => write!(f, "process {process} is cut off from {nodes} for {lasts}"),
+            Kind::Isolation => write!(f, "all processes are cut off from {nodes} for {lasts}"),
+            Kind::Pause => write!(f, "process {process} is paused for {lasts}"),
+            Kind::Restart { keeps_data } => {
+                let effect = if keeps_data { "keeps" } else { "loses" };
+                write!(f, "a restart of {nodes} takes {lasts} and {effect} the data")
+            }
+            Kind::NodeDrift { ppm } => write!(f, "time runs {} on {nodes} for {lasts}", rate(ppm)),
+            Kind::ClientDrift { ppm } => {
+                write!(f, "time runs {} for the client of process {process}", rate(ppm))
+            }
+        }
+    }
+}
+
+/// Shows milliseconds as seconds.
+pub(super) struct Seconds(pub(super) u64);
+
+impl fmt::Display for Seconds {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{:03} s", self.0 / 1_000, self.0 % 1_000)
+    }
+}

@@ -1,0 +1,114 @@
+//! Runs a user's test for many seeds.
+//!
+//! Each seed runs twice. The first run has no faults, and shows when the test requests and gets locks.
+//! The faults of the second run are tied to these moments, so they fit a test of any length.
+//!
+//! Read `search` (all seeds), `run` (one run), `draw` (which faults) and `inject` (their effect) first.
+
+mod coverage;
+mod draw;
+mod failure;
+mod fault;
+mod handles;
+mod inject;
+mod observer;
+mod run;
+mod search;
+mod settings;
+mod tasks;
+#[cfg(test)]
+mod tests;
+mod watchdog;
+
+use std::ffi::OsStr;
+use std::io::Write as _;
+
+pub use coverage::Coverage;
+use failure::Failure;
+pub use handles::{Process, Sim};
+pub(crate) use observer::Observer;
+use search::Search;
+pub use settings::Seeds;
+
+/// Not `LEASEHOLD_SEED`: `leasehold fake` sets that for its command, which may be `cargo test`.
+const SEED_VARIABLE: &str = "LEASEHOLD_TEST_SEED";
+
+/// What a seeded test and its tasks return. An error fails the test.
+pub type TestResult<T = ()> = Result<T, Box<dyn std::error::Error>>;
+
+/// Runs `test` for each seed, with real clients on simulated nodes, in virtual time and under faults:
+/// delays, partitions, paused processes, restarts and clock drift. Prints and returns what it covered.
+///
+/// `test` is called several times for each seed, and must create all its state anew. If the environment
+/// variable `LEASEHOLD_TEST_SEED` is set, only that seed runs. The manual describes the faults, and what
+/// makes a test deterministic: `docs/seeds.md`.
+///
+/// ```
+/// use std::sync::Arc;
+/// use std::time::Duration;
+///
+/// use leasehold::testing::{Seeds, simulate};
+///
+/// simulate(Seeds::new(0..20), |sim| async move {
+///     let printer = Arc::new(tokio::sync::Mutex::new(()));
+///     for _ in 0..2 {
+///         let printer = Arc::clone(&printer);
+///         sim.process(|process| async move {
+///             let print = async |_lease| {
+///                 let _in_use = printer.try_lock().expect("nobody else prints");
+///                 tokio::time::sleep(Duration::from_secs(15)).await;
+///             };
+///             // A fault may cost the lease.
+///             while process.client().with_lock("printer", print).await.is_err() {}
+///             Ok(())
+///         });
+///     }
+///     sim.finished().await;
+///     Ok(())
+/// });
+/// ```
+///
+/// # Panics
+/// If the test or one of its tasks panics, returns an error or does not end. The message has the seed,
+/// and the faults that the failure needs. It also panics if the settings or the variable are invalid, or
+/// if nothing was tested, as when no lock was acquired.
+#[track_caller]
+#[expect(clippy::panic, reason = "a result could be ignored, and the test would pass")]
+#[expect(clippy::print_stdout, reason = "the test runner captures it")]
+pub fn simulate<F, R>(seeds: Seeds, test: F) -> Coverage
+where
+    F: Fn(Sim) -> R + Send + 'static,
+    R: Future<Output = TestResult>,
+{
+    let variable = std::env::var_os(SEED_VARIABLE);
+    let coverage = match check(seeds, variable.as_deref(), test) {
+        Ok(coverage) => coverage,
+        Err(failure) => panic!("{failure}"),
+    };
+    if variable.is_some() {
+        // The test runner does not capture this, so a forgotten variable cannot go unnoticed.
+        let _ = writeln!(std::io::stderr(), "note: {SEED_VARIABLE} is set, so only one seed ran");
+    }
+    println!("{coverage}");
+    coverage
+}
+
+fn check<F, R>(seeds: Seeds, variable: Option<&OsStr>, test: F) -> Result<Coverage, Failure>
+where
+    F: Fn(Sim) -> R + Send + 'static,
+    R: Future<Output = TestResult>,
+{
+    let config = seeds.validate()?;
+    let replayed = variable.map(parse_seed).transpose()?;
+    watchdog::supervise(seeds.blocking_limit, move |progress| {
+        Search { seeds, config, progress, test }.check(replayed)
+    })
+}
+
+fn parse_seed(text: &OsStr) -> Result<u64, Failure> {
+    text.to_str().and_then(|text| text.parse().ok()).ok_or_else(|| {
+        Failure::NotTested(format!(
+            "{SEED_VARIABLE} is {text:?}, but a seed is a whole number such as 17; correct or unset it"
+        ))
+    })
+}

@@ -1,0 +1,149 @@
+//! Watches each poll of the user's code, so that no failure depends on somebody joining a task.
+
+use std::any::Any;
+use std::fmt;
+use std::future::poll_fn;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::Poll;
+
+use tokio::runtime::Handle;
+use tokio::task::JoinHandle;
+
+use super::TestResult;
+use super::failure::Problem;
+use super::run::Run;
+
+/// Virtual time passes only when all tasks wait, so a loop that merely yields would never end.
+pub(super) const MAX_POLLS_PER_INSTANT: u32 = 200_000;
+
+/// Whose code a task runs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Owner {
+    #[default]
+    Test,
+    Process(usize),
+}
+
+impl fmt::Display for Owner {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Owner::Test => f.write_str("the test"),
+            Owner::Process(number) => write!(f, "process {number}"),
+        }
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Tasks {
+    /// The owner of the task that is being polled.
+    pub(super) current: Owner,
+    pub(super) has_test_ended: bool,
+    running: usize,
+    /// How many tasks the simulation has spawned during this poll.
+    spawned: usize,
+    last_poll_ms: u64,
+    polls_at_instant: u32,
+}
+
+impl Tasks {
+    pub(super) fn any_running(&self) -> bool {
+        self.running > 0
+    }
+}
+
+/// Counts a task until it ends or is aborted.
+struct Running(Arc<Run>);
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.0.state().tasks.running -= 1;
+        self.0.task_ended.notify_waiters();
+    }
+}
+
+impl Run {
+    /// Spawns a task that the test need not wait for.
+    pub(super) fn spawn_background<F>(&self, task: F) -> JoinHandle<F::Output>
+    where
+        F: Future<Output: Send> + Send + 'static,
+    {
+        self.state().tasks.spawned += 1;
+        tokio::spawn(task)
+    }
+
+    /// Spawns a task that must end before the test does.
+    pub(super) fn spawn<F>(self: &Arc<Run>, task: F) -> JoinHandle<F::Output>
+    where
+        F: Future<Output: Send> + Send + 'static,
+    {
+        self.state().tasks.running += 1;
+        let running = Running(Arc::clone(self));
+        self.spawn_background(async move {
+            let _running = running;
+            task.await
+        })
+    }
+
+    /// Runs code of the user. If that fails, the run ends and this never returns.
+    pub(super) async fn watch<T>(
+        &self,
+        owner: Owner,
+        code: impl Future<Output = TestResult<T>>,
+    ) -> T {
+        let mut code = pin!(code);
+        poll_fn(|cx| {
+            self.poll(owner, || code.as_mut().poll(cx)).unwrap_or_else(|problem| {
+                self.fail(problem);
+                Poll::Pending
+            })
+        })
+        .await
+    }
+
+    fn poll<T>(
+        &self,
+        owner: Owner,
+        poll: impl FnOnce() -> Poll<TestResult<T>>,
+    ) -> Result<Poll<T>, Problem> {
+        self.begin_poll(owner)?;
+        let metrics = Handle::current().metrics();
+        let tasks_before = metrics.num_alive_tasks();
+        let polled =
+            catch_unwind(AssertUnwindSafe(poll)).map_err(|panic| panic_problem(&*panic))?;
+        // No task can end during the poll of another, because there is only one thread.
+        if metrics.num_alive_tasks() > tasks_before + self.state().tasks.spawned {
+            return Err(Problem::ForeignTask);
+        }
+        Ok(polled.map_err(|error| Problem::Error { owner, message: error.to_string() })?)
+    }
+
+    fn begin_poll(&self, owner: Owner) -> Result<(), Problem> {
+        self.progress.advance(self.seed);
+        let now_ms = self.now_ms();
+        let mut state = self.state();
+        if let Some(problem) = &state.problem {
+            return Err(problem.clone());
+        }
+        let tasks = &mut state.tasks;
+        if tasks.has_test_ended {
+            return Err(Problem::Unfinished);
+        }
+        if tasks.last_poll_ms != now_ms {
+            tasks.last_poll_ms = now_ms;
+            tasks.polls_at_instant = 0;
+        }
+        tasks.polls_at_instant += 1;
+        tasks.current = owner;
+        tasks.spawned = 0;
+        if tasks.polls_at_instant > MAX_POLLS_PER_INSTANT { Err(Problem::BusyLoop) } else { Ok(()) }
+    }
+}
+
+/// For a panic that our hook does not see, as when the program has replaced it.
+fn panic_problem(payload: &(dyn Any + Send)) -> Problem {
+    let message = payload.downcast_ref::<String>().map(String::as_str);
+    let message = message.or(payload.downcast_ref::<&str>().copied()).unwrap_or_default();
+    Problem::Panic { place: "panicked:".to_owned(), message: message.to_owned() }
+}
