@@ -66,6 +66,11 @@ cargo_test() {
         --features leasehold/metrics "$@"
 }
 
+if [[ " $* " == *" --list "* ]]; then
+    cargo_test -- "$@"
+    exit
+fi
+
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cargo_test --no-run
