@@ -102,7 +102,7 @@ pub(crate) fn run(args: &ReplayArgs) -> Result<ExitStatus, Failure> {
         return Ok(findings.status());
     }
     let report = if args.source.seed().is_some() && !args.verbose {
-        summary::report(&run, &findings, &explained)?
+        summary::report(&run, &findings, &explained)
     } else {
         print(&args.source, (trace, lock.as_ref()), &replayed, &findings);
         if !explained.is_empty() {

@@ -4,23 +4,19 @@ use std::collections::BTreeSet;
 
 use leasehold_model::description::Severity;
 use leasehold_model::verdict::summary;
-use leasehold_sim::{Explanation, shrink_keeping_durations};
+use leasehold_sim::{Explanation, Shrunk, shrink_keeping_durations};
 use leasehold_world::{Trace, counted};
 
 use super::findings::{Findings, Found};
 use super::source::Run;
-use crate::exit::{ExitStatus, Failure};
+use crate::exit::ExitStatus;
 use crate::lock::{same_cause, short_story};
 use crate::report::{Level, Report, coloured};
 
 /// So many steps leave room for the rest on one screen.
 const MOST_LINES: usize = 20;
 
-pub(super) fn report(
-    run: &Run,
-    findings: &Findings,
-    explained: &[Explanation],
-) -> Result<Report<()>, Failure> {
+pub(super) fn report(run: &Run, findings: &Findings, explained: &[Explanation]) -> Report<()> {
     let mut report = Report::new(());
     let verdict = if findings.status() == ExitStatus::Success {
         coloured(Level::Ok, "passes")
@@ -42,7 +38,7 @@ pub(super) fn report(
         let remedy = if is_main { first.remedy.as_str() } else { "" };
         report.finding(first.level(), first.text() + &same_cause(&group), remedy);
         if is_main {
-            add_steps(&mut report, run, first)?;
+            add_steps(&mut report, run, first);
         }
     }
     if findings.status() == ExitStatus::Success {
@@ -57,20 +53,19 @@ pub(super) fn report(
     let others =
         if findings.shown().count() > 1 { ", and --property NAME another failure" } else { "" };
     report.text(format!("--verbose shows all {steps}{others}."));
-    Ok(report)
+    report
 }
 
-fn add_steps(report: &mut Report<()>, run: &Run, found: &Found) -> Result<(), Failure> {
+fn add_steps(report: &mut Report<()>, run: &Run, found: &Found) {
     let steps = run.trace.steps[..found.step].to_vec();
     let failing = Trace { breaks: Some(found.property), steps, ..run.trace.clone() };
-    let shrunk = shrink_keeping_durations(&failing, &mut |_| true)
-        .map_err(|error| Failure::Shrink { path: run.name.clone(), error })?;
-    let (clients, nodes) = (shrunk.after.clients, shrunk.after.nodes);
-    report.code(format!(
-        "Reduced to the steps that matter, with {} and {}:\n{}",
-        counted(clients, "client"),
-        counted(nodes, "node"),
-        short_story(&shrunk.trace, MOST_LINES).join("\n")
-    ));
-    Ok(())
+    // The verdict stands even if the run cannot be shrunk.
+    let (title, trace) = match shrink_keeping_durations(&failing, &mut |_| true) {
+        Ok(Shrunk { trace, after, .. }) => {
+            let (clients, nodes) = (counted(after.clients, "client"), counted(after.nodes, "node"));
+            (format!("Reduced to the steps that matter, with {clients} and {nodes}:"), trace)
+        }
+        Err(_) => ("Its last steps:".to_owned(), failing),
+    };
+    report.code(format!("{title}\n{}", short_story(&trace, MOST_LINES).join("\n")));
 }

@@ -72,6 +72,13 @@ fn real_servers_repeat_a_jump_of_the_given_size() {
 }
 
 #[test]
+fn a_seed_whose_clock_jumps_back_is_shrunk() {
+    let folder = Folder::with("unused", "");
+    folder.expect("replay 2 --profile jump", 1, "Reduced to the steps that matter");
+    folder.expect("shrink 2 --profile jump", 0, "[key_outlives_ttl]");
+}
+
+#[test]
 fn invalid_clocks_are_refused_with_a_remedy() {
     for (clocks, remedy) in [
         ("drift = 0.01", "\"200ppm\""),

@@ -24,7 +24,7 @@ pub(super) struct ClockSkew {
 }
 
 impl ClockSkew {
-    /// Returns the skew of `schedule`. If a clock stops, or a jump is not kept, it is a million.
+    /// Returns the skew of `schedule`. If a clock stops, or a jump is not kept, it is a million or more.
     pub(super) fn of(schedule: &Schedule, durations: Durations) -> ClockSkew {
         let jump = advances(schedule).find_map(|amounts| jump_in(schedule, &amounts));
         let jump = jump.filter(|_| durations == Durations::Kept);
@@ -32,7 +32,9 @@ impl ClockSkew {
             (i128::from((apart - ROUNDING).max(0)) * MILLION + i128::from(most) - 1)
                 / i128::from(most)
         };
-        let measurable = skews(schedule, jump).filter(|&(_, most)| most >= MIN_ADVANCE);
+        // If a clock jumps back, no time passes on any other.
+        let measurable =
+            skews(schedule, jump).filter(|&(apart, most)| apart.max(most) >= MIN_ADVANCE);
         ClockSkew { max_ppm: measurable.map(ppm).max().unwrap_or(0), jump }
     }
 
