@@ -60,7 +60,8 @@ impl Observer for Narrator {
             let expired = self.storing.iter().filter(|node| world.nodes[**node].key.is_none());
             let expired: String = expired.map(|node| format!(" n{node}")).collect();
             events.extend((!expired.is_empty()).then(|| format!("the key expires at{expired}")));
-            self.time_passes(nodes, clients, events)
+            let all_paused = world.clients[..clients.len()].iter().all(|client| client.paused);
+            self.time_passes(nodes, clients, all_paused, events)
         } else {
             Note { text: with_units(&narrate(step, effects)), is_idle: false }
         };
@@ -70,7 +71,13 @@ impl Observer for Narrator {
 }
 
 impl Narrator {
-    fn time_passes(&self, nodes: &[Span], clients: &[Span], mut events: Vec<String>) -> Note {
+    fn time_passes(
+        &self,
+        nodes: &[Span],
+        clients: &[Span],
+        all_paused: bool,
+        mut events: Vec<String>,
+    ) -> Note {
         if self.notes.is_empty() {
             return Note { text: "the clocks are set".to_owned(), is_idle: true };
         }
@@ -79,7 +86,8 @@ impl Narrator {
         };
         let mut others = [named('n', nodes), named('c', clients)].concat();
         others.retain(|(_, by)| (by - clients[0]).abs() >= NOTABLE_SKEW);
-        let is_jump = others.len() == 1 && clients.iter().all(|by| *by == 0);
+        // If all clients are paused, it may be their clocks that have stopped.
+        let is_jump = !all_paused && others.len() == 1 && clients.iter().all(|by| *by == 0);
         let time = if is_jump {
             let (node, by) = &others[0];
             let direction = if *by > 0 { "ahead" } else { "back" };

@@ -79,6 +79,16 @@ fn a_seed_whose_clock_jumps_back_is_shrunk() {
 }
 
 #[test]
+fn a_suspended_client_is_not_blamed_on_the_server() {
+    let folder = Folder::with("unused", "");
+    for (command, code) in [("replay", 1), ("shrink", 0), ("replay -v --nodes 1 --clients 1", 1)] {
+        let text = folder.run(&format!("{command} 1 --profile suspend"), code);
+        assert!(!text.contains("JUMPS") && !text.contains("clock_jumped"), "{text}");
+        assert!(text.to_lowercase().contains("pause"), "{text}");
+    }
+}
+
+#[test]
 fn invalid_clocks_are_refused_with_a_remedy() {
     for (clocks, remedy) in [
         ("drift = 0.01", "\"200ppm\""),

@@ -108,6 +108,9 @@ pub(super) struct Goal {
     pub(super) clock_skew: ClockSkew,
     /// Whether a client must be able to renew. Otherwise, work would outlast its lease for no reason.
     pub(super) needs_renewer: bool,
+    /// Whether a server's clock must not become the cause. Without its pause, a suspended client
+    /// would look like a jump.
+    pub(super) rules_out_jump: bool,
 }
 
 impl Goal {

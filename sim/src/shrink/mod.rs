@@ -158,6 +158,8 @@ fn shrink_with(
         needs_report: cause.is_some(),
         clock_skew: ClockSkew::of(&whole, durations),
         needs_renewer: property == Property::WorkExclusion && trace.scope.renews(),
+        rules_out_jump: root_cause::has_suspension(trace)?
+            && !root_cause::blames_clock(trace, property),
     };
     let mut search = Search::new(whole, unit, (goal, cause), &like, progress);
     search.run(durations);

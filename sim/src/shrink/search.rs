@@ -195,6 +195,9 @@ impl<'a> Search<'a> {
 
     fn has_same_cause(&self, schedule: &Schedule) -> bool {
         let trace = schedule.trace(self.unit, self.like);
+        if self.goal.rules_out_jump && root_cause::blames_clock(&trace, self.goal.property) {
+            return false;
+        }
         let last = root_cause::reported_last(&trace);
         last.is_ok_and(|last| last.map(|explained| explained.cause) == self.cause)
     }
