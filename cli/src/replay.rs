@@ -19,7 +19,7 @@ use crate::exit::{ExitStatus, Failure, print_line, print_verbatim};
 use crate::help::{OUTPUT, RESEARCH};
 use crate::input::read_history;
 use crate::output::{Kind, check_files, write};
-use crate::report::Report;
+use crate::report::{Level, Report};
 use crate::root_causes;
 #[cfg(servers)]
 use crate::sim::client;
@@ -122,6 +122,10 @@ fn with_next_steps(
     run: &Run,
     findings: &Findings,
 ) -> Result<Report<()>, Failure> {
+    if run.is_never_acquired {
+        let text = "no client acquired the lock in this run, so exclusion was not checked";
+        report.finding(Level::Warning, text, "Run `check` or `sim` to test the lock.");
+    }
     // After a fix, the command that `sim` has printed ends here.
     if let Some(property) = args.property.filter(|_| !run.is_cut_on_request) {
         report.text(format!("This run does not have {}.", property.failure().id()));

@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicBool;
 
 use leasehold_model::description::{Description, Severity};
 use leasehold_model::verdict::Verdict;
-use leasehold_sim::record_plan;
+use leasehold_sim::{ReportKind, record_plan};
 use leasehold_world::{Property, Trace};
 
 use super::findings::{Findings, Found};
@@ -22,6 +22,8 @@ pub(crate) struct Run {
     pub(crate) trace: Trace,
     /// Whether the trace ends where the user has asked.
     pub(crate) is_cut_on_request: bool,
+    /// Whether it is a seed of a description in which no client acquires the lock.
+    pub(super) is_never_acquired: bool,
     pub(crate) lock: Option<Description>,
     /// For a seed of a description: those of the whole run, wherever the trace ends.
     pub(super) findings: Option<Findings>,
@@ -78,7 +80,14 @@ impl Source {
             (None, _) => super::read(self.name.as_ref())?,
         };
         let lock = self.description.as_deref().map(read_description).transpose()?;
-        Ok(Run { name, trace, is_cut_on_request: property.is_some(), lock, findings: None })
+        Ok(Run {
+            name,
+            trace,
+            is_cut_on_request: property.is_some(),
+            is_never_acquired: false,
+            lock,
+            findings: None,
+        })
     }
 
     /// The commands that repeat a failure of this run on real servers.
@@ -142,5 +151,12 @@ fn record(name: PathBuf, seed: u64, path: &Path, wanted: Option<Property>) -> Re
         trace.breaks = Some(last.property);
     }
     let is_cut_on_request = asked.is_some();
-    Ok(Run { name, trace, is_cut_on_request, lock: Some(description), findings: Some(findings) })
+    Ok(Run {
+        name,
+        trace,
+        is_cut_on_request,
+        is_never_acquired: outcome.stats.reports.of(ReportKind::Acquired) == 0,
+        lock: Some(description),
+        findings: Some(findings),
+    })
 }

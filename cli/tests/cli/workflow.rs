@@ -102,6 +102,15 @@ fn a_failing_seed_fits_a_screen_and_passes_after_the_fix() {
 }
 
 #[test]
+fn a_replay_warns_if_nobody_acquired_the_lock() {
+    let folder = Folder::with("lock.toml", "library = 'redis-py'\nttl = '8s'");
+    let warning = "no client acquired the lock";
+    folder.expect("sim lock.toml --seeds 39..40", 1, warning);
+    folder.expect("replay 39 --description lock.toml", 0, warning);
+    assert!(!folder.run("replay 0 --description lock.toml", 1).contains(warning));
+}
+
+#[test]
 fn a_description_says_what_the_failure_of_a_trace_means() {
     let folder = Folder::with("lock.toml", safe(Library::GoRedsync) + "nodes = 1");
     folder.run("check lock.toml --save .", 0);
