@@ -67,13 +67,7 @@ impl Finding {
             severity,
             origin,
             possible_only,
-            line: lines.map_or(1, |lines| {
-                if named.cause == Some(LockFailure::ClockJumped) {
-                    lines.clocks
-                } else {
-                    lines.of(property, origin)
-                }
-            }),
+            line: lines.map_or(1, |lines| lines.of(property, named, origin)),
             sentence: printable(&sentence),
             remedy,
             steps: trace.as_ref().map(|trace| trace.steps.len()),
@@ -186,6 +180,26 @@ impl Finding {
 pub(crate) fn property_word(property: Property, named: Named) -> String {
     let id = named.failure.id();
     if Property::named(id) == Some(property) { id.to_owned() } else { trace_name(property.name()) }
+}
+
+/// One mistake is one error: returns the first finding of each severity and cause, with all
+/// failures that share them.
+pub(crate) fn by_cause<T>(
+    findings: impl IntoIterator<Item = T>,
+    key: impl Fn(&T) -> (Severity, Named),
+) -> Vec<(T, Vec<Named>)> {
+    let mut groups: Vec<(T, Vec<Named>)> = Vec::new();
+    for finding in findings {
+        let (severity, named) = key(&finding);
+        let group = groups
+            .iter_mut()
+            .find(|(first, group)| key(first).0 == severity && group[0].root() == named.root());
+        match group {
+            Some((_, group)) => group.push(named),
+            None => groups.push((finding, vec![named])),
+        }
+    }
+    groups
 }
 
 /// For failures with one cause, of which the first is shown: a line that names the others.

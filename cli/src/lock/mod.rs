@@ -14,7 +14,7 @@ use leasehold_sim::{DescribedLock, ShrinkError, shrink_keeping_durations};
 use leasehold_world::{Property, Scope};
 
 use finding::Finding;
-pub(crate) use finding::{property_word, same_cause};
+pub(crate) use finding::{by_cause, property_word, same_cause};
 pub(crate) use outcome::Outcome;
 pub(crate) use settings::SettingsFile;
 pub(crate) use story::{short_story, story};

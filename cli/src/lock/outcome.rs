@@ -8,7 +8,7 @@ use leasehold_model::verdict::{Status, Verdict, summary};
 use leasehold_world::{LockFailure, PropertySet, counted};
 use serde::Serialize;
 
-use super::{DEFAULT_FOLDER, Finding, story};
+use super::{DEFAULT_FOLDER, Finding, by_cause, story};
 use crate::ci::{TestCase, TestResult};
 use crate::exit::{ExitStatus, Failure};
 use crate::layout::printable;
@@ -107,18 +107,13 @@ impl Outcome {
         for text in &self.unchecked {
             report.finding(Level::Error, text, "");
         }
-        for (index, finding) in self.findings.iter().enumerate() {
-            // One mistake is one error.
-            let has_same_cause = |other: &&Finding| {
-                !verbose
-                    && (other.severity, other.named.root())
-                        == (finding.severity, finding.named.root())
-            };
-            if !self.findings[..index].iter().any(|earlier| has_same_cause(&earlier)) {
-                let group: Vec<_> =
-                    self.findings.iter().filter(has_same_cause).map(|it| it.named).collect();
-                finding.add_to(report, &group, index == 0, verbose);
-            }
+        let groups = if verbose {
+            self.findings.iter().map(|it| (it, vec![it.named])).collect()
+        } else {
+            by_cause(&self.findings, |it| (it.severity, it.named))
+        };
+        for (index, (finding, group)) in groups.iter().enumerate() {
+            finding.add_to(report, group, index == 0, verbose);
         }
         for caution in &self.cautions {
             report.finding(Level::Warning, labelled(caution), how_to_allow(caution));

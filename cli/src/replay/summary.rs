@@ -10,10 +10,10 @@ use leasehold_world::{Trace, counted};
 use super::findings::{Findings, Found};
 use super::source::Run;
 use crate::exit::ExitStatus;
-use crate::lock::{same_cause, short_story};
+use crate::lock::{by_cause, same_cause, short_story};
 use crate::report::{Level, Report, coloured};
 
-/// So many steps leave room for the rest on one screen.
+/// The most steps to print, so that the whole report fits on one screen.
 const MOST_LINES: usize = 20;
 
 pub(super) fn report(run: &Run, findings: &Findings, explained: &[Explanation]) -> Report<()> {
@@ -26,15 +26,9 @@ pub(super) fn report(run: &Run, findings: &Findings, explained: &[Explanation]) 
     let lock = run.lock.as_ref().map_or_else(|| super::settings(&run.trace, None), summary);
     report.heading(1, format!("{} {verdict}: {lock}", run.name.display()));
 
-    let mut rest: Vec<&Found> = findings.shown().collect();
-    let is_told = |found: &&Found| found.severity == Severity::Error || run.is_cut_on_request;
-    let main = rest.first().copied().filter(is_told);
-    while let Some(&first) = rest.first() {
-        let has_same_cause = |other: &mut &Found| {
-            (other.severity, other.named.root()) == (first.severity, first.named.root())
-        };
-        let group: Vec<_> = rest.extract_if(.., has_same_cause).map(|found| found.named).collect();
-        let is_main = main.is_some_and(|main| main.property == first.property);
+    let groups = by_cause(findings.shown(), |it| (it.severity, it.named));
+    for (index, (first, group)) in groups.into_iter().enumerate() {
+        let is_main = index == 0 && (first.severity == Severity::Error || run.is_cut_on_request);
         let remedy = if is_main { first.remedy.as_str() } else { "" };
         report.finding(first.level(), first.text() + &same_cause(&group), remedy);
         if is_main {

@@ -15,7 +15,7 @@ mod usage;
 
 use leasehold_protocol::Span;
 use leasehold_world::lifecycle::{Calls, OnFailure, Operation, WorkEnds};
-use leasehold_world::{Property, Scope, Settings, Skew, enum_table};
+use leasehold_world::{LockFailure, Named, Property, Scope, Settings, Skew, enum_table};
 
 use home_made::HomeMade;
 use preset::Work;
@@ -99,8 +99,7 @@ pub struct Lines {
     pub nodes: usize,
     /// That of `faults`.
     pub faults: usize,
-    /// That of `clocks`.
-    pub clocks: usize,
+    clocks: usize,
     stop: usize,
     on_failure: usize,
     work_ends: usize,
@@ -110,10 +109,11 @@ pub struct Lines {
 
 impl Lines {
     /// The line to look at if `property` is violated.
-    pub fn of(&self, property: Property, origin: Origin) -> usize {
+    pub fn of(&self, property: Property, named: Named, origin: Origin) -> usize {
         let is_about_calls = property.is_exclusion()
             || matches!(property, Property::OwnKeysOnly | Property::Residue);
         match origin {
+            _ if named.cause == Some(LockFailure::ClockJumped) => self.clocks,
             _ if property == Property::RenewalsRetried => self.on_failure,
             _ if property == Property::WorkExclusion => self.work_ends,
             _ if property == Property::CallsEnd => self.nodes,

@@ -58,18 +58,20 @@ pub(super) fn read(paths: &[PathBuf]) -> Result<Vec<SavedPlan>, Failure> {
         }
         files.extend(found);
     }
-    let plans = files.into_iter().map(|path| {
+    files.into_iter().map(read_file).collect()
+}
+
+fn read_file(path: PathBuf) -> Result<SavedPlan, Failure> {
     let text = read_text(&path)?;
     match text.parse() {
         Ok(file) => Ok(SavedPlan { path, file }),
         Err(_) if text.parse::<leasehold_world::Trace>().is_ok() => {
-            let reason = "this is a trace of `check` or `sim`, and no plan of `test`; show it with \
+            let reason = "this is a trace of `check` or `sim`, not a plan of `test`; show it with \
                           `leasehold replay`, or repeat it on real Redis with `leasehold validate`";
             Err(Failure::Input { path, reason: reason.to_owned() })
         }
         Err(reason) => Err(Failure::Input { path, reason }),
-    }});
-    plans.collect()
+    }
 }
 
 fn below(folder: &Path, depth: usize) -> Result<Vec<PathBuf>, Failure> {

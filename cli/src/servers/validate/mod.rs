@@ -120,14 +120,6 @@ pub(crate) fn run(args: &ValidateArgs) -> Result<ExitStatus, Failure> {
     if args.traces.is_empty() { run_suite(args, &stop) } else { replay(args, &stop) }
 }
 
-fn exit_status(as_expected: bool, truncated: bool) -> ExitStatus {
-    match (as_expected, truncated) {
-        (false, _) => ExitStatus::Failed,
-        (true, true) => ExitStatus::Truncated,
-        (true, false) => ExitStatus::Success,
-    }
-}
-
 /// Replays all known traces, and runs the schedules that violate an assumption.
 fn run_suite(args: &ValidateArgs, stop: &AtomicBool) -> Result<ExitStatus, Failure> {
     if let Some(folder) = &args.write {
@@ -137,7 +129,7 @@ fn run_suite(args: &ValidateArgs, stop: &AtomicBool) -> Result<ExitStatus, Failu
     suite::report(&validation, false).print(args.json)?;
     let name = if validation.truncated { "validation.truncated.md" } else { "validation.md" };
     write_report(args, name, &suite::report(&validation, true))?;
-    Ok(exit_status(validation.is_as_expected(), validation.truncated))
+    Ok(ExitStatus::of(validation.is_as_expected(), validation.truncated))
 }
 
 /// Writes a report if --write is given.
@@ -212,7 +204,7 @@ fn replay(args: &ValidateArgs, stop: &AtomicBool) -> Result<ExitStatus, Failure>
         report.finding(Level::Warning, format!("TRUNCATED: {done} of {all} replayed"), "");
     }
     report.print(args.json)?;
-    invalid.into_iter().next().map_or(Ok(exit_status(confirmed, truncated)), Err)
+    invalid.into_iter().next().map_or(Ok(ExitStatus::of(confirmed, truncated)), Err)
 }
 
 /// Starts the servers when the first trace needs them.
