@@ -77,7 +77,9 @@ fn go_redsync_reports_a_taken_lock_after_its_own_release() {
         assert_eq!(count(&report, "overlaps"), 0, "{report}");
         let is_late = count(&report, "late_renewals") > 0;
         assert!(code == 1 || !is_late, "{report}");
-        is_late && events.iter().any(|it| it["event"] == "failed" && it["taken"] == true)
+        let is_taken = events.iter().any(|it| it["event"] == "failed" && it["taken"] == true);
+        assert!(is_late || !is_taken, "{report}");
+        is_taken
     });
 }
 

@@ -431,6 +431,7 @@ fn a_renewer_of_ones_own_is_not_taken_for_that_of_the_library() {
     folder.write("lock.toml", format!("{lock}{own}"));
     folder.expect("check lock.toml", 1, "[two_holders] Cause: A renewal failed, and the library");
     folder.expect("sim lock.toml", 1, "[released_by_failed_renewal]");
+    folder.expect("sim lock.toml --verbose", 1, "[held_without_majority]");
     folder.write("lock.toml", "library = 'node-redlock'\nttl = '400ms'");
     folder.expect("check lock.toml", 2, "is below the 600ms");
 }
