@@ -50,7 +50,7 @@ pub(crate) fn publishing(
 ) -> Result<ExitStatus, Failure> {
     check_files(&[("--junit", junit, Kind::Junit)])?;
     if let Some(path) = junit {
-        outdate(command, path, "the command was killed, or is still running")?;
+        invalidate_report(command, path, "the command was killed, or is still running")?;
     }
     let mut cases = Vec::new();
     let status = run(&mut cases);
@@ -71,7 +71,7 @@ pub(crate) fn publishing(
     status
 }
 
-/// Outdates the report that an invalid command line would have written.
+/// Invalidates the report that an invalid command line would have written.
 pub(crate) fn publish_usage_error(arguments: &[OsString]) {
     let words: Vec<_> = arguments.iter().map(|word| word.to_string_lossy()).collect();
     let own = words.split(|word| word == "--").next().unwrap_or_default();
@@ -90,12 +90,12 @@ pub(crate) fn publish_usage_error(arguments: &[OsString]) {
     });
     if let Some(path) = junit {
         // The error in the command line is the one to show.
-        let _ = outdate(command, &path, "the command line is invalid");
+        let _ = invalidate_report(command, &path, "the command line is invalid");
     }
 }
 
-/// Replaces an earlier report by an error. Otherwise, CI would show its pass for a run that writes none.
-fn outdate(command: &str, path: &Path, reason: &str) -> Result<(), Failure> {
+/// Replaces an earlier report with an error. Otherwise, CI would show its pass for a run that writes none.
+fn invalidate_report(command: &str, path: &Path, reason: &str) -> Result<(), Failure> {
     if !has_earlier(path, Kind::Junit) {
         return Ok(());
     }

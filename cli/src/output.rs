@@ -22,7 +22,7 @@ use crate::secrets::masked;
 /// How long a named pipe may be without a reader.
 const READER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Linux follows so many symbolic links in a row.
+/// The longest chain of symbolic links that Linux follows.
 const MAX_LINKS: usize = 40;
 
 /// What a path leads to.

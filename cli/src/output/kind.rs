@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
-/// So many bytes tell the kind, also after comments that the user has added.
+/// How many bytes are read to recognise a file. This leaves room for comments at its top.
 const START: u64 = 1 << 16;
 
 /// What an option writes, and thus may replace.
@@ -17,7 +17,7 @@ pub(crate) enum Kind {
     Run,
     /// The report of `soak`.
     Soak,
-    /// It replaces nothing, such as a description, which the user goes on to edit.
+    /// A file that must never replace another, such as a description, which users edit.
     New,
 }
 

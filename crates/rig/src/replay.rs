@@ -2,10 +2,9 @@
 //!
 //! The model ([`World`]) takes every step first, which determines what the clients send. Each
 //! command that runs at a node of the model is then sent to the corresponding server, with the
-//! library's own bytes or the plain commands of a home-made lock.
-//! The server must give the same answer and store the same key, to the
-//! millisecond; the replay ends at the first difference. So if a trace violates a property, real
-//! servers allow that violation.
+//! library's own bytes or the plain commands of a home-made lock. The server must give the same
+//! answer and store the same key, to the millisecond; the replay ends at the first difference. So
+//! if a trace violates a property, real servers allow that violation.
 //!
 //! The servers' wall clocks are frozen until a step moves them. `docs/conformance.md` lists what
 //! each kind of step does on the servers.

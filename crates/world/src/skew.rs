@@ -10,7 +10,7 @@ const ROUNDING: Span = 4;
 /// The errors of the clocks, with times in microseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Skew {
-    /// Each clock runs too fast or too slow by at most so many parts per million.
+    /// How much too fast or too slow a clock can run, in parts per million.
     pub drift_ppm: u32,
     /// The clock of one server jumps ahead by so much, once. 0 if none does.
     pub jump: Span,

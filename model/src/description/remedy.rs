@@ -71,7 +71,7 @@ fn change(
     )]
     let change = match property {
         _ if named.cause == Some(LockFailure::ClockJumped) => {
-            "Or end each lease earlier by what the clocks can be off, or let your storage check \
+            "Or end each lease early enough to cover the clock skew, or let your storage check \
              fencing tokens. In the description: margin in [clocks]"
         }
         _ if has_lost_data && scope.settings().faults.failovers > 0 => {

@@ -8,9 +8,9 @@ use std::fmt;
 pub(super) enum Trigger {
     /// The process with this number starts.
     Start(usize),
-    /// A process asks for a lock, after so many earlier requests of all processes.
+    /// A process asks for a lock. The number counts the earlier requests of all processes.
     Request(usize),
-    /// A process gets a lock, after so many earlier grants.
+    /// A process gets a lock. The number counts the earlier grants.
     Grant(usize),
 }
 

@@ -18,7 +18,7 @@ const FOREIGN: (u8, u8) = (1, 1);
 /// The value of the lease that an adopter gets the lock from.
 const TICKET: (u8, u8) = (2, 1);
 
-/// The world has room for so many nodes. The model is compiled once for each size.
+/// The most nodes that the world can hold. The model is compiled once for each size.
 pub(super) const NODES: usize = 5;
 
 /// The path of one lease in the model.
