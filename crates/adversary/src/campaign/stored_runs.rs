@@ -1,13 +1,14 @@
-//! Learns, plans and judges without servers, from stored runs of a home-made lock.
+//! Learns, plans and judges without servers, from stored runs.
 //!
-//! `tests/runs` has two files for each program of `cli/tests/cli/test_{hazards,copies,services}.rs`: its runs,
-//! and the text that they must give. `.ci/store-runs` records the runs again; `UPDATE_EXPECT=1`
+//! `tests/runs` has two files for each program: its runs, and the text that they must give. The programs are the
+//! real libraries and services of `tests/card/store_runs.py`, and the home-made locks of
+//! `cli/tests/cli/test_{hazards,copies,services}.rs`. `.ci/store-runs` records the runs again; `UPDATE_EXPECT=1`
 //! rewrites only the texts.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
+use std::sync::{LazyLock, Mutex};
 
 use expect_test::expect_file;
 use flate2::read::GzDecoder;
@@ -15,12 +16,14 @@ use leasehold_history::words::duration;
 use serde::Deserialize;
 
 use super::scenarios::{Agenda, agenda};
+use super::tally::Tally;
 use super::{Campaign, rests_on_rival};
-use crate::judge::evidence::{Evidence, Hit, evidence};
+use crate::judge::ending::is_over;
+use crate::judge::evidence::{Evidence, Hit, evidence, is_decided};
 use crate::learn::with_roles;
 use crate::verdict::{Outcome, Results};
 use crate::{
-    Hazard, Lock, Options, Order, Plan, Play, Player, Profile, Progress, SECOND, Task, Trace,
+    End, Hazard, Lock, Options, Order, Plan, Play, Player, Profile, Progress, SECOND, Task, Trace,
     Verdict,
 };
 
@@ -71,6 +74,22 @@ impl Player for StoredTest {
     fn show(&self, _: Progress<'_>) {}
 }
 
+/// Answers each order with the first run that has its plan, so that it does not matter which thread asks first.
+struct FirstRuns<'a>(&'a [StoredRun]);
+
+impl Player for FirstRuns<'_> {
+    type Error = String;
+
+    fn play(&self, order: &Order, _: &mut dyn FnMut()) -> Result<Trace, String> {
+        let ordered = order.play.as_ref().map(|play| (play.lock, &play.plan));
+        let is_ordered =
+            |run: &&StoredRun| run.play.as_ref().map(|play| (play.lock, &play.plan)) == ordered;
+        Ok(self.0.iter().find(is_ordered).map(|run| run.trace.clone()).unwrap_or_default())
+    }
+
+    fn show(&self, _: Progress<'_>) {}
+}
+
 /// What today's code makes of a [`StoredTest`].
 struct Judged {
     path: PathBuf,
@@ -80,15 +99,19 @@ struct Judged {
     agendas: Vec<Agenda>,
     /// In the order of their plans.
     runs: Vec<(Play, Evidence)>,
+    /// Those of the same runs.
+    traces: Vec<Trace>,
+    /// What a whole campaign says, given [`FirstRuns`].
+    results: Results,
 }
 
-fn judged_tests() -> Vec<Judged> {
+static TESTS: LazyLock<Vec<Judged>> = LazyLock::new(|| {
     let folder = fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/runs")).unwrap();
     let paths = folder.map(|entry| entry.unwrap().path());
     let paths: BTreeSet<PathBuf> = paths.filter(|path| path.extension().unwrap() == "gz").collect();
     assert!(!paths.is_empty(), "no runs are stored; run .ci/store-runs");
     paths.iter().map(|path| Judged::new(path, &unpacked(path))).collect()
-}
+});
 
 fn unpacked(path: &Path) -> String {
     std::io::read_to_string(GzDecoder::new(File::open(path).unwrap())).unwrap()
@@ -117,7 +140,7 @@ impl Judged {
         let campaign = Campaign::new(&stored, &options);
         let mut results = Results::default();
         let (learned_from, _) = campaign.learn(&mut results);
-        let profile = results.profile;
+        let profile = results.profile.clone();
         let chosen = (0..profile.locks.len()).filter(|lock| profile.locks[*lock].is_chosen);
         let agendas =
             chosen.map(|lock| agenda(&profile, lock, campaign.longest_ttl(&profile))).collect();
@@ -125,10 +148,17 @@ impl Judged {
         assert_eq!(results.refusal, None, "{}", path.display());
 
         let learned_from = learned_from.into_iter().map(|trace| StoredRun { play: None, trace });
-        let runs = learned_from.chain(stored.runs.into_inner().unwrap());
-        let mut runs: Vec<_> = runs.map(|run| judge(&profile, run)).collect();
-        runs.sort_by_cached_key(|(play, _)| (!play.plan.is_plain(), plan_text(&play.plan)));
-        Judged { path: path.to_owned(), found_on_servers: stored.found, profile, agendas, runs }
+        let runs = Vec::from_iter(learned_from.chain(stored.runs.into_inner().unwrap()));
+        Campaign::new(&FirstRuns(&runs), &options).scenarios(
+            &profile,
+            Tally::default(),
+            &mut results,
+        );
+        let mut runs: Vec<_> = runs.into_iter().map(|run| judged(&profile, run)).collect();
+        runs.sort_by_cached_key(|((play, _), _)| (!play.plan.is_plain(), plan_text(&play.plan)));
+        let (runs, traces) = runs.into_iter().unzip();
+        let found_on_servers = stored.found;
+        Judged { path: path.to_owned(), found_on_servers, profile, agendas, runs, traces, results }
     }
 
     /// The runs with a finding of this hazard, apart from those that rest on a stale rival.
@@ -169,8 +199,11 @@ impl Judged {
         lines.extend(self.agendas.iter().flat_map(agenda_lines));
         lines.push("\n# Judged".to_owned());
         let mut with_timeline = BTreeSet::new();
-        for (play, evidence) in &self.runs {
-            lines.push(format!("{} | hit: {:?}", plan_text(&play.plan), evidence.hit));
+        for ((play, evidence), trace) in self.runs.iter().zip(&self.traces) {
+            let decided =
+                decided_at(play, trace).map(|at| format!(" | decided by {}", duration(at)));
+            let plan = plan_text(&play.plan);
+            lines.push(format!("{plan} | hit: {:?}{}", evidence.hit, decided.unwrap_or_default()));
             for (hazard, finding) in &evidence.findings {
                 lines.push(format!("    {hazard}: found: {}", finding.text));
                 if with_timeline.insert(hazard) {
@@ -184,19 +217,39 @@ impl Judged {
             }
             lines.extend(evidence.reservations.iter().map(outcome_line));
         }
+        lines.push("\n# Verdicts".to_owned());
+        for ((hazard, _), outcome) in &self.results.outcomes {
+            lines.push(outcome_line(&(*hazard, outcome.clone())));
+            let advice = outcome.finding.as_ref().map_or(&outcome.hint, |found| &found.remedy);
+            lines.extend((!advice.is_empty()).then(|| format!("        {advice}")));
+        }
         lines.join("\n") + "\n"
     }
 }
 
-fn judge(profile: &Profile, run: StoredRun) -> (Play, Evidence) {
+fn judged(profile: &Profile, run: StoredRun) -> ((Play, Evidence), Trace) {
     let (play, trace) = match run.play {
         Some(StoredPlay { lock, plan, wanted, .. }) => {
             (Play { profile: profile.clone(), lock, plan, wanted }, run.trace)
         }
         None => (Play::undisturbed(profile), with_roles(profile, &run.trace)),
     };
-    let evidence = evidence(&play, &trace);
-    (play, evidence)
+    let mut evidence = evidence(&play, &trace);
+    evidence.findings.sort_by_key(|(hazard, _)| *hazard);
+    ((play, evidence), trace)
+}
+
+/// After which quarter of its time a run could have been ended.
+fn decided_at(play: &Play, trace: &Trace) -> Option<i64> {
+    (1..=4).map(|quarter| trace.until * quarter / 4).find(|until| {
+        let mut so_far = Trace { end: End::Running, ..trace.clone() };
+        so_far.truncate(*until);
+        if play.plan.others > 0 {
+            is_over(play, &so_far.copies())
+        } else {
+            is_decided(play, &so_far)
+        }
+    })
 }
 
 fn shows(evidence: &Evidence, hazard: Hazard) -> bool {
@@ -278,7 +331,7 @@ fn plan_text(plan: &Plan) -> String {
 
 #[test]
 fn locks_work_plans_hits_and_findings_are_as_expected() {
-    for test in judged_tests() {
+    for test in &*TESTS {
         expect_file![test.path.with_extension("").with_extension("txt")].assert_eq(&test.text());
     }
 }
@@ -286,7 +339,7 @@ fn locks_work_plans_hits_and_findings_are_as_expected() {
 /// Unlike the texts, this expectation does not change with `UPDATE_EXPECT=1`.
 #[test]
 fn the_hazards_that_recur_are_those_that_the_test_on_servers_has_found() {
-    for test in judged_tests() {
+    for test in &*TESTS {
         let seen = test.runs.iter().flat_map(|(_, evidence)| &evidence.findings);
         let seen = seen.map(|(hazard, _)| *hazard);
         let recurring: BTreeSet<Hazard> =
@@ -317,10 +370,9 @@ fn a_timeout_of_the_delayed_release_is_no_complaint_about_a_renewal() {
 
 #[test]
 fn every_hazard_is_found_in_one_run_and_clean_in_another() {
-    let tests = judged_tests();
     for &hazard in Hazard::ALL {
-        assert!(tests.iter().any(|test| test.count_found(hazard) > 0), "{hazard} is never found");
+        assert!(TESTS.iter().any(|test| test.count_found(hazard) > 0), "{hazard} is never found");
         let is_clean = |test: &Judged| test.count_found(hazard) == 0 && test.has_clean_run(hazard);
-        assert!(tests.iter().any(is_clean), "{hazard} is never clean");
+        assert!(TESTS.iter().any(is_clean), "{hazard} is never clean");
     }
 }
