@@ -3,9 +3,9 @@
 //!
 //! 1. **Learn.** Two undisturbed runs show which keys are locks, the role of each request, and how
 //!    work looks, and two copies show whether one waits for the other. `learn` turns them into a [`Profile`].
-//! 2. **Play.** `campaign` chooses a [`Plan`] for each [`Hazard`]. `stage` plays it on fresh servers, and
-//!    records a [`Trace`]. This is the only part with I/O.
-//! 3. **Judge.** `judge` finds the symptoms in a trace, and names the hazards that they prove. `campaign`
+//! 2. **Play.** `campaign` chooses a [`Plan`] for each [`Hazard`]. `runtime` plays it on fresh servers, and
+//!    records a [`Log`]. This is the only part with I/O.
+//! 3. **Judge.** `judge` finds the symptoms in a log, and names the hazards that they prove. `campaign`
 //!    repeats runs until each hazard has a [`Verdict`].
 //!
 //! [`test()`] does all three. The files beside these folders have the types that the phases share. Apart from
@@ -25,33 +25,33 @@
 mod allowance;
 mod campaign;
 mod hazard;
+mod inference;
 mod judge;
-mod learn;
+mod log;
 mod measure;
 mod plan;
+mod play;
 mod profile;
+mod runtime;
 mod secrets;
-mod stage;
-mod template;
-mod test_runner;
-mod trace;
 mod trigger;
 mod verdict;
 mod work;
 
 pub use allowance::Allowance;
-pub use campaign::{Options, Order, PRINT_STEPS, Play, Player, Progress, Task, test};
+pub use campaign::{Options, Order, PRINT_STEPS, Player, Progress, Task, test};
 pub use hazard::Hazard;
+pub use inference::template::template;
+pub use inference::test_runner::{CommandWords, TestRunner};
 pub use judge::timeline::{Moment, MomentKind, Row, Timeline};
+pub use log::{Deployment, End, Log, Micros, SECOND, rounded};
 pub use measure::traffic::Traffic;
 pub use measure::{KeptRun, RunLogs, Truth, logs};
 pub use plan::{Fault, Plan, PlanFile, Role, Step};
+pub use play::Play;
 pub use profile::{Lock, Profile};
+pub use runtime::{Control, CopyHandle, MAX_EVENTS, Runtime, Servers};
 pub use secrets::hide_secrets_with;
-pub use stage::{Cue, MAX_EVENTS, Part, Servers, Stage};
-pub use template::template;
-pub use test_runner::{CommandWords, TestRunner};
-pub use trace::{Deployment, End, Micros, SECOND, Trace, rounded};
 pub use trigger::Trigger;
 pub use verdict::{Explored, Finding, Outcome, Refusal, Results, Scope, Verdict};
 pub use work::{Work, check_work_regex, shortened};

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use leasehold_history::Severity;
 use serde::Serialize;
 
-use crate::trace::{Deployment, End, Micros};
+use crate::log::{Deployment, End, Micros};
 use crate::{Hazard, Plan, Profile, Timeline};
 
 /// What a test says about a hazard. Of two verdicts for different locks, the earlier one stands.

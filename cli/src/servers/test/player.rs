@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
-use leasehold_adversary::{End, KeptRun, Order, Player, Progress, Servers, Trace};
+use leasehold_adversary::{End, KeptRun, Log, Order, Player, Progress, Servers};
 use leasehold_rig::RigError;
 
 use super::live_output::LiveOutput;
@@ -98,8 +98,8 @@ impl<'a> Workers<'a> {
 impl Player for Workers<'_> {
     type Error = Failure;
 
-    fn play(&self, order: &Order, started: &mut dyn FnMut()) -> Result<Trace, Failure> {
-        let interrupted = || Ok(Trace { end: End::Interrupted, ..Trace::default() });
+    fn play(&self, order: &Order, started: &mut dyn FnMut()) -> Result<Log, Failure> {
+        let interrupted = || Ok(Log { end: End::Interrupted, ..Log::default() });
         if self.stop.load(Ordering::Relaxed) {
             return interrupted();
         }
@@ -111,10 +111,10 @@ impl Player for Workers<'_> {
         let status = child.wait().map_err(system)?;
         match last {
             _ if self.stop.load(Ordering::Relaxed) => interrupted(),
-            Some(Message::Ended(trace)) => {
-                let run = KeptRun { play: order.play, trace };
+            Some(Message::Ended(log)) => {
+                let run = KeptRun { play: order.play, log };
                 self.keeper.map(|keeper| keeper.keep(&run)).transpose()?;
-                Ok(run.into_trace())
+                Ok(run.into_log())
             }
             Some(Message::Failed(text)) => Err(Failure::Server(text)),
             Some(Message::Started) | None => {

@@ -10,7 +10,7 @@ use std::pin::pin;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use leasehold_adversary::{Order, Servers, Stage, Trace};
+use leasehold_adversary::{Log, Order, Runtime, Servers};
 use leasehold_rig::RigError;
 use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
@@ -40,7 +40,7 @@ pub(super) type Request = (Servers, Order);
 #[derive(Serialize, Deserialize)]
 pub(super) enum Message {
     Started,
-    Ended(Trace),
+    Ended(Log),
     Failed(String),
 }
 
@@ -71,10 +71,10 @@ pub(super) fn system(what: &'static str) -> impl FnOnce(io::Error) -> Failure {
     move |error| RigError::System { what, error }.into()
 }
 
-async fn play(args: &RunArgs, request: Request) -> Result<Trace, Failure> {
+async fn play(args: &RunArgs, request: Request) -> Result<Log, Failure> {
     let mut signals = Signals::listen().map_err(system("signals"))?;
     let tasks = LocalSet::new();
-    let (trace, mut copies) = tasks.run_until(supervise(args, request, &mut signals)).await?;
+    let (log, mut copies) = tasks.run_until(supervise(args, request, &mut signals)).await?;
     // This ends the servers.
     drop(tasks);
     let mut are_gone = true;
@@ -84,7 +84,7 @@ async fn play(args: &RunArgs, request: Request) -> Result<Trace, Failure> {
         are_gone &= command::stop(job, GRACE).await;
     }
     if are_gone {
-        return Ok(trace);
+        return Ok(log);
     }
     Err(Failure::Server(
         "processes of the command are still running after SIGKILL; end them as the user that they run as".to_owned(),
@@ -95,7 +95,7 @@ async fn supervise(
     args: &RunArgs,
     (servers, order): Request,
     signals: &mut Signals,
-) -> Result<(Trace, Vec<Instance>), Failure> {
+) -> Result<(Log, Vec<Instance>), Failure> {
     let (input_ended, mut abandoned) = oneshot::channel::<()>();
     std::thread::spawn(move || {
         let _ = io::copy(&mut io::stdin(), &mut io::sink());
@@ -103,11 +103,11 @@ async fn supervise(
     });
     // While it is learned, a program may be waiting for a download.
     let may_idle = order.play.is_some();
-    let (stage, parts) = Stage::start(&servers, order).await?;
+    let (runtime, handles) = Runtime::start(&servers, order).await?;
     let (started, mut starting) = mpsc::channel::<()>(1);
     let mut attending = Vec::new();
-    for part in parts {
-        let copy = Instance::start(&args.command, part)?;
+    for handle in handles {
+        let copy = Instance::start(&args.command, handle)?;
         attending.push(spawn_local(copy.attend(started.clone(), may_idle)));
     }
     drop(started);
@@ -130,9 +130,9 @@ async fn supervise(
     let copies = match copies {
         Some(copies) => copies,
         None => {
-            stage.interrupt();
+            runtime.interrupt();
             ended.await
         }
     };
-    Ok((stage.finish().await, copies?))
+    Ok((runtime.finish().await, copies?))
 }

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use crate::log::Micros;
 use crate::profile::{Lock, Sample};
-use crate::trace::Micros;
 use crate::{Fault, Role, Step};
 
 /// With random work, so many runs at most make it likely that one disturbs a long job.

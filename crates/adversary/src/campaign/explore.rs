@@ -4,11 +4,12 @@
 use std::collections::BTreeSet;
 
 use super::Campaign;
-use super::runner::{Play, Player, Progress, in_parallel};
+use super::runner::{Player, Progress, in_parallel};
 use super::scenarios::provocations;
 use super::tally::Tally;
 use crate::judge::evidence::{Evidence, Hit, evidence};
-use crate::trace::Trace;
+use crate::log::Log;
+use crate::play::Play;
 use crate::verdict::{Explored, Results, Scope, Verdict};
 use crate::{Fault, Hazard, Lock, Plan, Profile, Role, Step};
 
@@ -162,9 +163,9 @@ fn calmly<P: Player>(
 ) -> (Evidence, Option<BTreeSet<Role>>) {
     let mut tries = 0;
     loop {
-        let trace = campaign.runner.run(Some(play));
-        let evidence = evidence(play, &trace);
-        let roles = roles_after(&trace, play.plan.steps.len() - 1);
+        let log = campaign.runner.run(Some(play));
+        let evidence = evidence(play, &log);
+        let roles = roles_after(&log, play.plan.steps.len() - 1);
         tries += 1;
         if evidence.hit != Hit::Stalled && (roles.is_some() || tries > 1) || tries == TRIES {
             return (evidence, roles);
@@ -172,9 +173,9 @@ fn calmly<P: Player>(
     }
 }
 
-fn roles_after(trace: &Trace, step: usize) -> Option<BTreeSet<Role>> {
-    let (since, key) = trace.fired(step)?;
-    let later = trace.requests().map(|(_, request)| request).filter(|request| {
+fn roles_after(log: &Log, step: usize) -> Option<BTreeSet<Role>> {
+    let (since, key) = log.fired(step)?;
+    let later = log.requests().map(|(_, request)| request).filter(|request| {
         request.key == *key && request.arrived > since && request.fault.is_none()
     });
     Some(later.filter_map(|request| request.role()).collect())

@@ -2,9 +2,9 @@
 
 use super::choice::{at_renewal, first};
 use super::scenarios::{Planner, Scenario};
+use crate::log::Micros;
 use crate::plan::SLOW_PERCENT;
 use crate::profile::Sample;
-use crate::trace::Micros;
 use crate::{Fault, Plan, Role, Step};
 
 /// So many later leases of a lock are disturbed at most.

@@ -1,9 +1,9 @@
 //! A whole test: learns the program, and then plays its scenarios or saved plans.
 
 mod choice;
+mod exclusion;
 mod explore;
 mod extras;
-mod meeting;
 mod progress;
 mod proof;
 mod refusal;
@@ -18,14 +18,15 @@ mod tests;
 mod together;
 mod undisturbed;
 
+use crate::inference::{Hints, with_roles};
 use crate::judge::evidence::{Hit, evidence};
-use crate::learn::{Hints, with_roles};
-use crate::profile::Company;
-use crate::trace::{Micros, SECOND};
+use crate::log::{Micros, SECOND};
+use crate::play::Play;
+use crate::profile::Exclusion;
 use crate::verdict::{Outcome, Results, Scope, Verdict};
 use crate::{Allowance, Fault, Hazard, Plan, PlanFile, Profile};
 use explore::explore;
-pub use runner::{Order, Play, Player, Progress};
+pub use runner::{Order, Player, Progress};
 use runner::{Runner, in_parallel};
 pub use scenarios::PRINT_STEPS;
 use scenarios::{Scenario, agenda};
@@ -109,13 +110,13 @@ impl<'a, P: Player> Campaign<'a, P> {
 
     fn run(&self) -> Results {
         let mut results = Results::default();
-        let (traces, is_ready) = self.learn(&mut results);
+        let (logs, is_ready) = self.learn(&mut results);
         let profile = results.profile.clone();
         let mut tally = Tally::default();
         if !profile.locks.is_empty() {
             let play = Play::undisturbed(&profile);
-            for trace in &traces {
-                tally.add(&play.plan, evidence(&play, &with_roles(&profile, trace)));
+            for log in &logs {
+                tally.add(&play.plan, evidence(&play, &with_roles(&profile, log)));
             }
         }
         match &self.options.task {
@@ -274,7 +275,7 @@ fn refute_rivals(profile: &Profile, scenarios: &[Scenario], tallies: &mut [Tally
     let passed = scenarios.iter().zip(&*tallies).filter(|(_, tally)| tally.has_passed_rival);
     let locks = passed.map(|(scenario, _)| scenario.lock);
     let refuted: Vec<usize> =
-        locks.filter(|lock| profile.locks[*lock].company == Company::Excluded).collect();
+        locks.filter(|lock| profile.locks[*lock].exclusion == Exclusion::Excluded).collect();
     for (scenario, tally) in
         scenarios.iter().zip(tallies).filter(|(scenario, _)| refuted.contains(&scenario.lock))
     {

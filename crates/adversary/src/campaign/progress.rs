@@ -7,7 +7,7 @@ use super::runner::{Player, Progress, locked};
 use super::scenarios::{Scenario, agenda};
 use super::tally::Tally;
 use super::{Campaign, Task, rests_on_rival};
-use crate::trace::Micros;
+use crate::log::Micros;
 use crate::{Hazard, Profile};
 
 impl<P: Player> Campaign<'_, P> {

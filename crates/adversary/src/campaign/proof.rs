@@ -7,12 +7,13 @@ use leasehold_history::Severity;
 
 use super::Campaign;
 use super::choice::first;
-use super::runner::{Play, Player, both, in_parallel};
+use super::runner::{Player, both, in_parallel};
 use super::together::plan;
+use crate::inference::{Hints, learn};
 use crate::judge::copies::works_once_free;
-use crate::learn::{Hints, learn};
+use crate::play::Play;
 use crate::verdict::{Outcome, Refusal, Results};
-use crate::{Allowance, Fault, Lock, Profile, Role, Step, Trace};
+use crate::{Allowance, Fault, Lock, Log, Profile, Role, Step};
 
 /// So many keys are put to the test at most.
 const TRIALS: usize = 8;
@@ -21,7 +22,7 @@ const GUESSES: usize = 32;
 
 impl<P: Player> Campaign<'_, P> {
     /// The patterns of the locks among the `guesses`.
-    pub(super) fn proven_locks(&self, guesses: &Profile, traces: &[Trace]) -> Vec<String> {
+    pub(super) fn proven_locks(&self, guesses: &Profile, logs: &[Log]) -> Vec<String> {
         // Celery's broker has a mutex of its own, which would hide whose work a line is.
         let is_minor = |lock: &Lock| {
             let is_named = lock.is_chosen && !self.options.keys.is_empty();
@@ -34,10 +35,10 @@ impl<P: Player> Campaign<'_, P> {
         let mut locks: Vec<String> =
             sure.iter().filter(|lock| !is_minor(lock)).map(pattern).collect();
         let candidates = unsure.iter().filter(|lock| lock.is_chosen).take(GUESSES);
-        let trials = candidates.filter_map(|guess| self.trial(&guess.pattern, &locks, traces));
+        let trials = candidates.filter_map(|guess| self.trial(&guess.pattern, &locks, logs));
         let trials: Vec<(Profile, usize)> = trials.take(TRIALS).collect();
         let proven = in_parallel(&trials, TRIALS, |(profile, lock)| {
-            self.keeps_copy_from_work(profile, *lock, traces)
+            self.keeps_copy_from_work(profile, *lock, logs)
                 .then(|| profile.locks[*lock].pattern.clone())
         });
         locks.extend(proven.into_iter().flatten());
@@ -46,25 +47,25 @@ impl<P: Player> Campaign<'_, P> {
         }
         // A lock is also brief if it is released before its work.
         let hasty = sure.iter().filter(|lock| is_minor(lock)).filter(|lock| {
-            let work = self.learn_with(&[pattern(lock)], traces).work;
-            work.trails && !work.lines.is_subset(&self.learn_with(&locks, traces).work.lines)
+            let work = self.learn_with(&[pattern(lock)], logs).work;
+            work.trails && !work.lines.is_subset(&self.learn_with(&locks, logs).work.lines)
         });
         locks.iter().cloned().chain(hasty.map(pattern)).collect()
     }
 
-    fn learn_with(&self, locks: &[String], traces: &[Trace]) -> Profile {
-        learn(traces, Hints { locks: Some(locks), ..self.hints() }, &BTreeSet::new())
+    fn learn_with(&self, locks: &[String], logs: &[Log]) -> Profile {
+        learn(logs, Hints { locks: Some(locks), ..self.hints() }, &BTreeSet::new())
     }
 
     /// The profile in which a guess counts as a lock, and its index there, if it has work of its own.
-    fn trial(&self, guess: &str, known: &[String], traces: &[Trace]) -> Option<(Profile, usize)> {
+    fn trial(&self, guess: &str, known: &[String], logs: &[Log]) -> Option<(Profile, usize)> {
         let alone = [guess.to_owned()];
-        let mut profile = self.learn_with(&[known, &alone].concat(), traces);
+        let mut profile = self.learn_with(&[known, &alone].concat(), logs);
         let mut index = profile.locks.iter().position(|lock| lock.pattern == guess)?;
         if profile.locks[index].is_concurrent {
             // For work under a known lock, the copy would be waiting for that.
-            (profile, index) = (self.learn_with(&alone, traces), 0);
-            if profile.work.lines.is_subset(&self.learn_with(known, traces).work.lines) {
+            (profile, index) = (self.learn_with(&alone, logs), 0);
+            if profile.work.lines.is_subset(&self.learn_with(known, logs).work.lines) {
                 return None;
             }
         }
@@ -75,15 +76,15 @@ impl<P: Player> Campaign<'_, P> {
 
     /// A copy that is turned away must not work, and one that finds the key free must. The payload of a job in arq
     /// turns a copy away too, but is not what it waits for.
-    fn keeps_copy_from_work(&self, profile: &Profile, lock: usize, traces: &[Trace]) -> bool {
+    fn keeps_copy_from_work(&self, profile: &Profile, lock: usize, logs: &[Log]) -> bool {
         let steps = [
             Step::first(Fault::Linger, Role::Release),
             Step::first(Fault::Amnesia, Role::Acquire).of(1),
         ];
         let free = Play::new(profile, lock, plan(first(&profile.locks[lock]), &steps));
         let works = || works_once_free(&free, &self.runner.run(Some(&free)));
-        self.obstacle(profile, traces).is_none() && {
-            let ((_, waiter), has_worked) = both(|| self.company(profile, lock), works);
+        self.obstacle(profile, logs).is_none() && {
+            let ((_, waiter), has_worked) = both(|| self.exclusion(profile, lock), works);
             // On a busy machine, the work may begin too late.
             waiter.is_idle && (has_worked || works())
         }

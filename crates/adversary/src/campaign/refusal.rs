@@ -2,26 +2,25 @@
 
 use std::collections::BTreeSet;
 
-use crate::trace::{End, Event, Trace};
+use crate::log::{End, Event, Log};
 use crate::verdict::Refusal;
 
 const LAST_LINES: usize = 10;
 const FAILURE_WORDS: [&str; 9] =
     ["error", "exception", "fatal", "panic", "refused", "denied", "cannot", "failed", "caused by"];
 
-pub(super) fn has_succeeded(trace: &Trace) -> bool {
-    matches!(trace.end, End::Exited(Some(0)) | End::Stopped)
+pub(super) fn has_succeeded(log: &Log) -> bool {
+    matches!(log.end, End::Exited(Some(0)) | End::Stopped)
 }
 
 /// What keeps any lock from being looked for.
-pub(super) fn of_runs(traces: &[Trace]) -> Option<Refusal> {
+pub(super) fn of_runs(logs: &[Log]) -> Option<Refusal> {
     // Some clients only ask whether the server is a cluster, and then use it as it is.
-    let has_requests = traces.iter().any(|trace| trace.requests().next().is_some());
-    let expected = traces.iter().find_map(Trace::expects).filter(|_| !has_requests);
-    let connects =
-        |trace: &Trace| trace.time_of(|event| matches!(event, Event::Connected)).is_some();
-    let has_connected = has_requests || traces.iter().any(connects);
-    match (expected, traces.iter().find(|trace| !has_succeeded(trace)).map(|trace| trace.end)) {
+    let has_requests = logs.iter().any(|log| log.requests().next().is_some());
+    let expected = logs.iter().find_map(Log::expects).filter(|_| !has_requests);
+    let connects = |log: &Log| log.time_of(|event| matches!(event, Event::Connected)).is_some();
+    let has_connected = has_requests || logs.iter().any(connects);
+    match (expected, logs.iter().find(|log| !has_succeeded(log)).map(|log| log.end)) {
         (Some(deployment), _) => Some(Refusal::Expects(deployment)),
         (None, Some(End::TimedOut)) if !has_connected => Some(Refusal::NeverConnects),
         (None, Some(end)) => Some(Refusal::Failed(end)),
@@ -31,11 +30,11 @@ pub(super) fn of_runs(traces: &[Trace]) -> Option<Refusal> {
 
 /// The last lines of a run, after the first and the last two that name a failure. Stack traces and the messages of a
 /// shutdown would push those out.
-pub(super) fn telling_output(traces: &[Trace]) -> Vec<String> {
-    let trace = traces.iter().find(|trace| !has_succeeded(trace)).or(traces.last());
-    let lines = trace.into_iter().flat_map(|trace| {
-        let cut = trace.cut();
-        trace.lines().filter(move |(at, _)| *at <= cut)
+pub(super) fn telling_output(logs: &[Log]) -> Vec<String> {
+    let log = logs.iter().find(|log| !has_succeeded(log)).or(logs.last());
+    let lines = log.into_iter().flat_map(|log| {
+        let cut = log.cut();
+        log.lines().filter(move |(at, _)| *at <= cut)
     });
     let lines: Vec<&str> = lines.map(|(_, line)| line).collect();
     let names_failure = |index: &usize| {
@@ -64,7 +63,7 @@ mod tests {
         let lines =
             ["starting", "Error: no module 'billing'"].into_iter().chain(["  at onError"; 30]);
         let events = lines.map(|line| (0, Event::Line(line.to_owned()))).collect();
-        let output = telling_output(&[Trace { events, ..Trace::default() }]);
+        let output = telling_output(&[Log { events, ..Log::default() }]);
         assert_eq!(output[..3], ["Error: no module 'billing'", "…", "  at onError"]);
         assert_eq!(output.len(), 2 + LAST_LINES);
     }

@@ -2,14 +2,15 @@
 
 use wildmatch::WildMatch;
 
-use super::runner::{Play, Player, Progress, both, in_parallel};
+use super::runner::{Player, Progress, both, in_parallel};
 use super::scenarios::agenda;
 use super::tally::{ROUNDS, Tally};
 use super::{Campaign, rests_on_rival, stale_rival};
 use crate::judge::evidence::{Hit, evidence};
-use crate::profile::Company;
+use crate::play::Play;
+use crate::profile::Exclusion;
 use crate::verdict::{Outcome, Results, Scope, Verdict};
-use crate::{Hazard, PlanFile, Profile, Role, Trace};
+use crate::{Hazard, Log, PlanFile, Profile, Role};
 
 impl<P: Player> Campaign<'_, P> {
     pub(super) fn replay(&self, files: &[PlanFile], undisturbed: &Tally, results: &mut Results) {
@@ -56,7 +57,7 @@ impl<P: Player> Campaign<'_, P> {
             || play.wanted.iter().any(is_open)
     }
 
-    fn first_runs(&self, play: &Play) -> Vec<Trace> {
+    fn first_runs(&self, play: &Play) -> Vec<Log> {
         let count = match self.runner.is_serial() {
             _ if play.plan.is_plain() => 0,
             true => 1,
@@ -77,8 +78,8 @@ impl<P: Player> Campaign<'_, P> {
         {
             self.repeat(play, 1, &mut tally);
         }
-        let is_stale =
-            tally.has_passed_rival && play.profile.locks[play.lock].company == Company::Excluded;
+        let is_stale = tally.has_passed_rival
+            && play.profile.locks[play.lock].exclusion == Exclusion::Excluded;
         match seen(&tally) {
             _ if is_stale && rests_on_rival(&play.plan, hazard) => stale_rival(),
             // It was seen when the plan was saved.
@@ -110,7 +111,7 @@ fn play_of(profile: &Profile, file: &PlanFile) -> Result<Play, Outcome> {
         let reason = format!("the program has no lock {}", file.lock);
         Outcome::not_checked(reason, "change `lock` in the plan, or delete the plan")
     })?;
-    if let Company::Apart(reason) = &profile.locks[lock].company
+    if let Exclusion::Apart(reason) = &profile.locks[lock].exclusion
         && file.copies > 1
     {
         return Err(Outcome::without_copies(reason));
@@ -124,9 +125,9 @@ fn needed_hits(play: &Play) -> usize {
 }
 
 /// Whether a run has taken for renewals what the stalls have since shown to be.
-fn has_known_renewals(play: &Play, run: &Trace) -> bool {
+fn has_known_renewals(play: &Play, run: &Log) -> bool {
     let lock = &play.profile.locks[play.lock];
-    let mut requests = [run].into_iter().chain(&run.others).flat_map(Trace::requests);
+    let mut requests = [run].into_iter().chain(&run.others).flat_map(Log::requests);
     !lock.renews_after_stall
         || requests.all(|(_, request)| {
             let renews = lock.usages.get(&request.signature).is_some_and(|usage| usage.renews);

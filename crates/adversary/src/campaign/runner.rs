@@ -6,8 +6,9 @@ use std::thread;
 
 use serde::{Deserialize, Serialize};
 
-use crate::trace::{End, Micros, Trace};
-use crate::{Hazard, Options, Plan, Profile};
+use crate::log::{End, Log, Micros};
+use crate::play::Play;
+use crate::{Hazard, Options};
 
 /// What one run is to do.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -18,7 +19,7 @@ pub struct Order {
     pub length: Option<Micros>,
     /// When the run is ended at the latest.
     pub timeout: Micros,
-    /// Whether the trace is to have the run's traffic.
+    /// Whether the log is to have the run's traffic.
     pub keeps_traffic: bool,
 }
 
@@ -26,28 +27,6 @@ impl Order {
     /// How many copies of the program it runs.
     pub fn copies(&self) -> usize {
         self.play.as_ref().map_or(1, |play| play.plan.others + 1)
-    }
-}
-
-/// A run with faults, or with several copies.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Play {
-    pub(crate) profile: Profile,
-    /// The index of the lock to disturb.
-    pub(crate) lock: usize,
-    pub(crate) plan: Plan,
-    /// The run ends once it has shown these. Without any, all hazards count.
-    pub(crate) wanted: Vec<Hazard>,
-}
-
-impl Play {
-    /// One in which all hazards count.
-    pub(crate) fn new(profile: &Profile, lock: usize, plan: Plan) -> Play {
-        Play { profile: profile.clone(), lock, plan, wanted: Vec::new() }
-    }
-
-    pub(crate) fn undisturbed(profile: &Profile) -> Play {
-        Play::new(profile, 0, Plan::default())
     }
 }
 
@@ -73,7 +52,7 @@ pub trait Player: Sync {
     ///
     /// # Errors
     /// If the servers or the program cannot be started.
-    fn play(&self, order: &Order, started: &mut dyn FnMut()) -> Result<Trace, Self::Error>;
+    fn play(&self, order: &Order, started: &mut dyn FnMut()) -> Result<Log, Self::Error>;
 
     /// Shows how far the test has come.
     fn show(&self, progress: Progress<'_>);
@@ -136,24 +115,24 @@ impl<'a, P: Player> Runner<'a, P> {
         self.is_stopped.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn run(&self, play: Option<&Play>) -> Trace {
+    pub(crate) fn run(&self, play: Option<&Play>) -> Log {
         let length = *locked(&self.length);
         let ttl = play.and_then(|play| play.profile.locks[play.lock].ttl).unwrap_or(0);
         let timeout = self.timeout + length.map_or(0, |length| length + 4 * ttl.min(self.timeout));
         let order = Order { play: play.cloned(), length, timeout, keeps_traffic: false };
         let _running = self.running.acquire(order.copies());
         let mut starting = Some(self.starting.acquire(order.copies()));
-        let interrupted = Trace { end: End::Interrupted, ..Trace::default() };
+        let interrupted = Log { end: End::Interrupted, ..Log::default() };
         if self.is_stopped() {
             return interrupted;
         }
         self.runs.fetch_add(order.copies(), Ordering::Relaxed);
-        let trace = self.player.play(&order, &mut || starting = None).unwrap_or_else(|error| {
+        let log = self.player.play(&order, &mut || starting = None).unwrap_or_else(|error| {
             locked(&self.error).get_or_insert(error);
             interrupted
         });
-        self.is_stopped.fetch_or(trace.end == End::Interrupted, Ordering::Relaxed);
-        trace
+        self.is_stopped.fetch_or(log.end == End::Interrupted, Ordering::Relaxed);
+        log
     }
 
     /// The number of runs, or the first error.

@@ -4,8 +4,8 @@ use leasehold_history::words::duration;
 
 use super::choice::{Choice, at_renewal, at_work, choose, first};
 use crate::judge::symptoms::SHORTEST_SILENT_LEASE;
+use crate::log::{Micros, SECOND};
 use crate::profile::{Lock, Profile, Sample};
-use crate::trace::{Micros, SECOND};
 use crate::verdict::Outcome;
 use crate::{Fault, Hazard, Plan, Role, Step};
 

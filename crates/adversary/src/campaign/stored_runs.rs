@@ -18,12 +18,12 @@ use serde::Deserialize;
 use super::scenarios::{Agenda, agenda};
 use super::tally::Tally;
 use super::{Campaign, rests_on_rival};
+use crate::inference::with_roles;
 use crate::judge::ending::is_over;
 use crate::judge::evidence::{Evidence, Hit, evidence, is_decided};
-use crate::learn::with_roles;
 use crate::verdict::{Outcome, Results};
 use crate::{
-    End, Hazard, Lock, Options, Order, Plan, Play, Player, Profile, Progress, SECOND, Task, Trace,
+    End, Hazard, Lock, Log, Options, Order, Plan, Play, Player, Profile, Progress, SECOND, Task,
     Verdict,
 };
 
@@ -41,7 +41,8 @@ struct StoredTest {
 struct StoredRun {
     /// `None` for an undisturbed run.
     play: Option<StoredPlay>,
-    trace: Trace,
+    #[serde(rename = "trace")]
+    log: Log,
 }
 
 #[derive(Deserialize)]
@@ -57,7 +58,7 @@ struct StoredPlay {
 impl Player for StoredTest {
     type Error = String;
 
-    fn play(&self, order: &Order, _: &mut dyn FnMut()) -> Result<Trace, String> {
+    fn play(&self, order: &Order, _: &mut dyn FnMut()) -> Result<Log, String> {
         let ordered = order
             .play
             .as_ref()
@@ -68,7 +69,7 @@ impl Player for StoredTest {
         let mut runs = self.runs.lock().unwrap();
         let index = runs.iter().position(is_ordered);
         let index = index.ok_or_else(|| format!("no run has {ordered:?}; run .ci/store-runs"))?;
-        Ok(runs.remove(index).trace)
+        Ok(runs.remove(index).log)
     }
 
     fn show(&self, _: Progress<'_>) {}
@@ -80,11 +81,11 @@ struct FirstRuns<'a>(&'a [StoredRun]);
 impl Player for FirstRuns<'_> {
     type Error = String;
 
-    fn play(&self, order: &Order, _: &mut dyn FnMut()) -> Result<Trace, String> {
+    fn play(&self, order: &Order, _: &mut dyn FnMut()) -> Result<Log, String> {
         let ordered = order.play.as_ref().map(|play| (play.lock, &play.plan));
         let is_ordered =
             |run: &&StoredRun| run.play.as_ref().map(|play| (play.lock, &play.plan)) == ordered;
-        Ok(self.0.iter().find(is_ordered).map(|run| run.trace.clone()).unwrap_or_default())
+        Ok(self.0.iter().find(is_ordered).map(|run| run.log.clone()).unwrap_or_default())
     }
 
     fn show(&self, _: Progress<'_>) {}
@@ -100,7 +101,7 @@ struct Judged {
     /// In the order of their plans.
     runs: Vec<(Play, Evidence)>,
     /// Those of the same runs.
-    traces: Vec<Trace>,
+    logs: Vec<Log>,
     /// What a whole campaign says, given [`FirstRuns`].
     results: Results,
 }
@@ -147,7 +148,7 @@ impl Judged {
         campaign.runner.finish().unwrap();
         assert_eq!(results.refusal, None, "{}", path.display());
 
-        let learned_from = learned_from.into_iter().map(|trace| StoredRun { play: None, trace });
+        let learned_from = learned_from.into_iter().map(|log| StoredRun { play: None, log });
         let runs = Vec::from_iter(learned_from.chain(stored.runs.into_inner().unwrap()));
         Campaign::new(&FirstRuns(&runs), &options).scenarios(
             &profile,
@@ -156,9 +157,9 @@ impl Judged {
         );
         let mut runs: Vec<_> = runs.into_iter().map(|run| judged(&profile, run)).collect();
         runs.sort_by_cached_key(|((play, _), _)| (!play.plan.is_plain(), plan_text(&play.plan)));
-        let (runs, traces) = runs.into_iter().unzip();
+        let (runs, logs) = runs.into_iter().unzip();
         let found_on_servers = stored.found;
-        Judged { path: path.to_owned(), found_on_servers, profile, agendas, runs, traces, results }
+        Judged { path: path.to_owned(), found_on_servers, profile, agendas, runs, logs, results }
     }
 
     /// The runs with a finding of this hazard, apart from those that rest on a stale rival.
@@ -199,9 +200,8 @@ impl Judged {
         lines.extend(self.agendas.iter().flat_map(agenda_lines));
         lines.push("\n# Judged".to_owned());
         let mut with_timeline = BTreeSet::new();
-        for ((play, evidence), trace) in self.runs.iter().zip(&self.traces) {
-            let decided =
-                decided_at(play, trace).map(|at| format!(" | decided by {}", duration(at)));
+        for ((play, evidence), log) in self.runs.iter().zip(&self.logs) {
+            let decided = decided_at(play, log).map(|at| format!(" | decided by {}", duration(at)));
             let plan = plan_text(&play.plan);
             lines.push(format!("{plan} | hit: {:?}{}", evidence.hit, decided.unwrap_or_default()));
             for (hazard, finding) in &evidence.findings {
@@ -227,22 +227,22 @@ impl Judged {
     }
 }
 
-fn judged(profile: &Profile, run: StoredRun) -> ((Play, Evidence), Trace) {
-    let (play, trace) = match run.play {
+fn judged(profile: &Profile, run: StoredRun) -> ((Play, Evidence), Log) {
+    let (play, log) = match run.play {
         Some(StoredPlay { lock, plan, wanted, .. }) => {
-            (Play { profile: profile.clone(), lock, plan, wanted }, run.trace)
+            (Play { profile: profile.clone(), lock, plan, wanted }, run.log)
         }
-        None => (Play::undisturbed(profile), with_roles(profile, &run.trace)),
+        None => (Play::undisturbed(profile), with_roles(profile, &run.log)),
     };
-    let mut evidence = evidence(&play, &trace);
+    let mut evidence = evidence(&play, &log);
     evidence.findings.sort_by_key(|(hazard, _)| *hazard);
-    ((play, evidence), trace)
+    ((play, evidence), log)
 }
 
 /// After which quarter of its time a run could have been ended.
-fn decided_at(play: &Play, trace: &Trace) -> Option<i64> {
-    (1..=4).map(|quarter| trace.until * quarter / 4).find(|until| {
-        let mut so_far = Trace { end: End::Running, ..trace.clone() };
+fn decided_at(play: &Play, log: &Log) -> Option<i64> {
+    (1..=4).map(|quarter| log.until * quarter / 4).find(|until| {
+        let mut so_far = Log { end: End::Running, ..log.clone() };
         so_far.truncate(*until);
         if play.plan.others > 0 {
             is_over(play, &so_far.copies())
@@ -271,7 +271,7 @@ fn lock_lines(lock: &Lock) -> Vec<String> {
         (lock.is_concurrent, "concurrent"),
         (lock.renews_after_stall, "renews after a stall"),
         (lock.is_opaque, "opaque"),
-        (true, &format!("{:?}", lock.company)),
+        (true, &format!("{:?}", lock.exclusion)),
     ]);
     let steps: Vec<usize> = lock.leases().map(|lease| lease.steps).collect();
     let mut lines = vec![

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use super::Campaign;
-use super::runner::{Play, Player, in_parallel};
+use super::runner::{Player, in_parallel};
 use super::scenarios::Scenario;
+use crate::inference::with_roles;
 use crate::judge::evidence::{Evidence, Hit, evidence};
-use crate::learn::with_roles;
+use crate::play::Play;
 use crate::verdict::{Finding, Outcome, Verdict};
 use crate::{Hazard, Plan, Profile};
 

@@ -2,9 +2,9 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use crate::trace::{Event, MS, Micros, Request, SECOND, Stored};
+use crate::log::{Event, MS, Micros, Request, SECOND, Stored};
 use crate::{
-    End, Fault, Hazard, Options, Order, Player, Progress, Role, Scope, Task, Trace, Verdict, test,
+    End, Fault, Hazard, Log, Options, Order, Player, Progress, Role, Scope, Task, Verdict, test,
 };
 
 /// What happens in a run with the plan `steal release#1`.
@@ -48,7 +48,7 @@ fn request(
 impl Player for Scripted {
     type Error = ();
 
-    fn play(&self, order: &Order, _: &mut dyn FnMut()) -> Result<Trace, ()> {
+    fn play(&self, order: &Order, _: &mut dyn FnMut()) -> Result<Log, ()> {
         let event = |(at, request), role: Option<Role>| {
             (at, Event::Request(Box::new(Request { part: role.map(|role| (0, role)), ..request })))
         };
@@ -83,13 +83,7 @@ impl Player for Scripted {
             Some(_) => {}
         }
         let sure_locks = vec!["job".to_owned()];
-        Ok(Trace {
-            events,
-            sure_locks,
-            until: SECOND,
-            end: End::Exited(Some(0)),
-            ..Trace::default()
-        })
+        Ok(Log { events, sure_locks, until: SECOND, end: End::Exited(Some(0)), ..Log::default() })
     }
 
     fn show(&self, _: Progress<'_>) {}
@@ -123,9 +117,9 @@ struct EndedAtMeeting;
 impl Player for EndedAtMeeting {
     type Error = ();
 
-    fn play(&self, order: &Order, started: &mut dyn FnMut()) -> Result<Trace, ()> {
-        let trace = Scripted(&[], AtomicUsize::new(0)).play(order, started)?;
-        Ok(if order.copies() > 1 { Trace { end: End::Interrupted, ..trace } } else { trace })
+    fn play(&self, order: &Order, started: &mut dyn FnMut()) -> Result<Log, ()> {
+        let log = Scripted(&[], AtomicUsize::new(0)).play(order, started)?;
+        Ok(if order.copies() > 1 { Log { end: End::Interrupted, ..log } } else { log })
     }
 
     fn show(&self, _: Progress<'_>) {}

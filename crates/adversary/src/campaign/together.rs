@@ -2,7 +2,7 @@
 
 use super::choice::{Choice, at_work, choose, first};
 use super::scenarios::{Aim, Planner, SHOW_WORK, Scenario, no_work, open};
-use crate::profile::{Company, Sample};
+use crate::profile::{Exclusion, Sample};
 use crate::verdict::Outcome;
 use crate::{Fault, Hazard, Plan, Role, Step};
 
@@ -14,16 +14,18 @@ impl Planner<'_> {
     pub(super) fn together(&mut self) {
         let lock = self.lock;
         let pair = plan(first(lock), &[]);
-        let (own_keys, overlap) = match &lock.company {
+        let (own_keys, overlap) = match &lock.exclusion {
             // Another lock of the program stands for this one.
-            Company::Untried => return,
-            Company::OwnKeys => (open(), Err(Outcome::without_copies("each has keys of its own"))),
-            Company::Apart(reason) => {
+            Exclusion::Untried => return,
+            Exclusion::OwnKeys => {
+                (open(), Err(Outcome::without_copies("each has keys of its own")))
+            }
+            Exclusion::Apart(reason) => {
                 let unknown = Outcome::without_copies(reason);
                 let own_keys = if lock.has_fresh_keys { unknown.clone() } else { Outcome::clean() };
                 (Err(own_keys), Err(unknown))
             }
-            Company::Excluded => (Err(Outcome::clean()), self.sees_overlaps()),
+            Exclusion::Excluded => (Err(Outcome::clean()), self.sees_overlaps()),
         };
         self.aim_at(Hazard::KeyPerInstance, own_keys, pair.clone());
         self.aim_at(Hazard::TwoHolders, overlap.clone(), pair);

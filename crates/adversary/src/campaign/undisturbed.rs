@@ -3,38 +3,39 @@
 use std::collections::BTreeSet;
 
 use super::refusal::{self, has_succeeded, telling_output};
-use super::runner::{Play, Player, Progress, both, in_parallel};
+use super::runner::{Player, Progress, both, in_parallel};
 use super::scenarios::provocations;
 use super::tally::ROUNDS;
 use super::{Campaign, Task};
+use crate::inference::service::time_to_watch;
+use crate::inference::test_runner::hidden_output;
+use crate::inference::{Hints, add_renewals, background, learn, with_roles};
 use crate::judge::evidence::escaped_pause;
 use crate::judge::{Symptom, judge};
-use crate::learn::service::time_to_watch;
-use crate::learn::{Hints, add_renewals, background, learn, with_roles};
-use crate::profile::Company;
-use crate::test_runner::hidden_output;
-use crate::trace::{End, SECOND, Trace};
+use crate::log::{End, Log, SECOND};
+use crate::play::Play;
+use crate::profile::Exclusion;
 use crate::verdict::{Refusal, Results};
 use crate::{Fault, Lock, Plan, Profile, Role, Step};
 
 impl<P: Player> Campaign<'_, P> {
     /// Puts the profile or a refusal into `results`. Returns the undisturbed runs, and whether faults can be played.
-    pub(super) fn learn(&self, results: &mut Results) -> (Vec<Trace>, bool) {
+    pub(super) fn learn(&self, results: &mut Results) -> (Vec<Log>, bool) {
         self.runner.player.show(Progress::Phase("undisturbed runs", 2));
-        let mut traces = self.undisturbed(results);
-        results.profile = learn(&traces, self.hints(), &BTreeSet::new());
-        results.refusal = refusal::of_runs(&traces)
-            .or_else(|| self.settle(&mut results.profile, &mut traces).err());
+        let mut logs = self.undisturbed(results);
+        results.profile = learn(&logs, self.hints(), &BTreeSet::new());
+        results.refusal =
+            refusal::of_runs(&logs).or_else(|| self.settle(&mut results.profile, &mut logs).err());
         results.profile.hidden_output =
-            hidden_output(&self.options.command, &results.profile, &traces);
+            hidden_output(&self.options.command, &results.profile, &logs);
         if results.refusal.is_some() {
-            results.output = telling_output(&traces);
+            results.output = telling_output(&logs);
         }
-        (traces, results.refusal.is_none() && !self.runner.is_stopped())
+        (logs, results.refusal.is_none() && !self.runner.is_stopped())
     }
 
     /// Replaces the guesses in `profile` with what further runs show.
-    fn settle(&self, profile: &mut Profile, traces: &mut Vec<Trace>) -> Result<(), Refusal> {
+    fn settle(&self, profile: &mut Profile, logs: &mut Vec<Log>) -> Result<(), Refusal> {
         // The plan of a lock without a known key has an empty pattern.
         if self.options.keys.iter().any(|pattern| !pattern.is_empty())
             && profile.locks.iter().any(|lock| lock.lease_count() > 0)
@@ -44,15 +45,15 @@ impl<P: Player> Campaign<'_, P> {
         }
         self.runner.use_all_cores();
         let guesses = profile.clone();
-        let locks = self.proven_locks(&guesses, traces);
+        let locks = self.proven_locks(&guesses, logs);
         let mut hints = Hints { locks: Some(&locks), ..self.hints() };
-        *profile = learn(traces, hints, &BTreeSet::new());
+        *profile = learn(logs, hints, &BTreeSet::new());
         let is_service = profile.service_time.is_some();
         let is_named =
             !self.options.keys.is_empty() && profile.locks.iter().any(|lock| lock.is_chosen);
         if profile.locks.iter().all(Lock::is_brief) && !is_named {
             let beside = if is_service { &[] } else { &locks[..] };
-            match self.meet_blindly(traces, Hints { locks: Some(beside), ..hints }) {
+            match self.meet_blindly(logs, Hints { locks: Some(beside), ..hints }) {
                 Ok(blind) => {
                     *profile = blind;
                     return Ok(());
@@ -66,88 +67,86 @@ impl<P: Player> Campaign<'_, P> {
         let mut held = profile.locks.iter().filter(|lock| lock.lease_count() > 0).peekable();
         held.peek().ok_or(Refusal::NoLock)?;
         held.find(|lock| lock.is_chosen).ok_or(Refusal::NoChosenLock)?;
-        *profile = self.refine(std::mem::take(profile), traces, hints);
-        refusal::of_runs(traces).map_or(Ok(()), Err)
+        *profile = self.refine(std::mem::take(profile), logs, hints);
+        refusal::of_runs(logs).map_or(Ok(()), Err)
     }
 
-    fn watch(&self) -> Trace {
-        let trace = self.runner.run(None);
+    fn watch(&self) -> Log {
+        let log = self.runner.run(None);
         self.runner.player.show(Progress::Done);
-        trace
+        log
     }
 
     /// Two runs, at the same time if they can be.
-    fn undisturbed(&self, results: &mut Results) -> Vec<Trace> {
-        let has_lock = |trace: &Trace| {
-            !learn(std::slice::from_ref(trace), self.hints(), &BTreeSet::new()).locks.is_empty()
+    fn undisturbed(&self, results: &mut Results) -> Vec<Log> {
+        let has_lock = |log: &Log| {
+            !learn(std::slice::from_ref(log), self.hints(), &BTreeSet::new()).locks.is_empty()
         };
-        let mut traces = Vec::new();
+        let mut logs = Vec::new();
         if !self.runner.is_serial() {
-            traces = in_parallel(&[(); 2], 2, |()| self.watch());
+            logs = in_parallel(&[(); 2], 2, |()| self.watch());
             // Which thread gets which run is chance.
-            traces.sort_by_key(|trace| trace.until);
-            let is_hopeless = |trace: &Trace| {
-                matches!(trace.end, End::TimedOut | End::TooLong) || trace.expects().is_some()
+            logs.sort_by_key(|log| log.until);
+            let is_hopeless = |log: &Log| {
+                matches!(log.end, End::TimedOut | End::TooLong) || log.expects().is_some()
             };
             let are_alike =
-                traces.iter().all(has_succeeded) && has_lock(&traces[0]) == has_lock(&traces[1]);
+                logs.iter().all(has_succeeded) && has_lock(&logs[0]) == has_lock(&logs[1]);
             if are_alike
-                || traces.iter().all(|trace| !has_succeeded(trace) && self.has_overrun(trace))
-                || traces.iter().all(|trace| !has_succeeded(trace) && is_hopeless(trace))
+                || logs.iter().all(|log| !has_succeeded(log) && self.has_overrun(log))
+                || logs.iter().all(|log| !has_succeeded(log) && is_hopeless(log))
             {
-                return traces;
+                return logs;
             }
-            traces.retain(|trace| has_succeeded(trace) && has_lock(trace));
+            logs.retain(|log| has_succeeded(log) && has_lock(log));
             self.runner.take_turns();
             results.runs_collide = true;
         }
-        while traces.len() < 2
-            && traces.iter().all(|trace| has_succeeded(trace) || self.has_overrun(trace))
-        {
-            traces.push(self.watch());
+        while logs.len() < 2 && logs.iter().all(|log| has_succeeded(log) || self.has_overrun(log)) {
+            logs.push(self.watch());
         }
-        results.runs_collide &= traces.iter().all(has_succeeded);
-        traces
+        results.runs_collide &= logs.iter().all(has_succeeded);
+        logs
     }
 
     /// Whether a lease has expired before its holder came back. If the command then fails, that is a finding.
-    fn has_overrun(&self, trace: &Trace) -> bool {
-        let profile = learn(std::slice::from_ref(trace), self.hints(), &BTreeSet::new());
-        let signs = judge(&profile, &with_roles(&profile, trace)).signs;
+    fn has_overrun(&self, log: &Log) -> bool {
+        let profile = learn(std::slice::from_ref(log), self.hints(), &BTreeSet::new());
+        let signs = judge(&profile, &with_roles(&profile, log)).signs;
         signs.iter().any(|sign| matches!(sign.symptom, Symptom::Lost { .. }))
     }
 
     /// Short runs that tell work from background activity, and let two copies meet.
-    fn refine(&self, mut profile: Profile, traces: &mut Vec<Trace>, hints: Hints<'_>) -> Profile {
+    fn refine(&self, mut profile: Profile, logs: &mut Vec<Log>, hints: Hints<'_>) -> Profile {
         let with_work =
             profile.locks.iter().position(|lock| lock.has_work() || profile.work.trails);
         let delayed = with_work
             .filter(|_| profile.work.regex.is_none())
             .map(|lock| without_lock(&profile, lock));
-        let (meetings, mut background) = both(
-            || self.meet(&profile, traces),
+        let (tests, mut background) = both(
+            || self.meet(&profile, logs),
             || {
                 delayed
                     .map(|play| background(&profile.work, &self.runner.run(Some(&play))))
                     .unwrap_or_default()
             },
         );
-        let of_waiters = meetings.iter().flat_map(|meeting| &meeting.waiter.background);
+        let of_waiters = tests.iter().flat_map(|test| &test.waiter.background);
         let waiters_output: BTreeSet<String> =
             of_waiters.filter(|kind| !background.contains(*kind)).cloned().collect();
         background.extend(waiters_output.clone());
-        let has_copies = meetings.iter().any(|meeting| meeting.company == Company::Excluded);
+        let has_copies = tests.iter().any(|test| test.exclusion == Exclusion::Excluded);
         if !background.is_empty() || profile.work.trails && !has_copies {
-            profile = learn(traces, Hints { has_copies, ..hints }, &background);
+            profile = learn(logs, Hints { has_copies, ..hints }, &background);
         }
         if let Some(length) = time_to_watch(&profile, self.longest_ttl(&profile)) {
             self.runner.watch_for(length);
             self.runner.player.show(Progress::Left(length + self.time_to_play(&profile)));
             self.runner.player.show(Progress::Phase("runs that outlast the TTL", 2));
-            *traces = in_parallel(&[(); 2], 2, |()| self.watch());
-            profile = learn(traces, Hints { has_copies, ..hints }, &background);
+            *logs = in_parallel(&[(); 2], 2, |()| self.watch());
+            profile = learn(logs, Hints { has_copies, ..hints }, &background);
         }
-        meetings.into_iter().for_each(|meeting| meeting.tell(&mut profile));
+        tests.into_iter().for_each(|test| test.tell(&mut profile));
         profile.waiters_output = waiters_output;
         let stalls = self.stalls(&profile);
         let ttl = stalls.iter().filter_map(|play| profile.locks[play.lock].ttl).max();
@@ -181,20 +180,20 @@ impl<P: Player> Campaign<'_, P> {
         let stalled = in_parallel(plays, self.options.jobs, |play| {
             let mut runs = (0..ROUNDS).map(|_| self.runner.run(Some(play)));
             let tolerated = play.profile.locks[play.lock].tolerated_stall();
-            let trace = runs.find(|run| {
+            let log = runs.find(|run| {
                 run.fired(0).is_some_and(|(at, _)| !run.has_stalled(tolerated, at, run.until))
             });
-            let trace = trace.filter(|trace| escaped_pause(trace).is_none());
+            let log = log.filter(|log| escaped_pause(log).is_none());
             done();
-            trace
+            log
         });
-        for (play, trace) in plays.iter().zip(stalled) {
+        for (play, log) in plays.iter().zip(stalled) {
             let lock = &mut profile.locks[play.lock];
             // Only the last stall of a lock shows that no renewal comes.
-            lock.was_stalled = trace.is_some();
-            if let Some(trace) = trace {
-                add_renewals(lock, play.lock, &trace);
-                profile.scripts.extend(trace.scripts);
+            lock.was_stalled = log.is_some();
+            if let Some(log) = log {
+                add_renewals(lock, play.lock, &log);
+                profile.scripts.extend(log.scripts);
             }
         }
         profile

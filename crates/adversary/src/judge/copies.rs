@@ -7,9 +7,9 @@ use super::evidence::{Evidence, Hit, escaped_pause, hazard_of};
 use super::timeline::timeline;
 use super::waiter::Waiter;
 use super::{Sign, Symptom};
-use crate::campaign::Play;
-use crate::profile::{Company, Lock};
-use crate::trace::{Effect, End, Event, Key, Micros, SECOND, Trace};
+use crate::log::{Effect, End, Event, Key, Log, Micros, SECOND};
+use crate::play::Play;
+use crate::profile::{Exclusion, Lock};
 use crate::verdict::{Finding, Outcome};
 use crate::work::{GRACE, quoted};
 use crate::{Fault, Hazard, Role};
@@ -43,8 +43,8 @@ pub(super) struct Reading<'a> {
 }
 
 impl<'a> Reading<'a> {
-    pub(super) fn new(play: &'a Play, traces: &[&'a Trace]) -> Self {
-        let encounter = Encounter::new(&play.profile, play.lock, traces);
+    pub(super) fn new(play: &'a Play, logs: &[&'a Log]) -> Self {
+        let encounter = Encounter::new(&play.profile, play.lock, logs);
         Reading { play, lock: &play.profile.locks[play.lock], encounter }
     }
 
@@ -65,7 +65,7 @@ impl<'a> Reading<'a> {
                 self.lock.is_opaque && matches!(event, Event::Admitted)
             }
         };
-        self.others().iter().filter_map(|other| other.trace.time_of(is_attempt)).min()
+        self.others().iter().filter_map(|other| other.log.time_of(is_attempt)).min()
     }
 
     /// When another copy first worked after its admission.
@@ -80,7 +80,7 @@ impl<'a> Reading<'a> {
     fn keys(&self, copy: &Seen<'a>) -> impl Iterator<Item = &'a Key> + Clone + use<'a> {
         let lock = self.play.lock;
         let attempts = copy
-            .trace
+            .log
             .requests()
             .filter(move |(_, request)| request.part == Some((lock, Role::Acquire)));
         attempts.map(|(_, request)| &request.key)
@@ -103,8 +103,8 @@ impl<'a> Reading<'a> {
     fn describe(&self, Overlap { stretches, from, until }: &Overlap) -> String {
         let example = |stretch: &Stretch| {
             let step = stretch.steps.iter().find(|(at, _)| at >= from);
-            let trace = self.encounter.copies[stretch.copy].trace;
-            let step = step.map_or(String::new(), |(_, index)| quoted(&trace.events[*index].1));
+            let log = self.encounter.copies[stretch.copy].log;
+            let step = step.map_or(String::new(), |(_, index)| quoted(&log.events[*index].1));
             format!("{step} in copy {}", stretch.copy + 1)
         };
         format!(
@@ -122,8 +122,8 @@ impl<'a> Reading<'a> {
         let mut harm =
             Harm::new(Hazard::TwoHolders, *until, &stretches[0].lock.1, self.describe(overlap));
         for stretch in stretches {
-            let Seen { trace, judgement } = &self.encounter.copies[stretch.copy];
-            let fault = trace.faults().rfind(|(at, ..)| at <= until).map(|(_, fault, _)| fault);
+            let Seen { log, judgement } = &self.encounter.copies[stretch.copy];
+            let fault = log.faults().rfind(|(at, ..)| at <= until).map(|(_, fault, _)| fault);
             let lease = stretch.lease.map(|index| &judgement.ledger.leases[index]);
             let cause = match (lease, fault) {
                 (Some(lease), _) if lease.until >= *until => continue,
@@ -156,7 +156,7 @@ impl<'a> Reading<'a> {
     }
 
     /// Work without a lease counts although no other copy has worked beside it.
-    fn of_one_copy(&self, Seen { trace, judgement }: &Seen<'_>) -> Option<Harm> {
+    fn of_one_copy(&self, Seen { log, judgement }: &Seen<'_>) -> Option<Harm> {
         let is_expired = |sign: &&Sign| {
             judgement.ledger.latest(&sign.key).is_some_and(|lease| !lease.is_released)
         };
@@ -165,13 +165,13 @@ impl<'a> Reading<'a> {
         let starts =
             judgement.sign(Symptom::StartsWithout).filter(|_| self.play.plan.has(Fault::Reset));
         let sign = sign.or(starts)?;
-        Some(Harm::new(hazard_of(sign, self.play, trace)?, sign.at, &sign.key, sign.text.clone()))
+        Some(Harm::new(hazard_of(sign, self.play, log)?, sign.at, &sign.key, sign.text.clone()))
     }
 
     /// SIGTERM has ended the work, but the renewals keep the lock for a TTL longer than any job.
     fn of_shutdown(&self) -> Option<Harm> {
         let first = self.first();
-        let (signal, ..) = first.trace.faults().find(|(_, fault, _)| *fault == Fault::Term)?;
+        let (signal, ..) = first.log.faults().find(|(_, fault, _)| *fault == Fault::Term)?;
         let lease = first.leases(self.play.lock).find(|lease| lease.covers(signal))?;
         let (renewed, last_step) = (lease.last_grant(), first.judgement.steps.last()?.at);
         let due = last_step.max(lease.from + self.lock.longest(|usual| usual.length));
@@ -195,12 +195,12 @@ impl<'a> Reading<'a> {
         })
     }
 
-    /// What the run says about two copies, if it is their first meeting.
-    fn company(&self) -> Company {
+    /// What the run says about two copies, if it is their first test.
+    fn exclusion(&self) -> Exclusion {
         let (first, encounter) = (self.first(), &self.encounter);
-        let apart = |reason: &str| Company::Apart(reason.to_owned());
+        let apart = |reason: &str| Exclusion::Apart(reason.to_owned());
         let has_failed = |copy: &Seen<'_>| {
-            copy.trace
+            copy.log
                 .time_of(|event| matches!(event, Event::Exited(code) if *code != Some(0)))
                 .is_some()
         };
@@ -225,9 +225,9 @@ impl<'a> Reading<'a> {
         if encounter.has_wiped {
             apart(WIPES)
         } else if has_waited {
-            Company::Excluded
+            Exclusion::Excluded
         } else if self.of_own_keys().is_some() {
-            Company::OwnKeys
+            Exclusion::OwnKeys
         } else if !encounter.shared.is_empty() {
             apart("the server lets both hold the lock")
         } else {
@@ -242,11 +242,11 @@ impl<'a> Reading<'a> {
     fn hit(&self) -> Result<Hit, Outcome> {
         let plan = &self.play.plan;
         let fired =
-            |index| self.encounter.copies.iter().any(|copy| copy.trace.fired(index).is_some());
+            |index| self.encounter.copies.iter().any(|copy| copy.log.fired(index).is_some());
         if self.encounter.has_wiped {
             return Err(Outcome::without_copies(WIPES));
         }
-        if let Some(obstacle) = escaped_pause(self.first().trace) {
+        if let Some(obstacle) = escaped_pause(self.first().log) {
             return Err(obstacle);
         }
         let needs_takeover = [Fault::Pause, Fault::Partition].iter().any(|fault| plan.has(*fault));
@@ -288,7 +288,7 @@ impl<'a> Reading<'a> {
     }
 
     pub(super) fn resumed(&self) -> Option<Micros> {
-        self.first().trace.time_of(|event| matches!(event, Event::Resumed))
+        self.first().log.time_of(|event| matches!(event, Event::Resumed))
     }
 }
 
@@ -304,24 +304,24 @@ fn of_intrusion(Intrusion { at, copy, holder, request }: Intrusion<'_>) -> Harm 
 }
 
 /// What the first meeting of two copies has shown about the lock under test.
-pub(crate) fn company(play: &Play, trace: &Trace) -> (Company, Waiter) {
-    let reading = Reading::new(play, &trace.copies());
-    let company = reading.company();
-    if reading.encounter.has_handed_over && company == Company::Excluded {
+pub(crate) fn exclusion(play: &Play, log: &Log) -> (Exclusion, Waiter) {
+    let reading = Reading::new(play, &log.copies());
+    let exclusion = reading.exclusion();
+    if reading.encounter.has_handed_over && exclusion == Exclusion::Excluded {
         // Either copy may do the job, but only one.
         return (
-            company,
+            exclusion,
             Waiter { is_idle: reading.encounter.overlap.is_none(), ..Waiter::default() },
         );
     }
-    let attempt = reading.attempt().filter(|_| company == Company::Excluded);
+    let attempt = reading.attempt().filter(|_| exclusion == Exclusion::Excluded);
     let waiter = attempt.map(|at| Waiter::new(play, reading.first(), &reading.others()[0], at));
-    (company, waiter.unwrap_or_default())
+    (exclusion, waiter.unwrap_or_default())
 }
 
 /// Whether the second copy has worked as soon as it had the key, and the first has worked too.
-pub(crate) fn works_once_free(play: &Play, trace: &Trace) -> bool {
-    let reading = Reading::new(play, &trace.copies());
+pub(crate) fn works_once_free(play: &Play, log: &Log) -> bool {
+    let reading = Reading::new(play, &log.copies());
     let grant = reading.others().iter().find_map(|other| other.leases(play.lock).next());
     let delay = grant.zip(reading.takeover()).map(|(lease, step)| step - lease.from);
     !reading.first().judgement.steps.is_empty()
@@ -329,23 +329,23 @@ pub(crate) fn works_once_free(play: &Play, trace: &Trace) -> bool {
 }
 
 /// Whether another copy has got the lock under test.
-pub(crate) fn has_passed_on(play: &Play, trace: &Trace) -> bool {
-    let reading = Reading::new(play, &trace.copies());
+pub(crate) fn has_passed_on(play: &Play, log: &Log) -> bool {
+    let reading = Reading::new(play, &log.copies());
     let mut leases = reading.others().iter().flat_map(|other| other.leases(play.lock));
     !reading.encounter.has_wiped
         && reading.encounter.shared.is_empty()
         && leases.any(|lease| reading.keys(reading.first()).any(|key| *key == lease.key))
 }
 
-pub(crate) fn evidence(play: &Play, trace: &Trace) -> Evidence {
-    let reading = Reading::new(play, &trace.copies());
+pub(crate) fn evidence(play: &Play, log: &Log) -> Evidence {
+    let reading = Reading::new(play, &log.copies());
     let mut evidence = Evidence::default();
     let obstacle = reading.hit().map(|hit| evidence.hit = hit).err();
-    if !matches!(trace.end, End::CutOff | End::Decided) {
+    if !matches!(log.end, End::CutOff | End::Decided) {
         evidence.hit = Hit::No;
     }
     let has_stalled = |until| {
-        trace.has_stalled(
+        log.has_stalled(
             reading.lock.tolerated_stall(),
             until - reading.lock.ttl.unwrap_or(SECOND),
             until,
@@ -353,7 +353,7 @@ pub(crate) fn evidence(play: &Play, trace: &Trace) -> Evidence {
     };
     let mut harms = reading.harms();
     let Encounter { copies, overlap, has_wiped, has_handed_over, .. } = &reading.encounter;
-    if overlap.is_none() && !has_wiped && !has_handed_over && escaped_pause(trace).is_none() {
+    if overlap.is_none() && !has_wiped && !has_handed_over && escaped_pause(log).is_none() {
         harms.extend(copies.iter().filter_map(|copy| reading.of_one_copy(copy)));
     }
     for Harm { hazard, at, key, text, remedy } in harms {

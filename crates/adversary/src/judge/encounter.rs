@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::ledger::Lease;
 use super::{Judgement, judge};
 use crate::Role;
-use crate::profile::{Company, Profile};
-use crate::trace::{Effect, Event, Key, MS, Micros, Request, Trace};
+use crate::log::{Effect, Event, Key, Log, MS, Micros, Request};
+use crate::profile::{Exclusion, Profile};
 use crate::work::{GRACE, OUTPUT_LAG, Recogniser, STEPS, beats};
 
 /// One copy in a run.
 pub(crate) struct Seen<'a> {
-    pub(crate) trace: &'a Trace,
+    pub(crate) log: &'a Log,
     pub(crate) judgement: Judgement,
 }
 
@@ -22,13 +22,13 @@ impl Seen<'_> {
 
     /// When it came to the lock under test, and was let go on.
     pub(super) fn admission(&self) -> Option<Micros> {
-        self.trace.time_of(|event| matches!(event, Event::Admitted))
+        self.log.time_of(|event| matches!(event, Event::Admitted))
     }
 
     /// When its command first ended after that.
     pub(super) fn exit(&self) -> Option<Micros> {
         let since = self.admission().unwrap_or(0);
-        let mut later = self.trace.events.iter().filter(|(at, _)| *at >= since);
+        let mut later = self.log.events.iter().filter(|(at, _)| *at >= since);
         later.find(|(_, event)| matches!(event, Event::Exited(_))).map(|(at, _)| *at)
     }
 }
@@ -81,8 +81,8 @@ pub(crate) struct Encounter<'a> {
 
 impl<'a> Encounter<'a> {
     /// `lock` is the index of the one under test. The run may still go on.
-    pub(crate) fn new(profile: &Profile, lock: usize, traces: &[&'a Trace]) -> Self {
-        let copies = traces.iter().map(|trace| Seen { trace, judgement: judge(profile, trace) });
+    pub(crate) fn new(profile: &Profile, lock: usize, logs: &[&'a Log]) -> Self {
+        let copies = logs.iter().map(|log| Seen { log, judgement: judge(profile, log) });
         let mut encounter = Encounter {
             copies: copies.collect(),
             contended: BTreeSet::new(),
@@ -99,7 +99,7 @@ impl<'a> Encounter<'a> {
             encounter.has_wiped = false;
             encounter.intrusion = None;
         }
-        let stretches: Vec<Stretch> = (0..traces.len())
+        let stretches: Vec<Stretch> = (0..logs.len())
             .flat_map(|copy| encounter.stretches(profile, lock, copy))
             .filter(|stretch| stretch.steps.len() > 1 && encounter.excludes(profile, &stretch.lock))
             .collect();
@@ -130,7 +130,7 @@ impl<'a> Encounter<'a> {
                 .rev()
                 .skip_while(|(at, _)| *at > overlap.from + STEPS as Micros * profile.work.pace)
                 .take(STEPS);
-            let events = steps.map(|(_, index)| &self.copies[*copy].trace.events[*index].1);
+            let events = steps.map(|(_, index)| &self.copies[*copy].log.events[*index].1);
             events.filter_map(Event::line).collect()
         });
         !profile.work.are_different_jobs(kind, &lines)
@@ -150,7 +150,7 @@ impl<'a> Encounter<'a> {
                         .judgement
                         .steps
                         .chunk_by(|step, next| next.at - step.at <= 3 * profile.work.pace);
-                    let is_disturbed = other.trace.faults().any(|(_, fault, _)| fault.cuts_off());
+                    let is_disturbed = other.log.faults().any(|(_, fault, _)| fault.cuts_off());
                     !is_disturbed
                         && jobs.any(|job| job[0].lease.is_none() && lease.covers(job[0].at))
                 })
@@ -161,18 +161,16 @@ impl<'a> Encounter<'a> {
     fn excludes(&self, profile: &Profile, lock: &(usize, Key)) -> bool {
         let known = &profile.locks[lock.0];
         known.is_chosen
-            && (known.company == Company::Excluded || self.contended.contains(lock))
+            && (known.exclusion == Exclusion::Excluded || self.contended.contains(lock))
             && !self.shared.contains(&lock.1)
     }
 
     /// Follows which copy has stored each key. Tokens cannot tell, because two copies may have the same.
     fn follow_keys(&mut self) {
-        let traces: Vec<&'a Trace> = self.copies.iter().map(|seen| seen.trace).collect();
-        let all = traces.iter().enumerate();
+        let logs: Vec<&'a Log> = self.copies.iter().map(|seen| seen.log).collect();
+        let all = logs.iter().enumerate();
         let mut events: Vec<(Micros, usize, &Event)> = all
-            .flat_map(|(copy, trace)| {
-                trace.events.iter().map(move |(at, event)| (*at, copy, event))
-            })
+            .flat_map(|(copy, log)| log.events.iter().map(move |(at, event)| (*at, copy, event)))
             .collect();
         events.sort_by_key(|(at, ..)| *at);
         let mut holders: BTreeMap<(usize, &str), usize> = BTreeMap::new();
@@ -240,7 +238,7 @@ impl<'a> Encounter<'a> {
 
     /// A step belongs to the latest lock of its copy. Those that cannot be attributed are left out.
     fn stretches(&self, profile: &Profile, lock: usize, copy: usize) -> Vec<Stretch> {
-        let Seen { trace, judgement } = &self.copies[copy];
+        let Seen { log, judgement } = &self.copies[copy];
         let (work, leases) = (&profile.work, &judgement.ledger.leases);
         let recogniser = Recogniser::new(work);
         let mut stretches: Vec<Stretch> = Vec::new();
@@ -248,7 +246,7 @@ impl<'a> Encounter<'a> {
         let mut attempt = None;
         let mut steps = judgement.steps.iter().peekable();
         let mut is_usual_job = None;
-        for (index, (at, event)) in trace.events.iter().enumerate() {
+        for (index, (at, event)) in log.events.iter().enumerate() {
             if let Event::Request(request) = event
                 && let Some((lock, Role::Acquire)) = request.part
             {

@@ -3,16 +3,16 @@
 use super::copies::Reading;
 use super::waiter::Waiter;
 use crate::Fault;
-use crate::campaign::Play;
-use crate::trace::{MS, Micros, SECOND, Trace};
+use crate::log::{Log, MS, Micros, SECOND};
+use crate::play::Play;
 
 /// How long a client gets to notice that its server is back.
 const RECONNECTION: Micros = SECOND;
 
 /// Whether a run that goes on can show no more.
-pub(crate) fn is_over(play: &Play, traces: &[&Trace]) -> bool {
-    let reading = Reading::new(play, traces);
-    let (first, plan, now) = (reading.first(), &play.plan, traces[0].until);
+pub(crate) fn is_over(play: &Play, logs: &[&Log]) -> bool {
+    let reading = Reading::new(play, logs);
+    let (first, plan, now) = (reading.first(), &play.plan, logs[0].until);
     let notice = play.profile.work.time_to_notice().max(4 * play.profile.work.pace);
     let has_lasted = |since: Option<Micros>, time| since.is_some_and(|since| now > since + time);
     let last_step = first.judgement.steps.last().map(|step| step.at);
@@ -67,7 +67,7 @@ pub(crate) fn is_over(play: &Play, traces: &[&Trace]) -> bool {
     if plan.has(Fault::Blackout) {
         return has_ended || has_lasted(reading.resumed(), RECONNECTION + notice);
     }
-    let fault_of_other = reading.others().iter().find_map(|other| other.trace.fired(0));
+    let fault_of_other = reading.others().iter().find_map(|other| other.log.fired(0));
     if let Some((at, _)) = fault_of_other.filter(|_| plan.others == 1) {
         return has_lasted(Some(at), reading.lead() + notice + SECOND);
     }

@@ -8,9 +8,9 @@ use super::encounter::Seen;
 use super::symptoms::blocked_after_kill;
 use super::timeline::timeline;
 use super::{Judgement, Sign, Symptom, copies, judge};
-use crate::campaign::Play;
+use crate::log::{Effect, End, Event, Log, MS, Micros, Request, SECOND, rounded};
+use crate::play::Play;
 use crate::profile::Lock;
-use crate::trace::{Effect, End, Event, MS, Micros, Request, SECOND, Trace, rounded};
 use crate::verdict::{Finding, Outcome, Verdict};
 use crate::work::{OUTPUT_LAG, Work};
 use crate::{Fault, Hazard, Role, Step};
@@ -49,9 +49,9 @@ pub(crate) struct Evidence {
 }
 
 /// The hazard that a sign proves, after the faults that had happened by then.
-pub(super) fn hazard_of(sign: &Sign, play: &Play, trace: &Trace) -> Option<Hazard> {
+pub(super) fn hazard_of(sign: &Sign, play: &Play, log: &Log) -> Option<Hazard> {
     let has_fired =
-        |(index, _): &(usize, &Step)| trace.fired(*index).is_some_and(|(at, _)| at <= sign.at);
+        |(index, _): &(usize, &Step)| log.fired(*index).is_some_and(|(at, _)| at <= sign.at);
     let last = play.plan.steps.iter().enumerate().rfind(has_fired).map(|(_, step)| step);
     let symptom = sign.symptom;
     // With copies, the connection is reset. Redisson then waits for its timeout, so its renewer only seems dead.
@@ -134,8 +134,8 @@ fn lock_of<'a>(sign: &Sign, play: &'a Play, judgement: &Judgement) -> &'a Lock {
 }
 
 /// Whether a run that goes on can show no more about the hazards that it aims at.
-pub(crate) fn is_decided(play: &Play, trace: &Trace) -> bool {
-    let judgement = judge(&play.profile, trace);
+pub(crate) fn is_decided(play: &Play, log: &Log) -> bool {
+    let judgement = judge(&play.profile, log);
     let is_shown = |wanted: &Hazard| {
         let is_refuted = judgement.is_served
             && matches!(wanted, Hazard::NeedsAllNodes | Hazard::WaitsForAllNodes);
@@ -143,17 +143,17 @@ pub(crate) fn is_decided(play: &Play, trace: &Trace) -> bool {
             play.profile.locks[play.lock].allows(*wanted)
                 || !lock_of(sign, play, &judgement).allows(*wanted)
         });
-        is_refuted || signs.any(|sign| hazard_of(sign, play, trace) == Some(*wanted))
+        is_refuted || signs.any(|sign| hazard_of(sign, play, log) == Some(*wanted))
     };
     !play.wanted.is_empty() && play.wanted.iter().all(is_shown)
 }
 
 /// Why a run proves nothing, if the program has gone on during its pause.
-pub(crate) fn escaped_pause(trace: &Trace) -> Option<Outcome> {
-    let (from, ..) = trace.faults().find(|(_, fault, _)| fault.pauses())?;
-    let pause = from + SETTLING
-        ..trace.time_of(|event| matches!(event, Event::Resumed)).unwrap_or(trace.until);
-    let mut activity = trace.events.iter().filter(|(at, event)| {
+pub(crate) fn escaped_pause(log: &Log) -> Option<Outcome> {
+    let (from, ..) = log.faults().find(|(_, fault, _)| fault.pauses())?;
+    let pause =
+        from + SETTLING..log.time_of(|event| matches!(event, Event::Resumed)).unwrap_or(log.until);
+    let mut activity = log.events.iter().filter(|(at, event)| {
         if let Event::Request(request) = event {
             pause.contains(&request.arrived)
         } else {
@@ -167,25 +167,25 @@ pub(crate) fn escaped_pause(trace: &Trace) -> Option<Outcome> {
 }
 
 /// Work without a lease and what is self-evident count in every run; other findings only if `play` wants them.
-pub(crate) fn evidence(play: &Play, trace: &Trace) -> Evidence {
+pub(crate) fn evidence(play: &Play, log: &Log) -> Evidence {
     let Play { profile, plan, wanted, .. } = play;
     if plan.others > 0 {
-        return copies::evidence(play, trace);
+        return copies::evidence(play, log);
     }
     let lock = &profile.locks[play.lock];
-    let seen = [Seen { trace, judgement: judge(profile, trace) }];
+    let seen = [Seen { log, judgement: judge(profile, log) }];
     let judgement = &seen[0].judgement;
-    let escaped = escaped_pause(trace);
-    let since = trace.fired(0).map(|(at, _)| at);
+    let escaped = escaped_pause(log);
+    let since = log.fired(0).map(|(at, _)| at);
     let has_stalled = |lock: &Lock, until: Micros| {
         let from = since.unwrap_or(until - lock.ttl.unwrap_or(0)) - lock.ttl.unwrap_or(0);
-        trace.has_stalled(lock.tolerated_stall(), from, until)
+        log.has_stalled(lock.tolerated_stall(), from, until)
     };
-    let mut hit = if escaped.is_some() { Hit::No } else { hit(play, trace, judgement) };
-    if hit == Hit::Yes && !plan.steps.is_empty() && has_stalled(lock, trace.until) {
+    let mut hit = if escaped.is_some() { Hit::No } else { hit(play, log, judgement) };
+    if hit == Hit::Yes && !plan.steps.is_empty() && has_stalled(lock, log.until) {
         hit = Hit::Stalled;
     }
-    let has_begun = plan.steps.is_empty() || trace.fired(plan.steps.len() - 1).is_some();
+    let has_begun = plan.steps.is_empty() || log.fired(plan.steps.len() - 1).is_some();
     let mut findings: Vec<(Hazard, Finding)> = Vec::new();
     let mut add = |hazard: Hazard, sign: &Sign, remedy: String| {
         let own = judgement.ledger.latest(&sign.key).map(|lease| lease.lock);
@@ -221,15 +221,14 @@ pub(crate) fn evidence(play: &Play, trace: &Trace) -> Evidence {
         }
     };
     for sign in &judgement.signs {
-        let hazard = hazard_of(sign, play, trace).filter(|hazard| {
+        let hazard = hazard_of(sign, play, log).filter(|hazard| {
             !matches!(hazard, Hazard::Logged(_)) || !is_explained(*hazard, &sign.key, &seen[0])
         });
         if let Some(hazard) = hazard {
-            add(hazard, sign, remedy(sign, hazard, trace));
+            add(hazard, sign, remedy(sign, hazard, log));
         }
     }
-    for logged in
-        trace.logged.iter().filter(|logged| judgement.ledger.latest(&logged.key).is_some())
+    for logged in log.logged.iter().filter(|logged| judgement.ledger.latest(&logged.key).is_some())
     {
         if !is_explained(logged.hazard, &logged.key, &seen[0]) {
             let text = format!(
@@ -244,7 +243,7 @@ pub(crate) fn evidence(play: &Play, trace: &Trace) -> Evidence {
     }
     let reservations = match escaped {
         Some(obstacle) => wanted.iter().map(|hazard| (*hazard, obstacle.clone())).collect(),
-        None => reservations(play, trace, judgement),
+        None => reservations(play, log, judgement),
     };
     // A busy rival leaves by itself.
     let has_passed_rival = judgement.has_passed_rival && !plan.has(Fault::Busy);
@@ -256,8 +255,8 @@ fn severity(sign: &Sign, hazard: Hazard) -> Severity {
     if sign.symptom == Symptom::FutileReleases { Severity::Error } else { hazard.severity() }
 }
 
-fn remedy(sign: &Sign, hazard: Hazard, trace: &Trace) -> String {
-    let logged = trace.logged.iter().find(|logged| logged.hazard == hazard);
+fn remedy(sign: &Sign, hazard: Hazard, log: &Log) -> String {
+    let logged = log.logged.iter().find(|logged| logged.hazard == hazard);
     match logged {
         // The history has compared the tokens.
         Some(logged) if sign.symptom == Symptom::FutileReleases => logged.remedy.clone(),
@@ -266,7 +265,7 @@ fn remedy(sign: &Sign, hazard: Hazard, trace: &Trace) -> String {
     }
 }
 
-fn reservations(play: &Play, trace: &Trace, judgement: &Judgement) -> Vec<(Hazard, Outcome)> {
+fn reservations(play: &Play, log: &Log, judgement: &Judgement) -> Vec<(Hazard, Outcome)> {
     let reservation = |hazard: Hazard| {
         let waits = matches!(hazard, Hazard::WorksAfterDenial | Hazard::FailsOpen);
         let is_about_work = waits
@@ -285,7 +284,7 @@ fn reservations(play: &Play, trace: &Trace, judgement: &Judgement) -> Vec<(Hazar
                 "fix that first",
             ));
         }
-        if hazard == Hazard::RenewalAfterOwnRelease && has_left_without_release(trace) {
+        if hazard == Hazard::RenewalAfterOwnRelease && has_left_without_release(log) {
             let reason = "the program ends without a release when a renewal is delayed";
             return Some(Outcome::not_checked(reason, "release the lock on that path too"));
         }
@@ -300,7 +299,7 @@ fn reservations(play: &Play, trace: &Trace, judgement: &Judgement) -> Vec<(Hazar
                 return Some(hidden.clone());
             }
         }
-        let remark = if waits && trace.end == End::CutOff {
+        let remark = if waits && log.end == End::CutOff {
             let patience = duration(play.profile.patience);
             // A service stays whether it has given up or not.
             let what =
@@ -309,7 +308,7 @@ fn reservations(play: &Play, trace: &Trace, judgement: &Judgement) -> Vec<(Hazar
                 "it had not {what} the lock after {patience}; if it does later, raise --patience"
             )
         } else if hazard == Hazard::CrashBlocksLock {
-            let (.., rest) = blocked_after_kill(trace, judgement)?;
+            let (.., rest) = blocked_after_kill(log, judgement)?;
             format!(
                 "after a holder was killed, the lock stayed blocked for {}",
                 duration(rounded(rest))
@@ -326,16 +325,16 @@ fn reservations(play: &Play, trace: &Trace, judgement: &Judgement) -> Vec<(Hazar
     play.wanted.iter().filter_map(|hazard| Some((*hazard, reservation(*hazard)?))).collect()
 }
 
-fn has_left_without_release(trace: &Trace) -> bool {
-    let Some((since, key)) = trace.fired(0) else { return false };
-    let mut later = trace.requests().filter(|(at, request)| *at >= since && request.key == *key);
-    matches!(trace.end, End::Exited(_) | End::Stopped)
+fn has_left_without_release(log: &Log) -> bool {
+    let Some((since, key)) = log.fired(0) else { return false };
+    let mut later = log.requests().filter(|(at, request)| *at >= since && request.key == *key);
+    matches!(log.end, End::Exited(_) | End::Stopped)
         && later.clone().any(|(_, request)| request.fault == Some(Fault::Hold))
         && later.all(|(_, request)| request.role() != Some(Role::Release))
 }
 
 /// Whether the proxy, which also sees replies and output, knows better than the history.
-fn is_explained(logged: Hazard, key: &str, Seen { trace, judgement }: &Seen<'_>) -> bool {
+fn is_explained(logged: Hazard, key: &str, Seen { log, judgement }: &Seen<'_>) -> bool {
     let is_expiry = matches!(
         logged,
         Hazard::Logged(
@@ -347,7 +346,7 @@ fn is_explained(logged: Hazard, key: &str, Seen { trace, judgement }: &Seen<'_>)
     );
     let mut leases = judgement.ledger.leases.iter();
     let is_of_shutdown =
-        trace.end == End::Stopped && !leases.any(|lease| lease.has_expired(trace.until));
+        log.end == End::Stopped && !leases.any(|lease| lease.has_expired(log.until));
     let is_futile = judgement.sign(Symptom::FutileRenewals).is_some_and(|sign| sign.key == key);
     matches!(
         logged,
@@ -357,13 +356,13 @@ fn is_explained(logged: Hazard, key: &str, Seen { trace, judgement }: &Seen<'_>)
             | Hazard::ExpiresDespiteRenewals
             | Hazard::Logged(Cause::LongHold | Cause::Contention)
     ) || (is_expiry && (is_futile || is_of_shutdown))
-        || (logged == Hazard::Logged(Cause::GoneEarly) && stores_new_values(key, trace))
+        || (logged == Hazard::Logged(Cause::GoneEarly) && stores_new_values(key, log))
 }
 
 /// A renewal may store a new value, such as the progress of the job. In a log, that looks like a key that was gone.
 /// The probes show that it was there whenever its holder came back.
-fn stores_new_values(key: &str, trace: &Trace) -> bool {
-    let of_holders = trace.requests().map(|(_, request)| request).filter(|request| {
+fn stores_new_values(key: &str, log: &Log) -> bool {
+    let of_holders = log.requests().map(|(_, request)| request).filter(|request| {
         request.key == key
             && request.error.is_none()
             && matches!(request.role(), Some(Role::Renew | Role::Release))
@@ -373,18 +372,18 @@ fn stores_new_values(key: &str, trace: &Trace) -> bool {
         && effects.iter().all(|effect| !matches!(effect, Effect::None | Effect::Added))
 }
 
-fn hit(play: &Play, trace: &Trace, judgement: &Judgement) -> Hit {
+fn hit(play: &Play, log: &Log, judgement: &Judgement) -> Hit {
     let (lock, plan) = (&play.profile.locks[play.lock], &play.plan);
-    if !matches!(trace.end, End::Exited(_) | End::CutOff | End::Decided | End::Stopped) {
+    if !matches!(log.end, End::Exited(_) | End::CutOff | End::Decided | End::Stopped) {
         return Hit::No;
     }
     let is_hit = |(index, step): (usize, &Step)| {
-        let has_fired = trace.fired(index).is_some();
-        let mut met = trace.requests().filter(|(_, request)| request.fault == Some(step.fault));
+        let has_fired = log.fired(index).is_some();
+        let mut met = log.requests().filter(|(_, request)| request.fault == Some(step.fault));
         match (step.fault, step.role) {
-            (Fault::Hold, _) if has_killed_renewal(trace, index) => true,
+            (Fault::Hold, _) if has_killed_renewal(log, index) => true,
             (Fault::Hold, _) => met.any(|(at, held)| {
-                has_raced(lock, trace, at, held)
+                has_raced(lock, log, at, held)
                     || has_held_work(&play.profile.work, judgement, at, held)
             }),
             // A program that sends no clean-up has none that could be late.
@@ -399,7 +398,7 @@ fn hit(play: &Play, trace: &Trace, judgement: &Judgement) -> Hit {
     };
     if !plan.steps.iter().enumerate().all(is_hit) {
         Hit::No
-    } else if trace.events.iter().any(|(_, event)| matches!(event, Event::WriteBlocked)) {
+    } else if log.events.iter().any(|(_, event)| matches!(event, Event::WriteBlocked)) {
         Hit::BlockedWork
     } else {
         Hit::Yes
@@ -408,11 +407,11 @@ fn hit(play: &Play, trace: &Trace, judgement: &Judgement) -> Hit {
 
 /// Whether a held renewal has never run, although its release was answered. The proxy lets it run before that
 /// answer, so the client has had the server close its connection, as our own library does.
-fn has_killed_renewal(trace: &Trace, step: usize) -> bool {
-    let Some((since, key)) = trace.fired(step) else { return false };
-    let later = trace.requests().filter(|(at, request)| *at >= since && request.key == *key);
+fn has_killed_renewal(log: &Log, step: usize) -> bool {
+    let Some((since, key)) = log.fired(step) else { return false };
+    let later = log.requests().filter(|(at, request)| *at >= since && request.key == *key);
     let mut later = later.map(|(_, request)| request);
-    !matches!(trace.end, End::Exited(None | Some(1..)))
+    !matches!(log.end, End::Exited(None | Some(1..)))
         && later.clone().all(|request| request.role() != Some(Role::Renew))
         && later.any(|request| {
             request.role() == Some(Role::Release)
@@ -434,8 +433,8 @@ fn has_held_work(work: &Work, judgement: &Judgement, at: Micros, held: &Request)
 }
 
 /// Whether the program wanted to release while a renewal was held, which ran `at` this time.
-fn has_raced(lock: &Lock, trace: &Trace, at: Micros, held: &Request) -> bool {
-    let later = trace.requests().map(|(_, request)| request).filter(|other| {
+fn has_raced(lock: &Lock, log: &Log, at: Micros, held: &Request) -> bool {
+    let later = log.requests().map(|(_, request)| request).filter(|other| {
         let is_own = held.token.zip(other.token).is_none_or(|(one, other)| one == other);
         (other.node, &other.key) == (held.node, &held.key) && is_own && other.arrived > held.arrived
     });

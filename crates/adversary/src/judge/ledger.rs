@@ -5,8 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::log::{Effect, Hint, Key, Micros, NEVER, Request, Token, tokens};
 use crate::profile::{Lock, Usage};
-use crate::trace::{Effect, Hint, Key, Micros, NEVER, Request, Token, tokens};
 use crate::{MAX_NODES, Role};
 
 /// A time in which a majority of the servers had promised a key to one token.
@@ -78,7 +78,7 @@ struct KeyState {
 
 /// What is wrong with a request, by the state that it has met.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Misstep {
+pub(crate) enum Anomaly {
     DeletedRival,
     ChangedRival,
     /// A renewal has run after the release.
@@ -169,7 +169,7 @@ impl Ledger {
         locks: &[Lock],
         at: Micros,
         request: &Request,
-    ) -> Option<Misstep> {
+    ) -> Option<Anomaly> {
         let (index, role) = request.part?;
         let lock = &locks[index];
         let effect = request.effect();
@@ -186,8 +186,8 @@ impl Ledger {
         let has_token = lock.usages.get(&request.signature).is_some_and(|usage| usage.has_token);
         let token = self.token(request, has_token);
         let state = state_of(&mut self.keys, &request.key, request.database);
-        let misstep = state.meet_rival(request);
-        let is_ours = misstep.is_none() && !state.rivals.contains(&request.node);
+        let anomaly = state.meet_rival(request);
+        let is_ours = anomaly.is_none() && !state.rivals.contains(&request.node);
         let undone = if is_ours { state.store(request, at) } else { None };
         if let Some(holder) = token.and_then(|token| state.holders.get_mut(&token)) {
             let promise = &mut holder.promises[request.node];
@@ -213,9 +213,9 @@ impl Ledger {
             holder.lease.is_some_and(|lease| self.leases[lease].covers(at))
                 && kept.count() < lock.quorum()
         });
-        misstep
-            .or(is_stray.then_some(Misstep::Stray))
-            .or(has_lost_majority.then_some(Misstep::UndidLease))
+        anomaly
+            .or(is_stray.then_some(Anomaly::Stray))
+            .or(has_lost_majority.then_some(Anomaly::UndidLease))
     }
 
     /// A test plants the key of another holder, or removes what the test before has left.
@@ -309,25 +309,25 @@ const ROUND: Micros = 20_000;
 
 impl KeyState {
     /// Notes whether the rival still has the key, and returns what the request has done to it.
-    fn meet_rival(&mut self, request: &Request) -> Option<Misstep> {
+    fn meet_rival(&mut self, request: &Request) -> Option<Anomaly> {
         if !self.rivals.contains(&request.node) {
             return None;
         }
-        let (stays, misstep) = match request.effect() {
+        let (stays, anomaly) = match request.effect() {
             Effect::None => (request.before.is_some(), None),
             // The rival has left, or the lock is shared.
             Effect::Added => (false, None),
 
-            Effect::Removed => (false, Some(Misstep::DeletedRival)),
-            Effect::Replaced => (false, Some(Misstep::ChangedRival)),
+            Effect::Removed => (false, Some(Anomaly::DeletedRival)),
+            Effect::Replaced => (false, Some(Anomaly::ChangedRival)),
             Effect::Counted | Effect::Armed | Effect::Renewed => {
-                (true, Some(Misstep::ChangedRival))
+                (true, Some(Anomaly::ChangedRival))
             }
         };
         if !stays {
             self.rivals.remove(&request.node);
         }
-        misstep
+        anomaly
     }
 
     /// Changes the promises of a server. Returns a token whose key an earlier request has deleted.

@@ -18,11 +18,11 @@ use leasehold_history::words::duration;
 use leasehold_world::counted;
 
 use crate::Role;
+use crate::log::{Effect, End, Event, Key, Log, MS, Micros, NEVER, Request, Token, tokens};
 use crate::profile::{Lock, Profile};
 use crate::secrets::masked;
-use crate::trace::{Effect, End, Event, Key, MS, Micros, NEVER, Request, Token, Trace, tokens};
 use crate::work::{GRACE, OUTPUT_LAG, Recogniser, WorkStep, quoted};
-use ledger::{Lease, Ledger, Misstep};
+use ledger::{Anomaly, Lease, Ledger};
 
 /// A retry within this time has had no pause.
 const NO_PAUSE: Micros = 4 * MS;
@@ -132,11 +132,11 @@ impl Judgement {
 }
 
 /// Judges a run, which may still go on.
-pub(crate) fn judge(profile: &Profile, trace: &Trace) -> Judgement {
+pub(crate) fn judge(profile: &Profile, log: &Log) -> Judgement {
     let recogniser = Recogniser::new(&profile.work);
     let mut judge = Judge { profile, result: Judgement::default(), pending: Pending::default() };
-    let shutdown = trace.time_of(|event| matches!(event, Event::Shutdown)).unwrap_or(NEVER);
-    for (index, (at, event)) in trace.events.iter().enumerate() {
+    let shutdown = log.time_of(|event| matches!(event, Event::Shutdown)).unwrap_or(NEVER);
+    for (index, (at, event)) in log.events.iter().enumerate() {
         if let Some(step) = recogniser.step(event) {
             if *at > shutdown {
                 // Work that drains is no effect of the fault. Two copies judge a shutdown.
@@ -156,11 +156,11 @@ pub(crate) fn judge(profile: &Profile, trace: &Trace) -> Judgement {
         }
     }
     // What a program has left behind stays.
-    let end = if matches!(trace.end, End::Exited(_)) { NEVER } else { trace.until };
+    let end = if matches!(log.end, End::Exited(_)) { NEVER } else { log.until };
     for grant in std::mem::take(&mut judge.pending.unheard) {
         judge.end_idling(grant, end, false);
     }
-    symptoms::of_whole_run(profile, trace, &mut judge.result);
+    symptoms::of_whole_run(profile, log, &mut judge.result);
     judge.result
 }
 
@@ -204,7 +204,7 @@ impl<'a> Judge<'a> {
             && (effect == Effect::Replaced || effect == Effect::Added && request.before.is_none());
         let what = role.text();
         match result.ledger.apply(&self.profile.locks, at, request) {
-            Some(Misstep::DeletedRival) => {
+            Some(Anomaly::DeletedRival) => {
                 result.add(
                     Symptom::DeletedRival,
                     at,
@@ -212,17 +212,17 @@ impl<'a> Judge<'a> {
                     format!("its {what} deleted a rival's key"),
                 );
             }
-            Some(Misstep::ChangedRival) => {
+            Some(Anomaly::ChangedRival) => {
                 let text = format!("its {what} changed a rival's key");
                 result.add(Symptom::ChangedRival(role), at, key, text);
             }
-            Some(Misstep::UndidLease) => {
+            Some(Anomaly::UndidLease) => {
                 let late = duration(at - request.arrived);
                 let text =
                     format!("a clean-up that was {late} late deleted the key of the next try");
                 result.add(Symptom::UndidLease, at, key, text);
             }
-            Some(Misstep::Stray) => self.stray(at, request),
+            Some(Anomaly::Stray) => self.stray(at, request),
             None if role != Role::Renew => {}
             None if request.before.is_none() && effect == Effect::Added => {
                 result.add(Symptom::RecreatedKey, at, key, "a renewal created the missing key");

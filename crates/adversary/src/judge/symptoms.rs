@@ -7,10 +7,10 @@ use leasehold_world::counted;
 
 use super::ledger::Lease;
 use super::{Judgement, Symptom};
+use crate::inference::template::{message, template};
+use crate::log::{Effect, End, Event, Log, MS, Micros, NEVER, Request, SECOND, tokens};
 use crate::profile::{Lock, Profile};
 use crate::secrets::masked;
-use crate::template::{message, template};
-use crate::trace::{Effect, End, Event, MS, Micros, NEVER, Request, SECOND, Trace, tokens};
 use crate::work::{GRACE, OUTPUT_LAG};
 use crate::{Fault, Role};
 
@@ -19,13 +19,13 @@ pub(crate) const SHORTEST_SILENT_LEASE: Micros = 100 * MS;
 /// A crash may block a lock for this long, or for a hundred jobs, without a warning.
 const LONGEST_BLOCK: Micros = 300 * SECOND;
 
-pub(crate) fn of_whole_run(profile: &Profile, trace: &Trace, judgement: &mut Judgement) {
-    let is_over = matches!(trace.end, End::Exited(_) | End::CutOff | End::Stopped);
+pub(crate) fn of_whole_run(profile: &Profile, log: &Log, judgement: &mut Judgement) {
+    let is_over = matches!(log.end, End::Exited(_) | End::CutOff | End::Stopped);
     for (index, lease) in judgement.ledger.leases.clone().iter().enumerate() {
         let lock = &profile.locks[lease.lock];
-        if let Some(text) = futile_renewals(trace, lease) {
+        if let Some(text) = futile_renewals(log, lease) {
             judgement.add(Symptom::FutileRenewals, lease.until, &lease.key, text);
-        } else if let Some(back) = return_after_expiry(trace, lease) {
+        } else if let Some(back) = return_after_expiry(log, lease) {
             let mut later =
                 judgement.ledger.leases[index + 1..].iter().take_while(|other| other.from < back);
             let is_taken = later.any(|other| other.key == lease.key && other.token != lease.token);
@@ -34,8 +34,8 @@ pub(crate) fn of_whole_run(profile: &Profile, trace: &Trace, judgement: &mut Jud
                 format!("a lease expired after {age}, and its holder came back {late} later");
             judgement.add(Symptom::Lost { is_taken }, back, &lease.key, text);
         }
-        if matches!(trace.end, End::Exited(_) | End::Stopped)
-            && is_leaked(lock, trace, judgement, index)
+        if matches!(log.end, End::Exited(_) | End::Stopped)
+            && is_leaked(lock, log, judgement, index)
         {
             let text = format!(
                 "one lease was renewed {} until the program ended, but all others were released",
@@ -45,21 +45,21 @@ pub(crate) fn of_whole_run(profile: &Profile, trace: &Trace, judgement: &mut Jud
         }
     }
     endless_strays(profile, judgement);
-    left_key(profile, trace, judgement);
-    futile_releases(profile, trace, judgement);
-    after_kill(profile, trace, judgement);
-    after_lost_release(trace, judgement);
-    late_complaint(profile, trace, judgement);
-    if trace.end != End::Running {
-        unclear_work(profile, trace, judgement);
+    left_key(profile, log, judgement);
+    futile_releases(profile, log, judgement);
+    after_kill(profile, log, judgement);
+    after_lost_release(log, judgement);
+    late_complaint(profile, log, judgement);
+    if log.end != End::Running {
+        unclear_work(profile, log, judgement);
     }
-    service(profile, trace, judgement, is_over);
+    service(profile, log, judgement, is_over);
     if let Some(key) = judgement.ledger.key_without_ttl().cloned()
-        && matches!(trace.end, End::Exited(_))
+        && matches!(log.end, End::Exited(_))
     {
-        judgement.add(Symptom::NoTtl, trace.until, &key, "its key stays without a TTL");
+        judgement.add(Symptom::NoTtl, log.until, &key, "its key stays without a TTL");
     }
-    if let Some((at, request)) = unknown_script(trace).filter(|_| is_over) {
+    if let Some((at, request)) = unknown_script(log).filter(|_| is_over) {
         let what = request.role().map_or("request", Role::text);
         let text = format!("its {what} got NOSCRIPT, and was not sent again");
         judgement.add(Symptom::ScriptNotResent, at, &request.key, text);
@@ -68,16 +68,16 @@ pub(crate) fn of_whole_run(profile: &Profile, trace: &Trace, judgement: &mut Jud
 
 /// A lease that the program has not released on a path of failure: after another key was denied, or before it went
 /// on to its next job.
-fn left_key(profile: &Profile, trace: &Trace, judgement: &mut Judgement) {
+fn left_key(profile: &Profile, log: &Log, judgement: &mut Judgement) {
     let is_reachable =
-        trace.faults().all(|(_, fault, role)| (fault, role) == (Fault::Steal, Role::Acquire));
-    if !is_reachable || !matches!(trace.end, End::Exited(_)) {
+        log.faults().all(|(_, fault, role)| (fault, role) == (Fault::Steal, Role::Acquire));
+    if !is_reachable || !matches!(log.end, End::Exited(_)) {
         return;
     }
     let leases = &judgement.ledger.leases;
     let left = leases.iter().enumerate().find(|(index, lease)| {
         let lock = &profile.locks[lease.lock];
-        let is_owed = match trace.fired(0) {
+        let is_owed = match log.fired(0) {
             Some((denied, key)) => {
                 lease.key != *key
                     && lease.from <= denied
@@ -91,24 +91,24 @@ fn left_key(profile: &Profile, trace: &Trace, judgement: &mut Judgement) {
         is_owed
             && !lease.is_released
             && lease.let_go.is_none()
-            && (trace.until..NEVER).contains(&lease.until)
+            && (log.until..NEVER).contains(&lease.until)
     });
     if let Some((_, lease)) = left {
-        let (key, rest) = (lease.key.clone(), duration(lease.until - trace.until));
+        let (key, rest) = (lease.key.clone(), duration(lease.until - log.until));
         let text = format!("it ended without releasing {key}, which stays locked for {rest}");
-        judgement.add(Symptom::LeftKey, trace.until, &key, text);
+        judgement.add(Symptom::LeftKey, log.until, &key, text);
     }
 }
 
 /// A job has ended with a release that left its key, and no request of that kind has ever had an effect. A test
 /// that releases another's lock on purpose has releases that work, too.
-fn futile_releases(profile: &Profile, trace: &Trace, judgement: &mut Judgement) {
-    if !matches!(trace.end, End::Exited(_) | End::Stopped) {
+fn futile_releases(profile: &Profile, log: &Log, judgement: &mut Judgement) {
+    if !matches!(log.end, End::Exited(_) | End::Stopped) {
         return;
     }
-    let effective = trace.requests().filter(|(_, request)| request.effect() != Effect::None);
+    let effective = log.requests().filter(|(_, request)| request.effect() != Effect::None);
     let effective: BTreeSet<&str> = effective.map(|(_, request)| &*request.signature).collect();
-    let futile = trace.requests().find(|(at, request)| {
+    let futile = log.requests().find(|(at, request)| {
         let is_ineffective =
             request.role() == Some(Role::Release) && !effective.contains(&*request.signature);
         let ends_job = |(index, lease): (usize, &Lease)| {
@@ -131,17 +131,17 @@ fn futile_releases(profile: &Profile, trace: &Trace, judgement: &mut Judgement) 
 
 /// The lease of a holder that was killed, with the time of that, and how long the lock then stays blocked.
 pub(crate) fn blocked_after_kill<'a>(
-    trace: &Trace,
+    log: &Log,
     judgement: &'a Judgement,
 ) -> Option<(&'a Lease, Micros, Micros)> {
-    let (killed, ..) = trace.faults().find(|(_, fault, _)| *fault == Fault::Kill)?;
-    let lease = judgement.ledger.latest(trace.fired(0)?.1)?;
+    let (killed, ..) = log.faults().find(|(_, fault, _)| *fault == Fault::Kill)?;
+    let lease = judgement.ledger.latest(log.fired(0)?.1)?;
     let killed = killed.max(lease.last_grant());
     (killed..NEVER).contains(&lease.until).then_some((lease, killed, lease.until - killed))
 }
 
-fn after_kill(profile: &Profile, trace: &Trace, judgement: &mut Judgement) {
-    let Some((lease, killed, rest)) = blocked_after_kill(trace, judgement) else { return };
+fn after_kill(profile: &Profile, log: &Log, judgement: &mut Judgement) {
+    let Some((lease, killed, rest)) = blocked_after_kill(log, judgement) else { return };
     let job = profile.locks[lease.lock].longest(|lease| lease.length);
     let measure = match lease.ttl {
         Some(ttl) if rest > 3 * ttl => format!("its first TTL was {}", duration(ttl)),
@@ -157,25 +157,25 @@ fn after_kill(profile: &Profile, trace: &Trace, judgement: &mut Judgement) {
     judgement.add(Symptom::BlocksAfterCrash, killed, &lease.key.clone(), text);
 }
 
-fn after_lost_release(trace: &Trace, judgement: &mut Judgement) {
-    let is_lost = trace.faults().map(|(_, fault, role)| (fault, role)).next()
+fn after_lost_release(log: &Log, judgement: &mut Judgement) {
+    let is_lost = log.faults().map(|(_, fault, role)| (fault, role)).next()
         == Some((Fault::ReplyLoss, Role::Release));
     if let (End::Exited(Some(code @ 1..)), Some((_, key))) =
-        (trace.end, trace.fired(0).filter(|_| is_lost))
+        (log.end, log.fired(0).filter(|_| is_lost))
     {
         let text = format!(
             "its work was done and its release had run, but it ended with exit code {code}"
         );
-        judgement.add(Symptom::FailsAfterRelease, trace.until, key, text);
+        judgement.add(Symptom::FailsAfterRelease, log.until, key, text);
     }
 }
 
 /// When the holder of an expired lease first renews or releases it.
-fn return_after_expiry(trace: &Trace, lease: &Lease) -> Option<Micros> {
-    if !lease.has_expired(trace.until) || lease.let_go.is_some_and(|end| end < lease.until) {
+fn return_after_expiry(log: &Log, lease: &Lease) -> Option<Micros> {
+    if !lease.has_expired(log.until) || lease.let_go.is_some_and(|end| end < lease.until) {
         return None;
     }
-    let renewal = trace.requests().find(|(at, request)| {
+    let renewal = log.requests().find(|(at, request)| {
         *at > lease.until
             && (&request.key, request.token, request.role())
                 == (&lease.key, Some(lease.token), Some(Role::Renew))
@@ -184,10 +184,10 @@ fn return_after_expiry(trace: &Trace, lease: &Lease) -> Option<Micros> {
 }
 
 /// Why a lease has expired although a renewal reached its key in time.
-fn futile_renewals(trace: &Trace, lease: &Lease) -> Option<String> {
-    let ttl = lease.ttl.filter(|_| lease.has_expired(trace.until))?;
-    let first = trace.events.partition_point(|(at, _)| *at <= lease.until);
-    let during = trace.events[..first].iter().rev().take_while(|(at, _)| *at >= lease.from);
+fn futile_renewals(log: &Log, lease: &Lease) -> Option<String> {
+    let ttl = lease.ttl.filter(|_| lease.has_expired(log.until))?;
+    let first = log.events.partition_point(|(at, _)| *at <= lease.until);
+    let during = log.events[..first].iter().rev().take_while(|(at, _)| *at >= lease.from);
     let (at, last) = during.into_iter().find_map(|(at, event)| {
         let Event::Request(request) = event else { return None };
         let is_own = request.token.is_none_or(|token| token == lease.token);
@@ -207,7 +207,7 @@ fn futile_renewals(trace: &Trace, lease: &Lease) -> Option<String> {
     }
     // A release may only shorten the TTL. A renewer would come back.
     if lease.let_go.is_none()
-        && return_after_expiry(trace, lease).is_none()
+        && return_after_expiry(log, lease).is_none()
         && lease.renewals.len() > 1
     {
         return None;
@@ -221,7 +221,7 @@ fn futile_renewals(trace: &Trace, lease: &Lease) -> Option<String> {
 }
 
 /// Whether a lease is still renewed at the end, without work and for far longer than the others last.
-fn is_leaked(lock: &Lock, trace: &Trace, judgement: &Judgement, index: usize) -> bool {
+fn is_leaked(lock: &Lock, log: &Log, judgement: &Judgement, index: usize) -> bool {
     let leases = &judgement.ledger.leases;
     let lease = &leases[index];
     if lease.let_go.is_some() || lease.renewals.len() < 3 {
@@ -233,22 +233,22 @@ fn is_leaked(lock: &Lock, trace: &Trace, judgement: &Judgement, index: usize) ->
     let is_last = leases[index + 1..].iter().all(|later| later.key != lease.key);
     let hidden_work = if lock.has_work() { 0 } else { 2 * longest };
     is_last
-        && lease.until + lease.ttl.unwrap_or(0) > trace.until
+        && lease.until + lease.ttl.unwrap_or(0) > log.until
         && lease.last_grant() - busy_until > hidden_work.max(lease.ttl.unwrap_or(0))
 }
 
 /// Test runners print what a thread has raised only at their end. Such a line is about a stray renewal if
 /// it names a failure, of a lock or right after that renewal, and nothing else has gone wrong.
-fn late_complaint(profile: &Profile, trace: &Trace, judgement: &mut Judgement) {
+fn late_complaint(profile: &Profile, log: &Log, judgement: &mut Judgement) {
     let Some(stray) = judgement.sign(Symptom::HarmlessStray).cloned() else { return };
-    if judgement.ledger.leases.iter().any(|lease| lease.has_expired(trace.until))
-        || trace.requests().any(|(_, request)| {
+    if judgement.ledger.leases.iter().any(|lease| lease.has_expired(log.until))
+        || log.requests().any(|(_, request)| {
             request.is_abandoned || request.error.as_ref().is_some_and(|code| code != "NOSCRIPT")
         })
     {
         return;
     }
-    let complaint = trace.lines().filter(|(at, _)| *at > stray.at).find(|(at, line)| {
+    let complaint = log.lines().filter(|(at, _)| *at > stray.at).find(|(at, line)| {
         let text = line.to_lowercase();
         let has = |words: &[&str]| words.iter().any(|word| text.contains(word));
         (at - stray.at < 20 * MS || has(&["lock", "lease", "renew", "extend", "refresh"]))
@@ -275,8 +275,8 @@ pub(super) fn is_about_timeout(line: &str, delay: Micros) -> bool {
 }
 
 /// A line of work may change a word once the lock is lost. But so may one that says that the work is skipped.
-fn unclear_work(profile: &Profile, trace: &Trace, judgement: &mut Judgement) {
-    let Some((since, key)) = trace.fired(0) else { return };
+fn unclear_work(profile: &Profile, log: &Log, judgement: &mut Judgement) {
+    let Some((since, key)) = log.fired(0) else { return };
     let resembles_work = |line: &str| {
         profile.work.lines.iter().any(|work| {
             let shared = work.split(' ').filter(|word| line.split(' ').any(|other| other == *word));
@@ -287,7 +287,7 @@ fn unclear_work(profile: &Profile, trace: &Trace, judgement: &mut Judgement) {
         })
     };
     let mut streaks: BTreeMap<String, (Micros, usize)> = BTreeMap::new();
-    for (at, line) in trace.lines().filter(|(at, _)| *at > since) {
+    for (at, line) in log.lines().filter(|(at, _)| *at > since) {
         let kind = template(line);
         let is_covered = || judgement.ledger.latest(key).is_some_and(|lease| lease.covers(at));
         if !resembles_work(&kind) || profile.is_usual(line) || is_covered() {
@@ -320,9 +320,9 @@ fn endless_strays(profile: &Profile, judgement: &mut Judgement) {
 }
 
 /// Whether the leases of the disturbed lock have run their usual course since the first fault.
-fn service(profile: &Profile, trace: &Trace, judgement: &mut Judgement, is_over: bool) {
-    let Some((since, key)) = trace.fired(0) else { return };
-    let lock = trace.events.iter().find_map(|(_, event)| {
+fn service(profile: &Profile, log: &Log, judgement: &mut Judgement, is_over: bool) {
+    let Some((since, key)) = log.fired(0) else { return };
+    let lock = log.events.iter().find_map(|(_, event)| {
         if let Event::Fault { lock, .. } = event { Some(*lock) } else { None }
     });
     let Some(lock) = lock else { return };
@@ -330,12 +330,12 @@ fn service(profile: &Profile, trace: &Trace, judgement: &mut Judgement, is_over:
     let later = leases.filter(|(_, lease)| lease.until >= since && lease.lock == lock);
     let lock = &profile.locks[lock];
     let mut served = later.clone().filter(|(index, lease)| {
-        is_served(profile, trace, lease, judgement.steps_of(*index).count(), is_over)
+        is_served(profile, log, lease, judgement.steps_of(*index).count(), is_over)
     });
     let is_any_served = served.clone().next().is_some();
     let is_kept = served.any(|(_, lease)| lock.interval.is_none() || !lease.renewals.is_empty());
     let usually_lasts = lock.leases().all(|usual| usual.is_released && !usual.has_expired);
-    let mut lost = later.map(|(_, lease)| lease).filter(|lease| lease.has_expired(trace.until));
+    let mut lost = later.map(|(_, lease)| lease).filter(|lease| lease.has_expired(log.until));
     if let Some(lease) = lost.next().filter(|_| usually_lasts).cloned() {
         judgement.add(
             Symptom::NotServed,
@@ -344,32 +344,32 @@ fn service(profile: &Profile, trace: &Trace, judgement: &mut Judgement, is_over:
             "a lease expired before its release",
         );
     } else if is_over && !is_any_served {
-        let text = format!("no job was done under the lock in {}", duration(trace.until - since));
-        judgement.add(Symptom::NotServed, trace.until, key, text);
+        let text = format!("no job was done under the lock in {}", duration(log.until - since));
+        judgement.add(Symptom::NotServed, log.until, key, text);
     }
     judgement.is_served = is_kept;
 }
 
 /// Whether a lease with so many steps of work is like one of an undisturbed run.
-fn is_served(profile: &Profile, trace: &Trace, lease: &Lease, steps: usize, is_over: bool) -> bool {
+fn is_served(profile: &Profile, log: &Log, lease: &Lease, steps: usize, is_over: bool) -> bool {
     let lock = &profile.locks[lease.lock];
     let sees_work = lock.has_work() && profile.can_attribute(lock);
     let mut usual = lock.leases().filter(|usual| !sees_work || usual.steps > 0);
     let percent = if lock.is_steady() { 80 } else { 50 };
     let has_steps = usual.clone().any(|usual| steps * 100 >= usual.steps * percent as usize);
-    let length = lease.until.min(trace.until) - lease.from;
+    let length = lease.until.min(log.until) - lease.from;
     let has_length = usual.clone().any(|usual| length * 100 >= usual.length * percent);
     if lease.is_released {
         return if sees_work { steps > 0 && (has_steps || has_length) } else { has_length };
     }
     let is_active = if sees_work { steps > 0 } else { !lease.renewals.is_empty() };
     let is_left = usual.any(|usual| !usual.is_released) && (!sees_work || has_steps);
-    is_over && (is_left || trace.end == End::CutOff && lease.covers(trace.until) && is_active)
+    is_over && (is_left || log.end == End::CutOff && lease.covers(log.until) && is_active)
 }
 
 /// The first request that got NOSCRIPT and then ran at no server.
-fn unknown_script(trace: &Trace) -> Option<(Micros, &Request)> {
-    let on_locks = trace.requests().filter(|(_, request)| request.part.is_some());
+fn unknown_script(log: &Log) -> Option<(Micros, &Request)> {
+    let on_locks = log.requests().filter(|(_, request)| request.part.is_some());
     let mut refused =
         on_locks.clone().filter(|(_, request)| request.error.as_deref() == Some("NOSCRIPT"));
     let (at, request) = refused.next()?;

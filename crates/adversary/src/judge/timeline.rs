@@ -6,9 +6,9 @@ use std::ops::RangeInclusive;
 use serde::Serialize;
 
 use super::encounter::Seen;
+use crate::log::{Effect, Event, Log, MS, Micros, Request, tokens};
 use crate::profile::Profile;
 use crate::secrets::masked;
-use crate::trace::{Effect, Event, MS, Micros, Request, Trace, tokens};
 use crate::work::Recogniser;
 use crate::{Fault, Role};
 
@@ -78,9 +78,9 @@ pub(crate) fn timeline(
     key: &str,
     text: &str,
 ) -> Timeline {
-    let Seen { trace, judgement } = &copies[0];
-    let first_fault = trace.fired(0).map(|(at, _)| at).filter(|at| *at <= until);
-    let key = if key.is_empty() { trace.fired(0).map_or("", |(_, key)| key) } else { key };
+    let Seen { log, judgement } = &copies[0];
+    let first_fault = log.fired(0).map(|(at, _)| at).filter(|at| *at <= until);
+    let key = if key.is_empty() { log.fired(0).map_or("", |(_, key)| key) } else { key };
     let leases =
         judgement.ledger.leases.iter().filter(|lease| lease.key == key && lease.from <= until);
     let began = first_fault.unwrap_or(until);
@@ -117,17 +117,17 @@ pub(crate) fn timeline(
         row.leases.iter_mut().for_each(|lease| *lease = ((lease.0 - zero).max(0), lease.1 - zero));
         row.steps.iter_mut().for_each(|(at, _)| *at -= zero);
     }
-    let holds = holds_of_rival(trace, key, until).into_iter().filter(|(_, left)| *left >= zero);
+    let holds = holds_of_rival(log, key, until).into_iter().filter(|(_, left)| *left >= zero);
     let mut rival: Vec<_> = holds.map(|(came, left)| ((came - zero).max(0), left - zero)).collect();
     rival.drain(..rival.len().saturating_sub(STEPS));
     Timeline { moments, rows, rival }
 }
 
 /// A rival keeps the key until the program takes it away. That of [`Fault::Busy`] leaves after one request.
-fn holds_of_rival(trace: &Trace, key: &str, until: Micros) -> Vec<(Micros, Micros)> {
+fn holds_of_rival(log: &Log, key: &str, until: Micros) -> Vec<(Micros, Micros)> {
     let mut holds = Vec::new();
     let mut since = BTreeMap::new();
-    for (at, event) in trace.events.iter().filter(|(at, _)| *at <= until) {
+    for (at, event) in log.events.iter().filter(|(at, _)| *at <= until) {
         if let Event::Rival { node, key: taken, .. } = event
             && taken == key
         {
@@ -148,7 +148,7 @@ fn holds_of_rival(trace: &Trace, key: &str, until: Micros) -> Vec<(Micros, Micro
 /// What one copy did in a time: each moment with its server, and its row.
 fn story(
     profile: &Profile,
-    Seen { trace, judgement }: &Seen<'_>,
+    Seen { log, judgement }: &Seen<'_>,
     key: &str,
     time: RangeInclusive<Micros>,
 ) -> (Vec<(Moment, Option<usize>)>, Row) {
@@ -162,7 +162,7 @@ fn story(
     let mut moments = Vec::new();
     let mut last_line = None;
     let mut add = |at, kind, text: String, node| moments.push((Moment { at, kind, text }, node));
-    for (at, event) in trace.events.iter().filter(|(at, _)| is_shown(at)) {
+    for (at, event) in log.events.iter().filter(|(at, _)| is_shown(at)) {
         match event {
             Event::Request(request) if request.key == key => {
                 add(*at, MomentKind::Program, describe(request), Some(request.node));
@@ -327,7 +327,7 @@ fn shortened(groups: Vec<Repetition>, several_nodes: bool) -> Vec<Moment> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::trace::Stored;
+    use crate::log::Stored;
 
     #[test]
     fn a_rival_has_the_key_until_it_leaves_or_the_key_is_deleted() {
@@ -341,7 +341,7 @@ mod tests {
             };
             let rival = Event::Rival { node: 0, key: String::new(), database: 0 };
             let events = vec![(1, rival), (2, Event::Request(request.into()))];
-            holds_of_rival(&Trace { events, ..Trace::default() }, "", 50)
+            holds_of_rival(&Log { events, ..Log::default() }, "", 50)
         };
         assert_eq!(holds(Fault::Busy, Some(&stored)), [(1, 2)]);
         assert_eq!(holds(Fault::Steal, None), [(1, 2)]);

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::WorkDone;
 use super::encounter::Seen;
 use crate::Profile;
-use crate::campaign::Play;
-use crate::trace::Micros;
+use crate::log::Micros;
+use crate::play::Play;
 use crate::work::{Recogniser, STEPS};
 
 /// What the second copy has done from its first attempt until it got the lock.
@@ -29,7 +29,7 @@ impl Waiter {
     }
 
     pub(super) fn new(play: &Play, holder: &Seen<'_>, waiter: &Seen<'_>, attempt: Micros) -> Self {
-        let until = waiter.leases(play.lock).next().map_or(waiter.trace.until, |lease| lease.from);
+        let until = waiter.leases(play.lock).next().map_or(waiter.log.until, |lease| lease.from);
         let is_meanwhile = |step: &WorkDone| (attempt..until).contains(&step.at);
         let held = counts(play, holder, |step| is_meanwhile(step) && step.lease.is_some());
         let done = counts(play, waiter, |step| is_meanwhile(step) && step.lease.is_none());
@@ -61,7 +61,7 @@ fn counts(
     let recogniser = Recogniser::new(&play.profile.work);
     let steps = copy.judgement.steps.iter().filter(|step| is_meant(step));
     let mut counts = BTreeMap::new();
-    for step in steps.filter_map(|step| recogniser.step(&copy.trace.events[step.event].1)) {
+    for step in steps.filter_map(|step| recogniser.step(&copy.log.events[step.event].1)) {
         *counts.entry(step.kind).or_default() += 1;
     }
     counts

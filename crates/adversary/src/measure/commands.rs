@@ -9,11 +9,11 @@ use leasehold_rig::proxy::resp;
 use redis::Value;
 
 use super::traffic::{Exchange, Traffic};
-use crate::trace::{self, Micros};
+use crate::log::{self, Micros};
 
 pub(super) type Words = Vec<Vec<u8>>;
 
-/// What the stage itself sends, apart from probes.
+/// What the runtime itself sends, apart from probes.
 const OWN_VERBS: [&str; 6] = ["COMMAND", "SELECT", "DEL", "RESTORE", "SCRIPT", "DISCARD"];
 
 /// One command. Those of a transaction have the times of its `EXEC`.
@@ -24,7 +24,7 @@ pub(super) struct Command {
     pub(super) client: String,
     pub(super) database: u32,
     pub(super) words: Words,
-    /// That of its request in the trace.
+    /// That of its request in the event log.
     pub(super) arrived: Micros,
     pub(super) sent: Micros,
     pub(super) reply: Option<(Micros, Reply)>,
@@ -41,15 +41,15 @@ impl Command {
 }
 
 /// The word of a command that is the key of a request.
-pub(super) fn key_in<'a>(command: &'a Command, request: &trace::Request) -> Option<&'a Vec<u8>> {
+pub(super) fn key_in<'a>(command: &'a Command, request: &log::Request) -> Option<&'a Vec<u8>> {
     let is_key =
         |word: &&Vec<u8>| key_name(&String::from_utf8_lossy(word), request.database) == request.key;
     command.words.iter().find(is_key)
 }
 
-/// The commands of a request in the trace that name its key. A transaction may have several.
+/// The commands of a request in the event log that name its key. A transaction may have several.
 pub(super) fn sent_for<'a>(
-    request: &trace::Request,
+    request: &log::Request,
     all: &'a [Command],
 ) -> impl Iterator<Item = &'a Command> {
     all.iter().filter(|command| {

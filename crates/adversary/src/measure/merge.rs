@@ -1,18 +1,18 @@
 //! The traces of several copies as one, like that of a program with several workers.
 //!
-//! Each copy numbers its tokens by itself, and two copies may store the same value. In the merged trace, a token
+//! Each copy numbers its tokens by itself, and two copies may store the same value. In the merged log, a token
 //! also tells which copy has stored it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::log::{Event, Key, Log, Request, Token, tokens};
 use crate::profile::Lock;
-use crate::trace::{Event, Key, Request, Token, Trace, tokens};
 use crate::{MAX_COPIES, Role};
 
-pub(super) fn merged(locks: &[Lock], trace: &Trace) -> Trace {
+pub(super) fn merged(locks: &[Lock], log: &Log) -> Log {
     let mut events = Vec::new();
-    for (copy, trace) in trace.copies().into_iter().enumerate() {
-        events.extend(trace.events.iter().map(|(at, event)| (*at, copy, event.clone())));
+    for (copy, log) in log.copies().into_iter().enumerate() {
+        events.extend(log.events.iter().map(|(at, event)| (*at, copy, event.clone())));
     }
     events.sort_by_key(|(at, ..)| *at);
     let mut numbering = Numbering::default();
@@ -22,10 +22,10 @@ pub(super) fn merged(locks: &[Lock], trace: &Trace) -> Trace {
         }
     }
     let events = events.into_iter().map(|(at, _, event)| (at, event)).collect();
-    Trace { events, until: trace.until, end: trace.end, ..Trace::default() }
+    Log { events, until: log.until, end: log.end, ..Log::default() }
 }
 
-/// All its tokens are those of the merged trace.
+/// All its tokens are those of the merged log.
 #[derive(Default)]
 struct Numbering {
     /// What each server had under each key after the latest request.

@@ -2,7 +2,7 @@
 //!
 //! `commands` joins the program's commands with the lines of `MONITOR`, `rival` adds those of the rival,
 //! and `write` makes logs of them. `truth` tells what happened, and whether a log can show it. For that, `merge`
-//! makes one trace of those of several copies.
+//! makes one log of those of several copies.
 
 mod commands;
 mod merge;
@@ -15,8 +15,8 @@ use std::borrow::Cow;
 
 use serde::{Deserialize, Serialize};
 
-use crate::learn::with_roles;
-use crate::{Play, Profile, Trace};
+use crate::inference::with_roles;
+use crate::{Log, Play, Profile};
 use commands::Command;
 pub use truth::Truth;
 
@@ -26,16 +26,17 @@ pub struct KeptRun {
     /// `None` for a run from which the program was learned.
     pub play: Option<Play>,
     /// With its traffic.
-    pub trace: Trace,
+    #[serde(rename = "trace")]
+    pub log: Log,
 }
 
 impl KeptRun {
-    /// The trace as it would be if no logs were kept, so that keeping them changes no verdict.
-    pub fn into_trace(mut self) -> Trace {
-        if let Some(end) = self.trace.traffic.take().and_then(|traffic| traffic.overtime_from) {
-            self.trace.truncate(end);
+    /// The event log as it would be if no logs were kept, so that keeping them changes no verdict.
+    pub fn into_log(mut self) -> Log {
+        if let Some(end) = self.log.traffic.take().and_then(|traffic| traffic.overtime_from) {
+            self.log.truncate(end);
         }
-        self.trace
+        self.log
     }
 }
 
@@ -52,9 +53,9 @@ pub struct RunLogs {
 struct LoggedRun<'a> {
     play: Cow<'a, Play>,
     /// The events of all copies.
-    trace: Cow<'a, Trace>,
+    log: Cow<'a, Log>,
     /// As it was kept.
-    original: &'a Trace,
+    original: &'a Log,
     commands: Vec<Command>,
 }
 
@@ -63,19 +64,19 @@ struct LoggedRun<'a> {
 /// # Errors
 /// What keeps the logs from being complete.
 pub fn logs(learned: &Profile, kept: &[KeptRun]) -> Result<Vec<RunLogs>, String> {
-    let runs = kept.iter().map(|KeptRun { play, trace: original }| {
+    let runs = kept.iter().map(|KeptRun { play, log: original }| {
         let commands = commands::of(original.traffic.as_ref().ok_or("a run has no traffic")?)?;
-        let trace = match play {
+        let log = match play {
             Some(_) if original.others.is_empty() => Cow::Borrowed(original),
             Some(play) => Cow::Owned(merge::merged(&play.profile.locks, original)),
             None => Cow::Owned(with_roles(learned, original)),
         };
         let play =
             play.as_ref().map_or_else(|| Cow::Owned(Play::undisturbed(learned)), Cow::Borrowed);
-        Ok(LoggedRun { play, trace, original, commands })
+        Ok(LoggedRun { play, log, original, commands })
     });
     let runs: Vec<LoggedRun<'_>> = runs.collect::<Result<_, String>>()?;
-    let traffics = kept.iter().filter_map(|run| run.trace.traffic.as_deref());
+    let traffics = kept.iter().filter_map(|run| run.log.traffic.as_deref());
     let logs = runs.iter().zip(traffics).zip(truth::of(&runs)).map(|((run, traffic), truth)| {
         let mut commands = run.commands.clone();
         if !traffic.rivals.is_empty() {

@@ -1,10 +1,10 @@
-//! The commands by which another instance of the program would have done what the stage does with `RESTORE`.
+//! The commands by which another instance of the program would have done what the runtime does with `RESTORE`.
 
 use super::LoggedRun;
 use super::commands::{Command, Words, is, key_in, lines, sent_for};
 use super::traffic::Rival;
+use crate::log::{self, Effect, MS, Micros, SECOND};
 use crate::profile::Lock;
-use crate::trace::{self, Effect, MS, Micros, SECOND};
 
 /// The TTL of a rival who stays.
 const DAY: Micros = 86_400 * SECOND;
@@ -26,9 +26,9 @@ pub(super) struct Instance {
 
 impl Instance {
     pub(super) fn find(lock: &Lock, runs: &[LoggedRun<'_>]) -> Result<Instance, String> {
-        let has_dump = |(_, request): &(Micros, &trace::Request)| request.dump == lock.rival;
+        let has_dump = |(_, request): &(Micros, &log::Request)| request.dump == lock.rival;
         let found = runs.iter().find_map(|run| {
-            let mut requests = run.trace.requests();
+            let mut requests = run.log.requests();
             Some((&run.commands, requests.find(has_dump)?.1, requests))
         });
         let (all, first, later) = found.ok_or("no undisturbed run has the rival's key")?;

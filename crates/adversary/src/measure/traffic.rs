@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::trace::Micros;
+use crate::log::Micros;
 
 /// All its times are since 1970, on the clock that the servers read too.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -31,7 +31,7 @@ pub(crate) struct Exchange {
     pub(crate) link: u32,
     pub(crate) database: u32,
     pub(crate) words: Vec<Vec<u8>>,
-    /// As in the trace's `Request`, from the start of the run.
+    /// As in the event log's `Request`, from the start of the run.
     pub(crate) arrived: Micros,
     pub(crate) sent: Micros,
     /// When it came, and its bytes.

@@ -5,11 +5,11 @@ use leasehold_history::{Recorder, Reply, Request};
 
 use super::commands::{Command, lines};
 use super::traffic::Traffic;
-use crate::trace::Micros;
+use crate::log::Micros;
 
 /// The tokens of a test are no secret, and equal ones must have equal hashes on all servers.
 const SALT: u128 = 0;
-/// The address of what the stage sends.
+/// The address of what the runtime sends.
 const STAGE: &str = "10.0.0.3:10000";
 
 /// The path and the text of each log. `loaded` are the scripts that the servers had from the start.

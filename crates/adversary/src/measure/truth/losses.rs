@@ -4,7 +4,7 @@ use leasehold_history::Cause;
 
 use super::storage::{Ending, Owner, Ran, Stay};
 use super::{Fact, Scene};
-use crate::trace::{Effect, Event, MS, Micros, NEVER};
+use crate::log::{Effect, Event, MS, Micros, NEVER};
 use crate::{Fault, Role};
 
 /// In the millisecond of a grant, a renewal sets the TTL that the key has.
@@ -55,7 +55,7 @@ impl Scene<'_> {
         };
         match stay.ending {
             _ if self.requests().any(is_released_here) => false,
-            Ending::Expiry => stay.until <= self.let_go(stay.owner).unwrap_or(self.trace.until),
+            Ending::Expiry => stay.until <= self.let_go(stay.owner).unwrap_or(self.log.until),
             Ending::Vanished | Ending::Flushed => true,
             Ending::Left => false,
             Ending::Removed(by) => {
@@ -87,7 +87,7 @@ impl Scene<'_> {
 
     /// Whether anybody was there to lose the lease: a grant may be unheard, and a holder dead.
     fn believes(&self, holder: Owner, last: &Stay) -> bool {
-        let is_killed = self.trace.events.iter().any(|(at, event)| {
+        let is_killed = self.log.events.iter().any(|(at, event)| {
             *at < last.until && matches!(event, Event::Fault { fault: Fault::Kill, .. })
         });
         let heard = self.stays_of(holder).filter(|stay| self.is_heard(stay));
@@ -128,7 +128,7 @@ impl Scene<'_> {
                     | Role::Work
                     | Role::Start => Cause::DeletedByThirdParty,
                 };
-                // In a merged trace, a plain `DEL` has the token of its sender.
+                // In a merged log, a plain `DEL` has the token of its sender.
                 let usage = self.lock.usages.get(&by.request.signature);
                 let is_plain = usage.is_some_and(|usage| !usage.has_token);
                 let has_no_token =
@@ -174,7 +174,7 @@ impl Scene<'_> {
         let last_back = returns.clone().last().map_or(NEVER, |ran| ran.at);
         causes.extend(is_taken(&|_| last_back).then_some(Cause::TakenAfterExpiry));
         causes.extend(is_refused.then_some(Cause::ExpiresDespiteRenewals));
-        if self.trace.has_stalled(self.lock.tolerated_stall(), stay.from, stay.until) {
+        if self.log.has_stalled(self.lock.tolerated_stall(), stay.from, stay.until) {
             causes.push(Cause::ServerStalled);
         }
         (causes.remove(0), causes)
@@ -202,9 +202,9 @@ impl Scene<'_> {
         (is_futile, is_refused)
     }
 
-    /// When and where the stage has answered a renewal or a release with an error.
+    /// When and where the runtime has answered a renewal or a release with an error.
     pub(super) fn faked_errors(&self) -> impl Iterator<Item = (Micros, usize)> {
-        self.trace.events.iter().filter_map(|(at, event)| {
+        self.log.events.iter().filter_map(|(at, event)| {
             let Event::Fault {
                 fault: Fault::Refusal,
                 role: Role::Renew | Role::Release,

@@ -1,4 +1,4 @@
-//! All that `diagnose` can claim apart from lost leases. No stage has two primaries, data under the key of a
+//! All that `diagnose` can claim apart from lost leases. No run has two primaries, data under the key of a
 //! lock, or a key that is older than the run.
 
 use std::collections::BTreeMap;
@@ -8,7 +8,7 @@ use leasehold_history::Cause;
 use super::storage::{Ending, Owner, Ran, Stay};
 use super::{Fact, Scene};
 use crate::Role;
-use crate::trace::{Effect, End, Micros, NEVER};
+use crate::log::{Effect, End, Micros, NEVER};
 
 /// A hold of more TTLs is long.
 const LONG_HOLD: Micros = 2;
@@ -131,11 +131,11 @@ impl Scene<'_> {
         let is_back =
             |stay: &Stay| self.requests().any(|ran| ran.sender == holder && ran.at > stay.until);
         let left = stays.clone().filter(|stay| stay.ending == Ending::Expiry && !is_back(stay));
-        let expired = left.clone().filter(|stay| stay.until <= self.trace.until);
+        let expired = left.clone().filter(|stay| stay.until <= self.log.until);
         let has_expired = self.is_majority(expired.map(|stay| stay.node));
-        let is_left = holder != Owner::Rival && matches!(self.trace.end, End::Exited(_));
+        let is_left = holder != Owner::Rival && matches!(self.log.end, End::Exited(_));
         if has_expired || is_left && self.is_majority(left.clone().map(|stay| stay.node)) {
-            let at = left.map(|stay| stay.until).min().unwrap_or(0).min(self.trace.until);
+            let at = left.map(|stay| stay.until).min().unwrap_or(0).min(self.log.until);
             facts.push(Fact::new(
                 Cause::NeverReleased,
                 self.key,
@@ -153,7 +153,7 @@ impl Scene<'_> {
             );
         }
         let is_long = |stay: &&Stay| {
-            let length = stay.until.min(self.trace.until) - stay.from;
+            let length = stay.until.min(self.log.until) - stay.from;
             holder != Owner::Rival && self.lock.ttl.is_some_and(|ttl| length > LONG_HOLD * ttl)
         };
         facts.extend(
@@ -171,7 +171,7 @@ impl Scene<'_> {
             |ran: &&Ran<'_>| ran.request.after.as_ref().is_some_and(|after| after.expires == NEVER);
         let first = self.requests().find(is_endless)?;
         let left = self.stays().filter(|stay| stay.owner != Owner::Rival && stay.until == NEVER);
-        let has_ended = matches!(self.trace.end, End::Exited(_));
+        let has_ended = matches!(self.log.end, End::Exited(_));
         let left = left.filter(|stay| has_ended || !self.is_heard(stay));
         Some(Fact::new(
             Cause::NoTtl,

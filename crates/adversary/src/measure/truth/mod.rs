@@ -1,4 +1,4 @@
-//! What really happened in a run, in the words of `diagnose`. It follows from the trace and the ledger alone;
+//! What really happened in a run, in the words of `diagnose`. It follows from the event log and the ledger alone;
 //! only `traces` and `overlap` also read commands. Nothing here may ask the lock history, which is what gets measured.
 
 mod losses;
@@ -14,8 +14,8 @@ use serde::Serialize;
 
 use super::LoggedRun;
 use super::commands::Command;
+use crate::log::{End, Key, Log, Micros};
 use crate::profile::Lock;
-use crate::trace::{End, Key, Micros, Trace};
 use crate::{Fault, Role};
 use overlap::Overlap;
 use storage::{Owner, Stay, Storage};
@@ -61,7 +61,7 @@ impl Fact {
 struct Scene<'a> {
     key: &'a str,
     lock: &'a Lock,
-    trace: &'a Trace,
+    log: &'a Log,
     storage: &'a Storage<'a>,
     commands: &'a [Command],
     looks: &'a Looks,
@@ -70,7 +70,7 @@ struct Scene<'a> {
 /// The truth of each run of a test.
 pub(super) fn of(runs: &[LoggedRun<'_>]) -> Vec<Truth> {
     let replayed: Vec<_> =
-        runs.iter().map(|run| Storage::replay(&run.play.profile.locks, &run.trace)).collect();
+        runs.iter().map(|run| Storage::replay(&run.play.profile.locks, &run.log)).collect();
     let mut looks = Looks::default();
     for (run, storage) in runs.iter().zip(&replayed).filter(|(run, _)| run.play.plan.others == 0) {
         looks.add(storage, &run.commands);
@@ -79,18 +79,18 @@ pub(super) fn of(runs: &[LoggedRun<'_>]) -> Vec<Truth> {
 }
 
 fn of_run(run: &LoggedRun<'_>, storage: &Storage<'_>, looks: &Looks) -> Truth {
-    let LoggedRun { play, trace, original, commands } = run;
-    let keys = trace.requests().filter_map(|(_, request)| Some((&request.key, request.part?.0)));
+    let LoggedRun { play, log, original, commands } = run;
+    let keys = log.requests().filter_map(|(_, request)| Some((&request.key, request.part?.0)));
     let mut facts = Vec::new();
     for (key, lock) in keys.clone().collect::<BTreeSet<_>>() {
-        let scene = Scene { key, lock: &play.profile.locks[lock], trace, storage, commands, looks };
+        let scene = Scene { key, lock: &play.profile.locks[lock], log, storage, commands, looks };
         facts.extend(scene.losses());
         facts.extend(scene.mistakes());
     }
     facts.sort_by_key(|fact| fact.at_us);
     Truth {
         plan: play.plan.steps.iter().map(ToString::to_string).collect(),
-        end: trace.end,
+        end: log.end,
         leases: storage.ledger.leases.len(),
         facts,
         keys: keys.map(|(key, _)| key.clone()).collect(),

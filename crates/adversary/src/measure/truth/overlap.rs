@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use crate::judge::encounter::{Encounter, Stretch};
 use crate::judge::ledger::Lease;
-use crate::trace::{Effect, Key, Micros, Trace};
+use crate::log::{Effect, Key, Log, Micros};
 use crate::{Play, Role};
 
 /// The first time that two copies worked at once, by the rule of `test`.
@@ -31,9 +31,9 @@ enum Kind {
     NeverGranted,
 }
 
-pub(super) fn of(play: &Play, trace: &Trace) -> Option<Overlap> {
-    trace.others.first()?;
-    let encounter = Encounter::new(&play.profile, play.lock, &trace.copies());
+pub(super) fn of(play: &Play, log: &Log) -> Option<Overlap> {
+    log.others.first()?;
+    let encounter = Encounter::new(&play.profile, play.lock, &log.copies());
     let overlap = encounter.overlap.as_ref()?;
     let knows_leases = !play.profile.locks[play.lock].is_opaque && !encounter.has_handed_over;
     let lease = |stretch: &Stretch| {
@@ -43,7 +43,7 @@ pub(super) fn of(play: &Play, trace: &Trace) -> Option<Overlap> {
     // If both have the same token, a late renewal begins a lease too.
     let granted = |stretch: &Stretch| {
         let Lease { key, from, .. } = lease(stretch)?;
-        let grant = encounter.copies[stretch.copy].trace.requests().rfind(|(at, request)| {
+        let grant = encounter.copies[stretch.copy].log.requests().rfind(|(at, request)| {
             at <= from
                 && (&request.key, request.role()) == (key, Some(Role::Acquire))
                 && request.effect() != Effect::None
@@ -64,7 +64,7 @@ pub(super) fn of(play: &Play, trace: &Trace) -> Option<Overlap> {
         None if knows_leases && !has_lost => Kind::NeverGranted,
         Some(_) | None => Kind::Lost,
     };
-    let traffic = trace.traffic.as_ref()?;
+    let traffic = log.traffic.as_ref()?;
     let takeover = traffic.epoch + granted(other).unwrap_or(other.steps[0].0);
     let came_back = traffic.exchanges.iter().any(|exchange| {
         exchange.copy == late.copy

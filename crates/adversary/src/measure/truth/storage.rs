@@ -1,8 +1,8 @@
 //! What the servers really stored. The ledger has their promises, which outlast a key that is taken away.
 
-use crate::judge::ledger::{Ledger, Misstep};
+use crate::judge::ledger::{Anomaly, Ledger};
+use crate::log::{Effect, Event, Key, Log, Micros, NEVER, Request, Token};
 use crate::profile::Lock;
-use crate::trace::{Effect, Event, Key, Micros, NEVER, Request, Token, Trace};
 use crate::{Fault, Role};
 
 /// Whose a key or a request is.
@@ -37,7 +37,7 @@ pub(super) struct Stay {
 pub(super) enum Ending {
     /// Perhaps only after the run.
     Expiry,
-    /// The stage has removed it.
+    /// The runtime has removed it.
     Vanished,
     Flushed,
     /// The rival has released it.
@@ -67,9 +67,9 @@ pub(super) struct Storage<'a> {
 }
 
 impl<'a> Storage<'a> {
-    pub(super) fn replay(locks: &[Lock], trace: &'a Trace) -> Storage<'a> {
+    pub(super) fn replay(locks: &[Lock], log: &'a Log) -> Storage<'a> {
         let mut storage = Storage::default();
-        for (at, event) in &trace.events {
+        for (at, event) in &log.events {
             if let Event::Request(request) = event {
                 storage.request(locks, *at, request);
             } else if let Event::Fault {
@@ -168,7 +168,7 @@ impl<'a> Storage<'a> {
                 }
             }
         }
-        let is_stray = self.ledger.apply(locks, at, request) == Some(Misstep::Stray);
+        let is_stray = self.ledger.apply(locks, at, request) == Some(Anomaly::Stray);
         self.requests.push(Ran { at, request, role, sender, met, is_stray });
         self.give_to_leases(key, at);
     }

@@ -8,8 +8,8 @@ use serde::Serialize;
 use super::Scene;
 use super::storage::{Ending, Owner, Ran, Stay, Storage};
 use crate::Role;
+use crate::log::{Effect, tokens};
 use crate::measure::commands::{Command, is, sent_for};
-use crate::trace::{Effect, tokens};
 
 #[derive(Clone, Copy, Debug, Serialize)]
 pub(super) struct Loss {

@@ -2,15 +2,17 @@
 
 mod locks;
 pub(crate) mod service;
+pub(crate) mod template;
+pub(crate) mod test_runner;
 mod work;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::inference::template::{counted_lines, digest};
 use crate::judge::ledger::{Lease, Ledger};
 use crate::judge::{Judgement, Symptom, judge};
+use crate::log::{Effect, End, Event, Log, MS, Micros, NEVER, Request};
 use crate::profile::{Lock, Profile, Sample};
-use crate::template::{counted_lines, digest};
-use crate::trace::{Effect, End, Event, MS, Micros, NEVER, Request, Trace};
 use crate::work::{GRACE, Recogniser, Work};
 use crate::{Allowance, Role};
 
@@ -33,10 +35,10 @@ pub(crate) struct Hints<'a> {
 }
 
 /// `background` has the kinds of lines and writes that are known not to be work.
-pub(crate) fn learn(traces: &[Trace], hints: Hints<'_>, background: &BTreeSet<String>) -> Profile {
+pub(crate) fn learn(logs: &[Log], hints: Hints<'_>, background: &BTreeSet<String>) -> Profile {
     let counts = |lock: &Lock| hints.locks.is_none_or(|known| known.contains(&lock.pattern));
     let (mut locks, others): (Vec<Lock>, _) =
-        locks::find(traces, hints.keys).into_iter().partition(counts);
+        locks::find(logs, hints.keys).into_iter().partition(counts);
     for lock in &mut locks {
         lock.is_confirmed |= hints.locks.is_some();
         let allowed = hints.allowed.iter().filter(|allowance| allowance.names(lock));
@@ -47,68 +49,67 @@ pub(crate) fn learn(traces: &[Trace], hints: Hints<'_>, background: &BTreeSet<St
             others.iter().filter(|lock| lock.is_likely && lock.is_confirmed == is_confirmed);
         meant.map(|lock| lock.pattern.clone()).collect()
     };
-    let is_service = traces.iter().any(|trace| trace.end == End::Stopped);
+    let is_service = logs.iter().any(|log| log.end == End::Stopped);
     let mut profile = Profile {
         locks,
         skipped_keys: left_out(false),
         minor_locks: left_out(true),
         service_time: hints.service_time.filter(|_| is_service),
-        scripts: traces.iter().flat_map(|trace| trace.scripts.iter().cloned()).collect(),
-        duration: traces.iter().map(Trace::cut).max().unwrap_or(0),
+        scripts: logs.iter().flat_map(|log| log.scripts.iter().cloned()).collect(),
+        duration: logs.iter().map(Log::cut).max().unwrap_or(0),
         patience: hints.patience,
         servers: hints.servers,
-        lead: traces
+        lead: logs
             .iter()
-            .map(|trace| trace.requests().next().map_or(connected(trace), |(at, _)| at))
+            .map(|log| log.requests().next().map_or(connected(log), |(at, _)| at))
             .max()
             .unwrap_or(0),
         ..Profile::default()
     };
     let mut data_times = Vec::new();
-    for trace in traces {
-        let keys = lock_keys(&profile, trace);
-        let of_locks = keys_of_locks(trace, &keys);
-        let data = trace.requests().filter(|(_, request)| !of_locks.contains(&*request.key));
+    for log in logs {
+        let keys = lock_keys(&profile, log);
+        let of_locks = keys_of_locks(log, &keys);
+        let data = log.requests().filter(|(_, request)| !of_locks.contains(&*request.key));
         data_times.push(data.clone().map(|(at, _)| at).collect());
         profile.data_nodes.extend(data.map(|(_, request)| request.node));
-        let cut = trace.cut();
-        let farewell = trace.lines().filter(|(at, _)| *at > cut);
+        let cut = log.cut();
+        let farewell = log.lines().filter(|(at, _)| *at > cut);
         profile.usual_lines.extend(farewell.map(|(_, line)| digest(line)));
     }
-    let traces: Vec<Trace> = traces.iter().map(|trace| with_roles(&profile, trace)).collect();
-    let judged =
-        |profile: &Profile| traces.iter().map(|trace| judge(profile, trace)).collect::<Vec<_>>();
+    let logs: Vec<Log> = logs.iter().map(|log| with_roles(&profile, log)).collect();
+    let judged = |profile: &Profile| logs.iter().map(|log| judge(profile, log)).collect::<Vec<_>>();
     let judgements = judged(&profile);
     let workers =
         judgements.iter().map(|judged| overlaps(&mut profile.locks, &judged.ledger.leases));
     let workers = workers.max().unwrap_or(1);
-    let runs: Vec<(&Trace, &Judgement)> = traces.iter().zip(&judgements).collect();
+    let runs: Vec<(&Log, &Judgement)> = logs.iter().zip(&judgements).collect();
     profile.usual_lines.extend(usual_lines(&runs));
     profile.work = work::find(&profile, &runs, &data_times, hints, background);
     profile.work.workers = workers;
     let judgements = judged(&profile);
     for (index, lock) in profile.locks.iter_mut().enumerate() {
-        measure(index, lock, &traces, &judgements, &profile.work);
+        measure(index, lock, &logs, &judgements, &profile.work);
     }
     profile
 }
 
-fn connected(trace: &Trace) -> Micros {
-    trace.time_of(|event| matches!(event, Event::Connected)).unwrap_or(0)
+fn connected(log: &Log) -> Micros {
+    log.time_of(|event| matches!(event, Event::Connected)).unwrap_or(0)
 }
 
 /// For a program whose work has no lock that was recognised. Its repeated lines are work, if a second copy waits for them.
 pub(crate) fn learn_blindly(
-    traces: &[Trace],
+    logs: &[Log],
     hints: Hints<'_>,
     background: &BTreeSet<String>,
 ) -> Option<Profile> {
-    let mut profile = learn(traces, hints, background);
-    let traces: Vec<Trace> = traces.iter().map(|trace| with_roles(&profile, trace)).collect();
-    profile.work = work::repeated(&traces, hints.work, background)?;
+    let mut profile = learn(logs, hints, background);
+    let logs: Vec<Log> = logs.iter().map(|log| with_roles(&profile, log)).collect();
+    profile.work = work::repeated(&logs, hints.work, background)?;
     let recogniser = Recogniser::new(&profile.work);
-    let samples = traces.iter().map(|trace| {
-        let steps = trace.events.iter().filter(|(_, event)| recogniser.step(event).is_some());
+    let samples = logs.iter().map(|log| {
+        let steps = log.events.iter().filter(|(_, event)| recogniser.step(event).is_some());
         let lines: Vec<&str> = steps.clone().filter_map(|(_, event)| event.line()).collect();
         let mut steps: Vec<Micros> = steps.map(|(at, _)| *at).collect();
         if profile.service_time.is_some() {
@@ -116,13 +117,13 @@ pub(crate) fn learn_blindly(
             // The next job may follow without a break.
             steps.truncate(counted_lines(&lines).unwrap_or(usize::MAX));
         }
-        let from = connected(trace);
+        let from = connected(log);
         let (first_step, last_step) = (steps.first()? - from, steps.last()? - from);
-        let length = if profile.service_time.is_some() { last_step } else { trace.until - from };
-        let is_at_work = trace.until - steps.last()? < 2 * profile.work.pace;
+        let length = if profile.service_time.is_some() { last_step } else { log.until - from };
+        let is_at_work = log.until - steps.last()? < 2 * profile.work.pace;
         Some(vec![Sample {
             length,
-            is_cut_off: trace.end == End::Stopped && is_at_work,
+            is_cut_off: log.end == End::Stopped && is_at_work,
             steps: steps.len(),
             first_step: first_step.max(0),
             last_step,
@@ -143,12 +144,12 @@ pub(crate) fn learn_blindly(
 }
 
 /// The kinds of lines that a second copy has printed while the first was at work.
-pub(crate) fn printed_by_waiter(profile: &Profile, trace: &Trace) -> BTreeSet<String> {
+pub(crate) fn printed_by_waiter(profile: &Profile, log: &Log) -> BTreeSet<String> {
     let work = &profile.work;
-    let exit = trace.time_of(|event| matches!(event, Event::Exited(_))).unwrap_or(trace.until);
+    let exit = log.time_of(|event| matches!(event, Event::Exited(_))).unwrap_or(log.until);
     let mut of_first: BTreeMap<String, Vec<Micros>> = BTreeMap::new();
-    trace.lines().for_each(|(at, line)| of_first.entry(work.kind_of(line)).or_default().push(at));
-    let lines = trace.others.iter().flat_map(Trace::lines);
+    log.lines().for_each(|(at, line)| of_first.entry(work.kind_of(line)).or_default().push(at));
+    let lines = log.others.iter().flat_map(Log::lines);
     let meanwhile = lines.map(|(at, line)| (at, work.kind_of(line))).filter(|(at, kind)| {
         // A service stays when its job is done.
         let times = of_first.get(kind).filter(|_| profile.service_time.is_some());
@@ -159,8 +160,8 @@ pub(crate) fn printed_by_waiter(profile: &Profile, trace: &Trace) -> BTreeSet<St
 }
 
 /// The events of each request: one for each of its keys.
-fn by_request(trace: &Trace) -> impl Iterator<Item = Vec<&Request>> {
-    let mut parts = trace.requests().map(|(_, request)| request).peekable();
+fn by_request(log: &Log) -> impl Iterator<Item = Vec<&Request>> {
+    let mut parts = log.requests().map(|(_, request)| request).peekable();
     std::iter::from_fn(move || {
         let mut same = vec![parts.next()?];
         same.extend(std::iter::from_fn(|| parts.next_if(|next| next.position > 0)));
@@ -168,9 +169,9 @@ fn by_request(trace: &Trace) -> impl Iterator<Item = Vec<&Request>> {
     })
 }
 
-fn lock_keys<'a>(profile: &Profile, trace: &'a Trace) -> BTreeMap<&'a str, usize> {
+fn lock_keys<'a>(profile: &Profile, log: &'a Log) -> BTreeMap<&'a str, usize> {
     let mut keys = BTreeMap::new();
-    for (_, request) in trace.requests() {
+    for (_, request) in log.requests() {
         if !keys.contains_key(request.key.as_str()) {
             let lock = profile.lock_acquired_by(&request.key, &request.signature);
             keys.extend(lock.map(|lock| (request.key.as_str(), lock)));
@@ -180,20 +181,19 @@ fn lock_keys<'a>(profile: &Profile, trace: &'a Trace) -> BTreeMap<&'a str, usize
 }
 
 /// The locks, and the keys that a request names together with one, such as queues and signals.
-fn keys_of_locks<'a>(trace: &'a Trace, locks: &BTreeMap<&str, usize>) -> BTreeSet<&'a str> {
+fn keys_of_locks<'a>(log: &'a Log, locks: &BTreeMap<&str, usize>) -> BTreeSet<&'a str> {
     let has_lock = |parts: &Vec<&Request>| parts.iter().any(|part| locks.contains_key(&*part.key));
-    by_request(trace).filter(has_lock).flatten().map(|part| part.key.as_str()).collect()
+    by_request(log).filter(has_lock).flatten().map(|part| part.key.as_str()).collect()
 }
 
 /// An undisturbed run as it would have been recorded with the profile, up to the shutdown of a service.
-pub(crate) fn with_roles(profile: &Profile, trace: &Trace) -> Trace {
-    let keys = lock_keys(profile, trace);
-    let of_locks = keys_of_locks(trace, &keys);
+pub(crate) fn with_roles(profile: &Profile, log: &Log) -> Log {
+    let keys = lock_keys(profile, log);
+    let of_locks = keys_of_locks(log, &keys);
     let mut ledger = Ledger::default();
     let mut events = Vec::new();
-    let until = trace.cut();
-    for (at, event) in
-        trace.events.iter().take_while(|(_, event)| !matches!(event, Event::Shutdown))
+    let until = log.cut();
+    for (at, event) in log.events.iter().take_while(|(_, event)| !matches!(event, Event::Shutdown))
     {
         let Event::Request(request) = event else {
             if let Event::Flushed { node, database } = event {
@@ -213,17 +213,17 @@ pub(crate) fn with_roles(profile: &Profile, trace: &Trace) -> Trace {
             events.push((*at, Event::Write { signature, key }));
         }
     }
-    Trace {
+    Log {
         events,
         until,
-        end: trace.end,
-        logged: trace
+        end: log.end,
+        logged: log
             .logged
             .iter()
-            .filter(|logged| trace.end != End::Stopped || logged.at <= until)
+            .filter(|logged| log.end != End::Stopped || logged.at <= until)
             .cloned()
             .collect(),
-        ..Trace::default()
+        ..Log::default()
     }
 }
 
@@ -244,23 +244,23 @@ fn overlaps(locks: &mut [Lock], leases: &[Lease]) -> usize {
 }
 
 /// A line that only follows stray renewals is the complaint about them.
-fn usual_lines(runs: &[(&Trace, &Judgement)]) -> BTreeSet<u64> {
+fn usual_lines(runs: &[(&Log, &Judgement)]) -> BTreeSet<u64> {
     let mut lines = BTreeSet::new();
-    for (trace, judgement) in runs {
+    for (log, judgement) in runs {
         let follows_stray = |at: Micros| {
             let next = judgement.strays.partition_point(|stray| stray.0 <= at);
             judgement.strays[..next].last().is_some_and(|stray| at - stray.0 < 20 * MS)
         };
         lines.extend(
-            trace.lines().filter(|(at, _)| !follows_stray(*at)).map(|(_, line)| digest(line)),
+            log.lines().filter(|(at, _)| !follows_stray(*at)).map(|(_, line)| digest(line)),
         );
     }
     lines
 }
 
-fn measure(index: usize, lock: &mut Lock, traces: &[Trace], runs: &[Judgement], work: &Work) {
+fn measure(index: usize, lock: &mut Lock, logs: &[Log], runs: &[Judgement], work: &Work) {
     let mut intervals = Vec::new();
-    for (trace, run) in traces.iter().zip(runs) {
+    for (log, run) in logs.iter().zip(runs) {
         let own = run.ledger.leases.iter().enumerate().filter(|(_, lease)| lease.lock == index);
         let mut samples = Vec::new();
         let mut per_key: BTreeMap<&str, usize> = BTreeMap::new();
@@ -269,20 +269,20 @@ fn measure(index: usize, lock: &mut Lock, traces: &[Trace], runs: &[Judgement], 
             let steps =
                 run.steps_during(number).filter(|step| is_shared || step.lease == Some(number));
             let times: Vec<Micros> = steps.clone().map(|step| step.at).collect();
-            let mut sample = sample(lease, &times, trace.until);
+            let mut sample = sample(lease, &times, log.until);
             sample.is_cut_off =
-                trace.end == End::Stopped && !lease.is_released && lease.covers(trace.until);
+                log.end == End::Stopped && !lease.is_released && lease.covers(log.until);
             if samples.is_empty() {
                 lock.lead = lock.lead.max(lease.from);
             }
             for step in steps {
-                let kind = work.candidate(&trace.events[step.event].1).map(|found| found.kind);
+                let kind = work.candidate(&log.events[step.event].1).map(|found| found.kind);
                 let at = step.at - lease.from;
                 sample.phases.entry(kind.unwrap_or_default()).or_insert((at, at)).1 = at;
             }
             // Lines with random words are each a kind of their own.
             sample.phases.retain(|_, (first, last)| *last - *first > GRACE);
-            let during = &trace.events[trace.events.partition_point(|(at, _)| *at < lease.from)..];
+            let during = &log.events[log.events.partition_point(|(at, _)| *at < lease.from)..];
             let on_key =
                 during.iter().take_while(|(at, _)| lease.covers(*at)).filter_map(|(at, event)| {
                     let Event::Request(request) = event else { return None };
@@ -304,7 +304,7 @@ fn measure(index: usize, lock: &mut Lock, traces: &[Trace], runs: &[Judgement], 
             *per_key.entry(&lease.key).or_default() += 1;
         }
         lock.samples.push(samples);
-        let denied = trace.requests().filter(|(_, request)| request.is_denied());
+        let denied = log.requests().filter(|(_, request)| request.is_denied());
         let contended = denied.filter_map(|(_, request)| per_key.get(request.key.as_str()));
         lock.contenders = contended.fold(lock.contenders, |most, leases| most.max(*leases).max(2));
     }
@@ -314,7 +314,7 @@ fn measure(index: usize, lock: &mut Lock, traces: &[Trace], runs: &[Judgement], 
     });
     lock.has_fresh_keys =
         keys.collect::<Vec<_>>().windows(2).all(|runs| runs[0].is_disjoint(&runs[1]));
-    if traces.iter().any(|trace| trace.end == End::Stopped) {
+    if logs.iter().any(|log| log.end == End::Stopped) {
         service::keep_comparable_leases(lock);
     }
     lock.interval = median(intervals);
@@ -352,9 +352,9 @@ fn median(mut times: Vec<Micros>) -> Option<Micros> {
 
 /// The kinds of lines and writes that went on while the first attempt was delayed or denied. They come from
 /// another part of the program, because its work still waits for the lock.
-pub(crate) fn background(work: &Work, trace: &Trace) -> BTreeSet<String> {
+pub(crate) fn background(work: &Work, log: &Log) -> BTreeSet<String> {
     let is_start = |event: &Event| matches!(event, Event::Fault { .. });
-    let waiting = trace.events.iter().skip_while(|(_, event)| !is_start(event));
+    let waiting = log.events.iter().skip_while(|(_, event)| !is_start(event));
     let is_grant = |event: &Event| matches!(event, Event::Request(request) if request.effect() != Effect::None);
     let waiting =
         waiting.take_while(|(_, event)| !matches!(event, Event::GaveUp) && !is_grant(event));
@@ -362,7 +362,7 @@ pub(crate) fn background(work: &Work, trace: &Trace) -> BTreeSet<String> {
 }
 
 /// Learns from a stalled run whether a lock is renewed when its work takes longer.
-pub(crate) fn add_renewals(lock: &mut Lock, index: usize, stalled: &Trace) {
+pub(crate) fn add_renewals(lock: &mut Lock, index: usize, stalled: &Log) {
     for (_, request) in stalled.requests() {
         let is_renewal = request.effect() == Effect::Renewed
             || request.role() == Some(Role::Renew) && request.error.is_none();

@@ -5,8 +5,7 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use serde_json::Value;
 
-use crate::Trace;
-use crate::profile::mask;
+use crate::Log;
 use crate::work::STEPS;
 
 /// The fields in which loggers keep their message.
@@ -86,6 +85,42 @@ pub fn template(line: &str) -> String {
     words.collect::<Vec<_>>().join(" ")
 }
 
+/// `text` with `wildcard` for each word that has a digit, and for each UUID.
+pub(crate) fn mask(text: &str, wildcard: char) -> String {
+    let has_digit = |word: &str| word.contains(|letter: char| letter.is_ascii_digit());
+    let mut masked = String::new();
+    for chunk in runs(text, |letter| letter.is_ascii_hexdigit() || letter == '-') {
+        let is_id = chunk.len() >= 32 && has_digit(chunk);
+        masked += if is_id && chunk.contains('-') { "0" } else { chunk };
+    }
+    let mut result = String::new();
+    let mut separator = "";
+    for word in runs(&masked, char::is_alphanumeric) {
+        if !has_digit(word) {
+            result += word;
+            separator = word;
+            continue;
+        }
+        // A hash has a sign in only some runs.
+        if separator.len() > 1 && separator.ends_with('-') {
+            result.pop();
+        }
+        result.push(wildcard);
+    }
+    result
+}
+
+/// Splits `text` wherever `class` changes.
+pub(crate) fn runs(mut text: &str, class: impl Fn(char) -> bool) -> impl Iterator<Item = &str> {
+    std::iter::from_fn(move || {
+        let first = class(text.chars().next()?);
+        let (run, rest) =
+            text.split_at(text.find(|next| class(next) != first).unwrap_or(text.len()));
+        text = rest;
+        Some(run)
+    })
+}
+
 /// Equal for lines with equal templates.
 pub(crate) fn digest(line: &str) -> u64 {
     BuildHasherDefault::<DefaultHasher>::default().hash_one(template(line))
@@ -133,11 +168,10 @@ pub(crate) fn counted_lines(lines: &[&str]) -> Option<usize> {
 
 /// Templates with `*` for the words that change, such as a customer's name. Those are the words that are rarer than
 /// the rest of their line.
-pub(crate) fn patterns<'a>(runs: impl Iterator<Item = &'a Trace>) -> BTreeSet<String> {
+pub(crate) fn patterns<'a>(runs: impl Iterator<Item = &'a Log>) -> BTreeSet<String> {
     let mut templates: BTreeMap<String, [usize; 2]> = BTreeMap::new();
-    for (run, trace) in runs.enumerate() {
-        trace
-            .lines()
+    for (run, log) in runs.enumerate() {
+        log.lines()
             .for_each(|(_, line)| templates.entry(template(line)).or_default()[run.min(1)] += 1);
     }
     let sample = templates.iter().step_by(templates.len() / SAMPLE + 1);
@@ -248,9 +282,23 @@ mod tests {
         patterns([run(&lines), run(&lines)].iter()).into_iter().collect()
     }
 
-    fn run(lines: &[impl ToString]) -> Trace {
-        let events = lines.iter().map(|line| (0, crate::trace::Event::Line(line.to_string())));
-        Trace { events: events.collect(), ..Trace::default() }
+    fn run(lines: &[impl ToString]) -> Log {
+        let events = lines.iter().map(|line| (0, crate::log::Event::Line(line.to_string())));
+        Log { events: events.collect(), ..Log::default() }
+    }
+
+    #[test]
+    fn numbers_and_random_parts_are_masked() {
+        for (key, pattern) in [
+            ("orders:42", "orders:*"),
+            ("lock_user_7_cart", "lock_user_*_cart"),
+            ("job:{3f2504e0-abcd-11d3-9a0c-0305e82c3301}:lock", "job:{*}:lock"),
+            ("tutorial:MAGANRMJTF76IGHD", "tutorial:*"),
+            ("lock:-4711:a-7", "lock:*:a-*"),
+            ("dead-beef-größe", "dead-beef-größe"),
+        ] {
+            assert_eq!(mask(key, '*'), pattern);
+        }
     }
 
     #[test]

@@ -9,8 +9,8 @@ use leasehold_rig::proxy::pairing::Kind;
 use super::request::Received;
 use super::run::Run;
 use super::wall_clock;
+use crate::log::Micros;
 use crate::measure::traffic::{Exchange, Rival, Traffic};
-use crate::trace::Micros;
 
 /// The argument of the `PING` after which no line of `MONITOR` is missing.
 const END: &str = "leasehold-end-of-run";
@@ -119,7 +119,7 @@ impl Tap {
 }
 
 impl Run {
-    /// Ends the traffic. No probed request runs from its end until this returns, so that a trace that is
+    /// Ends the traffic. No probed request runs from its end until this returns, so that a log that is
     /// taken then has the same requests.
     pub(super) async fn traffic(&self) -> Option<Traffic> {
         self.tap.is_on().then_some(())?;

@@ -6,9 +6,9 @@ use leasehold_history::words::key_name;
 use leasehold_rig::proxy::pairing::Kind;
 
 use super::{Link, Subject};
-use crate::stage::node::Verb;
-use crate::stage::request::{Received, script_keys, upper};
-use crate::trace::Request;
+use crate::log::Request;
+use crate::runtime::node::Verb;
+use crate::runtime::request::{Received, script_keys, upper};
 
 /// Further keys of a request are not recorded.
 const MAX_KEYS: usize = 64;

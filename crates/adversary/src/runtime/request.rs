@@ -6,7 +6,7 @@ use leasehold_rig::proxy::pairing::Kind;
 use leasehold_rig::proxy::resp::{self, Buffer, Message, NotResp};
 use redis::Value;
 
-use crate::trace::{Deployment, Hint, Micros};
+use crate::log::{Deployment, Hint, Micros};
 
 /// Words that make another kind of request of a command.
 const OPTIONS: [&str; 7] = ["NX", "XX", "IFEQ", "IFNE", "GET", "PXAT", "KEEPTTL"];

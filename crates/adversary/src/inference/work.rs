@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Hints, median};
 use crate::Role;
+use crate::inference::template::{may_name_job, patterns};
 use crate::judge::Judgement;
 use crate::judge::ledger::Lease;
+use crate::log::{End, Event, Log, MS, Micros, SECOND};
 use crate::profile::Profile;
 use crate::secrets::masked;
-use crate::template::{may_name_job, patterns};
-use crate::trace::{End, Event, MS, Micros, SECOND, Trace};
 use crate::work::{
     BEAT, OUTPUT_LAG, Recogniser, STEPS, Work, WorkStep, beats, constant_words, differences, quoted,
 };
@@ -43,14 +43,14 @@ struct Kind {
 /// `data_times` says for each run when it has read or written keys that are no locks.
 pub(super) fn find(
     profile: &Profile,
-    runs: &[(&Trace, &Judgement)],
+    runs: &[(&Log, &Judgement)],
     data_times: &[Vec<Micros>],
     hints: Hints<'_>,
     background: &BTreeSet<String>,
 ) -> Work {
-    let traces = runs.iter().map(|(trace, _)| *trace);
+    let logs = runs.iter().map(|(log, _)| *log);
     let find = |patterns| find_with(patterns, profile, runs, data_times, hints, background);
-    let work = find(if hints.work.is_none() { patterns(traces) } else { BTreeSet::new() });
+    let work = find(if hints.work.is_none() { patterns(logs) } else { BTreeSet::new() });
     // A pattern that is no work may hide a template that is.
     let useful = &work.patterns & &(&work.lines | background);
     if useful == work.patterns { work } else { find(useful) }
@@ -59,7 +59,7 @@ pub(super) fn find(
 fn find_with(
     patterns: BTreeSet<String>,
     profile: &Profile,
-    runs: &[(&Trace, &Judgement)],
+    runs: &[(&Log, &Judgement)],
     data_times: &[Vec<Micros>],
     hints: Hints<'_>,
     background: &BTreeSet<String>,
@@ -70,8 +70,8 @@ fn find_with(
     let recognise =
         |event| if regex.is_some() { recogniser.step(event) } else { work.candidate(event) };
     let mut kinds: BTreeMap<String, Kind> = BTreeMap::new();
-    for (trace, judgement) in runs {
-        count(&mut kinds, trace, &judgement.ledger.leases, recognise);
+    for (log, judgement) in runs {
+        count(&mut kinds, log, &judgement.ledger.leases, recognise);
     }
     kinds
         .retain(|name, kind| !work.patterns.contains(name) || kind.count >= 2 * STEPS * runs.len());
@@ -89,8 +89,8 @@ fn find_with(
             && kind.outside.is_some()
             && kind.count >= STEPS * runs.len()
             && !background.contains(name)
-            && runs.iter().zip(data_times).all(|((trace, judgement), data)| {
-                has_escaped(trace, &judgement.ledger.leases, data, is_of_kind)
+            && runs.iter().zip(data_times).all(|((log, judgement), data)| {
+                has_escaped(log, &judgement.ledger.leases, data, is_of_kind)
             })
     };
     let has_work = regex.is_none()
@@ -133,8 +133,8 @@ fn find_with(
         && !kinds.is_empty()
         && kinds.values().all(|kind| !kind.is_anonymous);
     work.gap = kinds.into_values().filter_map(|kind| median(kind.gaps)).min().unwrap_or(0);
-    let traces: Vec<&Trace> = runs.iter().map(|(trace, _)| *trace).collect();
-    with_pace(work, &traces)
+    let logs: Vec<&Log> = runs.iter().map(|(log, _)| *log).collect();
+    with_pace(work, &logs)
 }
 
 /// A library's warnings are rarer than the steps of work, and come with its renewals. But a leader may have a slow
@@ -154,21 +154,21 @@ fn drop_rare_lines(kinds: &mut BTreeMap<String, Kind>, work: &mut Work, is_leade
 }
 
 /// The line in the middle of the longest lease.
-fn line_under_lock<'t>(runs: &[(&'t Trace, &Judgement)]) -> Option<&'t str> {
-    let (trace, judgement) = runs.first()?;
+fn line_under_lock<'t>(runs: &[(&'t Log, &Judgement)]) -> Option<&'t str> {
+    let (log, judgement) = runs.first()?;
     let lease = judgement.ledger.leases.iter().max_by_key(|lease| lease.until - lease.from)?;
-    let lines: Vec<_> = trace.lines().filter(|(at, _)| lease.covers(*at)).collect();
+    let lines: Vec<_> = log.lines().filter(|(at, _)| lease.covers(*at)).collect();
     lines.get(lines.len() / 2).map(|(_, line)| *line)
 }
 
 /// Whether a kind of line begins under a lease, or right after one that has protected nothing, and then goes on.
 fn has_escaped<'t>(
-    trace: &'t Trace,
+    log: &'t Log,
     leases: &[Lease],
     data_times: &[Micros],
     is_of_kind: impl Fn(&'t Event) -> bool,
 ) -> bool {
-    let times = trace.events.iter().filter(|(_, event)| is_of_kind(event)).map(|(at, _)| *at);
+    let times = log.events.iter().filter(|(_, event)| is_of_kind(event)).map(|(at, _)| *at);
     let times: Vec<Micros> = times.collect();
     let Some(lease) =
         times.first().and_then(|first| leases.iter().rfind(|lease| lease.from <= *first))
@@ -181,9 +181,9 @@ fn has_escaped<'t>(
         |at: &&Micros| leases.iter().all(|lease| !(lease.from..=end(lease)).contains(*at));
     let outside = beats(times.iter().filter(is_outside).copied());
     // A service may take a lock once, to set itself up, and then report for ever.
-    let is_endless = trace.end == End::Stopped
+    let is_endless = log.end == End::Stopped
         && leases.len() == 1
-        && matches!(outside[..], [.., before, last] if trace.until - last < 2 * (last - before));
+        && matches!(outside[..], [.., before, last] if log.until - last < 2 * (last - before));
     lease.is_released
         && !is_endless
         && (lease.covers(times[0]) || is_empty && times[0] < lease.until + SECOND)
@@ -192,15 +192,15 @@ fn has_escaped<'t>(
 
 /// The lines that repeat in each run, whatever the locks.
 pub(super) fn repeated(
-    traces: &[Trace],
+    logs: &[Log],
     regex: Option<&str>,
     background: &BTreeSet<String>,
 ) -> Option<Work> {
     let mut work = Work { regex: regex.map(str::to_owned), ..Work::default() };
-    work.patterns = patterns(traces.iter());
-    let frequent = traces.iter().map(|trace| {
+    work.patterns = patterns(logs.iter());
+    let frequent = logs.iter().map(|log| {
         let mut times: BTreeMap<String, Vec<Micros>> = BTreeMap::new();
-        trace.lines().for_each(|(at, line)| times.entry(work.kind_of(line)).or_default().push(at));
+        log.lines().for_each(|(at, line)| times.entry(work.kind_of(line)).or_default().push(at));
         times.retain(|kind, _| !background.contains(kind));
         let counts = times.into_iter().map(|(kind, times)| (kind, beats(times).len()));
         let counts: Vec<(String, usize)> = counts.collect();
@@ -212,19 +212,19 @@ pub(super) fn repeated(
     if regex.is_none() {
         work.lines = frequent.reduce(|one, other| &one & &other)?;
     }
-    let work = with_pace(work, &Vec::from_iter(traces));
+    let work = with_pace(work, &Vec::from_iter(logs));
     (work.pace > 0).then_some(Work { gap: work.pace, workers: 1, ..work })
 }
 
 /// Adds what two copies are judged by: the pace of the work, and the words that tell its job.
-fn with_pace(mut work: Work, traces: &[&Trace]) -> Work {
+fn with_pace(mut work: Work, logs: &[&Log]) -> Work {
     let recogniser = Recogniser::new(&work);
     let mut gaps: BTreeMap<String, Vec<Micros>> = BTreeMap::new();
     let mut openings: Vec<&str> = Vec::new();
     let mut lines: BTreeMap<String, [Vec<&str>; 2]> = BTreeMap::new();
-    for (run, trace) in traces.iter().enumerate() {
+    for (run, log) in logs.iter().enumerate() {
         let mut times: BTreeMap<String, Vec<Micros>> = BTreeMap::new();
-        for (at, event) in &trace.events {
+        for (at, event) in &log.events {
             let Some(step) = recogniser.step(event) else { continue };
             if let Event::Line(line) = event {
                 work.examples.entry(step.kind.clone()).or_insert_with(|| quoted(event));
@@ -247,7 +247,7 @@ fn with_pace(mut work: Work, traces: &[&Trace]) -> Work {
     for (kind, runs) in lines {
         // A service may have had time for only one of its jobs.
         let words = constant_words(&runs[0]);
-        let is_service = traces.iter().any(|trace| trace.end == End::Stopped);
+        let is_service = logs.iter().any(|log| log.end == End::Stopped);
         let positions = differences(&runs).filter(|position| {
             !(is_service && words[*position].as_deref().is_some_and(may_name_job))
         });
@@ -277,25 +277,25 @@ fn end(lease: &Lease) -> Micros {
 
 fn count<'t>(
     kinds: &mut BTreeMap<String, Kind>,
-    trace: &'t Trace,
+    log: &'t Log,
     leases: &[Lease],
     recognise: impl Fn(&'t Event) -> Option<WorkStep<'t>>,
 ) {
     let denials: Vec<Micros> =
-        trace.requests().filter(|(_, request)| request.is_denied()).map(|(at, _)| at).collect();
-    let renewals = trace.requests().filter(|(_, request)| request.role() == Some(Role::Renew));
+        log.requests().filter(|(_, request)| request.is_denied()).map(|(at, _)| at).collect();
+    let renewals = log.requests().filter(|(_, request)| request.role() == Some(Role::Renew));
     let renewals: Vec<Micros> = renewals.map(|(at, _)| at).collect();
     let has_between = |times: &[Micros], from: Micros, until: Micros| {
         times.get(times.partition_point(|at| *at < from)).is_some_and(|at| *at <= until)
     };
     let last_of_key: BTreeMap<&str, usize> =
         leases.iter().enumerate().map(|(index, lease)| (lease.key.as_str(), index)).collect();
-    let is_service = trace.end == End::Stopped;
+    let is_service = log.end == End::Stopped;
     let mut upcoming = leases.iter().enumerate().peekable();
     let mut held: Vec<(usize, &Lease)> = Vec::new();
     // For a kind in a lease: how often it came, when last, and when it was last counted.
     let mut in_lease: BTreeMap<(String, usize), (usize, Micros, Micros)> = BTreeMap::new();
-    for (at, event) in &trace.events {
+    for (at, event) in &log.events {
         let Some(step) = recognise(event) else { continue };
         held.extend(std::iter::from_fn(|| upcoming.next_if(|(_, lease)| lease.from <= *at)));
         // A service may never get to the release of its last lease.

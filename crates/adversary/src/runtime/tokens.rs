@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::trace::{Key, Token};
+use crate::log::{Key, Token};
 
 /// So many values of each key are searched for parts of arguments.
 const RECENT: usize = 64;

@@ -12,11 +12,11 @@ use tokio::sync::Notify;
 use tokio::task::spawn_local;
 
 use super::outlet::Outlet;
-use crate::stage::node::{Messages, Outage, Upstream, error_code};
-use crate::stage::request::Received;
-use crate::stage::run::Run;
+use crate::runtime::node::{Messages, Outage, Upstream, error_code};
+use crate::runtime::request::Received;
+use crate::runtime::run::Run;
 
-pub(in crate::stage) struct Wire {
+pub(in crate::runtime) struct Wire {
     run: Rc<Run>,
     node: usize,
     link: u32,
@@ -97,7 +97,7 @@ impl Wire {
 
     /// Answers a request with an error. The server gets `DISCARD` in its place, which ends a transaction or uses
     /// up a `CLIENT REPLY SKIP` as the real one would have.
-    pub(in crate::stage) async fn refuse(
+    pub(in crate::runtime) async fn refuse(
         &self,
         received: &Received,
         error: &'static [u8],

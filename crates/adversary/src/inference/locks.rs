@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use wildmatch::WildMatch;
 
 use super::by_request;
-use crate::profile::{Lock, Usage, mask};
-use crate::trace::{Effect, End, Hint, NEVER, Request, Token, Trace, tokens};
+use super::template::mask;
+use crate::log::{Effect, End, Hint, Log, NEVER, Request, Token, tokens};
+use crate::profile::{Lock, Usage};
 
 /// The requests on one key in one run, from the one that created it on a condition.
 type Uses<'a> = Vec<&'a Request>;
@@ -20,11 +21,11 @@ struct Group<'a> {
 }
 
 /// The keys that may be locks; first those that the user has chosen.
-pub(super) fn find(traces: &[Trace], chosen: &[String]) -> Vec<Lock> {
+pub(super) fn find(logs: &[Log], chosen: &[String]) -> Vec<Lock> {
     let filters: Vec<WildMatch> = chosen.iter().map(|pattern| WildMatch::new(pattern)).collect();
     let mut groups: BTreeMap<String, Group<'_>> = BTreeMap::new();
-    for (run, trace) in traces.iter().enumerate() {
-        for (key, uses) in candidates(trace) {
+    for (run, log) in logs.iter().enumerate() {
+        for (key, uses) in candidates(log) {
             let masked = mask(key, '*');
             let filter = filters.iter().position(|filter| filter.matches(key));
             // A choice may be narrower than the mask, as `orders:7`.
@@ -37,7 +38,7 @@ pub(super) fn find(traces: &[Trace], chosen: &[String]) -> Vec<Lock> {
     }
     join_random_names(&mut groups);
     let mut locks: Vec<Lock> =
-        groups.iter().filter_map(|(pattern, group)| lock(pattern, group, traces)).collect();
+        groups.iter().filter_map(|(pattern, group)| lock(pattern, group, logs)).collect();
     locks.iter_mut().for_each(|lock| lock.is_chosen |= chosen.is_empty());
     locks.sort_by_key(|lock| !lock.is_chosen);
     locks
@@ -45,9 +46,9 @@ pub(super) fn find(traces: &[Trace], chosen: &[String]) -> Vec<Lock> {
 
 /// The keys that a request has created on a condition. Those that it names after a lock are that
 /// lock's queues and signals.
-fn candidates(trace: &Trace) -> BTreeMap<&str, Uses<'_>> {
+fn candidates(log: &Log) -> BTreeMap<&str, Uses<'_>> {
     let mut keys: BTreeMap<&str, Uses<'_>> = BTreeMap::new();
-    for parts in by_request(trace) {
+    for parts in by_request(log) {
         let creates = |part: &Request| {
             part.is_conditional && part.before.is_none() && !tokens(&part.after).is_empty()
         };
@@ -116,7 +117,7 @@ fn join_random_names(groups: &mut BTreeMap<String, Group<'_>>) {
 }
 
 /// The lock that a group of keys is, unless they are only created.
-fn lock(pattern: &str, group: &Group<'_>, traces: &[Trace]) -> Option<Lock> {
+fn lock(pattern: &str, group: &Group<'_>, logs: &[Log]) -> Option<Lock> {
     let requests = || group.keys.iter().flat_map(|(_, uses)| uses.iter().copied());
     let usages = usages(requests());
     let does = |wanted: fn(&Usage) -> bool| usages.values().any(wanted);
@@ -126,11 +127,11 @@ fn lock(pattern: &str, group: &Group<'_>, traces: &[Trace]) -> Option<Lock> {
     let is_renewed = requests().any(|request| request.effect() == Effect::Renewed);
     let shows_token = does(|usage| usage.has_token && (usage.releases || usage.renews));
     let is_sure = (is_released || does(|usage| usage.renews))
-        && group.keys.iter().any(|(run, uses)| traces[*run].sure_locks.contains(&uses[0].key));
+        && group.keys.iter().any(|(run, uses)| logs[*run].sure_locks.contains(&uses[0].key));
     let is_confirmed = is_sure || group.is_chosen;
     let is_likely = is_confirmed || is_released || (is_renewed && shows_token) || is_named;
     // A leader with a long TTL has done no more than take its key.
-    let may_be_kept = traces.iter().any(|trace| trace.end == End::Stopped)
+    let may_be_kept = logs.iter().any(|log| log.end == End::Stopped)
         && requests().filter_map(|request| request.after.as_ref()).any(|key| key.expires < NEVER);
     if !is_likely && !may_be_kept {
         return None;

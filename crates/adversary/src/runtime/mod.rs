@@ -27,9 +27,10 @@ use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::{Mutex, mpsc, watch};
 use tokio::task::spawn_local;
 
-use crate::campaign::{Order, Play};
+use crate::campaign::Order;
 use crate::judge::evidence::is_decided;
-use crate::trace::{End, Event, MS, Micros, SECOND, Trace};
+use crate::log::{End, Event, Log, MS, Micros, SECOND};
+use crate::play::Play;
 use crate::work::Recogniser;
 use cast::Cast;
 use history::{Monitor, follow};
@@ -61,7 +62,7 @@ pub struct Servers {
 
 /// What the owner of the program's processes is to do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Cue {
+pub enum Control {
     /// Nothing: the program has sent its first request of interest.
     Started,
     /// Send SIGSTOP.
@@ -74,22 +75,22 @@ pub enum Cue {
     Term,
     /// Kill what is left, and start the command again.
     Restart,
-    /// Stop attending to them. After all copies, call [`Stage::finish`] and end them.
+    /// Stop attending to them. After all copies, call [`Runtime::finish`] and end them.
     End,
 }
 
 /// The servers and the proxy of one run. It needs a tokio `LocalSet`; the servers end with that.
-pub struct Stage {
+pub struct Runtime {
     /// One for each copy, in the order of their ports.
     runs: Vec<Rc<Run>>,
     end: Rc<Cell<End>>,
 }
 
 /// What the owner of one copy's processes needs.
-pub struct Part {
+pub struct CopyHandle {
     run: Rc<Run>,
     addresses: Vec<SocketAddr>,
-    cues: mpsc::UnboundedReceiver<Cue>,
+    controls: mpsc::UnboundedReceiver<Control>,
     partial_line: Vec<u8>,
     end: Rc<Cell<End>>,
 }
@@ -98,12 +99,15 @@ fn system(error: io::Error) -> RigError {
     RigError::System { what: "connecting to a server", error }
 }
 
-impl Stage {
+impl Runtime {
     /// Starts the servers. Also returns a part for each copy of the program.
     ///
     /// # Errors
     /// If one does not start, or a port is in use.
-    pub async fn start(servers: &Servers, order: Order) -> Result<(Stage, Vec<Part>), RigError> {
+    pub async fn start(
+        servers: &Servers,
+        order: Order,
+    ) -> Result<(Runtime, Vec<CopyHandle>), RigError> {
         let scripts: Vec<_> = order.play.iter().flat_map(|play| &play.profile.scripts).collect();
         let mut nodes = Vec::new();
         for _ in 0..servers.count {
@@ -125,7 +129,7 @@ impl Stage {
             state.scripts.extend(
                 scripts.iter().map(|text| (request::script_signature(text), text.to_vec())),
             );
-            let (sender, cues) = mpsc::unbounded_channel();
+            let (sender, controls) = mpsc::unbounded_channel();
             let run = Rc::new(Run {
                 monitor: RefCell::new(
                     order.play.is_none().then(|| Monitor::new(servers.count, epoch)),
@@ -138,7 +142,7 @@ impl Stage {
                 number: Cell::new(is_alone.then_some(0)),
                 exit: Cell::new(None),
                 state: RefCell::new(state),
-                cues: sender,
+                controls: sender,
                 began,
                 epoch,
                 is_over: Cell::new(false),
@@ -148,22 +152,22 @@ impl Stage {
                 run.begin();
             }
             let addresses = listen(&run, servers.port).await?;
-            parts.push(Part {
+            parts.push(CopyHandle {
                 run,
                 addresses,
-                cues,
+                controls,
                 partial_line: Vec::new(),
                 end: Rc::clone(&end),
             });
         }
         let runs: Vec<Rc<Run>> = parts.iter().map(|part| Rc::clone(&part.run)).collect();
         cast.runs.get_or_init(|| runs.iter().map(Rc::downgrade).collect());
-        let stage = Stage { runs, end };
+        let runtime = Runtime { runs, end };
         spawn_local(
-            Stage { runs: stage.runs.clone(), end: Rc::clone(&stage.end) }
+            Runtime { runs: runtime.runs.clone(), end: Rc::clone(&runtime.end) }
                 .watch(order.timeout, order.length),
         );
-        Ok((stage, parts))
+        Ok((runtime, parts))
     }
 
     /// Ends the run, unless it has ended.
@@ -172,7 +176,7 @@ impl Stage {
     }
 
     /// What was seen. After the program's own end, requests that have reached the proxy still run.
-    pub async fn finish(self) -> Trace {
+    pub async fn finish(self) -> Log {
         let end = self.end.get();
         if matches!(end, End::Exited(_) | End::Stopped) {
             tokio::time::sleep(Duration::from_millis(60)).await;
@@ -180,22 +184,22 @@ impl Stage {
         let runs = self.runs[0].cast.in_order();
         let traffic = runs[0].traffic().await.map(Box::new);
         let until = runs[0].now();
-        let mut traces = runs.iter().map(|run| {
+        let mut logs = runs.iter().map(|run| {
             let state = &mut *run.state.borrow_mut();
             if end == End::TooLong && run.play.is_none() {
                 // The run is refused. Handing its requests over would take longer than it did.
-                state.trace.events.retain(|(_, event)| !matches!(event, Event::Request(_)));
+                state.log.events.retain(|(_, event)| !matches!(event, Event::Request(_)));
             }
-            Trace {
-                events: std::mem::take(&mut state.trace.events),
+            Log {
+                events: std::mem::take(&mut state.log.events),
                 until,
                 end,
                 scripts: state.scripts.values().cloned().collect(),
                 ..run.monitor.take().map(|monitor| monitor.finish(until)).unwrap_or_default()
             }
         });
-        let first = traces.next().unwrap_or_default();
-        Trace { traffic, others: traces.collect(), ..first }
+        let first = logs.next().unwrap_or_default();
+        Log { traffic, others: logs.collect(), ..first }
     }
 
     /// Measures stalls, and ends the run when it has had its time.
@@ -211,7 +215,7 @@ impl Stage {
                 if now - due > 2 * TICK {
                     run.record(Event::Stalled(now - due));
                 }
-                run.state.borrow_mut().trace.until = now;
+                run.state.borrow_mut().log.until = now;
             }
             let may_judge = now >= next_judgement;
             let exceeded = self.runs.iter().find_map(|run| exceeded_limit(run, now, timeout));
@@ -230,15 +234,15 @@ impl Stage {
     }
 }
 
-impl Part {
+impl CopyHandle {
     /// Where this copy connects.
     pub fn addresses(&self) -> &[SocketAddr] {
         &self.addresses
     }
 
-    /// Waits for the next cue. This is cancel safe.
-    pub async fn cue(&mut self) -> Cue {
-        self.cues.recv().await.unwrap_or(Cue::End)
+    /// Waits for the next control. This is cancel safe.
+    pub async fn control(&mut self) -> Control {
+        self.controls.recv().await.unwrap_or(Control::End)
     }
 
     /// The copy has printed these bytes.
@@ -284,18 +288,17 @@ fn is_binary(line: &[u8]) -> bool {
 fn end(any: &Run, end: &Cell<End>, reason: End) {
     if end.get() == End::Running {
         end.set(reason);
-        any.cast.in_order().iter().for_each(|run| run.cue(Cue::End));
+        any.cast.in_order().iter().for_each(|run| run.control(Control::End));
     }
 }
 
 fn exceeded_limit(run: &Run, now: Micros, timeout: Micros) -> Option<End> {
     let state = run.state.borrow();
-    if now > timeout
-        || !state.has_started && now > WRONG_SERVERS && has_waited_in_vain(&state.trace)
+    if now > timeout || !state.has_started && now > WRONG_SERVERS && has_waited_in_vain(&state.log)
     {
         return Some(End::TimedOut);
     }
-    (state.trace.events.len() > MAX_EVENTS).then_some(End::TooLong)
+    (state.log.events.len() > MAX_EVENTS).then_some(End::TooLong)
 }
 
 /// How a run with one copy ends, once it does.
@@ -313,7 +316,7 @@ fn end_of_play(run: &Run, play: &Play, now: Micros, may_judge: bool) -> Option<E
     if is_late {
         return Some(End::CutOff);
     }
-    (may_judge && state.director.has_begun() && is_decided(play, &state.trace))
+    (may_judge && state.director.has_begun() && is_decided(play, &state.log))
         .then_some(End::Decided)
 }
 
@@ -377,8 +380,8 @@ async fn accept(run: Rc<Run>, node: usize, mut listener: TcpListener) -> io::Res
     Ok(())
 }
 
-fn has_waited_in_vain(trace: &Trace) -> bool {
-    let mut expected = trace.events.iter().filter(|(_, event)| matches!(event, Event::Expects(_)));
-    expected.nth(1).is_some_and(|(at, _)| trace.until - at > WRONG_SERVERS)
+fn has_waited_in_vain(log: &Log) -> bool {
+    let mut expected = log.events.iter().filter(|(_, event)| matches!(event, Event::Expects(_)));
+    expected.nth(1).is_some_and(|(at, _)| log.until - at > WRONG_SERVERS)
         && expected.next().is_some()
 }

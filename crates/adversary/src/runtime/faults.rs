@@ -5,15 +5,15 @@ use std::rc::Rc;
 
 use redis::Value;
 
-use super::Cue;
+use super::Control;
 use super::director::{LATE, delay, longest_lateness};
 use super::link::{Link, Subject};
 use super::node::Outage;
 use super::request::Received;
 use super::run::Run;
-use crate::campaign::Play;
+use crate::log::{Event, MS, Micros, Request, SECOND};
 use crate::plan::SLOW_PERCENT;
-use crate::trace::{Event, MS, Micros, Request, SECOND};
+use crate::play::Play;
 use crate::{Fault, Role, Step};
 
 /// How long a release stays unanswered after the renewal that it has overtaken. The program lives on,
@@ -85,7 +85,7 @@ impl Link {
             run.state.borrow_mut().busy_nodes.remove(&self.node);
         }
         if fault == Some(Fault::Kill) {
-            run.cue(Cue::Kill);
+            run.control(Control::Kill);
             run.wait(|_, _| false).await;
         }
         if loses_reply {
@@ -128,7 +128,7 @@ impl Link {
                 node: Some(self.node),
                 key: request.key.clone(),
             };
-            state.trace.events.push((self.run.now(), event));
+            state.log.events.push((self.run.now(), event));
             return (position, Some(step));
         }
         (0, None)
@@ -263,7 +263,7 @@ impl Link {
                 .part
                 .zip(run.play.as_ref())
                 .map(|((lock, _), play)| &play.profile.locks[lock]);
-            *index < state.trace.events.len()
+            *index < state.log.events.len()
                 && lock.is_some_and(|lock| state.ledger.is_released(lock, release))
         };
         if !recorded.iter().any(has_run) {

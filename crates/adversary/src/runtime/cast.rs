@@ -7,12 +7,12 @@
 use std::cell::{Cell, OnceCell};
 use std::rc::{Rc, Weak};
 
-use super::Cue;
+use super::Control;
 use super::director::time_to_begin;
 use super::run::Run;
-use crate::campaign::Play;
 use crate::judge::ending::is_over;
-use crate::trace::{End, Event, MS, Micros, NEVER, Request, SECOND, Trace};
+use crate::log::{End, Event, Log, MS, Micros, NEVER, Request, SECOND};
+use crate::play::Play;
 use crate::work::STEPS;
 use crate::{Fault, Role};
 
@@ -83,8 +83,8 @@ impl Cast {
             }
         }
         let states: Vec<_> = runs.iter().map(|run| run.state.borrow()).collect();
-        let traces: Vec<&Trace> = states.iter().map(|state| &state.trace).collect();
-        if may_judge && is_over(play, &traces) {
+        let logs: Vec<&Log> = states.iter().map(|state| &state.log).collect();
+        if may_judge && is_over(play, &logs) {
             return Some(End::Decided);
         }
         let lock = &play.profile.locks[play.lock];
@@ -112,7 +112,7 @@ impl Run {
     fn restart(&self) {
         self.exit.set(None);
         self.is_over.set(false);
-        self.cue(Cue::Restart);
+        self.control(Control::Restart);
     }
 
     /// Whether the copies wait for each other at this request. Where locks are held together, any attempt will do,
@@ -138,7 +138,7 @@ impl Run {
         }
         let is_first = self.number.get() == Some(0);
         if !is_first && cast.admitted.get().is_none() {
-            self.cue(Cue::Stop);
+            self.control(Control::Stop);
             self.wait(|_, _| cast.admitted.get().is_some()).await;
         }
         if is_new {
@@ -148,7 +148,7 @@ impl Run {
             tokio::task::spawn_local(async move {
                 run.sleep_until(run.now() + HEAD_START).await;
                 if !is_first {
-                    run.cue(Cue::Continue);
+                    run.control(Control::Continue);
                 }
             });
         }

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use regex::Regex;
 
 use crate::verdict::Outcome;
-use crate::{Profile, Trace};
+use crate::{Log, Profile};
 
 /// A program that runs test suites.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -127,7 +127,7 @@ impl TestRunner {
 }
 
 /// The outcome of the hazards that show only in the output, unless that is known to arrive as it is printed.
-pub(crate) fn hidden_output(command: &str, profile: &Profile, traces: &[Trace]) -> Option<Outcome> {
+pub(crate) fn hidden_output(command: &str, profile: &Profile, logs: &[Log]) -> Option<Outcome> {
     let words = CommandWords::new(command);
     let held_back = |runner: TestRunner, hint: &str| {
         Outcome::not_checked(format!("{} may hold output back", runner.name()), hint)
@@ -135,7 +135,7 @@ pub(crate) fn hidden_output(command: &str, profile: &Profile, traces: &[Trace]) 
     if let Some((runner, advice)) = words.missing_flag() {
         return Some(held_back(runner, advice));
     }
-    let lines = || traces.iter().take(1).flat_map(Trace::lines).map(|(_, line)| line);
+    let lines = || logs.iter().take(1).flat_map(Log::lines).map(|(_, line)| line);
     let by_summary =
         SUMMARIES.iter().find(|(_, summary)| lines().any(|line| summary.is_match(line)));
     // With enough -q, these print no summary.
@@ -164,7 +164,7 @@ pub(crate) fn hidden_output(command: &str, profile: &Profile, traces: &[Trace]) 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::trace::Event;
+    use crate::log::Event;
 
     #[test]
     fn a_flag_is_named_only_where_the_environment_cannot_replace_it() {
@@ -201,7 +201,7 @@ mod tests {
             profile.work.pace = 100_000;
             profile.work.lines.extend(has_steps.then(|| "step #".to_owned()));
             let events = output.lines().map(|line| (0, Event::Line(line.to_owned()))).collect();
-            let hidden = hidden_output(command, &profile, &[Trace { events, ..Trace::default() }]);
+            let hidden = hidden_output(command, &profile, &[Log { events, ..Log::default() }]);
             assert_eq!(hidden.is_some(), is_hidden, "{command}: {output}");
         }
     }

@@ -20,7 +20,7 @@ use tokio::task::{coop, spawn_local};
 use super::node::{Outage, Upstream, error_code};
 use super::request::{Received, script_signature};
 use super::run::Run;
-use crate::trace::{Event, MS, Micros, Request};
+use crate::log::{Event, MS, Micros, Request};
 use inbox::Inbox;
 use wire::Wire;
 
@@ -44,7 +44,7 @@ pub(super) struct Link {
     lagged: Micros,
 }
 
-/// A key of a request: as the server names it, and its entry in the trace.
+/// A key of a request: as the server names it, and its entry in the log.
 pub(super) type Subject = (Vec<u8>, Request);
 
 /// Serves a client until either side ends the connection.

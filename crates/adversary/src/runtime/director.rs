@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::campaign::Play;
 use crate::judge::ledger::Ledger;
-use crate::trace::{Key, MS, Micros, Request, SECOND};
+use crate::log::{Key, MS, Micros, Request, SECOND};
+use crate::play::Play;
 use crate::{Fault, Hazard, MAX_NODES, Role, Step};
 
 /// How long a late request waits for the next try. Clients time out after up to five seconds.

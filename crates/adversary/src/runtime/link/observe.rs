@@ -5,9 +5,9 @@ use std::io;
 use tokio::sync::MutexGuard;
 
 use super::{Link, Subject};
-use crate::stage::node::{Probe, Upstream, error_code};
-use crate::stage::request::Received;
-use crate::trace::{Effect, Event, MS, Stored};
+use crate::log::{Effect, Event, MS, Stored};
+use crate::runtime::node::{Probe, Upstream, error_code};
+use crate::runtime::request::Received;
 
 impl Link {
     /// While `MONITOR` is suspended, whoever starts it again goes first.
@@ -23,7 +23,7 @@ impl Link {
     }
 
     /// Runs a request between two probes of its keys. Returns the indices of its events.
-    pub(in crate::stage) async fn observe(
+    pub(in crate::runtime) async fn observe(
         &self,
         received: &Received,
         subjects: Vec<Subject>,
@@ -74,7 +74,7 @@ impl Link {
     }
 
     /// Sends the reply to the request with these events.
-    pub(in crate::stage) fn answer(&self, recorded: &[usize]) {
+    pub(in crate::runtime) fn answer(&self, recorded: &[usize]) {
         let now = self.run.now();
         self.run.amend(recorded, |request| request.replied = request.replied.or(Some(now)));
         self.wire.release();

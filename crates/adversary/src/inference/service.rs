@@ -1,7 +1,7 @@
 //! What differs for a command that never exits: its undisturbed runs are cut off, in the middle of a job or not.
 
+use crate::log::{Log, Micros, SECOND};
 use crate::profile::{Lock, Profile};
-use crate::trace::{Micros, SECOND, Trace};
 use crate::work::{Recogniser, STEPS, Work};
 
 /// Keeps the leases that the runs can be compared by. One that was cut off counts only if no whole one is as long.
@@ -17,16 +17,15 @@ pub(super) fn keep_comparable_leases(lock: &mut Lock) {
 
 /// Whether the first copy of a meeting has done more steps than it does alone. Then the second was idle only because
 /// its job went to the first, as in Sidekiq.
-pub(crate) fn does_more_in_company(work: &Work, alone: &[Trace], meeting: &Trace) -> bool {
+pub(crate) fn does_more_beside_a_copy(work: &Work, alone: &[Log], test: &Log) -> bool {
     let recogniser = Recogniser::new(work);
     // How long a run has lasted since its first step, and when the others came.
-    let course = |trace: &Trace| {
-        let steps = trace.events.iter().filter(|(_, event)| recogniser.step(event).is_some());
+    let course = |log: &Log| {
+        let steps = log.events.iter().filter(|(_, event)| recogniser.step(event).is_some());
         let first = steps.clone().next().map_or(0, |(at, _)| *at);
-        (trace.cut() - first, steps.map(|(at, _)| at - first).collect::<Vec<Micros>>())
+        (log.cut() - first, steps.map(|(at, _)| at - first).collect::<Vec<Micros>>())
     };
-    let (alone, (length, steps)): (Vec<_>, _) =
-        (alone.iter().map(course).collect(), course(meeting));
+    let (alone, (length, steps)): (Vec<_>, _) = (alone.iter().map(course).collect(), course(test));
     // The runs alone may have been slower.
     let time = alone.iter().map(|(length, _)| *length).fold(length * 5 / 4, Micros::min);
     let usual = alone.iter().map(|(_, steps)| steps.partition_point(|at| *at <= time));

@@ -1,9 +1,9 @@
 //! When a command that never exits gets SIGTERM during a run, so that its release can be seen.
 
-use super::Cue;
+use super::Control;
 use super::run::Run;
-use crate::campaign::Play;
-use crate::trace::{End, Event, MS, Micros, SECOND};
+use crate::log::{End, Event, MS, Micros, SECOND};
+use crate::play::Play;
 use crate::{Fault, Role};
 
 /// How long an undisturbed run goes on after SIGTERM.
@@ -24,7 +24,7 @@ impl Run {
         if is_due {
             self.state.borrow_mut().shutdown = Some(now);
             self.record(Event::Shutdown);
-            self.cue(Cue::Term);
+            self.control(Control::Term);
         }
         None
     }

@@ -4,11 +4,11 @@ use std::rc::Rc;
 
 use tokio::task::spawn_local;
 
-use super::Cue;
+use super::Control;
 use super::node::Outage;
 use super::run::Run;
-use crate::campaign::Play;
-use crate::trace::{Event, Key, MS, Micros};
+use crate::log::{Event, Key, MS, Micros};
+use crate::play::Play;
 use crate::{Fault, Step};
 
 /// A pause lasts this much longer than the lease.
@@ -62,9 +62,9 @@ impl Run {
             Fault::Outage | Fault::Blackout => self.cut(step, Some(Outage::Refuses)),
             Fault::Partition => self.cut(step, Some(Outage::Silent)),
             Fault::Lag => self.state.borrow_mut().lags = true,
-            Fault::Kill => self.cue(Cue::Kill),
-            Fault::Term => self.cue(Cue::Term),
-            Fault::Pause | Fault::Stall | Fault::ShortStall => self.cue(Cue::Stop),
+            Fault::Kill => self.control(Control::Kill),
+            Fault::Term => self.control(Control::Term),
+            Fault::Pause | Fault::Stall | Fault::ShortStall => self.control(Control::Stop),
             // A plan has these only at requests.
             Fault::Steal
             | Fault::Busy
@@ -118,6 +118,6 @@ impl Run {
         }
         self.state.borrow_mut().last_work = self.now();
         self.record(Event::Resumed);
-        if step.fault.pauses() { self.cue(Cue::Continue) } else { self.cut(step, None) }
+        if step.fault.pauses() { self.control(Control::Continue) } else { self.cut(step, None) }
     }
 }

@@ -9,16 +9,16 @@ use std::time::{Duration, Instant};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::watch;
 
-use super::Cue;
+use super::Control;
 use super::cast::Cast;
 use super::director::Director;
 use super::history::Monitor;
 use super::node::{Node, Outage, Probed, Verb};
 use super::tap::Tap;
 use super::tokens::Tokens;
-use crate::campaign::Play;
 use crate::judge::ledger::Ledger;
-use crate::trace::{Event, Key, MS, Micros, NEVER, Request, Stored, Trace};
+use crate::log::{Event, Key, Log, MS, Micros, NEVER, Request, Stored};
+use crate::play::Play;
 use crate::work::Recogniser;
 
 pub(super) struct Run {
@@ -32,7 +32,7 @@ pub(super) struct Run {
     /// When and with which code its command has ended.
     pub(super) exit: Cell<Option<(Micros, Option<i32>)>>,
     pub(super) state: RefCell<State>,
-    pub(super) cues: UnboundedSender<Cue>,
+    pub(super) controls: UnboundedSender<Control>,
     pub(super) began: Instant,
     /// `began`, since 1970.
     pub(super) epoch: Micros,
@@ -46,7 +46,7 @@ pub(super) struct Run {
 
 #[derive(Default)]
 pub(super) struct State {
-    pub(super) trace: Trace,
+    pub(super) log: Log,
     pub(super) ledger: Ledger,
     pub(super) director: Director,
     pub(super) tokens: Tokens,
@@ -99,9 +99,9 @@ impl Run {
         self.play.as_ref().is_some_and(|play| play.profile.locks[play.lock].is_opaque)
     }
 
-    pub(super) fn cue(&self, cue: Cue) {
+    pub(super) fn control(&self, control: Control) {
         // Nobody listens once the run has ended.
-        let _ = self.cues.send(cue);
+        let _ = self.controls.send(control);
     }
 
     /// Returns the index of the event.
@@ -115,15 +115,15 @@ impl Run {
         if let (Event::Flushed { node, database }, Some(play)) = (&event, &self.play) {
             state.ledger.flush(&play.profile.locks, now, *node, *database);
         }
-        state.trace.events.push((now, event));
-        state.trace.events.len() - 1
+        state.log.events.push((now, event));
+        state.log.events.len() - 1
     }
 
     /// Changes the requests that were recorded at these indices.
     pub(super) fn amend(&self, indices: &[usize], change: impl Fn(&mut Request)) {
         let mut state = self.state.borrow_mut();
         for index in indices {
-            if let Some((_, Event::Request(request))) = state.trace.events.get_mut(*index) {
+            if let Some((_, Event::Request(request))) = state.log.events.get_mut(*index) {
                 change(request);
             }
         }
@@ -131,7 +131,7 @@ impl Run {
 
     pub(super) fn note_start(&self) {
         if !std::mem::replace(&mut self.state.borrow_mut().has_started, true) {
-            self.cue(Cue::Started);
+            self.control(Control::Started);
         }
     }
 

@@ -2,8 +2,8 @@
 
 use super::run::Run;
 use crate::Fault;
-use crate::campaign::Play;
-use crate::trace::{End, Micros, SECOND};
+use crate::log::{End, Micros, SECOND};
+use crate::play::Play;
 
 /// How long the other copies get to notice what the first has done last.
 const AFTERMATH: Micros = SECOND;

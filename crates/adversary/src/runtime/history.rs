@@ -14,7 +14,7 @@ use tokio::net::unix::OwnedWriteHalf;
 use super::node::{Messages, Probe, Upstream};
 use super::request::{Received, Words};
 use super::run::Run;
-use crate::trace::{Logged, Micros, Trace};
+use crate::log::{Log, Logged, Micros};
 
 pub(super) struct Monitor {
     history: History,
@@ -85,8 +85,8 @@ impl Monitor {
         }
     }
 
-    /// A trace with nothing but what the history knows.
-    pub(super) fn finish(mut self, until: Micros) -> Trace {
+    /// A log with nothing but what the history knows.
+    pub(super) fn finish(mut self, until: Micros) -> Log {
         self.history.advance(self.epoch + until);
         let report = self.history.finish();
         let logged = report.findings.iter().filter_map(|finding| {
@@ -101,7 +101,7 @@ impl Monitor {
         });
         let sure = report.keys.iter().filter(|key| key.is_confirmed);
         let sure_locks = sure.map(|key| key_name(&key.key, key.database)).collect();
-        Trace { logged: logged.collect(), sure_locks, ..Trace::default() }
+        Log { logged: logged.collect(), sure_locks, ..Log::default() }
     }
 }
 

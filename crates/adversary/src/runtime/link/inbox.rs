@@ -8,16 +8,16 @@ use tokio::io::AsyncReadExt;
 use tokio::net::tcp::OwnedReadHalf;
 use tokio::sync::Notify;
 
-use crate::stage::request::{Reader, Received};
-use crate::stage::run::Run;
-use crate::trace::Event;
+use crate::log::Event;
+use crate::runtime::request::{Reader, Received};
+use crate::runtime::run::Run;
 
 /// Requests that have arrived and wait for their turn.
 #[derive(Default)]
-pub(in crate::stage) struct Inbox {
-    pub(in crate::stage) queue: RefCell<VecDeque<Received>>,
+pub(in crate::runtime) struct Inbox {
+    pub(in crate::runtime) queue: RefCell<VecDeque<Received>>,
     /// Whether the client has closed the connection.
-    pub(in crate::stage) is_closed: Cell<bool>,
+    pub(in crate::runtime) is_closed: Cell<bool>,
     pub(super) changed: Notify,
 }
 

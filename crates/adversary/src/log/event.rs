@@ -1,0 +1,88 @@
+//! What can happen in a run.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Key, Micros, Request};
+use crate::{Fault, Role};
+
+/// Something that was seen.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum Event {
+    /// A server has run a request on a key. A request on several keys has an event for each.
+    Request(Box<Request>),
+    /// The program has sent a write to a key that is no lock.
+    Write {
+        /// See [`Request::signature`].
+        signature: String,
+        /// Its first key.
+        key: Key,
+    },
+    /// The program has printed a line.
+    Line(String),
+    /// A fault has begun.
+    Fault {
+        /// The index of its step in the plan.
+        step: usize,
+        /// What happens.
+        fault: Fault,
+        /// At which kind of request.
+        role: Role,
+        /// The index of the lock in the profile.
+        lock: usize,
+        /// `None` if it concerns the program.
+        node: Option<usize>,
+        /// The key of the lock.
+        key: Key,
+    },
+    /// A rival has taken a lock.
+    Rival {
+        /// At this server.
+        node: usize,
+        /// The key of the lock.
+        key: Key,
+        /// The database of that key.
+        database: u32,
+    },
+    /// The program has emptied a server, as tests do between their cases.
+    Flushed {
+        /// The server.
+        node: usize,
+        /// `None`: all.
+        database: Option<u32>,
+    },
+    /// The program has opened its first connection.
+    Connected,
+    /// A service has got SIGTERM, and not as a fault.
+    Shutdown,
+    /// A pause has ended.
+    Resumed,
+    /// The command has ended, with this code unless by a signal. What it has started may go on.
+    Exited(Option<i32>),
+    /// All copies have started, and this one may go on.
+    Admitted,
+    /// The program has stopped waiting for a delayed request.
+    GaveUp,
+    /// A write waits behind a request that gets no answer, on the same connection.
+    WriteBlocked,
+    /// The machine has kept the proxy from running for this long, until now.
+    Stalled(Micros),
+    /// A client has taken the server for something else.
+    Expects(Deployment),
+}
+
+impl Event {
+    pub(crate) fn line(&self) -> Option<&str> {
+        if let Event::Line(line) = self { Some(line) } else { None }
+    }
+}
+
+/// What a private server is not.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Deployment {
+    /// Redis Cluster.
+    Cluster,
+    /// A Sentinel.
+    Sentinel,
+    /// A server with TLS.
+    Tls,
+}

@@ -1,0 +1,143 @@
+//! A request on a key, and its effect.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Key, Micros, NEVER, Token};
+use crate::{Fault, Role};
+
+/// A request on one key, and what it did to it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Request {
+    /// The server.
+    pub node: usize,
+    /// The key.
+    pub key: Key,
+    /// The database of that key.
+    pub database: u32,
+    /// Its position among the keys of the request.
+    pub position: usize,
+    /// What stays the same between runs: a script's digest, or a command with its conditions.
+    pub signature: String,
+    /// What its words suggest, for requests that were never seen to have an effect.
+    pub hint: Hint,
+    /// Whether it may write.
+    pub is_write: bool,
+    /// Whether it may depend on what the key has: `NX`, a script, or a transaction after `WATCH`.
+    pub is_conditional: bool,
+    /// Whether it names a script only by its digest.
+    pub needs_cache: bool,
+    /// The index of the lock in the profile, and the role. Unknown while the program is learned.
+    pub part: Option<(usize, Role)>,
+    /// The fault that it has met.
+    pub fault: Option<Fault>,
+    /// The token among its arguments, if that is known.
+    pub token: Option<Token>,
+    /// The key before it ran.
+    pub before: Option<Stored>,
+    /// The key after it ran.
+    pub after: Option<Stored>,
+    /// The `DUMP` of a key that it has created, while the program is learned.
+    pub dump: Vec<u8>,
+    /// When it reached the proxy.
+    pub arrived: Micros,
+    /// When its reply was sent, or could no longer be.
+    pub replied: Option<Micros>,
+    /// Whether the reply cannot reach the program.
+    pub is_abandoned: bool,
+    /// The first word of an error.
+    pub error: Option<String>,
+}
+
+/// See [`Request::hint`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Hint {
+    /// Neither of the others.
+    #[default]
+    None,
+    /// It may delete a key.
+    Deletes,
+    /// It may set a TTL, and deletes nothing.
+    Expires,
+}
+
+/// What a key has.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Stored {
+    /// The value of a string, or one for each field of a hash. Empty for other types and large values.
+    pub tokens: Vec<Token>,
+    /// Equal for equal contents.
+    pub content: u64,
+    /// When it expires.
+    pub expires: Micros,
+    /// Whether its value is a time in the near future.
+    pub is_deadline: bool,
+}
+
+/// What a request has done to a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Effect {
+    None,
+    /// It has created the key, or joined its holders.
+    Added,
+    /// It has deleted the key, or left its holders.
+    Removed,
+    /// The key has another token.
+    Replaced,
+    /// Only a counter has changed, as at a re-entry.
+    Counted,
+    /// The key has its first TTL.
+    Armed,
+    Renewed,
+}
+
+impl Request {
+    pub(crate) fn effect(&self) -> Effect {
+        let (before, after) = match (&self.before, &self.after) {
+            (None, None) => return Effect::None,
+            (None, Some(_)) => return Effect::Added,
+            (Some(_), None) => return Effect::Removed,
+            (Some(before), Some(after)) => (before, after),
+        };
+        let removes_own = self.token.is_some_and(|own| self.removed().any(|token| token == own));
+        let adds_own = self.token.is_some_and(|own| self.added().any(|token| token == own));
+        let is_hash = before.tokens.len().max(after.tokens.len()) > 1;
+        match (self.added().next().is_some(), self.removed().next().is_some()) {
+            (true, true) if is_hash && removes_own && !adds_own => Effect::Removed,
+            (true, true) => Effect::Replaced,
+            (true, false) => Effect::Added,
+            (false, true) => Effect::Removed,
+            _ if before.content != after.content => Effect::Counted,
+            _ if before.expires == after.expires => Effect::None,
+            _ if before.expires == NEVER => Effect::Armed,
+            _ => Effect::Renewed,
+        }
+    }
+
+    pub(crate) fn added(&self) -> impl Iterator<Item = Token> {
+        tokens(&self.after).iter().copied().filter(|token| !tokens(&self.before).contains(token))
+    }
+
+    pub(crate) fn removed(&self) -> impl Iterator<Item = Token> {
+        tokens(&self.before).iter().copied().filter(|token| !tokens(&self.after).contains(token))
+    }
+
+    pub(crate) fn role(&self) -> Option<Role> {
+        self.part.map(|(_, role)| role)
+    }
+
+    /// Whether it has added data to a hash in which another field is the lock.
+    pub(crate) fn is_on_other_field(&self) -> bool {
+        self.role() == Some(Role::Check)
+            && self.signature == "HSET"
+            && self.effect() == Effect::Added
+    }
+
+    /// Whether it is an attempt that has found the lock taken.
+    pub(crate) fn is_denied(&self) -> bool {
+        self.role() == Some(Role::Acquire) && self.error.is_none() && self.effect() == Effect::None
+    }
+}
+
+pub(crate) fn tokens(stored: &Option<Stored>) -> &[Token] {
+    stored.as_ref().map_or(&[], |stored| &stored.tokens)
+}

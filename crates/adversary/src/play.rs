@@ -1,0 +1,28 @@
+//! What a run with faults is about.
+
+use serde::{Deserialize, Serialize};
+
+use crate::profile::Profile;
+use crate::{Hazard, Plan};
+
+/// A run with faults, or with several copies.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Play {
+    pub(crate) profile: Profile,
+    /// The index of the lock to disturb.
+    pub(crate) lock: usize,
+    pub(crate) plan: Plan,
+    /// The run ends once it has shown these. Without any, all hazards count.
+    pub(crate) wanted: Vec<Hazard>,
+}
+
+impl Play {
+    /// One in which all hazards count.
+    pub(crate) fn new(profile: &Profile, lock: usize, plan: Plan) -> Play {
+        Play { profile: profile.clone(), lock, plan, wanted: Vec::new() }
+    }
+
+    pub(crate) fn undisturbed(profile: &Profile) -> Play {
+        Play::new(profile, 0, Plan::default())
+    }
+}
