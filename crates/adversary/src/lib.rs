@@ -23,30 +23,33 @@
 //! | hit | a run in which the faults have created the situation that they aim at |
 
 mod allowance;
+mod analysis;
 mod campaign;
 mod hazard;
 mod inference;
-mod judge;
 mod log;
 mod measure;
+mod oracles;
 mod plan;
 mod play;
 mod profile;
 mod runtime;
+mod scheduler;
 mod secrets;
 mod trigger;
 mod verdict;
 mod work;
 
 pub use allowance::Allowance;
-pub use campaign::{Options, Order, PRINT_STEPS, Player, Progress, Task, test};
+pub use analysis::timeline::{Moment, MomentKind, Row, Timeline};
+pub use campaign::{Options, Order, Player, Progress, Task, test};
 pub use hazard::Hazard;
 pub use inference::template::template;
 pub use inference::test_runner::{CommandWords, TestRunner};
-pub use judge::timeline::{Moment, MomentKind, Row, Timeline};
 pub use log::{Deployment, End, Log, Micros, SECOND, rounded};
 pub use measure::traffic::Traffic;
 pub use measure::{KeptRun, RunLogs, Truth, logs};
+pub use oracles::requirements::PRINT_STEPS;
 pub use plan::{Fault, Plan, PlanFile, Role, Step};
 pub use play::Play;
 pub use profile::{Lock, Profile};

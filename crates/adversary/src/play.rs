@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::profile::Profile;
+use crate::profile::{Lock, Profile};
 use crate::{Hazard, Plan};
 
 /// A run with faults, or with several copies.
@@ -20,6 +20,11 @@ impl Play {
     /// One in which all hazards count.
     pub(crate) fn new(profile: &Profile, lock: usize, plan: Plan) -> Play {
         Play { profile: profile.clone(), lock, plan, wanted: Vec::new() }
+    }
+
+    /// The lock under test.
+    pub(crate) fn target(&self) -> &Lock {
+        &self.profile.locks[self.lock]
     }
 
     pub(crate) fn undisturbed(profile: &Profile) -> Play {

@@ -72,7 +72,7 @@ fn write_logs(test: &Path) -> Result<(), Failure> {
     let (folders, runs): (Vec<PathBuf>, Vec<KeptRun>) = folders
         .into_iter()
         .zip(runs)
-        .filter(|(_, run)| run.log.traffic.is_some() || run.log.others.is_empty())
+        .filter(|(_, run)| run.log.traffic.is_some() || run.log.copy_count() == 1)
         .unzip();
     let made =
         logs(&profile, &runs).map_err(|reason| Failure::Input { path: test.to_owned(), reason })?;

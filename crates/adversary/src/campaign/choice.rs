@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::inference::thresholds::USUAL_TTL;
 use crate::log::Micros;
 use crate::profile::{Lock, Sample};
 use crate::{Fault, Role, Step};
@@ -40,8 +41,9 @@ pub(crate) fn choose(
     eligible: impl Fn(&Sample) -> bool,
     suits: impl Fn(&Sample) -> bool,
 ) -> Option<Choice> {
-    let has_usual_ttl =
-        |lease: &Sample| lease.ttl.zip(lock.ttl).is_none_or(|(own, usual)| own <= usual * 3 / 2);
+    let has_usual_ttl = |lease: &Sample| {
+        lease.ttl.zip(lock.ttl).is_none_or(|(own, usual)| own <= USUAL_TTL.of(usual))
+    };
     let suits = |lease: &Sample| eligible(lease) && has_usual_ttl(lease) && suits(lease);
     if lock.is_steady() && !lock.is_concurrent {
         let is_always = |index: &usize| lock.samples.iter().all(|run| suits(&run[*index]));

@@ -1,4 +1,4 @@
-//! The first meeting of two copies. It shows whether one waits for the other, and so what copies can prove.
+//! The first run of two copies. It shows whether one waits for the other, and so what copies can prove.
 
 use std::collections::BTreeSet;
 
@@ -6,11 +6,13 @@ use super::Campaign;
 use super::choice::first;
 use super::runner::{Player, in_parallel};
 use super::together::plan;
+use crate::inference::exclusion::{NO_WAITING, WIPES, exclusion, has_passed_on, wipes};
+use crate::inference::opaque::{learn_blindly, printed_by_waiter};
 use crate::inference::service::does_more_beside_a_copy;
-use crate::inference::{Hints, learn_blindly, printed_by_waiter, with_roles};
-use crate::judge::copies::{NO_WAITING, WIPES, exclusion, has_passed_on};
-use crate::judge::waiter::Waiter;
-use crate::log::{Event, Hint, Log};
+use crate::inference::thresholds::SLOW_START;
+use crate::inference::waiter::Waiter;
+use crate::inference::{Hints, with_roles};
+use crate::log::{Event, Events, Log};
 use crate::play::Play;
 use crate::profile::Exclusion;
 use crate::verdict::Refusal;
@@ -97,10 +99,7 @@ impl<P: Player> Campaign<'_, P> {
         let whole = self.runner.run(Some(&play(&guess, 0, Fault::Linger, Role::Release)));
         // A copy that has waited, and then works beside the first, has found the lease expired.
         let mut log = whole.clone();
-        let admitted = whole
-            .others
-            .iter()
-            .find_map(|other| other.time_of(|event| matches!(event, Event::Admitted)));
+        let admitted = whole.of_copy(1).time_of(|event| matches!(event, Event::Admitted));
         if let Some(since) = admitted.filter(|_| guess.service_time.is_some()) {
             log.truncate(since + guess.time_to_work(&guess.locks[0]) + guess.work.time_to_notice());
         }
@@ -113,7 +112,7 @@ impl<P: Player> Campaign<'_, P> {
             return Err(Refusal::SharedQueue);
         }
         let lock = &mut profile.locks[0];
-        let needed = 2 * (lock.longest(|job| job.first_step) + profile.work.pace);
+        let needed = SLOW_START * (lock.longest(|job| job.first_step) + profile.work.pace);
         let is_short = lock.longest(|job| job.last_step - job.first_step) < needed;
         match exclusion {
             Exclusion::Excluded => lock.exclusion = exclusion,
@@ -127,19 +126,4 @@ impl<P: Player> Campaign<'_, P> {
         }
         Ok(profile)
     }
-}
-
-fn is_flush(event: &Event) -> bool {
-    matches!(event, Event::Flushed { .. })
-}
-
-/// Whether the program flushes, plants keys, or deletes one before it has tried to get it.
-fn wipes(log: &Log) -> bool {
-    let mut tried = BTreeSet::new();
-    log.time_of(is_flush).is_some()
-        || log.requests().any(|(_, request)| {
-            tried.extend((request.role() == Some(Role::Acquire)).then_some(&request.key));
-            let deletes = request.hint == Hint::Deletes && !request.is_conditional;
-            request.role() == Some(Role::Fixture) || deletes && !tried.contains(&request.key)
-        })
 }

@@ -7,8 +7,9 @@ use super::Campaign;
 use super::runner::{Player, Progress, in_parallel};
 use super::scenarios::provocations;
 use super::tally::Tally;
-use crate::judge::evidence::{Evidence, Hit, evidence};
-use crate::log::Log;
+use crate::log::{Events, Log};
+use crate::oracles::hit::Hit;
+use crate::oracles::judgement::{Judgement, judge};
 use crate::play::Play;
 use crate::verdict::{Explored, Results, Scope, Verdict};
 use crate::{Fault, Hazard, Lock, Plan, Profile, Role, Step};
@@ -50,11 +51,11 @@ pub(crate) fn explore<P: Player>(
         }
         frontier.clear();
         explored.plans += plays.len();
-        for (play, (mut evidence, roles)) in plays.into_iter().zip(played) {
+        for (play, (mut judgement, roles)) in plays.into_iter().zip(played) {
             explored.missed += usize::from(roles.is_none());
-            explored.stalled += usize::from(evidence.hit == Hit::Stalled);
+            explored.stalled += usize::from(judgement.hit == Hit::Stalled);
             // The scenarios have judged what costs only time.
-            evidence.findings.retain(|(hazard, _)| {
+            judgement.findings.retain(|(hazard, _)| {
                 use Hazard::{
                     BlockedByOwnKey, CrashBlocksLock, ReleaseFailsJob, RetriesWithoutPause,
                 };
@@ -66,7 +67,7 @@ pub(crate) fn explore<P: Player>(
             let is_final = |step: &Step| {
                 matches!(step.fault, Fault::Kill | Fault::Partition | Fault::Down | Fault::Outage)
             };
-            if evidence.findings.is_empty() && !play.plan.steps.iter().any(is_final) {
+            if judgement.findings.is_empty() && !play.plan.steps.iter().any(is_final) {
                 frontier.extend(roles.map(|roles| Branch {
                     lock: play.lock,
                     plan: play.plan,
@@ -74,7 +75,7 @@ pub(crate) fn explore<P: Player>(
                 }));
                 continue;
             }
-            evidence.findings.retain(|(hazard, _)| {
+            judgement.findings.retain(|(hazard, _)| {
                 let known = results
                     .outcomes
                     .get(&(*hazard, Scope::Program))
@@ -83,7 +84,7 @@ pub(crate) fn explore<P: Player>(
                 known.is_none_or(|known| known.plan.steps.len() > play.plan.steps.len())
             });
             let mut tally = Tally::default();
-            tally.add(&play.plan, evidence);
+            tally.add(&play.plan, judgement);
             campaign.confirm(profile, &mut tally, |_| true);
             results.add(tally.findings());
         }
@@ -160,15 +161,15 @@ fn can_happen(lock: &Lock, step: &Step) -> bool {
 fn calmly<P: Player>(
     campaign: &Campaign<'_, P>,
     play: &Play,
-) -> (Evidence, Option<BTreeSet<Role>>) {
+) -> (Judgement, Option<BTreeSet<Role>>) {
     let mut tries = 0;
     loop {
         let log = campaign.runner.run(Some(play));
-        let evidence = evidence(play, &log);
+        let judgement = judge(play, &log);
         let roles = roles_after(&log, play.plan.steps.len() - 1);
         tries += 1;
-        if evidence.hit != Hit::Stalled && (roles.is_some() || tries > 1) || tries == TRIES {
-            return (evidence, roles);
+        if judgement.hit != Hit::Stalled && (roles.is_some() || tries > 1) || tries == TRIES {
+            return (judgement, roles);
         }
     }
 }

@@ -19,7 +19,7 @@ impl Planner<'_> {
 
     pub(super) fn extras(&mut self) {
         let lock = self.lock;
-        if self.sees_work().is_err() {
+        if self.program.shows_work().is_err() {
             return;
         }
         let skip = first(lock).skip;
@@ -29,7 +29,7 @@ impl Planner<'_> {
         if !self.profile.data_nodes.is_empty() {
             self.add_extra(Plan::alone(skip, &[Step::first(Fault::Outage, Role::Acquire)]));
         }
-        let Some(ttl) = lock.ttl.filter(|_| self.waits().is_ok()) else { return };
+        let Some(ttl) = lock.ttl.filter(|_| self.program.expires_in_time().is_ok()) else { return };
         let notice = self.profile.work.time_to_notice();
         let partition = Step::first(Fault::Partition, Role::Renew);
         let slow = |role| Step::first(Fault::SlowReply, role);

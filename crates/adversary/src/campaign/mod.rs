@@ -19,8 +19,9 @@ mod together;
 mod undisturbed;
 
 use crate::inference::{Hints, with_roles};
-use crate::judge::evidence::{Hit, evidence};
 use crate::log::{Micros, SECOND};
+use crate::oracles::hit::Hit;
+use crate::oracles::judgement::judge;
 use crate::play::Play;
 use crate::profile::Exclusion;
 use crate::verdict::{Outcome, Results, Scope, Verdict};
@@ -28,7 +29,6 @@ use crate::{Allowance, Fault, Hazard, Plan, PlanFile, Profile};
 use explore::explore;
 pub use runner::{Order, Player, Progress};
 use runner::{Runner, in_parallel};
-pub use scenarios::PRINT_STEPS;
 use scenarios::{Scenario, agenda};
 use tally::{ROUNDS, Tally, interrupted};
 
@@ -116,7 +116,7 @@ impl<'a, P: Player> Campaign<'a, P> {
         if !profile.locks.is_empty() {
             let play = Play::undisturbed(&profile);
             for log in &logs {
-                tally.add(&play.plan, evidence(&play, &with_roles(&profile, log)));
+                tally.add(&play.plan, judge(&play, &with_roles(&profile, log)));
             }
         }
         match &self.options.task {

@@ -9,16 +9,12 @@ use super::Campaign;
 use super::choice::first;
 use super::runner::{Player, both, in_parallel};
 use super::together::plan;
+use crate::inference::exclusion::works_once_free;
+use crate::inference::thresholds::{GUESSES, TRIALS};
 use crate::inference::{Hints, learn};
-use crate::judge::copies::works_once_free;
 use crate::play::Play;
 use crate::verdict::{Outcome, Refusal, Results};
 use crate::{Allowance, Fault, Lock, Log, Profile, Role, Step};
-
-/// So many keys are put to the test at most.
-const TRIALS: usize = 8;
-/// For so many, the work under them is looked for. A cache may have thousands.
-const GUESSES: usize = 32;
 
 impl<P: Player> Campaign<'_, P> {
     /// The patterns of the locks among the `guesses`.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::log::{End, Event, Log};
+use crate::log::{End, Event, Events, Log};
 use crate::verdict::Refusal;
 
 const LAST_LINES: usize = 10;
@@ -62,8 +62,8 @@ mod tests {
     fn the_reason_of_a_failed_start_is_shown_above_a_long_stack_trace() {
         let lines =
             ["starting", "Error: no module 'billing'"].into_iter().chain(["  at onError"; 30]);
-        let events = lines.map(|line| (0, Event::Line(line.to_owned()))).collect();
-        let output = telling_output(&[Log { events, ..Log::default() }]);
+        let events = lines.map(|line| (0, Event::Line(line.to_owned())));
+        let output = telling_output(&[Log::of(events)]);
         assert_eq!(output[..3], ["Error: no module 'billing'", "…", "  at onError"]);
         assert_eq!(output.len(), 2 + LAST_LINES);
     }

@@ -6,7 +6,9 @@ use super::runner::{Player, Progress, both, in_parallel};
 use super::scenarios::agenda;
 use super::tally::{ROUNDS, Tally};
 use super::{Campaign, rests_on_rival, stale_rival};
-use crate::judge::evidence::{Hit, evidence};
+use crate::log::Events;
+use crate::oracles::hit::Hit;
+use crate::oracles::judgement::judge;
 use crate::play::Play;
 use crate::profile::Exclusion;
 use crate::verdict::{Outcome, Results, Scope, Verdict};
@@ -39,7 +41,7 @@ impl<P: Player> Campaign<'_, P> {
             let mut tally =
                 if play.plan.is_plain() { undisturbed.clone() } else { Tally::default() };
             for run in runs.iter().filter(|run| has_known_renewals(&play, run)) {
-                tally.add(&play.plan, evidence(&play, run));
+                tally.add(&play.plan, judge(&play, run));
             }
             Ok(self.finish(&play, file.hazard, tally))
         });
@@ -127,9 +129,8 @@ fn needed_hits(play: &Play) -> usize {
 /// Whether a run has taken for renewals what the stalls have since shown to be.
 fn has_known_renewals(play: &Play, run: &Log) -> bool {
     let lock = &play.profile.locks[play.lock];
-    let mut requests = [run].into_iter().chain(&run.others).flat_map(Log::requests);
     !lock.renews_after_stall
-        || requests.all(|(_, request)| {
+        || run.requests().all(|(_, request)| {
             let renews = lock.usages.get(&request.signature).is_some_and(|usage| usage.renews);
             !renews || request.error.is_some() || request.role() == Some(Role::Renew)
         })

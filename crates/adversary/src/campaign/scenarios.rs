@@ -1,19 +1,12 @@
-//! Which plans to play against a lock, and why some hazards cannot be checked.
-
-use leasehold_history::words::duration;
+//! Which plans to play against a lock, for the hazards that their oracles can look for.
 
 use super::choice::{Choice, at_renewal, at_work, choose, first};
-use crate::judge::symptoms::SHORTEST_SILENT_LEASE;
 use crate::log::{Micros, SECOND};
+use crate::oracles::ORACLES;
+use crate::oracles::requirements::{Aim, Program, too_short};
 use crate::profile::{Lock, Profile, Sample};
 use crate::verdict::Outcome;
 use crate::{Fault, Hazard, Plan, Role, Step};
-
-/// What a program without visible work lacks.
-pub const PRINT_STEPS: &str = "print a line such as \"charging order 7\" for each step under the lock, unbuffered; \
-                               if you do, name it with --work '^charging'";
-pub(super) const SHOW_WORK: &str = "print a line such as \"work orders:42\" for each step, unbuffered and only \
-                         under the lock, and add --work '^work (\\S+)'";
 
 /// Runs that aim at some hazards.
 #[derive(Clone, Debug)]
@@ -71,26 +64,25 @@ pub(crate) struct Agenda {
     pub(crate) outcomes: Vec<(Hazard, Outcome)>,
 }
 
-/// A hazard that can be looked for, with its outcome if it is not seen; or else its outcome.
-pub(super) type Aim = Result<Outcome, Outcome>;
-
 pub(super) struct Planner<'a> {
     pub(super) profile: &'a Profile,
     pub(super) index: usize,
     pub(super) lock: &'a Lock,
-    longest_ttl: Micros,
+    pub(super) program: Program<'a>,
     pub(super) agenda: Agenda,
 }
 
 /// No scenario waits for a TTL above `longest_ttl`.
 pub(crate) fn agenda(profile: &Profile, index: usize, longest_ttl: Micros) -> Agenda {
     let lock = &profile.locks[index];
-    let mut planner = Planner { profile, index, lock, longest_ttl, agenda: Agenda::default() };
+    let program = Program { profile, lock, longest_ttl };
+    let mut planner = Planner { profile, index, lock, program, agenda: Agenda::default() };
     if lock.is_opaque {
         planner.together();
         planner.without_leases();
         return planner.agenda;
     }
+    planner.faults_of_oracles();
     planner.at_release();
     planner.at_renewal();
     planner.at_work();
@@ -105,7 +97,7 @@ pub(crate) fn agenda(profile: &Profile, index: usize, longest_ttl: Micros) -> Ag
 pub(crate) fn provocations(lock: &Lock, longest_ttl: Micros) -> Vec<Plan> {
     let is_open = lock.ttl.is_some_and(|ttl| ttl <= longest_ttl)
         && !lock.is_renewed()
-        && !outlasts_renewal(lock);
+        && !lock.outlasts_renewal();
     let has_work = |lease: &Sample| lease.steps > 0 && lease.first_step < lease.length;
     let Some(first) = choose(lock, |_| true, has_work).filter(|_| is_open) else {
         return Vec::new();
@@ -115,10 +107,6 @@ pub(crate) fn provocations(lock: &Lock, longest_ttl: Micros) -> Vec<Plan> {
     let middle = steps.min().map(|steps| u32::midpoint(2, steps)).filter(|middle| *middle > 1);
     let choices = [first].into_iter().chain(middle.map(|number| Choice { number, ..first }));
     choices.map(|it| Plan::alone(it.skip, &[it.step(Fault::Stall, Role::Work)])).collect()
-}
-
-fn outlasts_renewal(lock: &Lock) -> bool {
-    lock.ttl.is_some_and(|ttl| lock.longest(|lease| lease.length) > ttl * 9 / 10)
 }
 
 impl Planner<'_> {
@@ -150,29 +138,36 @@ impl Planner<'_> {
         }
     }
 
+    fn aim(&self, hazard: Hazard) -> (Hazard, Aim) {
+        (hazard, self.program.aim(hazard))
+    }
+
+    /// For a fault that needs a suitable job. `lack` is the outcome if there is none.
+    fn aim_unless(&self, hazard: Hazard, lack: Option<Outcome>) -> (Hazard, Aim) {
+        (hazard, self.program.aim(hazard).and_then(|usual| lack.map_or(Ok(usual), Err)))
+    }
+
+    /// For a hazard that the undisturbed runs would have shown.
+    fn without_fault(&mut self, hazard: Hazard) {
+        let (Ok(outcome) | Err(outcome)) = self.program.aim(hazard);
+        self.agenda.outcomes.push((hazard, outcome));
+    }
+
+    fn faults_of_oracles(&mut self) {
+        for oracle in ORACLES {
+            for &hazard in oracle.hazards() {
+                if let Some(step) = oracle.fault(hazard) {
+                    self.add(vec![self.aim(hazard)], first(self.lock), &[&[step]]);
+                }
+            }
+        }
+    }
+
     fn at_release(&mut self) {
-        let steal = Step::first(Fault::Steal, Role::Release);
-        self.add(
-            vec![(Hazard::DeletedByAnothersRelease, self.released())],
-            first(self.lock),
-            &[&[steal]],
-        );
-
-        let lost = Step::first(Fault::ReplyLoss, Role::Release);
-        self.add(
-            vec![(Hazard::ReleaseFailsJob, self.released().and(self.exits()))],
-            first(self.lock),
-            &[&[lost]],
-        );
-
-        let aim = vec![(Hazard::RenewalAfterOwnRelease, self.renewed().and(self.released()))];
         let (choice, plans) = self.races();
-        self.add(aim, choice, &plans.iter().map(Vec::as_slice).collect::<Vec<_>>());
-
-        let endless = self.renewed().and(self.released());
-        self.agenda
-            .outcomes
-            .push((Hazard::RenewerNeverStops, endless.unwrap_or_else(|outcome| outcome)));
+        let plans: Vec<&[Step]> = plans.iter().map(Vec::as_slice).collect();
+        self.add(vec![self.aim(Hazard::RenewalAfterOwnRelease)], choice, &plans);
+        self.without_fault(Hazard::RenewerNeverStops);
     }
 
     /// Plans in which a renewal is on its way when the work ends, the surest first.
@@ -218,7 +213,7 @@ impl Planner<'_> {
         let needed = lock.ttl.unwrap_or(0) + notice;
         let long = at_renewal(lock, notice);
         let mut stalled = at_work(lock, lock.stall_margin() + notice);
-        stalled.retain(|_| long.is_empty() && self.waits().is_ok());
+        stalled.retain(|_| long.is_empty() && self.program.expires_in_time().is_ok());
         let with_spare_steps =
             at_work(lock, lock.stall_margin() + notice + 2 * self.profile.work.gap);
         let any_work =
@@ -229,29 +224,16 @@ impl Planner<'_> {
             any_work.map_or((any_renewal.unwrap_or(first(lock)), false), |choice| (choice, true));
         let lasting = long.iter().map(|choice| (*choice, false));
         let lasting: Vec<_> = lasting.chain(stalled.iter().map(|choice| (*choice, true))).collect();
-        let outlasts = |is_long: bool| {
-            let enough = if is_long { open() } else { Err(too_short(needed)) };
-            self.renewed().and(self.sees_work()).and(enough)
-        };
-        let refused = outlasts(!lasting.is_empty()).and(self.attributes());
+        let outlasting =
+            |hazard| self.aim_unless(hazard, lasting.is_empty().then(|| too_short(needed)));
         // After a stall, a renewer has no time for a second try.
-        let dies = outlasts(!long.is_empty()).and(self.attributes());
+        let dies = self.aim_unless(Hazard::RenewerDies, long.is_empty().then(|| too_short(needed)));
+        let refused = outlasting(Hazard::WorksAfterRefusedRenewal);
         let scenarios = [
-            (
-                Fault::Steal,
-                &lasting[..],
-                vec![
-                    (Hazard::RenewsAnothersLock, self.renewed()),
-                    (Hazard::WorksAfterRefusedRenewal, refused),
-                ],
-            ),
-            (
-                Fault::Partition,
-                &lasting,
-                vec![(Hazard::WorksAfterExpiry, outlasts(!lasting.is_empty()))],
-            ),
-            (Fault::Refusal, &lasting, vec![(Hazard::RenewerDies, dies)]),
-            (Fault::Amnesia, &[], vec![(Hazard::RenewalRecreatesKey, self.renewed())]),
+            (Fault::Steal, &lasting[..], vec![self.aim(Hazard::RenewsAnothersLock), refused]),
+            (Fault::Partition, &lasting, vec![outlasting(Hazard::WorksAfterExpiry)]),
+            (Fault::Refusal, &lasting, vec![dies]),
+            (Fault::Amnesia, &[], vec![self.aim(Hazard::RenewalRecreatesKey)]),
         ];
         for (fault, places, aims) in scenarios {
             for (choice, stalls) in places.iter().copied().chain(places.is_empty().then_some(usual))
@@ -270,50 +252,37 @@ impl Planner<'_> {
                 };
                 self.add(aims.clone(), choice, plans);
             }
-            if fault == Fault::Steal && self.renewed().is_ok() {
+            if fault == Fault::Steal && lock.is_renewed() {
                 self.also_at_majority(fault);
             }
         }
-
-        let futile = self.renewed().and_then(|clean| {
-            let ttl = lock.ttl.unwrap_or(0);
-            let is_kept = lock.longest(|lease| lease.length) > ttl;
-            let has_tried = lock.leases().any(|lease| lease.renewals > 0) || is_kept;
-            if has_tried { Ok(clean) } else { Err(too_short(ttl)) }
-        });
-        self.agenda
-            .outcomes
-            .push((Hazard::ExpiresDespiteRenewals, futile.unwrap_or_else(|outcome| outcome)));
+        self.without_fault(Hazard::ExpiresDespiteRenewals);
     }
 
     fn at_work(&mut self) {
         let notice = self.profile.work.time_to_notice();
         let mut choices = at_work(self.lock, notice);
-        let enough = if choices.is_empty() { Err(too_short(notice)) } else { open() };
-        let aim = self.waits().and(self.sees_work()).and(enough).and(self.attributes());
+        let aim =
+            self.aim_unless(Hazard::WorksAfterPause, choices.is_empty().then(|| too_short(notice)));
         choices.extend(choices.is_empty().then(|| first(self.lock)));
         for choice in choices {
-            self.add(
-                vec![(Hazard::WorksAfterPause, aim.clone())],
-                choice,
-                &[&[choice.step(Fault::Pause, Role::Work)]],
-            );
+            self.add(vec![aim.clone()], choice, &[&[choice.step(Fault::Pause, Role::Work)]]);
         }
     }
 
     fn at_acquisition(&mut self) {
         let at = |fault| Step::first(fault, Role::Acquire);
         let working = choose(self.lock, |_| true, |lease| lease.steps > 0);
-        let starts = self.sees_work().and(working.map_or(Err(no_work(self.profile)), |_| open()));
+        let [late, denied, fails_open] =
+            [Hazard::StartsAfterExpiry, Hazard::WorksAfterDenial, Hazard::FailsOpen].map(
+                |hazard| self.aim_unless(hazard, working.is_none().then(|| self.program.no_work())),
+            );
         let working = working.unwrap_or(first(self.lock));
-        let alone = starts.clone().and(self.attributes());
-        let has_ttl =
-            self.lock.ttl.map_or(Err(Outcome::not_applicable("the lock has no TTL")), |_| open());
         // The holder is killed when most of its lease is left.
         let has_grown = |lease: &Sample| {
             lease.renewals > 0 && lease.ttl.is_some_and(|ttl| lease.longest_rest > 2 * ttl)
         };
-        let mut aims = vec![(Hazard::NoTtl, open()), (Hazard::CrashBlocksLock, has_ttl)];
+        let mut aims = vec![self.aim(Hazard::NoTtl), self.aim(Hazard::CrashBlocksLock)];
         if let Some(choice) = choose(self.lock, has_grown, |_| true) {
             let renewals =
                 self.lock.leases().filter(|lease| has_grown(lease)).map(|lease| lease.renewals);
@@ -322,61 +291,32 @@ impl Planner<'_> {
         }
         self.add(aims, first(self.lock), &[&[at(Fault::Kill)]]);
         self.add(
-            vec![(Hazard::BlockedByOwnKey, self.waits())],
+            vec![self.aim(Hazard::BlockedByOwnKey)],
             first(self.lock),
             &[&[at(Fault::ReplyLoss)]],
         );
-        let aims = vec![(Hazard::StartsAfterExpiry, self.waits().and(alone.clone()))];
-        self.add(aims, working, &[&[at(Fault::ReplyDelay)]]);
-        let mut aims =
-            vec![(Hazard::WorksAfterDenial, alone), (Hazard::RetriesWithoutPause, open())];
-        let left = if self.lock.is_concurrent { self.exits() } else { open() };
-        aims.push((Hazard::KeyLeft, self.released().and(left)));
+        self.add(vec![late], working, &[&[at(Fault::ReplyDelay)]]);
+        let aims = vec![denied, self.aim(Hazard::RetriesWithoutPause), self.aim(Hazard::KeyLeft)];
         self.add(aims, working, &[&[at(Fault::Steal)]]);
         self.also_at_majority(Fault::Steal);
-        self.add(vec![(Hazard::FailsOpen, starts.clone())], working, &[&[at(Fault::Down)]]);
+        self.add(vec![fails_open.clone()], working, &[&[at(Fault::Down)]]);
         self.also_at_majority(Fault::Down);
         let outage = Step::first(Fault::Outage, Role::Start);
-        self.add(
-            vec![(Hazard::FailsOpen, starts)],
-            Choice { skip: 0, number: 1, hits: 1 },
-            &[&[outage]],
-        );
+        self.add(vec![fails_open], Choice { skip: 0, number: 1, hits: 1 }, &[&[outage]]);
         for failure in [Fault::Busy, Fault::Reset] {
             let plan = [at(failure), Step::first(Fault::Late, Role::Cleanup)];
-            self.add(vec![(Hazard::DeletedByLateCleanup, open())], first(self.lock), &[&plan]);
+            self.add(vec![self.aim(Hazard::DeletedByLateCleanup)], first(self.lock), &[&plan]);
         }
-
-        // Some libraries load their scripts with each acquisition.
-        let cached = || self.lock.usages.values().filter(|usage| usage.needs_cache);
-        let roles = [
-            (Role::Renew, cached().any(|usage| usage.renews) && self.lock.interval.is_some()),
-            (Role::Release, cached().any(|usage| usage.releases)),
-            (Role::Acquire, cached().any(|usage| usage.acquires)),
-        ];
-        let role = roles.into_iter().find(|(_, is_cached)| *is_cached).map(|(role, _)| role);
-        let aim = role
-            .map_or(Err(Outcome::not_applicable("no script is called by its digest")), |_| open());
-        let flush = Step::first(Fault::Scripts, role.unwrap_or(Role::Acquire));
-        self.add(vec![(Hazard::NeedsScriptCache, aim)], first(self.lock), &[&[flush]]);
+        let flush = Step::first(Fault::Scripts, self.lock.cached_role().unwrap_or(Role::Acquire));
+        self.add(vec![self.aim(Hazard::NeedsScriptCache)], first(self.lock), &[&[flush]]);
     }
 
     fn at_one_node(&mut self) {
-        let lock = self.lock;
-        let is_visible = lock.has_work() && self.profile.can_attribute(lock)
-            || lock.leases().all(|lease| lease.length >= SHORTEST_SILENT_LEASE)
-            || !lock.is_steady() && lock.longest(|lease| lease.length) >= 5 * SHORTEST_SILENT_LEASE;
-        let aim = match lock.nodes.len() {
-            ..3 => Err(Outcome::not_applicable("the lock has fewer than three servers")),
-            _ if !is_visible => Err(no_work(self.profile)),
-            _ => open(),
-        };
-
         for (hazard, fault) in
             [(Hazard::NeedsAllNodes, Fault::Down), (Hazard::WaitsForAllNodes, Fault::Partition)]
         {
             let step = Step::first(fault, Role::Acquire).at(self.nodes(1));
-            self.add(vec![(hazard, aim.clone())], first(self.lock), &[&[step]]);
+            self.add(vec![self.aim(hazard)], first(self.lock), &[&[step]]);
         }
     }
 
@@ -401,113 +341,4 @@ impl Planner<'_> {
         }
         self.agenda.scenarios.push(scenario);
     }
-
-    /// For hazards that show in how the command ends.
-    fn exits(&self) -> Aim {
-        match self.profile.service_time {
-            Some(_) => {
-                Ok(Outcome::out_of_reach("it shows only in a command that ends with its job"))
-            }
-            None => open(),
-        }
-    }
-
-    fn released(&self) -> Aim {
-        let is_released = self.lock.leases().any(|lease| lease.is_released);
-        if is_released || self.lock.is_released_at_shutdown() {
-            open()
-        } else if self.lock.is_kept() {
-            let reason = "no release was seen, not even after SIGTERM";
-            Err(Outcome::not_checked(reason, "if a job releases the lock later, raise --for"))
-        } else {
-            Err(Outcome::not_applicable("the lock is never released"))
-        }
-    }
-
-    fn renewed(&self) -> Aim {
-        let lock = self.lock;
-        if lock.is_renewed() {
-            return open();
-        }
-        let Some(ttl) = lock.ttl else {
-            return Err(Outcome::not_applicable("the lock has no TTL"));
-        };
-        if outlasts_renewal(lock) || lock.was_stalled {
-            return Err(Outcome::not_applicable("the lock is not renewed"));
-        }
-        let reason = "no renewal was seen, but the jobs may be too short for one";
-        Err(Outcome::not_checked(reason, &longer_job(ttl)))
-    }
-
-    pub(super) fn sees_work(&self) -> Aim {
-        if let Some(other) = self.profile.locks.iter().find(|lock| lock.is_opaque) {
-            let reason = format!("work may belong to {}, whose leases are unknown", other.name());
-            Err(Outcome::not_checked(reason, "test each lock with a command of its own"))
-        } else if self.lock.has_work() && self.profile.work.problem.is_none() {
-            open()
-        } else {
-            Err(no_work(self.profile))
-        }
-    }
-
-    /// Work without the lock may still be seen while no other key is held.
-    pub(super) fn attributes(&self) -> Aim {
-        if self.profile.can_attribute(self.lock) {
-            return open();
-        }
-        Ok(Outcome::not_checked(
-            "several keys are held at once, and the work names none",
-            SHOW_WORK,
-        ))
-    }
-
-    /// For scenarios that wait until a lease has ended.
-    pub(super) fn waits(&self) -> Aim {
-        match self.lock.ttl {
-            None => Err(Outcome::not_applicable("the lock has no TTL")),
-            Some(ttl) if ttl > self.longest_ttl => {
-                let mut hint = "use a shorter TTL in the test".to_owned();
-                if ttl < 3_600 * SECOND && self.lock.has_work() {
-                    let factor = if self.profile.service_time.is_some() { 1 } else { 4 };
-                    hint += &format!(", or add --timeout {}s", factor * (ttl / SECOND + 1));
-                }
-                Err(Outcome::not_checked(
-                    format!("the TTL of {} is too long to wait for", duration(ttl)),
-                    &hint,
-                ))
-            }
-            Some(_) => open(),
-        }
-    }
-}
-
-pub(super) fn open() -> Aim {
-    Ok(Outcome::clean())
-}
-
-pub(super) fn no_work(profile: &Profile) -> Outcome {
-    let problem = profile.work.problem.as_deref();
-    let hint = match (problem, &profile.hidden_output) {
-        (Some(_), _) if profile.work.has_other_lines => {
-            "change --work, or leave it out to see which lines are taken for work"
-        }
-        (_, Some(hidden)) => &hidden.hint,
-        (Some(_), None) => {
-            "flush each line as it is printed, and let no pipe or test runner capture it"
-        }
-        (None, None) => PRINT_STEPS,
-    };
-    let outcome = Outcome::not_checked(problem.unwrap_or("no work was seen"), hint);
-    Outcome { is_due_to_work_regex: problem.is_some(), ..outcome }
-}
-
-fn too_short(needed: Micros) -> Outcome {
-    Outcome::not_checked("the work ends too soon", &longer_job(needed))
-}
-
-fn longer_job(needed: Micros) -> String {
-    if needed > 60 * SECOND {
-        return "use a TTL of a few seconds in the test".to_owned();
-    }
-    format!("let a job work for {}s, or use a shorter TTL in the test", needed / SECOND + 1)
 }

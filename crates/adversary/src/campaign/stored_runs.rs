@@ -19,8 +19,9 @@ use super::scenarios::{Agenda, agenda};
 use super::tally::Tally;
 use super::{Campaign, rests_on_rival};
 use crate::inference::with_roles;
-use crate::judge::ending::is_over;
-use crate::judge::evidence::{Evidence, Hit, evidence, is_decided};
+use crate::oracles::hit::Hit;
+use crate::oracles::judgement::{Judgement, judge};
+use crate::scheduler::faults::goal::is_decided;
 use crate::verdict::{Outcome, Results};
 use crate::{
     End, Hazard, Lock, Log, Options, Order, Plan, Play, Player, Profile, Progress, SECOND, Task,
@@ -41,7 +42,7 @@ struct StoredTest {
 struct StoredRun {
     /// `None` for an undisturbed run.
     play: Option<StoredPlay>,
-    #[serde(rename = "trace")]
+    #[serde(rename = "trace", with = "crate::log::by_copy")]
     log: Log,
 }
 
@@ -99,7 +100,7 @@ struct Judged {
     /// One for each chosen lock.
     agendas: Vec<Agenda>,
     /// In the order of their plans.
-    runs: Vec<(Play, Evidence)>,
+    runs: Vec<(Play, Judgement)>,
     /// Those of the same runs.
     logs: Vec<Log>,
     /// What a whole campaign says, given [`FirstRuns`].
@@ -164,10 +165,10 @@ impl Judged {
 
     /// The runs with a finding of this hazard, apart from those that rest on a stale rival.
     fn count_found(&self, hazard: Hazard) -> usize {
-        let is_stale = self.runs.iter().any(|(_, evidence)| evidence.has_passed_rival);
+        let is_stale = self.runs.iter().any(|(_, judgement)| judgement.has_passed_rival);
         let valid =
             self.runs.iter().filter(|(play, _)| !(is_stale && rests_on_rival(&play.plan, hazard)));
-        valid.filter(|(_, evidence)| shows(evidence, hazard)).count()
+        valid.filter(|(_, judgement)| shows(judgement, hazard)).count()
     }
 
     /// Whether a run could have shown this hazard, and has not.
@@ -178,17 +179,17 @@ impl Judged {
         let mut scenarios = self.agendas.iter().flat_map(|agenda| &agenda.scenarios);
         let has_scenario = scenarios.any(|scenario| scenario.aims.iter().any(is_clean));
         let needs_no_fault = self.agendas.iter().flat_map(|agenda| &agenda.outcomes).any(is_clean);
-        self.runs.iter().any(|(play, evidence)| {
+        self.runs.iter().any(|(play, judgement)| {
             let is_aimed = if needs_no_fault {
                 play.plan.is_plain()
             } else {
                 has_scenario && play.wanted.contains(&hazard)
             };
-            let has_reservation = evidence
+            let has_reservation = judgement
                 .reservations
                 .iter()
                 .any(|(other, outcome)| *other == hazard && outcome.verdict != Verdict::Clean);
-            is_aimed && evidence.hit == Hit::Yes && !shows(evidence, hazard) && !has_reservation
+            is_aimed && judgement.hit == Hit::Yes && !shows(judgement, hazard) && !has_reservation
         })
     }
 
@@ -200,11 +201,11 @@ impl Judged {
         lines.extend(self.agendas.iter().flat_map(agenda_lines));
         lines.push("\n# Judged".to_owned());
         let mut with_timeline = BTreeSet::new();
-        for ((play, evidence), log) in self.runs.iter().zip(&self.logs) {
+        for ((play, judgement), log) in self.runs.iter().zip(&self.logs) {
             let decided = decided_at(play, log).map(|at| format!(" | decided by {}", duration(at)));
             let plan = plan_text(&play.plan);
-            lines.push(format!("{plan} | hit: {:?}{}", evidence.hit, decided.unwrap_or_default()));
-            for (hazard, finding) in &evidence.findings {
+            lines.push(format!("{plan} | hit: {:?}{}", judgement.hit, decided.unwrap_or_default()));
+            for (hazard, finding) in &judgement.findings {
                 lines.push(format!("    {hazard}: found: {}", finding.text));
                 if with_timeline.insert(hazard) {
                     let moments = finding.timeline.moments.iter();
@@ -215,7 +216,7 @@ impl Judged {
                     );
                 }
             }
-            lines.extend(evidence.reservations.iter().map(outcome_line));
+            lines.extend(judgement.reservations.iter().map(outcome_line));
         }
         lines.push("\n# Verdicts".to_owned());
         for ((hazard, _), outcome) in &self.results.outcomes {
@@ -227,16 +228,16 @@ impl Judged {
     }
 }
 
-fn judged(profile: &Profile, run: StoredRun) -> ((Play, Evidence), Log) {
+fn judged(profile: &Profile, run: StoredRun) -> ((Play, Judgement), Log) {
     let (play, log) = match run.play {
         Some(StoredPlay { lock, plan, wanted, .. }) => {
             (Play { profile: profile.clone(), lock, plan, wanted }, run.log)
         }
         None => (Play::undisturbed(profile), with_roles(profile, &run.log)),
     };
-    let mut evidence = evidence(&play, &log);
-    evidence.findings.sort_by_key(|(hazard, _)| *hazard);
-    ((play, evidence), log)
+    let mut judgement = judge(&play, &log);
+    judgement.findings.sort_by_key(|(hazard, _)| *hazard);
+    ((play, judgement), log)
 }
 
 /// After which quarter of its time a run could have been ended.
@@ -244,16 +245,12 @@ fn decided_at(play: &Play, log: &Log) -> Option<i64> {
     (1..=4).map(|quarter| log.until * quarter / 4).find(|until| {
         let mut so_far = Log { end: End::Running, ..log.clone() };
         so_far.truncate(*until);
-        if play.plan.others > 0 {
-            is_over(play, &so_far.copies())
-        } else {
-            is_decided(play, &so_far)
-        }
+        is_decided(play, &so_far)
     })
 }
 
-fn shows(evidence: &Evidence, hazard: Hazard) -> bool {
-    evidence.findings.iter().any(|(found, _)| found.is_like(hazard))
+fn shows(judgement: &Judgement, hazard: Hazard) -> bool {
+    judgement.findings.iter().any(|(found, _)| found.is_like(hazard))
 }
 
 /// The names of the flags that are set.
@@ -340,7 +337,7 @@ fn locks_work_plans_hits_and_findings_are_as_expected() {
 #[test]
 fn the_hazards_that_recur_are_those_that_the_test_on_servers_has_found() {
     for test in &*TESTS {
-        let seen = test.runs.iter().flat_map(|(_, evidence)| &evidence.findings);
+        let seen = test.runs.iter().flat_map(|(_, judgement)| &judgement.findings);
         let seen = seen.map(|(hazard, _)| *hazard);
         let recurring: BTreeSet<Hazard> =
             seen.filter(|hazard| test.count_found(*hazard) > 1).collect();

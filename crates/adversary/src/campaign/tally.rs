@@ -6,7 +6,8 @@ use super::Campaign;
 use super::runner::{Player, in_parallel};
 use super::scenarios::Scenario;
 use crate::inference::with_roles;
-use crate::judge::evidence::{Evidence, Hit, evidence};
+use crate::oracles::hit::Hit;
+use crate::oracles::judgement::{Judgement, judge};
 use crate::play::Play;
 use crate::verdict::{Finding, Outcome, Verdict};
 use crate::{Hazard, Plan, Profile};
@@ -25,21 +26,21 @@ pub(crate) struct Tally {
     reservations: BTreeMap<Hazard, Outcome>,
     /// The reservations of the other runs.
     obstacles: BTreeMap<Hazard, Outcome>,
-    /// See [`Evidence`].
+    /// See [`Judgement`].
     pub(crate) has_overlap: bool,
     pub(crate) has_passed_rival: bool,
 }
 
 impl Tally {
-    pub(crate) fn add(&mut self, plan: &Plan, evidence: Evidence) {
+    pub(crate) fn add(&mut self, plan: &Plan, judgement: Judgement) {
         self.plans.push(plan.clone());
-        self.hits.push(evidence.hit);
-        self.has_overlap |= evidence.has_overlap;
-        self.has_passed_rival |= evidence.has_passed_rival;
+        self.hits.push(judgement.hit);
+        self.has_overlap |= judgement.has_overlap;
+        self.has_passed_rival |= judgement.has_passed_rival;
         let reservations =
-            if evidence.hit == Hit::Yes { &mut self.reservations } else { &mut self.obstacles };
-        reservations.extend(evidence.reservations);
-        for (hazard, finding) in evidence.findings {
+            if judgement.hit == Hit::Yes { &mut self.reservations } else { &mut self.obstacles };
+        reservations.extend(judgement.reservations);
+        for (hazard, finding) in judgement.findings {
             let hazard =
                 self.seen.keys().copied().find(|known| known.is_like(hazard)).unwrap_or(hazard);
             let is_allowed = finding.is_allowed;
@@ -156,12 +157,12 @@ impl<P: Player> Campaign<'_, P> {
     pub(crate) fn repeat(&self, play: &Play, copies: usize, tally: &mut Tally) {
         let run = |(): &()| {
             if play.plan.is_plain() {
-                return evidence(play, &with_roles(&play.profile, &self.runner.run(None)));
+                return judge(play, &with_roles(&play.profile, &self.runner.run(None)));
             }
-            evidence(play, &self.runner.run(Some(play)))
+            judge(play, &self.runner.run(Some(play)))
         };
-        for evidence in in_parallel(&vec![(); copies], copies, run) {
-            tally.add(&play.plan, evidence);
+        for judgement in in_parallel(&vec![(); copies], copies, run) {
+            tally.add(&play.plan, judgement);
         }
     }
 

@@ -83,7 +83,7 @@ impl Player for Scripted {
             Some(_) => {}
         }
         let sure_locks = vec!["job".to_owned()];
-        Ok(Log { events, sure_locks, until: SECOND, end: End::Exited(Some(0)), ..Log::default() })
+        Ok(Log { sure_locks, until: SECOND, end: End::Exited(Some(0)), ..Log::of(events) })
     }
 
     fn show(&self, _: Progress<'_>) {}

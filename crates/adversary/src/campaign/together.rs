@@ -1,7 +1,8 @@
 //! Which plans to play with several copies.
 
 use super::choice::{Choice, at_work, choose, first};
-use super::scenarios::{Aim, Planner, SHOW_WORK, Scenario, no_work, open};
+use super::scenarios::{Planner, Scenario};
+use crate::oracles::requirements::{Aim, open};
 use crate::profile::{Exclusion, Sample};
 use crate::verdict::Outcome;
 use crate::{Fault, Hazard, Plan, Role, Step};
@@ -12,39 +13,17 @@ pub(super) fn plan(choice: Choice, steps: &[Step]) -> Plan {
 
 impl Planner<'_> {
     pub(super) fn together(&mut self) {
-        let lock = self.lock;
-        let pair = plan(first(lock), &[]);
-        let (own_keys, overlap) = match &lock.exclusion {
+        if self.lock.exclusion == Exclusion::Untried {
             // Another lock of the program stands for this one.
-            Exclusion::Untried => return,
-            Exclusion::OwnKeys => {
-                (open(), Err(Outcome::without_copies("each has keys of its own")))
-            }
-            Exclusion::Apart(reason) => {
-                let unknown = Outcome::without_copies(reason);
-                let own_keys = if lock.has_fresh_keys { unknown.clone() } else { Outcome::clean() };
-                (Err(own_keys), Err(unknown))
-            }
-            Exclusion::Excluded => (Err(Outcome::clean()), self.sees_overlaps()),
-        };
-        self.aim_at(Hazard::KeyPerInstance, own_keys, pair.clone());
+            return;
+        }
+        let pair = plan(first(self.lock), &[]);
+        let overlap = self.program.aim(Hazard::TwoHolders);
+        self.aim_at(Hazard::KeyPerInstance, self.program.aim(Hazard::KeyPerInstance), pair.clone());
         self.aim_at(Hazard::TwoHolders, overlap.clone(), pair);
         if overlap.is_ok() {
             self.disturb_holder();
             self.disturb_waiters();
-        }
-    }
-
-    fn sees_overlaps(&self) -> Aim {
-        let work = &self.profile.work;
-        if !self.lock.has_work() && !work.trails {
-            Err(no_work(self.profile))
-        } else if !self.profile.can_attribute(self.lock) {
-            self.attributes().and_then(Err)
-        } else if work.pace == 0 {
-            Err(Outcome::not_checked("the work ends too soon", SHOW_WORK))
-        } else {
-            open()
         }
     }
 
@@ -54,7 +33,7 @@ impl Planner<'_> {
         if self.lock.is_opaque {
             self.aim_at(Hazard::WorksAfterPause, open(), at_work(Fault::Pause));
             self.aim_at(Hazard::WorksAfterExpiry, open(), at_work(Fault::Partition));
-        } else if self.waits().is_ok() {
+        } else if self.program.expires_in_time().is_ok() {
             self.add_extra(at_work(Fault::Pause));
             self.add_extra(at_work(Fault::Blackout));
         }

@@ -7,12 +7,13 @@ use super::runner::{Player, Progress, both, in_parallel};
 use super::scenarios::provocations;
 use super::tally::ROUNDS;
 use super::{Campaign, Task};
+use crate::analysis::activity::Activity;
 use crate::inference::service::time_to_watch;
 use crate::inference::test_runner::hidden_output;
 use crate::inference::{Hints, add_renewals, background, learn, with_roles};
-use crate::judge::evidence::escaped_pause;
-use crate::judge::{Symptom, judge};
-use crate::log::{End, Log, SECOND};
+use crate::log::{End, Events, Log, SECOND};
+use crate::oracles::expired_lease::expired_leases;
+use crate::oracles::hit::escaped_pause;
 use crate::play::Play;
 use crate::profile::Exclusion;
 use crate::verdict::{Refusal, Results};
@@ -112,8 +113,8 @@ impl<P: Player> Campaign<'_, P> {
     /// Whether a lease has expired before its holder came back. If the command then fails, that is a finding.
     fn has_overrun(&self, log: &Log) -> bool {
         let profile = learn(std::slice::from_ref(log), self.hints(), &BTreeSet::new());
-        let signs = judge(&profile, &with_roles(&profile, log)).signs;
-        signs.iter().any(|sign| matches!(sign.symptom, Symptom::Lost { .. }))
+        let log = with_roles(&profile, log);
+        !expired_leases(&log, &Activity::new(&profile, log.of_copy(0)).ledger).is_empty()
     }
 
     /// Short runs that tell work from background activity, and let two copies meet.

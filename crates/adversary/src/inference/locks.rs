@@ -6,6 +6,7 @@ use wildmatch::WildMatch;
 
 use super::by_request;
 use super::template::mask;
+use super::words::LOCK_NAMES;
 use crate::log::{Effect, End, Hint, Log, NEVER, Request, Token, tokens};
 use crate::profile::{Lock, Usage};
 
@@ -121,8 +122,7 @@ fn lock(pattern: &str, group: &Group<'_>, logs: &[Log]) -> Option<Lock> {
     let requests = || group.keys.iter().flat_map(|(_, uses)| uses.iter().copied());
     let usages = usages(requests());
     let does = |wanted: fn(&Usage) -> bool| usages.values().any(wanted);
-    let is_named =
-        ["lock", "mutex", "lease"].iter().any(|word| pattern.to_lowercase().contains(word));
+    let is_named = LOCK_NAMES.are_in(pattern);
     let is_released = does(|usage| usage.releases);
     let is_renewed = requests().any(|request| request.effect() == Effect::Renewed);
     let shows_token = does(|usage| usage.has_token && (usage.releases || usage.renews));

@@ -1,20 +1,27 @@
 //! From undisturbed runs to a profile.
 
+pub(crate) mod exclusion;
 mod locks;
+pub(crate) mod opaque;
 pub(crate) mod service;
 pub(crate) mod template;
 pub(crate) mod test_runner;
+pub(crate) mod thresholds;
+pub(crate) mod waiter;
+pub(crate) mod words;
 mod work;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::inference::template::{counted_lines, digest};
-use crate::judge::ledger::{Lease, Ledger};
-use crate::judge::{Judgement, Symptom, judge};
-use crate::log::{Effect, End, Event, Log, MS, Micros, NEVER, Request};
+use crate::analysis::activity::Activity;
+use crate::analysis::ledger::{Lease, Ledger};
+use crate::analysis::unprotected::Lapse;
+use crate::inference::template::digest;
+use crate::log::{Effect, End, Event, Events, Log, Micros, NEVER, Request};
 use crate::profile::{Lock, Profile, Sample};
-use crate::work::{GRACE, Recogniser, Work};
+use crate::work::Work;
 use crate::{Allowance, Role};
+use thresholds::{GRACE, PROMPT_COMPLAINT, WAIT_IN_WORK};
 
 /// What is known about the program, apart from its undisturbed runs.
 #[derive(Clone, Copy, Debug, Default)]
@@ -78,85 +85,26 @@ pub(crate) fn learn(logs: &[Log], hints: Hints<'_>, background: &BTreeSet<String
         profile.usual_lines.extend(farewell.map(|(_, line)| digest(line)));
     }
     let logs: Vec<Log> = logs.iter().map(|log| with_roles(&profile, log)).collect();
-    let judged = |profile: &Profile| logs.iter().map(|log| judge(profile, log)).collect::<Vec<_>>();
-    let judgements = judged(&profile);
+    let analysed = |profile: &Profile| {
+        logs.iter().map(|log| Activity::new(profile, log.of_copy(0))).collect::<Vec<_>>()
+    };
+    let activities = analysed(&profile);
     let workers =
-        judgements.iter().map(|judged| overlaps(&mut profile.locks, &judged.ledger.leases));
+        activities.iter().map(|activity| overlaps(&mut profile.locks, &activity.ledger.leases));
     let workers = workers.max().unwrap_or(1);
-    let runs: Vec<(&Log, &Judgement)> = logs.iter().zip(&judgements).collect();
+    let runs: Vec<(&Log, &Activity<'_>)> = logs.iter().zip(&activities).collect();
     profile.usual_lines.extend(usual_lines(&runs));
     profile.work = work::find(&profile, &runs, &data_times, hints, background);
     profile.work.workers = workers;
-    let judgements = judged(&profile);
+    let activities = analysed(&profile);
     for (index, lock) in profile.locks.iter_mut().enumerate() {
-        measure(index, lock, &logs, &judgements, &profile.work);
+        measure(index, lock, &logs, &activities, &profile.work);
     }
     profile
 }
 
 fn connected(log: &Log) -> Micros {
     log.time_of(|event| matches!(event, Event::Connected)).unwrap_or(0)
-}
-
-/// For a program whose work has no lock that was recognised. Its repeated lines are work, if a second copy waits for them.
-pub(crate) fn learn_blindly(
-    logs: &[Log],
-    hints: Hints<'_>,
-    background: &BTreeSet<String>,
-) -> Option<Profile> {
-    let mut profile = learn(logs, hints, background);
-    let logs: Vec<Log> = logs.iter().map(|log| with_roles(&profile, log)).collect();
-    profile.work = work::repeated(&logs, hints.work, background)?;
-    let recogniser = Recogniser::new(&profile.work);
-    let samples = logs.iter().map(|log| {
-        let steps = log.events.iter().filter(|(_, event)| recogniser.step(event).is_some());
-        let lines: Vec<&str> = steps.clone().filter_map(|(_, event)| event.line()).collect();
-        let mut steps: Vec<Micros> = steps.map(|(at, _)| *at).collect();
-        if profile.service_time.is_some() {
-            steps.truncate(profile.work.first_job(&steps).len());
-            // The next job may follow without a break.
-            steps.truncate(counted_lines(&lines).unwrap_or(usize::MAX));
-        }
-        let from = connected(log);
-        let (first_step, last_step) = (steps.first()? - from, steps.last()? - from);
-        let length = if profile.service_time.is_some() { last_step } else { log.until - from };
-        let is_at_work = log.until - steps.last()? < 2 * profile.work.pace;
-        Some(vec![Sample {
-            length,
-            is_cut_off: log.end == End::Stopped && is_at_work,
-            steps: steps.len(),
-            first_step: first_step.max(0),
-            last_step,
-            ..Sample::default()
-        }])
-    });
-    let samples = samples.collect::<Option<_>>()?;
-    let lock = Lock {
-        lead: profile.lead,
-        is_chosen: true,
-        is_confirmed: true,
-        is_opaque: true,
-        samples,
-        ..Lock::default()
-    };
-    profile.locks.insert(0, lock);
-    Some(profile)
-}
-
-/// The kinds of lines that a second copy has printed while the first was at work.
-pub(crate) fn printed_by_waiter(profile: &Profile, log: &Log) -> BTreeSet<String> {
-    let work = &profile.work;
-    let exit = log.time_of(|event| matches!(event, Event::Exited(_))).unwrap_or(log.until);
-    let mut of_first: BTreeMap<String, Vec<Micros>> = BTreeMap::new();
-    log.lines().for_each(|(at, line)| of_first.entry(work.kind_of(line)).or_default().push(at));
-    let lines = log.others.iter().flat_map(Log::lines);
-    let meanwhile = lines.map(|(at, line)| (at, work.kind_of(line))).filter(|(at, kind)| {
-        // A service stays when its job is done.
-        let times = of_first.get(kind).filter(|_| profile.service_time.is_some());
-        let done = times.and_then(|times| work.first_job(times).last().copied());
-        *at < done.unwrap_or(exit - GRACE / 4)
-    });
-    meanwhile.map(|(_, kind)| kind).collect()
 }
 
 /// The events of each request: one for each of its keys.
@@ -193,28 +141,24 @@ pub(crate) fn with_roles(profile: &Profile, log: &Log) -> Log {
     let mut ledger = Ledger::default();
     let mut events = Vec::new();
     let until = log.cut();
-    for (at, event) in log.events.iter().take_while(|(_, event)| !matches!(event, Event::Shutdown))
-    {
+    for (at, event) in log.events().take_while(|(_, event)| !matches!(event, Event::Shutdown)) {
         let Event::Request(request) = event else {
-            if let Event::Flushed { node, database } = event {
-                ledger.flush(&profile.locks, *at, *node, *database);
-            }
-            events.push((*at, event.clone()));
+            ledger.follow(&profile.locks, at, event);
+            events.push((at, event.clone()));
             continue;
         };
 
         if let Some(&lock) = keys.get(request.key.as_str()) {
             let mut request = request.clone();
             request.part = Some((lock, ledger.role(&profile.locks[lock], &request)));
-            ledger.apply(&profile.locks, *at, &request);
-            events.push((*at, Event::Request(request)));
+            ledger.apply(&profile.locks, at, &request);
+            events.push((at, Event::Request(request)));
         } else if request.is_write && request.position == 0 && !of_locks.contains(&*request.key) {
             let (signature, key) = (request.signature.clone(), request.key.clone());
-            events.push((*at, Event::Write { signature, key }));
+            events.push((at, Event::Write { signature, key }));
         }
     }
     Log {
-        events,
         until,
         end: log.end,
         logged: log
@@ -223,7 +167,7 @@ pub(crate) fn with_roles(profile: &Profile, log: &Log) -> Log {
             .filter(|logged| log.end != End::Stopped || logged.at <= until)
             .cloned()
             .collect(),
-        ..Log::default()
+        ..Log::of(events)
     }
 }
 
@@ -244,12 +188,13 @@ fn overlaps(locks: &mut [Lock], leases: &[Lease]) -> usize {
 }
 
 /// A line that only follows stray renewals is the complaint about them.
-fn usual_lines(runs: &[(&Log, &Judgement)]) -> BTreeSet<u64> {
+fn usual_lines(runs: &[(&Log, &Activity<'_>)]) -> BTreeSet<u64> {
     let mut lines = BTreeSet::new();
-    for (log, judgement) in runs {
+    for (log, activity) in runs {
+        let strays: Vec<Micros> = activity.strays().map(|stray| stray.at).collect();
         let follows_stray = |at: Micros| {
-            let next = judgement.strays.partition_point(|stray| stray.0 <= at);
-            judgement.strays[..next].last().is_some_and(|stray| at - stray.0 < 20 * MS)
+            let next = strays.partition_point(|stray| *stray <= at);
+            strays[..next].last().is_some_and(|stray| at - stray < PROMPT_COMPLAINT)
         };
         lines.extend(
             log.lines().filter(|(at, _)| !follows_stray(*at)).map(|(_, line)| digest(line)),
@@ -258,7 +203,7 @@ fn usual_lines(runs: &[(&Log, &Judgement)]) -> BTreeSet<u64> {
     lines
 }
 
-fn measure(index: usize, lock: &mut Lock, logs: &[Log], runs: &[Judgement], work: &Work) {
+fn measure(index: usize, lock: &mut Lock, logs: &[Log], runs: &[Activity<'_>], work: &Work) {
     let mut intervals = Vec::new();
     for (log, run) in logs.iter().zip(runs) {
         let own = run.ledger.leases.iter().enumerate().filter(|(_, lease)| lease.lock == index);
@@ -276,24 +221,21 @@ fn measure(index: usize, lock: &mut Lock, logs: &[Log], runs: &[Judgement], work
                 lock.lead = lock.lead.max(lease.from);
             }
             for step in steps {
-                let kind = work.candidate(&log.events[step.event].1).map(|found| found.kind);
+                let kind = work.candidate(step.event).map(|found| found.kind);
                 let at = step.at - lease.from;
                 sample.phases.entry(kind.unwrap_or_default()).or_insert((at, at)).1 = at;
             }
             // Lines with random words are each a kind of their own.
             sample.phases.retain(|_, (first, last)| *last - *first > GRACE);
-            let during = &log.events[log.events.partition_point(|(at, _)| *at < lease.from)..];
-            let on_key =
-                during.iter().take_while(|(at, _)| lease.covers(*at)).filter_map(|(at, event)| {
-                    let Event::Request(request) = event else { return None };
-                    (request.key == lease.key).then_some((at, request))
-                });
+            let on_key = log.between(lease.from, lease.until).iter().filter_map(|entry| {
+                Some((entry.at, entry.event.request().filter(|request| request.key == lease.key)?))
+            });
             let rests =
                 on_key.filter_map(|(at, request)| Some(request.after.as_ref()?.expires - at));
             sample.longest_rest = rests.filter(|rest| *rest < NEVER / 2).max().unwrap_or(0);
-            let works_on = run.sign(Symptom::WorksOn).filter(|sign| sign.key == lease.key);
-            if works_on.is_some_and(|sign| {
-                lease.has_expired(sign.at) && lease.let_go.is_none_or(|end| end > sign.at)
+            let works_on = run.unprotected(Lapse::GoesOn).filter(|late| late.key == lease.key);
+            if works_on.is_some_and(|late| {
+                lease.has_expired(late.at) && lease.let_go.is_none_or(|end| end > late.at)
             }) {
                 lock.overrun =
                     Some(lock.overrun.map_or(sample.steps, |steps| steps.min(sample.steps)));
@@ -326,8 +268,9 @@ fn measure(index: usize, lock: &mut Lock, logs: &[Log], runs: &[Judgement], work
 
 fn sample(lease: &Lease, steps: &[Micros], end: Micros) -> Sample {
     let until = lease.until.min(end);
-    let waits_after =
-        |count: usize, until: Micros| steps[..count].iter().rposition(|at| until - at > 50 * MS);
+    let waits_after = |count: usize, until: Micros| {
+        steps[..count].iter().rposition(|at| until - at > WAIT_IN_WORK)
+    };
     let last_wait = waits_after(steps.len(), until);
     let late_step = last_wait.and_then(|last| waits_after(last, steps[last]));
     Sample {
@@ -354,7 +297,7 @@ fn median(mut times: Vec<Micros>) -> Option<Micros> {
 /// another part of the program, because its work still waits for the lock.
 pub(crate) fn background(work: &Work, log: &Log) -> BTreeSet<String> {
     let is_start = |event: &Event| matches!(event, Event::Fault { .. });
-    let waiting = log.events.iter().skip_while(|(_, event)| !is_start(event));
+    let waiting = log.events().skip_while(|(_, event)| !is_start(event));
     let is_grant = |event: &Event| matches!(event, Event::Request(request) if request.effect() != Effect::None);
     let waiting =
         waiting.take_while(|(_, event)| !matches!(event, Event::GaveUp) && !is_grant(event));

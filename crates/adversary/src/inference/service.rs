@@ -1,36 +1,45 @@
 //! What differs for a command that never exits: its undisturbed runs are cut off, in the middle of a job or not.
 
-use crate::log::{Log, Micros, SECOND};
+use super::thresholds::{
+    GRACE, LENGTH_SPREAD, PACES_BEFORE_HANDOVER, PACES_BETWEEN_JOBS, SLOW_START, SLOWER_ALONE,
+    STEP_SPREAD, STEPS, TIME_BETWEEN_JOBS,
+};
+use crate::analysis::activity::Activity;
+use crate::analysis::ledger::Lease;
+use crate::log::{Events, Log, Micros, SECOND};
+use crate::play::Play;
 use crate::profile::{Lock, Profile};
-use crate::work::{Recogniser, STEPS, Work};
+use crate::work::{Recogniser, Work};
 
 /// Keeps the leases that the runs can be compared by. One that was cut off counts only if no whole one is as long.
 pub(super) fn keep_comparable_leases(lock: &mut Lock) {
     let whole = lock.leases().filter(|lease| !lease.is_cut_off);
     let longest = whole.map(|lease| lease.length).max().unwrap_or(0);
     for run in &mut lock.samples {
-        run.retain(|lease| !lease.is_cut_off || lease.length > longest + longest / 10);
+        run.retain(|lease| !lease.is_cut_off || lease.length > longest + LENGTH_SPREAD.of(longest));
     }
     let fewest = lock.samples.iter().map(Vec::len).filter(|count| *count > 0).min().unwrap_or(0);
     lock.samples.iter_mut().for_each(|run| run.truncate(fewest));
 }
 
-/// Whether the first copy of a meeting has done more steps than it does alone. Then the second was idle only because
+/// Whether the first of two copies has done more steps than it does alone. Then the second was idle only because
 /// its job went to the first, as in Sidekiq.
-pub(crate) fn does_more_beside_a_copy(work: &Work, alone: &[Log], test: &Log) -> bool {
+pub(crate) fn does_more_beside_a_copy(work: &Work, alone: &[Log], together: &Log) -> bool {
     let recogniser = Recogniser::new(work);
     // How long a run has lasted since its first step, and when the others came.
     let course = |log: &Log| {
-        let steps = log.events.iter().filter(|(_, event)| recogniser.step(event).is_some());
-        let first = steps.clone().next().map_or(0, |(at, _)| *at);
+        let steps = log.of_copy(0).events().filter(|(_, event)| recogniser.step(event).is_some());
+        let first = steps.clone().next().map_or(0, |(at, _)| at);
         (log.cut() - first, steps.map(|(at, _)| at - first).collect::<Vec<Micros>>())
     };
-    let (alone, (length, steps)): (Vec<_>, _) = (alone.iter().map(course).collect(), course(test));
+    let (alone, (length, steps)): (Vec<_>, _) =
+        (alone.iter().map(course).collect(), course(together));
     // The runs alone may have been slower.
-    let time = alone.iter().map(|(length, _)| *length).fold(length * 5 / 4, Micros::min);
+    let time = alone.iter().map(|(length, _)| *length).fold(SLOWER_ALONE.of(length), Micros::min);
     let usual = alone.iter().map(|(_, steps)| steps.partition_point(|at| *at <= time));
     let (least, most) = (usual.clone().min().unwrap_or(0), usual.max().unwrap_or(0));
-    steps.partition_point(|at| *at <= time * 4 / 5) > most + 2 * (most - least) + STEPS
+    steps.partition_point(|at| *at <= SLOWER_ALONE.whole(time))
+        > most + STEP_SPREAD * (most - least) + STEPS
 }
 
 /// How long undisturbed runs must last to show whether work that they have cut off outlasts its TTL, and how the lock
@@ -44,4 +53,34 @@ pub(crate) fn time_to_watch(profile: &Profile, longest_ttl: Micros) -> Option<Mi
         Some(profile.service_time? + needed - lease.length + SECOND)
     });
     needed.max()
+}
+
+/// Whether a copy has done nothing under its lease, while another has begun to work without one. In a queue, the
+/// sender of a job may take the lock for whichever worker gets it.
+pub(crate) fn hands_over(play: &Play, copies: &[Activity<'_>]) -> bool {
+    let profile = &play.profile;
+    let time_to_work = SLOW_START * play.target().longest(|lease| lease.first_step) + GRACE;
+    let is_idle = |holder: &Activity<'_>, lease: &Lease| {
+        !holder.steps.iter().any(|step| (lease.from..lease.from + time_to_work).contains(&step.at))
+    };
+    let begins_job = |worker: &Activity<'_>, lease: &Lease| {
+        let mut jobs = worker
+            .steps
+            .chunk_by(|step, next| next.at - step.at <= PACES_BEFORE_HANDOVER * profile.work.pace);
+        let is_disturbed = worker.log.faults().any(|(_, fault, _)| fault.cuts_off());
+        !is_disturbed && jobs.any(|job| job[0].lease.is_none() && lease.covers(job[0].at))
+    };
+    profile.is_service()
+        && copies.iter().any(|holder| {
+            let mut idle = holder.leases(play.lock).filter(|lease| is_idle(holder, lease));
+            idle.any(|lease| copies.iter().any(|worker| begins_job(worker, lease)))
+        })
+}
+
+/// The steps of the first job. A service goes on to others after a break.
+pub(super) fn first_job<'a>(profile: &Profile, steps: &'a [Micros]) -> &'a [Micros] {
+    let longest = (PACES_BETWEEN_JOBS * profile.work.pace).max(TIME_BETWEEN_JOBS);
+    let is_same_job =
+        |step: &Micros, next: &Micros| !profile.is_service() || next - step <= longest;
+    steps.chunk_by(is_same_job).next().unwrap_or_default()
 }

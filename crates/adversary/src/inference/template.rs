@@ -5,24 +5,13 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use serde_json::Value;
 
+use super::thresholds::{
+    ID_FIELD_LENGTH, LONGEST_GAP, PATTERNS, PROCESS_ID_LENGTH, SAMPLE, STEPS, UUID_LENGTH,
+    VARIANTS, WIDER_PATTERN,
+};
+use super::words::{ID_ENDINGS, LEVELS, MESSAGES, OTHER_IDS, TROUBLE};
 use crate::Log;
-use crate::work::STEPS;
-
-/// The fields in which loggers keep their message.
-const MESSAGES: [&str; 5] = ["msg", "message", "event", "@m", "body"];
-const LEVELS: [&str; 6] = ["trace", "debug", "info", "notice", "warn", "warning"];
-/// A logger's name may be all that a pattern has. Its `*` must not stand for "waiting for lock".
-const TROUBLE: [&str; 12] = [
-    "err", "fail", "lock", "lease", "lost", "wait", "retry", "skip", "busy", "idle", "stand", "not",
-];
-/// A `*` stands for up to so many words, as in a name.
-const LONGEST_GAP: usize = 3;
-/// Fewer templates that are alike are rather the phases of a job.
-const VARIANTS: usize = 4;
-/// Patterns are learned from so many templates at most.
-const SAMPLE: usize = 2_000;
-/// So many are kept, because each line is compared with each.
-const PATTERNS: usize = 16;
+use crate::log::Events;
 
 /// The words of a line. A field is one word, `name=value`, unless it is the message.
 pub(crate) fn words(line: &str) -> Vec<String> {
@@ -90,7 +79,7 @@ pub(crate) fn mask(text: &str, wildcard: char) -> String {
     let has_digit = |word: &str| word.contains(|letter: char| letter.is_ascii_digit());
     let mut masked = String::new();
     for chunk in runs(text, |letter| letter.is_ascii_hexdigit() || letter == '-') {
-        let is_id = chunk.len() >= 32 && has_digit(chunk);
+        let is_id = chunk.len() >= UUID_LENGTH && has_digit(chunk);
         masked += if is_id && chunk.contains('-') { "0" } else { chunk };
     }
     let mut result = String::new();
@@ -127,8 +116,8 @@ pub(crate) fn digest(line: &str) -> u64 {
 }
 
 fn is_id(field: &str) -> bool {
-    (field.len() <= 3 && field.ends_with("id"))
-        || ["_id", "-id", ".id", "Id", "ID"].iter().any(|end| field.ends_with(end))
+    (field.len() <= ID_FIELD_LENGTH && field.ends_with("id"))
+        || ID_ENDINGS.iter().any(|end| field.ends_with(end))
 }
 
 /// Whether a word may be a date or the time of day.
@@ -142,11 +131,9 @@ pub(crate) fn is_clock(word: &str) -> bool {
 
 /// Whether a word has a random part that is longer than a process ID, and is not labelled as that of something else.
 pub(crate) fn may_name_job(word: &str) -> bool {
-    let field = word.split_once('=').map_or(String::new(), |(name, _)| name.to_lowercase());
-    let is_other = ["instance", "host", "worker", "owner", "token", "req"]
-        .iter()
-        .any(|name| field.contains(name));
-    !is_other && word.len() > template(word).len() + 6
+    let is_other = word.split_once('=').is_some_and(|(field, _)| OTHER_IDS.are_in(field));
+    // The template has one character for that part.
+    !is_other && word.len() + 1 > template(word).len() + PROCESS_ID_LENGTH
 }
 
 /// For how many lines a number goes up by one, if one does.
@@ -199,11 +186,13 @@ pub(crate) fn patterns<'a>(runs: impl Iterator<Item = &'a Log>) -> BTreeSet<Stri
     for (patterns, weight) in choices.iter().zip(weights.clone()) {
         patterns.iter().for_each(|pattern| *variants.entry(pattern).or_default() += weight);
     }
-    let best = choices.iter().map(|patterns| {
-        let common = patterns.iter().filter(|pattern| variants[pattern] >= VARIANTS);
-        common
-            .reduce(|close, wide| if variants[wide] >= 3 * variants[close] { wide } else { close })
-    });
+    let best =
+        choices.iter().map(|patterns| {
+            let common = patterns.iter().filter(|pattern| variants[pattern] >= VARIANTS);
+            common.reduce(|close, wide| {
+                if variants[wide] >= WIDER_PATTERN * variants[close] { wide } else { close }
+            })
+        });
     // A line that is alone of its kind would bring in a pattern that hides the others.
     let mut votes: BTreeMap<Option<&String>, usize> = BTreeMap::new();
     best.zip(weights).for_each(|(pattern, weight)| *votes.entry(pattern).or_default() += weight);
@@ -244,13 +233,21 @@ pub(crate) fn message(template: &str) -> Vec<&str> {
     template.split(' ').skip(header).filter(is_plain).collect()
 }
 
+/// Whether a template has most words of a known one, and some of its message.
+pub(crate) fn resembles(template: &str, known: &str) -> bool {
+    let shared = known.split(' ').filter(|word| template.split(' ').any(|other| other == *word));
+    let message = message(known);
+    let is_related = message.is_empty() || shared.clone().any(|word| message.contains(&word));
+    is_related && shared.count() > known.split(' ').count() / 2
+}
+
 /// Whether a template has one of the [`patterns`].
 pub(crate) fn matches(pattern: &str, template: &str) -> bool {
     if !pattern.split('*').all(|text| template.contains(text)) {
         return false;
     }
     let words: Vec<&str> = template.split(' ').collect();
-    let is_data = |word: &str| !TROUBLE.iter().any(|bad| word.to_lowercase().starts_with(bad));
+    let is_data = |word: &str| !TROUBLE.begin(word);
     // How many words the parts so far can stand for.
     let mut ends = BTreeSet::from([0]);
     for part in pattern.split(' ') {
@@ -284,7 +281,7 @@ mod tests {
 
     fn run(lines: &[impl ToString]) -> Log {
         let events = lines.iter().map(|line| (0, crate::log::Event::Line(line.to_string())));
-        Log { events: events.collect(), ..Log::default() }
+        Log::of(events)
     }
 
     #[test]

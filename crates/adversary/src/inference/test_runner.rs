@@ -4,6 +4,7 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
+use crate::log::Events;
 use crate::verdict::Outcome;
 use crate::{Log, Profile};
 
@@ -135,7 +136,7 @@ pub(crate) fn hidden_output(command: &str, profile: &Profile, logs: &[Log]) -> O
     if let Some((runner, advice)) = words.missing_flag() {
         return Some(held_back(runner, advice));
     }
-    let lines = || logs.iter().take(1).flat_map(Log::lines).map(|(_, line)| line);
+    let lines = || logs.iter().take(1).flat_map(Events::lines).map(|(_, line)| line);
     let by_summary =
         SUMMARIES.iter().find(|(_, summary)| lines().any(|line| summary.is_match(line)));
     // With enough -q, these print no summary.
@@ -200,8 +201,8 @@ mod tests {
             let mut profile = Profile::default();
             profile.work.pace = 100_000;
             profile.work.lines.extend(has_steps.then(|| "step #".to_owned()));
-            let events = output.lines().map(|line| (0, Event::Line(line.to_owned()))).collect();
-            let hidden = hidden_output(command, &profile, &[Log { events, ..Log::default() }]);
+            let events = output.lines().map(|line| (0, Event::Line(line.to_owned())));
+            let hidden = hidden_output(command, &profile, &[Log::of(events)]);
             assert_eq!(hidden.is_some(), is_hidden, "{command}: {output}");
         }
     }

@@ -3,24 +3,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::thresholds::{
+    BEAT, EMPTY_LEASE, ESCAPED_WORK, LINES_OF_A_PATTERN, NEAR_DENIAL, NEAR_RENEWAL, OUTPUT_LAG,
+    PACES_AT_WORK, RARE, RARE_WITH_RENEWALS, STEPS, WRITES,
+};
+use super::words::OF_RENEWERS;
 use super::{Hints, median};
 use crate::Role;
+use crate::analysis::activity::Activity;
+use crate::analysis::ledger::Lease;
 use crate::inference::template::{may_name_job, patterns};
-use crate::judge::Judgement;
-use crate::judge::ledger::Lease;
-use crate::log::{End, Event, Log, MS, Micros, SECOND};
+use crate::log::{End, Entry, Event, Events, Log, Micros};
 use crate::profile::Profile;
 use crate::secrets::masked;
-use crate::work::{
-    BEAT, OUTPUT_LAG, Recogniser, STEPS, Work, WorkStep, beats, constant_words, differences, quoted,
-};
-
-/// Together with its timing, one of these shows that a line or a key belongs to the renewer.
-const RENEWER_WORDS: [&str; 8] =
-    ["renew", "exten", "refresh", "lock", "lease", "ttl", "alive", "heartbeat"];
-
-/// A shorter lease without a request on another key has protected nothing, as after a forgotten `await`.
-const EMPTY_LEASE: Micros = 50 * MS;
+use crate::work::{Recogniser, Work, WorkStep, beats, constant_words, differences, quoted};
 
 /// All occurrences of one kind of line or write.
 #[derive(Default)]
@@ -43,7 +39,7 @@ struct Kind {
 /// `data_times` says for each run when it has read or written keys that are no locks.
 pub(super) fn find(
     profile: &Profile,
-    runs: &[(&Log, &Judgement)],
+    runs: &[(&Log, &Activity<'_>)],
     data_times: &[Vec<Micros>],
     hints: Hints<'_>,
     background: &BTreeSet<String>,
@@ -59,7 +55,7 @@ pub(super) fn find(
 fn find_with(
     patterns: BTreeSet<String>,
     profile: &Profile,
-    runs: &[(&Log, &Judgement)],
+    runs: &[(&Log, &Activity<'_>)],
     data_times: &[Vec<Micros>],
     hints: Hints<'_>,
     background: &BTreeSet<String>,
@@ -70,11 +66,12 @@ fn find_with(
     let recognise =
         |event| if regex.is_some() { recogniser.step(event) } else { work.candidate(event) };
     let mut kinds: BTreeMap<String, Kind> = BTreeMap::new();
-    for (log, judgement) in runs {
-        count(&mut kinds, log, &judgement.ledger.leases, recognise);
+    for (log, activity) in runs {
+        count(&mut kinds, log, &activity.ledger.leases, recognise);
     }
-    kinds
-        .retain(|name, kind| !work.patterns.contains(name) || kind.count >= 2 * STEPS * runs.len());
+    kinds.retain(|name, kind| {
+        !work.patterns.contains(name) || kind.count >= LINES_OF_A_PATTERN * runs.len()
+    });
     let has_lines = kinds
         .iter()
         .any(|(name, kind)| kind.is_line && !background.contains(name) && kind.may_be_work(name));
@@ -89,8 +86,8 @@ fn find_with(
             && kind.outside.is_some()
             && kind.count >= STEPS * runs.len()
             && !background.contains(name)
-            && runs.iter().zip(data_times).all(|((log, judgement), data)| {
-                has_escaped(log, &judgement.ledger.leases, data, is_of_kind)
+            && runs.iter().zip(data_times).all(|((log, activity), data)| {
+                has_escaped(log, &activity.ledger.leases, data, is_of_kind)
             })
     };
     let has_work = regex.is_none()
@@ -121,7 +118,7 @@ fn find_with(
         kinds.retain(|name, kind| {
             escaped.contains(name) || !background.contains(name) && kind.may_be_work(name)
         });
-        let mut leases = runs.iter().flat_map(|(_, judgement)| &judgement.ledger.leases);
+        let mut leases = runs.iter().flat_map(|(_, activity)| &activity.ledger.leases);
         let is_leader = profile.service_time.is_some()
             && leases.all(|lease| !lease.is_released && lease.let_go.is_none());
         drop_rare_lines(&mut kinds, &mut work, is_leader);
@@ -146,7 +143,8 @@ fn drop_rare_lines(kinds: &mut BTreeMap<String, Kind>, work: &mut Work, is_leade
     let of_leader = kinds.values().filter(|kind| is_leaders(kind));
     work.slowest_gap = of_leader.filter_map(|kind| median(kind.gaps.clone())).max().unwrap_or(0);
     kinds.retain(|name, kind| {
-        let is_frequent = kind.count * if kind.is_apart_from_renewals { 5 } else { 2 } > most;
+        let is_frequent =
+            kind.count * if kind.is_apart_from_renewals { RARE } else { RARE_WITH_RENEWALS } > most;
         let is_work = !kind.is_line || is_leaders(kind) || is_frequent;
         work.rare_lines.extend((!is_work && kind.is_apart_from_renewals).then(|| name.clone()));
         is_work
@@ -154,9 +152,9 @@ fn drop_rare_lines(kinds: &mut BTreeMap<String, Kind>, work: &mut Work, is_leade
 }
 
 /// The line in the middle of the longest lease.
-fn line_under_lock<'t>(runs: &[(&'t Log, &Judgement)]) -> Option<&'t str> {
-    let (log, judgement) = runs.first()?;
-    let lease = judgement.ledger.leases.iter().max_by_key(|lease| lease.until - lease.from)?;
+fn line_under_lock<'t>(runs: &[(&'t Log, &Activity<'_>)]) -> Option<&'t str> {
+    let (log, activity) = runs.first()?;
+    let lease = activity.ledger.leases.iter().max_by_key(|lease| lease.until - lease.from)?;
     let lines: Vec<_> = log.lines().filter(|(at, _)| lease.covers(*at)).collect();
     lines.get(lines.len() / 2).map(|(_, line)| *line)
 }
@@ -168,7 +166,7 @@ fn has_escaped<'t>(
     data_times: &[Micros],
     is_of_kind: impl Fn(&'t Event) -> bool,
 ) -> bool {
-    let times = log.events.iter().filter(|(_, event)| is_of_kind(event)).map(|(at, _)| *at);
+    let times = log.events().filter(|(_, event)| is_of_kind(event)).map(|(at, _)| at);
     let times: Vec<Micros> = times.collect();
     let Some(lease) =
         times.first().and_then(|first| leases.iter().rfind(|lease| lease.from <= *first))
@@ -183,10 +181,10 @@ fn has_escaped<'t>(
     // A service may take a lock once, to set itself up, and then report for ever.
     let is_endless = log.end == End::Stopped
         && leases.len() == 1
-        && matches!(outside[..], [.., before, last] if log.until - last < 2 * (last - before));
+        && matches!(outside[..], [.., before, last] if log.until - last < PACES_AT_WORK * (last - before));
     lease.is_released
         && !is_endless
-        && (lease.covers(times[0]) || is_empty && times[0] < lease.until + SECOND)
+        && (lease.covers(times[0]) || is_empty && times[0] < lease.until + ESCAPED_WORK)
         && outside.len() >= STEPS
 }
 
@@ -206,7 +204,8 @@ pub(super) fn repeated(
         let counts: Vec<(String, usize)> = counts.collect();
         // A queue announces each job, which is rarer than its steps.
         let most = counts.iter().map(|(_, count)| *count).max().unwrap_or(0);
-        let frequent = counts.into_iter().filter(|(_, count)| *count >= STEPS && count * 5 > most);
+        let frequent =
+            counts.into_iter().filter(|(_, count)| *count >= STEPS && count * RARE > most);
         frequent.map(|(kind, _)| kind).collect::<BTreeSet<_>>()
     });
     if regex.is_none() {
@@ -224,7 +223,7 @@ fn with_pace(mut work: Work, logs: &[&Log]) -> Work {
     let mut lines: BTreeMap<String, [Vec<&str>; 2]> = BTreeMap::new();
     for (run, log) in logs.iter().enumerate() {
         let mut times: BTreeMap<String, Vec<Micros>> = BTreeMap::new();
-        for (at, event) in &log.events {
+        for Entry { at, event, .. } in &log.entries {
             let Some(step) = recogniser.step(event) else { continue };
             if let Event::Line(line) = event {
                 work.examples.entry(step.kind.clone()).or_insert_with(|| quoted(event));
@@ -258,10 +257,9 @@ fn with_pace(mut work: Work, logs: &[&Log]) -> Work {
 
 impl Kind {
     fn may_be_work(&self, name: &str) -> bool {
-        let is_renewers = !self.is_apart_from_renewals
-            && RENEWER_WORDS.iter().any(|word| name.to_lowercase().contains(word));
+        let is_renewers = !self.is_apart_from_renewals && OF_RENEWERS.are_in(name);
         let is_frequent =
-            if self.is_line { self.most_in_a_lease >= STEPS } else { self.count >= 2 };
+            if self.is_line { self.most_in_a_lease >= STEPS } else { self.count >= WRITES };
         self.outside.is_none()
             && self.is_before_release
             && is_frequent
@@ -295,7 +293,7 @@ fn count<'t>(
     let mut held: Vec<(usize, &Lease)> = Vec::new();
     // For a kind in a lease: how often it came, when last, and when it was last counted.
     let mut in_lease: BTreeMap<(String, usize), (usize, Micros, Micros)> = BTreeMap::new();
-    for (at, event) in &log.events {
+    for Entry { at, event, .. } in &log.entries {
         let Some(step) = recognise(event) else { continue };
         held.extend(std::iter::from_fn(|| upcoming.next_if(|(_, lease)| lease.from <= *at)));
         // A service may never get to the release of its last lease.
@@ -318,11 +316,12 @@ fn count<'t>(
             });
             continue;
         };
-        let has_waiter = has_between(&denials, at - 100 * MS, at + 100 * MS)
+        let has_waiter = has_between(&denials, at - NEAR_DENIAL, at + NEAR_DENIAL)
             || last_of_key[lease.key.as_str()] > index && has_between(&denials, lease.from, *at);
         kind.is_before_release |= *at < end(lease) - OUTPUT_LAG;
         kind.is_apart_from_waiters |= !has_waiter;
-        kind.is_apart_from_renewals |= !has_between(&renewals, at - 30 * MS, at + 30 * MS);
+        kind.is_apart_from_renewals |=
+            !has_between(&renewals, at - NEAR_RENEWAL, at + NEAR_RENEWAL);
         let (count, last, counted) = in_lease.entry((step.kind, index)).or_insert((0, *at, *at));
         kind.gaps.extend((*count > 0).then_some(at - *last));
         // A service prints its banner under the lock too, but all at once.

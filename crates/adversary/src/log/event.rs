@@ -70,7 +70,43 @@ pub enum Event {
     Expects(Deployment),
 }
 
+/// Where an event happens.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Resource {
+    /// A Redis server, with its number if that was recorded.
+    Server(Option<usize>),
+    /// What the copy prints.
+    Output,
+    /// Its processes, their signals and their machine.
+    Process,
+}
+
 impl Event {
+    pub(crate) fn resource(&self) -> Resource {
+        match self {
+            Event::Request(request) => Resource::Server(Some(request.node)),
+            Event::Fault { node: Some(node), .. }
+            | Event::Rival { node, .. }
+            | Event::Flushed { node, .. } => Resource::Server(Some(*node)),
+            Event::Write { .. }
+            | Event::Connected
+            | Event::GaveUp
+            | Event::WriteBlocked
+            | Event::Expects(_) => Resource::Server(None),
+            Event::Line(_) => Resource::Output,
+            Event::Fault { node: None, .. }
+            | Event::Shutdown
+            | Event::Resumed
+            | Event::Exited(_)
+            | Event::Admitted
+            | Event::Stalled(_) => Resource::Process,
+        }
+    }
+
+    pub(crate) fn request(&self) -> Option<&Request> {
+        if let Event::Request(request) = self { Some(request) } else { None }
+    }
+
     pub(crate) fn line(&self) -> Option<&str> {
         if let Event::Line(line) = self { Some(line) } else { None }
     }

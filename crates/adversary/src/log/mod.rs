@@ -1,13 +1,16 @@
-//! What was seen in one run. All that judges a run reads only this.
+//! What was seen in one run: one list of events, in the order in which they happened. Every verdict rests on it.
 
+pub(crate) mod by_copy;
 mod event;
+mod query;
 mod request;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Fault, Hazard, Role, Traffic};
+use crate::{Hazard, Traffic};
 pub use event::Deployment;
-pub(crate) use event::Event;
+pub(crate) use event::{Event, Resource};
+pub(crate) use query::{CopyLog, Events};
 pub(crate) use request::{Effect, Hint, Request, Stored, tokens};
 
 /// Microseconds; an instant counts from the start of the run.
@@ -29,11 +32,11 @@ pub(crate) type Key = String;
 /// Stands for a value that may identify a holder. The value itself is not kept.
 pub(crate) type Token = u32;
 
-/// One run, as its first copy has seen it.
+/// One run of one or more copies of the program.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Log {
     /// In the order of time.
-    pub events: Vec<(Micros, Event)>,
+    pub entries: Vec<Entry>,
     /// How far it reaches.
     pub until: Micros,
     /// Why it ends there.
@@ -46,8 +49,17 @@ pub struct Log {
     pub scripts: Vec<Vec<u8>>,
     /// Only if the order has asked for it. Nothing that judges a run reads it.
     pub traffic: Option<Box<Traffic>>,
-    /// The same run as the other copies have seen it.
-    pub others: Vec<Log>,
+}
+
+/// An event, with its time and its copy.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Entry {
+    /// When it happened.
+    pub at: Micros,
+    /// Counted from 0. A stall of the machine concerns all copies, and is logged for one of them.
+    pub copy: usize,
+    /// What happened.
+    pub event: Event,
 }
 
 /// Why a log ends.
@@ -72,6 +84,18 @@ pub enum End {
     Interrupted,
 }
 
+impl End {
+    /// Whether the command has come to its end: a job by itself, or a service after SIGTERM.
+    pub(crate) fn has_command_ended(self) -> bool {
+        matches!(self, End::Exited(_) | End::Stopped)
+    }
+
+    /// Whether the program has had all its time, so that it counts what it has not done.
+    pub(crate) fn is_complete(self) -> bool {
+        self.has_command_ended() || self == End::CutOff
+    }
+}
+
 /// A finding of the lock history.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Logged {
@@ -88,14 +112,21 @@ pub struct Logged {
 }
 
 impl Log {
-    /// What each copy has seen.
-    pub(crate) fn copies(&self) -> Vec<&Log> {
-        std::iter::once(self).chain(&self.others).collect()
+    /// A log with these events of one copy, and nothing else.
+    pub(crate) fn of(events: impl IntoIterator<Item = (Micros, Event)>) -> Log {
+        let entries = events.into_iter().map(|(at, event)| Entry { at, copy: 0, event });
+        Log { entries: entries.collect(), ..Log::default() }
     }
 
-    /// When the first event of a kind happened.
-    pub(crate) fn time_of(&self, is_meant: impl Fn(&Event) -> bool) -> Option<Micros> {
-        self.events.iter().find(|(_, event)| is_meant(event)).map(|(at, _)| *at)
+    /// How many copies it has events of, and at least one.
+    pub fn copy_count(&self) -> usize {
+        self.entries.iter().map(|entry| entry.copy + 1).fold(1, usize::max)
+    }
+
+    /// The entries from one time to another, with both.
+    pub(crate) fn between(&self, from: Micros, until: Micros) -> &[Entry] {
+        let rest = &self.entries[self.entries.partition_point(|entry| entry.at < from)..];
+        &rest[..rest.partition_point(|entry| entry.at <= until)]
     }
 
     /// How far it reaches without the shutdown of a service.
@@ -103,53 +134,22 @@ impl Log {
         self.time_of(|event| matches!(event, Event::Shutdown)).unwrap_or(self.until)
     }
 
-    /// Drops what any copy has seen after this time.
+    /// Drops what has happened after this time.
     pub(crate) fn truncate(&mut self, until: Micros) {
-        self.events.retain(|(at, _)| *at <= until);
+        self.entries.retain(|entry| entry.at <= until);
         self.until = self.until.min(until);
-        self.others.iter_mut().for_each(|other| other.truncate(until));
-    }
-
-    /// The faults that have begun, with their points.
-    pub(crate) fn faults(&self) -> impl DoubleEndedIterator<Item = (Micros, Fault, Role)> {
-        self.events.iter().filter_map(|(at, event)| {
-            if let Event::Fault { fault, role, .. } = event {
-                Some((*at, *fault, *role))
-            } else {
-                None
-            }
-        })
-    }
-
-    pub(crate) fn requests(&self) -> impl DoubleEndedIterator<Item = (Micros, &Request)> + Clone {
-        self.events.iter().filter_map(|(at, event)| {
-            if let Event::Request(request) = event { Some((*at, &**request)) } else { None }
-        })
-    }
-
-    /// What the program has printed.
-    pub fn lines(&self) -> impl DoubleEndedIterator<Item = (Micros, &str)> + Clone {
-        self.events.iter().filter_map(|(at, event)| Some((*at, event.line()?)))
-    }
-
-    /// When a step of the plan first happened, and at which key.
-    pub(crate) fn fired(&self, index: usize) -> Option<(Micros, &Key)> {
-        self.events.iter().find_map(|(at, event)| {
-            let Event::Fault { step, key, .. } = event else { return None };
-            (*step == index).then_some((*at, key))
-        })
     }
 
     /// Whether the machine has stalled for more than `limit` at some time between `from` and `until`.
     pub(crate) fn has_stalled(&self, limit: Micros, from: Micros, until: Micros) -> bool {
-        self.events.iter().any(|(at, event)| {
-            matches!(event, Event::Stalled(time) if *time > limit && *at >= from && at - time <= until)
+        self.events().any(|(at, event)| {
+            matches!(event, Event::Stalled(time) if *time > limit && at >= from && at - time <= until)
         })
     }
 
     /// What a client has expected in place of a single server.
     pub(crate) fn expects(&self) -> Option<Deployment> {
-        self.events.iter().find_map(|(_, event)| {
+        self.events().find_map(|(_, event)| {
             if let Event::Expects(deployment) = event { Some(*deployment) } else { None }
         })
     }

@@ -1,28 +1,23 @@
-//! The traces of several copies as one, like that of a program with several workers.
+//! Makes the log of several copies like that of one program with several workers.
 //!
 //! Each copy numbers its tokens by itself, and two copies may store the same value. In the merged log, a token
 //! also tells which copy has stored it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::log::{Event, Key, Log, Request, Token, tokens};
+use crate::log::{Entry, Event, Key, Log, Request, Token, tokens};
 use crate::profile::Lock;
 use crate::{MAX_COPIES, Role};
 
 pub(super) fn merged(locks: &[Lock], log: &Log) -> Log {
-    let mut events = Vec::new();
-    for (copy, log) in log.copies().into_iter().enumerate() {
-        events.extend(log.events.iter().map(|(at, event)| (*at, copy, event.clone())));
-    }
-    events.sort_by_key(|(at, ..)| *at);
+    let mut entries = log.entries.clone();
     let mut numbering = Numbering::default();
-    for (_, copy, event) in &mut events {
+    for Entry { copy, event, .. } in &mut entries {
         if let Event::Request(request) = event {
             numbering.renumber(locks, *copy, request);
         }
     }
-    let events = events.into_iter().map(|(at, _, event)| (at, event)).collect();
-    Log { events, until: log.until, end: log.end, ..Log::default() }
+    Log { entries, until: log.until, end: log.end, ..Log::default() }
 }
 
 /// All its tokens are those of the merged log.

@@ -2,7 +2,7 @@
 //!
 //! `commands` joins the program's commands with the lines of `MONITOR`, `rival` adds those of the rival,
 //! and `write` makes logs of them. `truth` tells what happened, and whether a log can show it. For that, `merge`
-//! makes one log of those of several copies.
+//! tells the tokens of several copies apart.
 
 mod commands;
 mod merge;
@@ -26,7 +26,7 @@ pub struct KeptRun {
     /// `None` for a run from which the program was learned.
     pub play: Option<Play>,
     /// With its traffic.
-    #[serde(rename = "trace")]
+    #[serde(rename = "trace", with = "crate::log::by_copy")]
     pub log: Log,
 }
 
@@ -67,7 +67,7 @@ pub fn logs(learned: &Profile, kept: &[KeptRun]) -> Result<Vec<RunLogs>, String>
     let runs = kept.iter().map(|KeptRun { play, log: original }| {
         let commands = commands::of(original.traffic.as_ref().ok_or("a run has no traffic")?)?;
         let log = match play {
-            Some(_) if original.others.is_empty() => Cow::Borrowed(original),
+            Some(play) if play.plan.others == 0 => Cow::Borrowed(original),
             Some(play) => Cow::Owned(merge::merged(&play.profile.locks, original)),
             None => Cow::Owned(with_roles(learned, original)),
         };

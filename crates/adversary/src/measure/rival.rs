@@ -3,7 +3,7 @@
 use super::LoggedRun;
 use super::commands::{Command, Words, is, key_in, lines, sent_for};
 use super::traffic::Rival;
-use crate::log::{self, Effect, MS, Micros, SECOND};
+use crate::log::{self, Effect, Events, MS, Micros, SECOND};
 use crate::profile::Lock;
 
 /// The TTL of a rival who stays.

@@ -10,10 +10,10 @@ use std::rc::{Rc, Weak};
 use super::Control;
 use super::director::time_to_begin;
 use super::run::Run;
-use crate::judge::ending::is_over;
-use crate::log::{End, Event, Log, MS, Micros, NEVER, Request, SECOND};
+use crate::inference::thresholds::STEPS;
+use crate::log::{End, Entry, Event, Log, MS, Micros, NEVER, Request, SECOND};
 use crate::play::Play;
-use crate::work::STEPS;
+use crate::scheduler::faults::goal::is_decided;
 use crate::{Fault, Role};
 
 /// A stopped copy goes on this long after its request, so that it finds the reply before it reads its clock.
@@ -43,6 +43,17 @@ impl Cast {
             self.runs.get().into_iter().flatten().flat_map(Weak::upgrade).collect();
         runs.sort_by_key(|run| run.number.get().unwrap_or(usize::MAX));
         runs
+    }
+
+    pub(super) fn entries(&self) -> Vec<Entry> {
+        let mut all = Vec::new();
+        for (copy, run) in self.in_order().iter().enumerate() {
+            all.extend(
+                run.state.borrow().log.entries.iter().map(|entry| Entry { copy, ..entry.clone() }),
+            );
+        }
+        all.sort_by_key(|entry| entry.at);
+        all
     }
 
     /// A copy may give up at an earlier lock, which another has. It is started again when the way is free. Returns
@@ -82,9 +93,9 @@ impl Cast {
                 run.restart();
             }
         }
-        let states: Vec<_> = runs.iter().map(|run| run.state.borrow()).collect();
-        let logs: Vec<&Log> = states.iter().map(|state| &state.log).collect();
-        if may_judge && is_over(play, &logs) {
+        if may_judge
+            && is_decided(play, &Log { entries: self.entries(), until: now, ..Log::default() })
+        {
             return Some(End::Decided);
         }
         let lock = &play.profile.locks[play.lock];

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::judge::ledger::Ledger;
+use crate::analysis::ledger::Ledger;
 use crate::log::{Key, MS, Micros, Request, SECOND};
 use crate::play::Play;
 use crate::{Fault, Hazard, MAX_NODES, Role, Step};

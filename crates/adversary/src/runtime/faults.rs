@@ -11,7 +11,7 @@ use super::link::{Link, Subject};
 use super::node::Outage;
 use super::request::Received;
 use super::run::Run;
-use crate::log::{Event, MS, Micros, Request, SECOND};
+use crate::log::{Entry, Event, MS, Micros, Request, SECOND};
 use crate::plan::SLOW_PERCENT;
 use crate::play::Play;
 use crate::{Fault, Role, Step};
@@ -128,7 +128,7 @@ impl Link {
                 node: Some(self.node),
                 key: request.key.clone(),
             };
-            state.log.events.push((self.run.now(), event));
+            state.log.entries.push(Entry { at: self.run.now(), copy: 0, event });
             return (position, Some(step));
         }
         (0, None)
@@ -263,7 +263,7 @@ impl Link {
                 .part
                 .zip(run.play.as_ref())
                 .map(|((lock, _), play)| &play.profile.locks[lock]);
-            *index < state.log.events.len()
+            *index < state.log.entries.len()
                 && lock.is_some_and(|lock| state.ledger.is_released(lock, release))
         };
         if !recorded.iter().any(has_run) {

@@ -28,9 +28,9 @@ use tokio::sync::{Mutex, mpsc, watch};
 use tokio::task::spawn_local;
 
 use crate::campaign::Order;
-use crate::judge::evidence::is_decided;
-use crate::log::{End, Event, Log, MS, Micros, SECOND};
+use crate::log::{End, Event, Events, Log, MS, Micros, SECOND};
 use crate::play::Play;
+use crate::scheduler::faults::goal::is_decided;
 use crate::work::Recogniser;
 use cast::Cast;
 use history::{Monitor, follow};
@@ -184,22 +184,14 @@ impl Runtime {
         let runs = self.runs[0].cast.in_order();
         let traffic = runs[0].traffic().await.map(Box::new);
         let until = runs[0].now();
-        let mut logs = runs.iter().map(|run| {
-            let state = &mut *run.state.borrow_mut();
-            if end == End::TooLong && run.play.is_none() {
-                // The run is refused. Handing its requests over would take longer than it did.
-                state.log.events.retain(|(_, event)| !matches!(event, Event::Request(_)));
-            }
-            Log {
-                events: std::mem::take(&mut state.log.events),
-                until,
-                end,
-                scripts: state.scripts.values().cloned().collect(),
-                ..run.monitor.take().map(|monitor| monitor.finish(until)).unwrap_or_default()
-            }
-        });
-        let first = logs.next().unwrap_or_default();
-        Log { traffic, others: logs.collect(), ..first }
+        let mut entries = runs[0].cast.entries();
+        if end == End::TooLong && runs[0].play.is_none() {
+            // The run is refused. Handing its requests over would take longer than it did.
+            entries.retain(|entry| entry.event.request().is_none());
+        }
+        let scripts = runs[0].state.borrow().scripts.values().cloned().collect();
+        let history = runs[0].monitor.take().map(|monitor| monitor.finish(until));
+        Log { entries, until, end, scripts, traffic, ..history.unwrap_or_default() }
     }
 
     /// Measures stalls, and ends the run when it has had its time.
@@ -298,7 +290,7 @@ fn exceeded_limit(run: &Run, now: Micros, timeout: Micros) -> Option<End> {
     {
         return Some(End::TimedOut);
     }
-    (state.log.events.len() > MAX_EVENTS).then_some(End::TooLong)
+    (state.log.entries.len() > MAX_EVENTS).then_some(End::TooLong)
 }
 
 /// How a run with one copy ends, once it does.
@@ -381,7 +373,7 @@ async fn accept(run: Rc<Run>, node: usize, mut listener: TcpListener) -> io::Res
 }
 
 fn has_waited_in_vain(log: &Log) -> bool {
-    let mut expected = log.events.iter().filter(|(_, event)| matches!(event, Event::Expects(_)));
+    let mut expected = log.events().filter(|(_, event)| matches!(event, Event::Expects(_)));
     expected.nth(1).is_some_and(|(at, _)| log.until - at > WRONG_SERVERS)
         && expected.next().is_some()
 }

@@ -16,8 +16,9 @@ use super::history::Monitor;
 use super::node::{Node, Outage, Probed, Verb};
 use super::tap::Tap;
 use super::tokens::Tokens;
-use crate::judge::ledger::Ledger;
-use crate::log::{Event, Key, Log, MS, Micros, NEVER, Request, Stored};
+use crate::analysis::ledger::Ledger;
+use crate::inference::thresholds::DEADLINE_SECONDS;
+use crate::log::{Entry, Event, Key, Log, MS, Micros, NEVER, Request, Stored};
 use crate::play::Play;
 use crate::work::Recogniser;
 
@@ -115,15 +116,17 @@ impl Run {
         if let (Event::Flushed { node, database }, Some(play)) = (&event, &self.play) {
             state.ledger.flush(&play.profile.locks, now, *node, *database);
         }
-        state.log.events.push((now, event));
-        state.log.events.len() - 1
+        state.log.entries.push(Entry { at: now, copy: 0, event });
+        state.log.entries.len() - 1
     }
 
     /// Changes the requests that were recorded at these indices.
     pub(super) fn amend(&self, indices: &[usize], change: impl Fn(&mut Request)) {
         let mut state = self.state.borrow_mut();
         for index in indices {
-            if let Some((_, Event::Request(request))) = state.log.events.get_mut(*index) {
+            if let Some(Entry { event: Event::Request(request), .. }) =
+                state.log.entries.get_mut(*index)
+            {
                 change(request);
             }
         }
@@ -142,7 +145,7 @@ impl Run {
         let now = (self.epoch + self.now()) as f64 / 1e6;
         let number =
             probed.values.first().and_then(|value| str::from_utf8(value).ok()?.parse::<f64>().ok());
-        let is_soon = |seconds: f64| (0.1..86_400.0).contains(&(seconds - now));
+        let is_soon = |seconds: f64| DEADLINE_SECONDS.contains(&(seconds - now));
         Stored {
             is_deadline: number.is_some_and(|time| is_soon(time) || is_soon(time / 1e3)),
             tokens: probed.members().map(|member| tokens.note(key, member)).collect(),

@@ -2,12 +2,11 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use crate::inference::thresholds::SHORTEST_TOKEN_PART;
 use crate::log::{Key, Token};
 
 /// So many values of each key are searched for parts of arguments.
 const RECENT: usize = 64;
-/// Shorter texts must be equal: they could be a part of another by chance.
-const SHORTEST_PART: usize = 12;
 
 #[derive(Debug, Default)]
 pub(super) struct Tokens {
@@ -51,7 +50,8 @@ impl Tokens {
         changed: &[Token],
     ) -> Option<Token> {
         let has = |whole: &[u8], part: &[u8]| {
-            part.len() >= SHORTEST_PART && whole.windows(part.len()).any(|window| window == part)
+            part.len() >= SHORTEST_TOKEN_PART
+                && whole.windows(part.len()).any(|window| window == part)
         };
         let matches = self.recent.get(key)?.iter().rev().filter_map(|(value, token)| {
             let mut arguments =

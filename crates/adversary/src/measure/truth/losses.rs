@@ -4,7 +4,7 @@ use leasehold_history::Cause;
 
 use super::storage::{Ending, Owner, Ran, Stay};
 use super::{Fact, Scene};
-use crate::log::{Effect, Event, MS, Micros, NEVER};
+use crate::log::{Effect, Entry, Event, MS, Micros, NEVER};
 use crate::{Fault, Role};
 
 /// In the millisecond of a grant, a renewal sets the TTL that the key has.
@@ -87,7 +87,7 @@ impl Scene<'_> {
 
     /// Whether anybody was there to lose the lease: a grant may be unheard, and a holder dead.
     fn believes(&self, holder: Owner, last: &Stay) -> bool {
-        let is_killed = self.log.events.iter().any(|(at, event)| {
+        let is_killed = self.log.entries.iter().any(|Entry { at, event, .. }| {
             *at < last.until && matches!(event, Event::Fault { fault: Fault::Kill, .. })
         });
         let heard = self.stays_of(holder).filter(|stay| self.is_heard(stay));
@@ -204,7 +204,7 @@ impl Scene<'_> {
 
     /// When and where the runtime has answered a renewal or a release with an error.
     pub(super) fn faked_errors(&self) -> impl Iterator<Item = (Micros, usize)> {
-        self.log.events.iter().filter_map(|(at, event)| {
+        self.log.entries.iter().filter_map(|Entry { at, event, .. }| {
             let Event::Fault {
                 fault: Fault::Refusal,
                 role: Role::Renew | Role::Release,

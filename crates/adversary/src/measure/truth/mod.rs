@@ -14,7 +14,7 @@ use serde::Serialize;
 
 use super::LoggedRun;
 use super::commands::Command;
-use crate::log::{End, Key, Log, Micros};
+use crate::log::{End, Events, Key, Log, Micros};
 use crate::profile::Lock;
 use crate::{Fault, Role};
 use overlap::Overlap;
@@ -94,7 +94,7 @@ fn of_run(run: &LoggedRun<'_>, storage: &Storage<'_>, looks: &Looks) -> Truth {
         leases: storage.ledger.leases.len(),
         facts,
         keys: keys.map(|(key, _)| key.clone()).collect(),
-        copies: original.copies().len(),
+        copies: play.plan.others + 1,
         overlap: overlap::of(play, original),
     }
 }

@@ -2,9 +2,10 @@
 
 use serde::Serialize;
 
-use crate::judge::encounter::{Encounter, Stretch};
-use crate::judge::ledger::Lease;
-use crate::log::{Effect, Key, Log, Micros};
+use crate::analysis::Run;
+use crate::analysis::ledger::Lease;
+use crate::analysis::overlap::Stretch;
+use crate::log::{Effect, Events, Key, Log, Micros};
 use crate::{Play, Role};
 
 /// The first time that two copies worked at once, by the rule of `test`.
@@ -32,18 +33,18 @@ enum Kind {
 }
 
 pub(super) fn of(play: &Play, log: &Log) -> Option<Overlap> {
-    log.others.first()?;
-    let encounter = Encounter::new(&play.profile, play.lock, &log.copies());
-    let overlap = encounter.overlap.as_ref()?;
-    let knows_leases = !play.profile.locks[play.lock].is_opaque && !encounter.has_handed_over;
-    let lease = |stretch: &Stretch| {
-        let leases = &encounter.copies[stretch.copy].judgement.ledger.leases;
+    (play.plan.others > 0).then_some(())?;
+    let run = Run::new(play, log);
+    let overlap = run.overlaps.first.as_ref()?;
+    let knows_leases = run.knows_leases();
+    let lease = |stretch: &Stretch<'_>| {
+        let leases = &run.copies[stretch.copy].ledger.leases;
         stretch.lease.filter(|_| knows_leases).map(|index| &leases[index])
     };
     // If both have the same token, a late renewal begins a lease too.
-    let granted = |stretch: &Stretch| {
+    let granted = |stretch: &Stretch<'_>| {
         let Lease { key, from, .. } = lease(stretch)?;
-        let grant = encounter.copies[stretch.copy].log.requests().rfind(|(at, request)| {
+        let grant = run.copies[stretch.copy].log.requests().rfind(|(at, request)| {
             at <= from
                 && (&request.key, request.role()) == (key, Some(Role::Acquire))
                 && request.effect() != Effect::None
@@ -53,8 +54,7 @@ pub(super) fn of(play: &Play, log: &Log) -> Option<Overlap> {
     let mut stretches = overlap.stretches.each_ref();
     stretches.sort_by_key(|stretch| granted(stretch));
     let [late, other] = stretches;
-    let has_lost = encounter.copies[late.copy]
-        .judgement
+    let has_lost = run.copies[late.copy]
         .ledger
         .leases
         .iter()

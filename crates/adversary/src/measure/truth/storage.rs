@@ -1,7 +1,7 @@
 //! What the servers really stored. The ledger has their promises, which outlast a key that is taken away.
 
-use crate::judge::ledger::{Anomaly, Ledger};
-use crate::log::{Effect, Event, Key, Log, Micros, NEVER, Request, Token};
+use crate::analysis::ledger::{Anomaly, Ledger};
+use crate::log::{Effect, Entry, Event, Key, Log, Micros, NEVER, Request, Token};
 use crate::profile::Lock;
 use crate::{Fault, Role};
 
@@ -69,7 +69,7 @@ pub(super) struct Storage<'a> {
 impl<'a> Storage<'a> {
     pub(super) fn replay(locks: &[Lock], log: &'a Log) -> Storage<'a> {
         let mut storage = Storage::default();
-        for (at, event) in &log.events {
+        for Entry { at, event, .. } in &log.entries {
             if let Event::Request(request) = event {
                 storage.request(locks, *at, request);
             } else if let Event::Fault {

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::WorkDone;
-use super::encounter::Seen;
+use super::thresholds::STEPS;
 use crate::Profile;
+use crate::analysis::Run;
+use crate::analysis::activity::{Activity, WorkDone};
 use crate::log::Micros;
 use crate::play::Play;
-use crate::work::{Recogniser, STEPS};
 
 /// What the second copy has done from its first attempt until it got the lock.
 #[derive(Debug, Default)]
@@ -20,19 +20,24 @@ pub(crate) struct Waiter {
 }
 
 impl Waiter {
-    /// Whether there is a guess to settle, for which the meeting must go on after the attempt.
-    pub(super) fn is_worth_watching(play: &Play) -> bool {
+    /// Whether there is a guess to settle, for which the run must go on after the attempt.
+    pub(crate) fn is_worth_watching(play: &Play) -> bool {
         let (lock, work) = (&play.profile.locks[play.lock], &play.profile.work);
         let has_doubt =
             play.profile.service_time.is_some() || work.lines.len() + work.writes.len() > 1;
         !lock.is_confirmed || work.trails || (lock.has_work() && has_doubt)
     }
 
-    pub(super) fn new(play: &Play, holder: &Seen<'_>, waiter: &Seen<'_>, attempt: Micros) -> Self {
-        let until = waiter.leases(play.lock).next().map_or(waiter.log.until, |lease| lease.from);
-        let is_meanwhile = |step: &WorkDone| (attempt..until).contains(&step.at);
-        let held = counts(play, holder, |step| is_meanwhile(step) && step.lease.is_some());
-        let done = counts(play, waiter, |step| is_meanwhile(step) && step.lease.is_none());
+    pub(super) fn new(run: &Run<'_>, attempt: Micros) -> Self {
+        if run.contention.has_handed_over {
+            // Either copy may do the job, but only one.
+            return Waiter { is_idle: run.overlaps.first.is_none(), ..Waiter::default() };
+        }
+        let (play, holder, waiter) = (run.play, run.first(), &run.others()[0]);
+        let until = waiter.leases(play.lock).next().map_or(run.log.until, |lease| lease.from);
+        let is_meanwhile = |step: &WorkDone<'_>| (attempt..until).contains(&step.at);
+        let held = counts(holder, |step| is_meanwhile(step) && step.lease.is_some());
+        let done = counts(waiter, |step| is_meanwhile(step) && step.lease.is_none());
         let left_out = held.iter().filter(|(kind, _)| !done.contains_key(*kind));
         let main = left_out.map(|(_, count)| *count).max().unwrap_or(0);
         // A waiter that wrongly works also leaves out the lines of the renewer, but those are rarer than steps.
@@ -54,15 +59,12 @@ impl Waiter {
 
 /// How many of these steps there are of each kind.
 fn counts(
-    play: &Play,
-    copy: &Seen<'_>,
-    is_meant: impl Fn(&WorkDone) -> bool,
+    copy: &Activity<'_>,
+    is_meant: impl Fn(&WorkDone<'_>) -> bool,
 ) -> BTreeMap<String, usize> {
-    let recogniser = Recogniser::new(&play.profile.work);
-    let steps = copy.judgement.steps.iter().filter(|step| is_meant(step));
     let mut counts = BTreeMap::new();
-    for step in steps.filter_map(|step| recogniser.step(&copy.log.events[step.event].1)) {
-        *counts.entry(step.kind).or_default() += 1;
+    for step in copy.steps.iter().filter(|step| is_meant(step)) {
+        *counts.entry(step.work.kind.clone()).or_default() += 1;
     }
     counts
 }

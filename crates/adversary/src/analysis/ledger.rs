@@ -5,7 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::log::{Effect, Hint, Key, Micros, NEVER, Request, Token, tokens};
+use crate::inference::thresholds::RENEWAL_ROUND;
+use crate::log::{Effect, Event, Hint, Key, Micros, NEVER, Request, Token, tokens};
 use crate::profile::{Lock, Usage};
 use crate::{MAX_NODES, Role};
 
@@ -87,7 +88,7 @@ pub(crate) enum Anomaly {
     UndidLease,
 }
 
-/// The promises and leases of one run. Pass it the requests in the order in which they ran.
+/// The promises and leases of one copy. Pass it the requests in the order in which they ran.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Ledger {
     /// By their start.
@@ -129,6 +130,10 @@ impl Ledger {
         self.keys.get(&request.key)?.holders.get(&self.token(request, has_token)?)
     }
 
+    pub(crate) fn leases_of(&self, lock: usize) -> impl DoubleEndedIterator<Item = &Lease> {
+        self.leases.iter().filter(move |lease| lease.lock == lock)
+    }
+
     pub(crate) fn latest(&self, key: &str) -> Option<&Lease> {
         self.keys.get(key)?.lease.map(|index| &self.leases[index])
     }
@@ -161,6 +166,17 @@ impl Ledger {
             promises.any(|(node, promise)| promise.until == NEVER && !state.rivals.contains(&node))
         };
         self.keys.iter().find(|(_, state)| is_endless(state)).map(|(key, _)| key)
+    }
+
+    /// Takes any event into account.
+    pub(crate) fn follow(&mut self, locks: &[Lock], at: Micros, event: &Event) {
+        if let Event::Request(request) = event {
+            self.apply(locks, at, request);
+        } else if let Event::Rival { node, key, database } = event {
+            self.add_rival(*node, key, *database);
+        } else if let Event::Flushed { node, database } = event {
+            self.flush(locks, at, *node, *database);
+        }
     }
 
     /// A request on a lock has run.
@@ -269,7 +285,7 @@ impl Ledger {
         let ttl = (until < NEVER).then_some(until - at);
         let current = holder.lease.map(|lease| &mut self.leases[lease]);
         if let Some(lease) = current.filter(|lease| !lease.is_released && lease.covers(at)) {
-            let is_new_round = at - lease.last_grant() > ROUND || lease.renewals.is_empty();
+            let is_new_round = at - lease.last_grant() > RENEWAL_ROUND || lease.renewals.is_empty();
             if request.role() == Some(Role::Renew) && until != lease.until && is_new_round {
                 lease.renewals.push(at);
             }
@@ -303,9 +319,6 @@ fn state_of<'a>(
 ) -> &'a mut KeyState {
     keys.entry(key.to_owned()).or_insert_with(|| KeyState { database, ..KeyState::default() })
 }
-
-/// Requests of one renewal reach all servers within this time.
-const ROUND: Micros = 20_000;
 
 impl KeyState {
     /// Notes whether the rival still has the key, and returns what the request has done to it.

@@ -5,8 +5,9 @@ use std::ops::RangeInclusive;
 
 use serde::Serialize;
 
-use super::encounter::Seen;
-use crate::log::{Effect, Event, Log, MS, Micros, Request, tokens};
+use super::Run;
+use super::activity::{Activity, WorkDone};
+use crate::log::{Effect, Event, Events, Log, MS, Micros, Request, Resource, tokens};
 use crate::profile::Profile;
 use crate::secrets::masked;
 use crate::work::Recogniser;
@@ -71,18 +72,12 @@ struct Repetition {
 }
 
 /// The story of what was found `until` this time, at this key. An empty key stands for that of the first fault.
-pub(crate) fn timeline(
-    profile: &Profile,
-    copies: &[Seen<'_>],
-    until: Micros,
-    key: &str,
-    text: &str,
-) -> Timeline {
-    let Seen { log, judgement } = &copies[0];
+pub(crate) fn timeline(run: &Run<'_>, until: Micros, key: &str, text: &str) -> Timeline {
+    let (profile, copies) = (run.profile, &run.copies[..]);
+    let Activity { log, ledger, .. } = run.first();
     let first_fault = log.fired(0).map(|(at, _)| at).filter(|at| *at <= until);
     let key = if key.is_empty() { log.fired(0).map_or("", |(_, key)| key) } else { key };
-    let leases =
-        judgement.ledger.leases.iter().filter(|lease| lease.key == key && lease.from <= until);
+    let leases = ledger.leases.iter().filter(|lease| lease.key == key && lease.from <= until);
     let began = first_fault.unwrap_or(until);
     // Without a fault, the story begins with the lease that was lost, if one was.
     let lost = leases.clone().rfind(|lease| first_fault.is_none() && lease.has_expired(until + 1));
@@ -117,7 +112,7 @@ pub(crate) fn timeline(
         row.leases.iter_mut().for_each(|lease| *lease = ((lease.0 - zero).max(0), lease.1 - zero));
         row.steps.iter_mut().for_each(|(at, _)| *at -= zero);
     }
-    let holds = holds_of_rival(log, key, until).into_iter().filter(|(_, left)| *left >= zero);
+    let holds = holds_of_rival(run.log, key, until).into_iter().filter(|(_, left)| *left >= zero);
     let mut rival: Vec<_> = holds.map(|(came, left)| ((came - zero).max(0), left - zero)).collect();
     rival.drain(..rival.len().saturating_sub(STEPS));
     Timeline { moments, rows, rival }
@@ -127,18 +122,18 @@ pub(crate) fn timeline(
 fn holds_of_rival(log: &Log, key: &str, until: Micros) -> Vec<(Micros, Micros)> {
     let mut holds = Vec::new();
     let mut since = BTreeMap::new();
-    for (at, event) in log.events.iter().filter(|(at, _)| *at <= until) {
+    for (at, event) in log.events().filter(|(at, _)| *at <= until) {
         if let Event::Rival { node, key: taken, .. } = event
             && taken == key
         {
-            since.entry(*node).or_insert(*at);
+            since.entry(*node).or_insert(at);
         } else if let Event::Request(request) = event
             && request.key == key
             && (request.fault == Some(Fault::Busy)
                 || request.before.is_none()
                 || matches!(request.effect(), Effect::Removed | Effect::Replaced))
         {
-            holds.extend(since.remove(&request.node).map(|came| (came, *at)));
+            holds.extend(since.remove(&request.node).map(|came| (came, at)));
         }
     }
     holds.extend(since.into_values().map(|came| (came, until)));
@@ -148,50 +143,39 @@ fn holds_of_rival(log: &Log, key: &str, until: Micros) -> Vec<(Micros, Micros)> 
 /// What one copy did in a time: each moment with its server, and its row.
 fn story(
     profile: &Profile,
-    Seen { log, judgement }: &Seen<'_>,
+    Activity { log, ledger, steps, .. }: &Activity<'_>,
     key: &str,
     time: RangeInclusive<Micros>,
 ) -> (Vec<(Moment, Option<usize>)>, Row) {
     let (from, until) = (*time.start(), *time.end());
-    let leases = judgement.ledger.leases.iter();
+    let leases = ledger.leases.iter();
     let leases =
         leases.filter(|lease| lease.key == key && lease.from <= until && lease.until >= from);
     let is_shown = |at: &Micros| time.contains(at);
-    let is_opaque = profile.locks.iter().any(|lock| lock.is_opaque);
+    let is_covered = |step: &WorkDone<'_>| step.lease.is_some() || !profile.knows_all_leases();
     let recogniser = Recogniser::new(&profile.work);
     let mut moments = Vec::new();
     let mut last_line = None;
     let mut add = |at, kind, text: String, node| moments.push((Moment { at, kind, text }, node));
-    for (at, event) in log.events.iter().filter(|(at, _)| is_shown(at)) {
-        match event {
+    for (at, event) in log.events().filter(|(at, _)| is_shown(at)) {
+        let (kind, text) = match event {
             Event::Request(request) if request.key == key => {
-                add(*at, MomentKind::Program, describe(request), Some(request.node));
+                (MomentKind::Program, describe(request))
             }
-            Event::Fault { fault, role, node, .. } => {
-                add(
-                    *at,
-                    MomentKind::Fault,
-                    format!("as it {}: {}", verbs(*role).1, fault.text()),
-                    *node,
-                );
+            Event::Fault { fault, role, .. } => {
+                (MomentKind::Fault, format!("as it {}: {}", verbs(*role).1, fault.text()))
             }
-            Event::Rival { node, .. } => {
-                add(*at, MomentKind::Rival, "a rival has the lock".to_owned(), Some(*node))
-            }
+            Event::Rival { .. } => (MomentKind::Rival, "a rival has the lock".to_owned()),
             Event::Line(line) if recogniser.step(event).is_none() && !profile.is_usual(line) => {
                 // A stack trace is one piece of news.
-                if last_line.replace(*at).is_none_or(|last| at - last > 100 * MS) {
-                    add(
-                        *at,
-                        MomentKind::Program,
-                        format!("it prints: {:.70}", masked(line).trim()),
-                        None,
-                    );
+                if last_line.replace(at).is_some_and(|last| at - last <= 100 * MS) {
+                    continue;
                 }
+                (MomentKind::Program, format!("it prints: {:.70}", masked(line).trim()))
             }
-            Event::Shutdown => add(*at, MomentKind::Program, "it gets SIGTERM".to_owned(), None),
-            Event::Resumed => add(*at, MomentKind::Program, "the fault ends".to_owned(), None),
-            Event::Exited(_) => add(*at, MomentKind::Program, "it exits".to_owned(), None),
+            Event::Shutdown => (MomentKind::Program, "it gets SIGTERM".to_owned()),
+            Event::Resumed => (MomentKind::Program, "the fault ends".to_owned()),
+            Event::Exited(_) => (MomentKind::Program, "it exits".to_owned()),
             Event::Request(_)
             | Event::Connected
             | Event::Admitted
@@ -201,25 +185,23 @@ fn story(
             | Event::GaveUp
             | Event::WriteBlocked
             | Event::Stalled(_)
-            | Event::Expects(_) => {}
-        }
+            | Event::Expects(_) => continue,
+        };
+        let node = if let Resource::Server(node) = event.resource() { node } else { None };
+        add(at, kind, text, node);
     }
     for lease in leases.clone().filter(|lease| lease.has_expired(until + 1)) {
         add(lease.until, MomentKind::Program, "its lease ends".to_owned(), None);
     }
-    let steps: Vec<_> = judgement.steps.iter().filter(|step| is_shown(&step.at)).collect();
+    let steps: Vec<_> = steps.iter().filter(|step| is_shown(&step.at)).collect();
     for run in steps.chunk_by(|one, next| one.lease.is_some() == next.lease.is_some()) {
-        let text = if run[0].lease.is_some() || is_opaque {
-            "it works"
-        } else {
-            "it works without the lock"
-        };
+        let text = if is_covered(run[0]) { "it works" } else { "it works without the lock" };
         add(run[0].at, MomentKind::Program, text.to_owned(), None);
     }
     let steps = &steps[steps.len().saturating_sub(STEPS)..];
     let row = Row {
         leases: leases.map(|lease| (lease.from, lease.until.min(until))).collect(),
-        steps: steps.iter().map(|step| (step.at, step.lease.is_some() || is_opaque)).collect(),
+        steps: steps.iter().map(|step| (step.at, is_covered(step))).collect(),
     };
     (moments, row)
 }
@@ -341,7 +323,7 @@ mod tests {
             };
             let rival = Event::Rival { node: 0, key: String::new(), database: 0 };
             let events = vec![(1, rival), (2, Event::Request(request.into()))];
-            holds_of_rival(&Log { events, ..Log::default() }, "", 50)
+            holds_of_rival(&Log::of(events), "", 50)
         };
         assert_eq!(holds(Fault::Busy, Some(&stored)), [(1, 2)]);
         assert_eq!(holds(Fault::Steal, None), [(1, 2)]);

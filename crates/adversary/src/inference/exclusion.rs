@@ -1,0 +1,82 @@
+//! What a run of two copies shows about a lock: whether it keeps the second out.
+
+use std::collections::BTreeSet;
+
+use super::service::first_job;
+use super::thresholds::LATE_START;
+use super::waiter::Waiter;
+use crate::Role;
+use crate::analysis::Run;
+use crate::log::{Event, Events, Hint, Log, Micros};
+use crate::play::Play;
+use crate::profile::Exclusion;
+
+pub(crate) const WIPES: &str = "one flushes or deletes the keys of the other";
+pub(crate) const NO_WAITING: &str = "neither waited for the other";
+const FAILS: &str = "one fails beside the other, and not because of the lock";
+pub(crate) const NO_ATTEMPT: &str = "the second never tried to get the lock";
+
+/// Reads a run in which the first copy has kept the lock until the second had tried to get it.
+pub(crate) fn exclusion(play: &Play, log: &Log) -> (Exclusion, Waiter) {
+    let run = Run::new(play, log);
+    let apart = |reason: &str| (Exclusion::Apart(reason.to_owned()), Waiter::default());
+    let Some(attempt) = run.attempt() else {
+        let failure = log.time_of(|event| matches!(event, Event::Exited(code) if *code != Some(0)));
+        return apart(if failure.is_some() { FAILS } else { NO_ATTEMPT });
+    };
+    if run.contention.has_wiped {
+        apart(WIPES)
+    } else if has_waited(&run, attempt) {
+        (Exclusion::Excluded, Waiter::new(&run, attempt))
+    } else if run.own_keys().is_some() {
+        (Exclusion::OwnKeys, Waiter::default())
+    } else if !run.contention.shared.is_empty() {
+        apart("the server lets both hold the lock")
+    } else {
+        apart(NO_WAITING)
+    }
+}
+
+/// A denial shows that the second copy has waited. Where none can be seen, the time of its work must.
+fn has_waited(run: &Run<'_>, attempt: Micros) -> bool {
+    if !run.lock.is_opaque {
+        return run.contention.contended.iter().any(|(lock, _)| *lock == run.play.lock);
+    }
+    let steps: Vec<Micros> = run.first().steps.iter().map(|step| step.at).collect();
+    let last_step = first_job(run.profile, &steps).last().copied().unwrap_or(0);
+    last_step > attempt + run.profile.time_to_work(run.lock)
+        && run.takeover().is_none_or(|step| step > last_step)
+}
+
+/// Whether the second copy has worked as soon as it had the key, and the first has worked too.
+pub(crate) fn works_once_free(play: &Play, log: &Log) -> bool {
+    let run = Run::new(play, log);
+    let grant = run.others().iter().find_map(|other| other.leases(play.lock).next());
+    let delay = grant.zip(run.takeover()).map(|(lease, step)| step - lease.from);
+    !run.first().steps.is_empty()
+        && delay.is_some_and(|delay| delay <= run.profile.time_to_work(run.lock) + LATE_START)
+}
+
+/// Whether another copy has got the lock under test.
+pub(crate) fn has_passed_on(play: &Play, log: &Log) -> bool {
+    let run = Run::new(play, log);
+    let mut leases = run.others().iter().flat_map(|other| other.leases(play.lock));
+    !run.contention.has_wiped
+        && run.contention.shared.is_empty()
+        && leases.any(|lease| run.first().tried_keys(play.lock).any(|key| *key == lease.key))
+}
+
+fn is_flush(event: &Event) -> bool {
+    matches!(event, Event::Flushed { .. })
+}
+
+/// Whether the program flushes, plants keys, or deletes one before it has tried to get it.
+pub(crate) fn wipes(log: &Log) -> bool {
+    let mut tried = BTreeSet::new();
+    log.time_of(is_flush).is_some()
+        || log.requests().any(|(_, request)| {
+            tried.extend((request.role() == Some(Role::Acquire)).then_some(&request.key));
+            let deletes = request.hint == Hint::Deletes && !request.is_conditional;
+            request.role() == Some(Role::Fixture) || deletes && !tried.contains(&request.key)
+        })
+}

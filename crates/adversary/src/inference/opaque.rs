@@ -1,0 +1,76 @@
+//! Learns a lock whose leases cannot be followed, from the lines that a second copy waits for.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::service::first_job;
+use super::template::counted_lines;
+use super::thresholds::{EXIT_LAG, PACES_AT_WORK};
+use super::work::repeated;
+use super::{Hints, connected, learn, with_roles};
+use crate::log::{End, Event, Events, Log, Micros};
+use crate::profile::{Lock, Profile, Sample};
+use crate::work::Recogniser;
+
+/// For a program whose work has no lock that was recognised. Its repeated lines are work, if a second copy waits for them.
+pub(crate) fn learn_blindly(
+    logs: &[Log],
+    hints: Hints<'_>,
+    background: &BTreeSet<String>,
+) -> Option<Profile> {
+    let mut profile = learn(logs, hints, background);
+    let logs: Vec<Log> = logs.iter().map(|log| with_roles(&profile, log)).collect();
+    profile.work = repeated(&logs, hints.work, background)?;
+    let recogniser = Recogniser::new(&profile.work);
+    let samples = logs.iter().map(|log| {
+        let steps = log.events().filter(|(_, event)| recogniser.step(event).is_some());
+        let lines: Vec<&str> = steps.clone().filter_map(|(_, event)| event.line()).collect();
+        let mut steps: Vec<Micros> = steps.map(|(at, _)| at).collect();
+        if profile.service_time.is_some() {
+            steps.truncate(first_job(&profile, &steps).len());
+            // The next job may follow without a break.
+            steps.truncate(counted_lines(&lines).unwrap_or(usize::MAX));
+        }
+        let from = connected(log);
+        let (first_step, last_step) = (steps.first()? - from, steps.last()? - from);
+        let length = if profile.service_time.is_some() { last_step } else { log.until - from };
+        let is_at_work = log.until - steps.last()? < PACES_AT_WORK * profile.work.pace;
+        Some(vec![Sample {
+            length,
+            is_cut_off: log.end == End::Stopped && is_at_work,
+            steps: steps.len(),
+            first_step: first_step.max(0),
+            last_step,
+            ..Sample::default()
+        }])
+    });
+    let samples = samples.collect::<Option<_>>()?;
+    let lock = Lock {
+        lead: profile.lead,
+        is_chosen: true,
+        is_confirmed: true,
+        is_opaque: true,
+        samples,
+        ..Lock::default()
+    };
+    profile.locks.insert(0, lock);
+    Some(profile)
+}
+
+/// The kinds of lines that a second copy has printed while the first was at work.
+pub(crate) fn printed_by_waiter(profile: &Profile, log: &Log) -> BTreeSet<String> {
+    let work = &profile.work;
+    let exit =
+        log.of_copy(0).time_of(|event| matches!(event, Event::Exited(_))).unwrap_or(log.until);
+    let mut of_first: BTreeMap<String, Vec<Micros>> = BTreeMap::new();
+    log.of_copy(0)
+        .lines()
+        .for_each(|(at, line)| of_first.entry(work.kind_of(line)).or_default().push(at));
+    let lines = log.of_copy(1).lines();
+    let meanwhile = lines.map(|(at, line)| (at, work.kind_of(line))).filter(|(at, kind)| {
+        // A service stays when its job is done.
+        let times = of_first.get(kind).filter(|_| profile.service_time.is_some());
+        let done = times.and_then(|times| first_job(profile, times).last().copied());
+        *at < done.unwrap_or(exit - EXIT_LAG)
+    });
+    meanwhile.map(|(_, kind)| kind).collect()
+}

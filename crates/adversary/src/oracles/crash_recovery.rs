@@ -1,0 +1,57 @@
+//! After a crash of its holder, the lock is free again in reasonable time.
+//!
+//! - **Violated** if renewals have let the TTL grow to a multiple of the first, or if it is far longer than any job.
+//! - **Held** if the holder was killed with less than that left. The verdict says how much.
+
+use leasehold_history::words::duration;
+
+use super::requirements::{Aim, Program};
+use super::{Oracle, Violation};
+use crate::analysis::Run;
+use crate::analysis::ledger::Lease;
+use crate::inference::thresholds::{BLOCKED_JOBS, GROWN_TTL, LONGEST_BLOCK, TTL_ROUNDING};
+use crate::log::{Events, Micros, NEVER, rounded};
+use crate::{Fault, Hazard};
+
+pub(super) struct CrashRecovery;
+
+impl Oracle for CrashRecovery {
+    fn hazards(&self) -> &[Hazard] {
+        &[Hazard::CrashBlocksLock]
+    }
+
+    fn requires(&self, _: Hazard, program: Program<'_>) -> Aim {
+        program.has_ttl()
+    }
+
+    fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
+        let Some((lease, killed)) = orphaned_lease(run) else { return Vec::new() };
+        let rest = lease.until - killed;
+        let job = run.profile.locks[lease.lock].longest(|lease| lease.length);
+        let measure = match lease.ttl {
+            Some(ttl) if rest > GROWN_TTL.of(ttl) => format!("its first TTL was {}", duration(ttl)),
+            _ if rest > LONGEST_BLOCK.max(BLOCKED_JOBS * job) + TTL_ROUNDING => {
+                format!("a job takes {}", duration(job))
+            }
+            _ => return Vec::new(),
+        };
+        let rest = duration(rest);
+        let text =
+            format!("after the holder was killed, the lock stays blocked for {rest}; {measure}");
+        vec![Violation::new(Hazard::CrashBlocksLock, killed, &lease.key, text)]
+    }
+
+    fn remark(&self, _: Hazard, run: &Run<'_>) -> Option<String> {
+        let (lease, killed) = orphaned_lease(run)?;
+        let rest = duration(rounded(lease.until - killed));
+        Some(format!("after a holder was killed, the lock stayed blocked for {rest}"))
+    }
+}
+
+/// The lease of a holder that was killed, and when that happened.
+fn orphaned_lease<'a>(run: &'a Run<'_>) -> Option<(&'a Lease, Micros)> {
+    let (killed, ..) = run.log.faults().find(|(_, fault, _)| *fault == Fault::Kill)?;
+    let lease = run.alone()?.ledger.latest(run.log.fired(0)?.1)?;
+    let killed = killed.max(lease.last_grant());
+    (killed..NEVER).contains(&lease.until).then_some((lease, killed))
+}

@@ -1,0 +1,97 @@
+//! A renewer ends with its job.
+//!
+//! - **Violated** if renewals go on for a TTL after the work has ended, after the release, or after SIGTERM.
+//! - **Held** if undisturbed runs have renewed and released the lock without that.
+//! - **Unknown** if no renewal or no release was seen.
+
+use leasehold_history::words::duration;
+use leasehold_world::counted;
+
+use super::requirements::{Aim, Program};
+use super::{Basis, Oracle, Violation};
+use crate::analysis::Run;
+use crate::analysis::activity::Activity;
+use crate::inference::thresholds::{ENDLESS_RENEWALS, HIDDEN_WORK};
+use crate::log::{Events, Log, Request};
+use crate::profile::{Lock, Profile};
+use crate::{Fault, Hazard};
+
+pub(super) struct EndlessRenewer;
+
+impl Oracle for EndlessRenewer {
+    fn hazards(&self) -> &[Hazard] {
+        &[Hazard::RenewerNeverStops]
+    }
+
+    fn requires(&self, _: Hazard, program: Program<'_>) -> Aim {
+        program.renews().and(program.releases())
+    }
+
+    fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
+        Vec::from_iter(match run.alone() {
+            Some(copy) => after_work(run, copy).or_else(|| after_release(run.profile, copy)),
+            None => after_sigterm(run),
+        })
+    }
+}
+
+fn after_work(run: &Run<'_>, copy: &Activity<'_>) -> Option<Violation> {
+    run.log.end.has_command_ended().then_some(())?;
+    let mut leases = copy.ledger.leases.iter().enumerate();
+    let (_, lease) = leases
+        .find(|(index, lease)| is_leaked(&run.profile.locks[lease.lock], run.log, copy, *index))?;
+    let times = counted(lease.renewals.len(), "time");
+    let text = format!(
+        "one lease was renewed {times} until the program ended, but all others were released"
+    );
+    Some(Violation::new(Hazard::RenewerNeverStops, lease.last_grant(), &lease.key, text))
+}
+
+/// Whether a lease is still renewed at the end, without work and for far longer than the others last.
+fn is_leaked(lock: &Lock, log: &Log, copy: &Activity<'_>, index: usize) -> bool {
+    let leases = &copy.ledger.leases;
+    let lease = &leases[index];
+    if lease.let_go.is_some() || lease.renewals.len() < ENDLESS_RENEWALS {
+        return false;
+    }
+    let others = leases.iter().filter(|other| other.lock == lease.lock && other.is_released);
+    let Some(longest) = others.map(|other| other.until - other.from).max() else { return false };
+    let busy_until = copy.steps_of(index).last().unwrap_or(lease.from);
+    let is_last = leases[index + 1..].iter().all(|later| later.key != lease.key);
+    let hidden_work = if lock.has_work() { 0 } else { HIDDEN_WORK.of(longest) };
+    is_last
+        && lease.until + lease.ttl.unwrap_or(0) > log.until
+        && lease.last_grant() - busy_until > hidden_work.max(lease.ttl.unwrap_or(0))
+}
+
+fn after_release(profile: &Profile, copy: &Activity<'_>) -> Option<Violation> {
+    copy.strays().find_map(|stray| {
+        let Request { key, token, .. } = stray.request;
+        let lease = &copy.ledger.leases[copy.ledger.lease_of(key, (*token)?)?];
+        let lock = &profile.locks[lease.lock];
+        let release = lease.let_go?;
+        (stray.at - release > lock.ttl?).then_some(())?;
+        let same = copy
+            .strays()
+            .filter(|other| (&other.request.key, &other.request.token) == (key, token));
+        let rounds = same.filter(|other| other.at > release).count() / lock.nodes.len();
+        let text =
+            format!("renewals still came {} after the release", duration(stray.at - release));
+        (rounds >= ENDLESS_RENEWALS)
+            .then(|| Violation::at_request(Hazard::RenewerNeverStops, stray, text))
+    })
+}
+
+/// SIGTERM has ended the work, but the renewals keep the lock for a TTL longer than any job.
+fn after_sigterm(run: &Run<'_>) -> Option<Violation> {
+    let first = run.first();
+    let (signal, ..) = first.log.faults().find(|(_, fault, _)| *fault == Fault::Term)?;
+    let lease = first.leases(run.play.lock).find(|lease| lease.covers(signal))?;
+    let (renewed, last_step) = (lease.last_grant(), first.steps.last()?.at);
+    let due = last_step.max(lease.from + run.lock.longest(|usual| usual.length));
+    (renewed > due + lease.ttl?).then(|| {
+        let idle = duration(renewed - last_step);
+        let text = format!("after SIGTERM, it still renewed the lock {idle} after its last step");
+        Violation::new(Hazard::RenewerNeverStops, renewed, &lease.key, text).on(Basis::Copies)
+    })
+}

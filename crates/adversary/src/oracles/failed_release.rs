@@ -1,0 +1,39 @@
+//! A job that has done its work succeeds, even if the reply to its release is lost.
+//!
+//! - **Violated** if the command then ends with an exit code other than 0.
+//! - **Held** if the reply was lost, and it does not.
+//! - **Unknown** for a service, which has no exit code for each job.
+
+use super::requirements::{Aim, Program};
+use super::{Oracle, Violation};
+use crate::analysis::Run;
+use crate::log::{End, Events, Log};
+use crate::{Fault, Hazard, Role, Step};
+
+pub(super) struct FailedRelease;
+
+impl Oracle for FailedRelease {
+    fn hazards(&self) -> &[Hazard] {
+        &[Hazard::ReleaseFailsJob]
+    }
+
+    fn requires(&self, _: Hazard, program: Program<'_>) -> Aim {
+        program.releases().and(program.exits())
+    }
+
+    fn fault(&self, _: Hazard) -> Option<Step> {
+        Some(Step::first(Fault::ReplyLoss, Role::Release))
+    }
+
+    fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
+        Vec::from_iter(violation(run.log))
+    }
+}
+
+fn violation(log: &Log) -> Option<Violation> {
+    let (_, Fault::ReplyLoss, Role::Release) = log.faults().next()? else { return None };
+    let End::Exited(Some(code @ 1..)) = log.end else { return None };
+    let text =
+        format!("its work was done and its release had run, but it ended with exit code {code}");
+    Some(Violation::new(Hazard::ReleaseFailsJob, log.until, log.fired(0)?.1, text))
+}

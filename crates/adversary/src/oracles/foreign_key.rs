@@ -1,0 +1,74 @@
+//! Nobody deletes or renews a key that another holder has.
+//!
+//! - **Violated** if a request has changed the key of a rival, or that of a copy which no fault had disturbed.
+//! - **Held** if a rival had the key at a release or a renewal, and kept it unchanged.
+//! - **Unknown** if no release or renewal was seen.
+
+use super::requirements::{Aim, Program};
+use super::{Basis, Oracle, Violation};
+use crate::analysis::Run;
+use crate::analysis::activity::LockRequest;
+use crate::analysis::contention::Intrusion;
+use crate::analysis::ledger::Anomaly;
+use crate::log::Effect;
+use crate::{Fault, Hazard, Role, Step};
+
+pub(super) struct ForeignKey;
+
+impl Oracle for ForeignKey {
+    fn hazards(&self) -> &[Hazard] {
+        &[Hazard::DeletedByAnothersRelease, Hazard::RenewsAnothersLock]
+    }
+
+    fn requires(&self, hazard: Hazard, program: Program<'_>) -> Aim {
+        if hazard == Hazard::RenewsAnothersLock { program.renews() } else { program.releases() }
+    }
+
+    fn fault(&self, hazard: Hazard) -> Option<Step> {
+        (hazard == Hazard::DeletedByAnothersRelease)
+            .then(|| Step::first(Fault::Steal, Role::Release))
+    }
+
+    fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
+        let mut requests: Vec<&LockRequest<'_>> = Vec::new();
+        for ran in run.alone().iter().flat_map(|copy| &copy.requests) {
+            if requests.iter().all(|known| kind(known) != kind(ran)) {
+                requests.push(ran);
+            }
+        }
+        requests
+            .into_iter()
+            .filter_map(of_rival)
+            .chain(run.contention.intrusion.map(of_copy))
+            .collect()
+    }
+}
+
+/// Only the first request of each kind is reported.
+fn kind(ran: &LockRequest<'_>) -> (Option<Anomaly>, Option<Role>) {
+    (ran.anomaly, (ran.anomaly == Some(Anomaly::ChangedRival)).then_some(ran.role))
+}
+
+fn of_rival(ran: &LockRequest<'_>) -> Option<Violation> {
+    let (hazard, verb) = match (ran.anomaly?, ran.role) {
+        (Anomaly::DeletedRival, _) => (Hazard::DeletedByAnothersRelease, "deleted"),
+        (Anomaly::ChangedRival, Role::Release | Role::Cleanup) => {
+            (Hazard::DeletedByAnothersRelease, "changed")
+        }
+        (Anomaly::ChangedRival, _) => (Hazard::RenewsAnothersLock, "changed"),
+        (Anomaly::Stray | Anomaly::UndidLease, _) => return None,
+    };
+    let text = format!("its {} {verb} a rival's key", ran.role.text());
+    Some(Violation::at_request(hazard, ran, text).on(Basis::Requests))
+}
+
+pub(super) fn of_copy(Intrusion { at, copy, holder, request }: Intrusion<'_>) -> Violation {
+    let (hazard, verb, basis) = if request.effect() == Effect::Removed {
+        (Hazard::DeletedByAnothersRelease, "deleted", Basis::Requests)
+    } else {
+        (Hazard::RenewsAnothersLock, "changed", Basis::Copies)
+    };
+    let what = request.role().map_or("request", Role::text);
+    let text = format!("the {what} of copy {} {verb} the key of copy {}", copy + 1, holder + 1);
+    Violation::new(hazard, at, &request.key, text).on(basis)
+}

@@ -1,0 +1,149 @@
+//! Whether a run has created the situation that its plan aims at. Only such a run can make a hazard clean.
+
+use crate::analysis::Run;
+use crate::analysis::activity::Activity;
+use crate::inference::exclusion::WIPES;
+use crate::inference::thresholds::{ASSUMED_TTL, JOIN, LONGEST_TAIL, OUTPUT_LAG, PAUSE_SETTLING};
+use crate::log::{Effect, End, Event, Events, Log, Micros, Request};
+use crate::profile::Lock;
+use crate::verdict::Outcome;
+use crate::work::Work;
+use crate::{Fault, Role};
+
+/// Whether the faults of a run have created the situation that they aim at.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Hit {
+    Yes,
+    No,
+    /// The machine has stalled, which is a fault that is not in the plan.
+    Stalled,
+    /// The fault has also stopped the work.
+    BlockedWork,
+}
+
+/// An error says what in the program has kept the run from hitting.
+pub(super) fn hit(run: &Run<'_>) -> Result<Hit, Outcome> {
+    let (log, steps) = (run.log, &run.play.plan.steps);
+    if run.contention.has_wiped {
+        return Err(Outcome::without_copies(WIPES));
+    }
+    if let Some(obstacle) = escaped_pause(log) {
+        return Err(obstacle);
+    }
+    let Some(copy) = run.alone() else {
+        let is_hit = (0..steps.len()).all(|index| log.fired(index).is_some())
+            && super::two_holders::reach(run)?
+            && matches!(log.end, End::CutOff | End::Decided);
+        return Ok(if is_hit { Hit::Yes } else { Hit::No });
+    };
+    let has_had_time = log.end.is_complete() || log.end == End::Decided;
+    Ok(if !has_had_time || !(0..steps.len()).all(|index| has_step_hit(run, copy, index)) {
+        Hit::No
+    } else if log.time_of(|event| matches!(event, Event::WriteBlocked)).is_some() {
+        Hit::BlockedWork
+    } else if is_spoilt_by_any_stall(run) && has_stalled(run, run.lock, log.until) {
+        Hit::Stalled
+    } else {
+        Hit::Yes
+    })
+}
+
+/// Faults against one copy are timed by its lease. In other runs, a stall matters only if a violation follows it.
+pub(super) fn is_spoilt_by_any_stall(run: &Run<'_>) -> bool {
+    run.alone().is_some() && !run.play.plan.steps.is_empty()
+}
+
+/// Whether a stall of the machine may have cost a lease that mattered `until` this time.
+pub(super) fn has_stalled(run: &Run<'_>, lock: &Lock, until: Micros) -> bool {
+    let from = if run.alone().is_some() {
+        let ttl = lock.ttl.unwrap_or(0);
+        run.log.fired(0).map_or(until - ttl, |(fault, _)| fault) - ttl
+    } else {
+        until - lock.ttl.unwrap_or(ASSUMED_TTL)
+    };
+    run.log.has_stalled(lock.tolerated_stall(), from, until)
+}
+
+/// Why a run proves nothing, if the first copy has gone on during its pause.
+pub(crate) fn escaped_pause(log: &Log) -> Option<Outcome> {
+    let first = log.of_copy(0);
+    let (from, ..) = first.faults().find(|(_, fault, _)| fault.pauses())?;
+    let resumed = first.time_of(|event| matches!(event, Event::Resumed));
+    let pause = from + PAUSE_SETTLING..resumed.unwrap_or(log.until);
+    first.events().find(|(at, event)| match event.request() {
+        Some(request) => pause.contains(&request.arrived),
+        None => pause.contains(at) && matches!(event, Event::Line(_) | Event::Write { .. }),
+    })?;
+    let reason = "the program went on while its processes were stopped";
+    Some(Outcome::not_checked(reason, "run it directly, not in a container or a build daemon"))
+}
+
+fn has_step_hit(run: &Run<'_>, copy: &Activity<'_>, index: usize) -> bool {
+    let (log, step) = (run.log, run.play.plan.steps[index]);
+    let mut met = log.requests().filter(|(_, request)| request.fault == Some(step.fault));
+    match (step.fault, step.role) {
+        (Fault::Hold, _) if has_killed_renewal(log, index) => true,
+        (Fault::Hold, _) => met.any(|(at, held)| {
+            has_raced(run.lock, log, at, held) || has_held_work(&run.profile.work, copy, at, held)
+        }),
+        // A program that sends no clean-up has none that could be late.
+        (Fault::Late, Role::Cleanup) if index > 0 => true,
+        (Fault::Steal, Role::Acquire) => copy.attempts().any(|ran| {
+            ran.follows_rival
+                && ran.request.before.is_some()
+                && ran.request.effect() != Effect::Added
+        }),
+        (Fault::ReplyLoss | Fault::ReplyDelay | Fault::SlowReply | Fault::Kill, Role::Acquire)
+            if index == 0 =>
+        {
+            met.any(|(_, request)| request.effect() == Effect::Added)
+        }
+        _ => log.fired(index).is_some(),
+    }
+}
+
+/// Whether a held renewal has never run, although its release was answered. The proxy lets it run before that
+/// answer, so the client has had the server close its connection, as our own library does.
+fn has_killed_renewal(log: &Log, step: usize) -> bool {
+    let Some((since, key)) = log.fired(step) else { return false };
+    let later = log.requests().filter(|(at, request)| *at >= since && request.key == *key);
+    let mut later = later.map(|(_, request)| request);
+    !matches!(log.end, End::Exited(None | Some(1..)))
+        && later.clone().all(|request| request.role() != Some(Role::Renew))
+        && later.any(|request| {
+            request.role() == Some(Role::Release)
+                && request.replied.is_some()
+                && !request.is_abandoned
+        })
+}
+
+/// Whether the work stood still while a renewal was held, and went on when that ran `at` this time. Then the
+/// work itself renews, so its release cannot overtake a renewal.
+fn has_held_work(work: &Work, copy: &Activity<'_>, at: Micros, held: &Request) -> bool {
+    let next = copy.steps.iter().find(|step| step.at > held.arrived + OUTPUT_LAG);
+    !held.is_abandoned
+        && work.gap > 0
+        && at - held.arrived > work.time_to_notice()
+        && next.is_some_and(|step| {
+            (at..at + work.gap + OUTPUT_LAG).contains(&step.at) && step.lease.is_some()
+        })
+}
+
+/// Whether the program wanted to release while a renewal was held, which ran `at` this time.
+fn has_raced(lock: &Lock, log: &Log, at: Micros, held: &Request) -> bool {
+    let later = log.requests().map(|(_, request)| request).filter(|other| {
+        let is_own = held.token.zip(other.token).is_none_or(|(one, other)| one == other);
+        (other.node, &other.key) == (held.node, &held.key) && is_own && other.arrived > held.arrived
+    });
+    let arrivals = |role| {
+        later.clone().filter(move |other| other.role() == Some(role)).map(|other| other.arrived)
+    };
+    let Some(release) = arrivals(Role::Release).min() else { return false };
+    // A renewal just before the release repeats the held one, or is the last tick of its timer.
+    let went_on = arrivals(Role::Renew).any(|renewal| renewal < release - JOIN);
+    let tail =
+        lock.longest(|lease| if lease.steps > 0 { lease.length - lease.last_step } else { 0 });
+    let was_waiting = release <= at + JOIN + tail.min(LONGEST_TAIL);
+    let has_outlasted_work = at - held.arrived >= lock.longest(|lease| lease.quiet);
+    release < at && !held.is_abandoned || !went_on && (was_waiting || has_outlasted_work)
+}

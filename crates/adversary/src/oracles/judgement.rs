@@ -1,0 +1,130 @@
+//! Asks all oracles about a run, and keeps the violations that count.
+
+use super::hit::{Hit, escaped_pause, has_stalled, hit, is_spoilt_by_any_stall};
+use super::{Basis, ORACLES, Violation, oracle_of};
+use crate::analysis::Run;
+use crate::analysis::activity::Activity;
+use crate::analysis::timeline::timeline;
+use crate::log::{Effect, Events, Log};
+use crate::play::Play;
+use crate::verdict::{Finding, Outcome, Verdict};
+use crate::{Fault, Hazard};
+
+/// What one run proves.
+#[derive(Debug)]
+pub(crate) struct Judgement {
+    pub(crate) hit: Hit,
+    /// The violations that count: one for each hazard.
+    pub(crate) findings: Vec<(Hazard, Finding)>,
+    /// The hazards that the run aims at and that are unknown, or have held with a remark.
+    pub(crate) reservations: Vec<(Hazard, Outcome)>,
+    /// Whether two copies have worked at once.
+    pub(crate) has_overlap: bool,
+    /// Whether the program has got the lock although an imitated rival had it.
+    pub(crate) has_passed_rival: bool,
+}
+
+/// Judges a run that has ended.
+pub(crate) fn judge(play: &Play, log: &Log) -> Judgement {
+    let run = Run::new(play, log);
+    let hit = hit(&run);
+    let reservations = play.wanted.iter().filter_map(|&hazard| {
+        Some((hazard, hit.clone().err().or_else(|| reservation(hazard, &run))?))
+    });
+    let mut judgement = Judgement {
+        reservations: reservations.collect(),
+        hit: hit.unwrap_or(Hit::No),
+        findings: Vec::new(),
+        has_overlap: run.overlaps.first.is_some(),
+        // A busy rival leaves by itself.
+        has_passed_rival: run.alone().is_some_and(has_passed_rival) && !play.plan.has(Fault::Busy),
+    };
+    for violation in violations(&run) {
+        judgement.consider(&run, violation);
+    }
+    judgement
+}
+
+/// What all oracles report. Nothing counts once a copy has wiped the keys of another, as the fixtures of tests do.
+pub(crate) fn violations(run: &Run<'_>) -> Vec<Violation> {
+    let oracles = ORACLES.iter().filter(|_| !run.contention.has_wiped);
+    oracles.flat_map(|oracle| oracle.violations(run)).collect()
+}
+
+/// Whether each hazard that a run aims at has been seen or ruled out, while the run still goes on.
+pub(crate) fn are_aims_answered(run: &Run<'_>) -> bool {
+    let violations = violations(run);
+    let is_answered = |&hazard: &Hazard| {
+        let mut own = violations.iter().filter(|violation| violation.hazard == hazard);
+        own.any(|violation| {
+            run.lock.allows(hazard) || !run.profile.locks[lock_of(run, violation)].allows(hazard)
+        }) || oracle_of(hazard).is_some_and(|oracle| oracle.has_held(run))
+    };
+    !run.play.wanted.is_empty() && run.play.wanted.iter().all(is_answered)
+}
+
+impl Judgement {
+    fn consider(&mut self, run: &Run<'_>, violation: Violation) {
+        let Play { profile, plan, .. } = run.play;
+        let seen_at = lock_of(run, &violation);
+        // A finding names the lock that its replay must disturb.
+        let index = if plan.steps.is_empty() { seen_at } else { run.play.lock };
+        let lock = &profile.locks[index];
+        let Violation { hazard, at, key, text, remedy, severity, basis } = violation;
+        if basis != Basis::Requests && has_stalled(run, lock, at) {
+            if !is_spoilt_by_any_stall(run) {
+                self.hit = Hit::Stalled;
+            }
+            return;
+        }
+        let is_allowed = profile.locks[seen_at].allows(hazard);
+        // What is allowed at another lock must not take the place of this one's verdict.
+        let is_elsewhere = !lock.is_chosen || is_allowed && !lock.allows(hazard);
+        if !counts(run, hazard, basis) || is_elsewhere && run.alone().is_some() {
+            return;
+        }
+        if !is_allowed {
+            self.findings.retain(|(known, found)| !(found.is_allowed && known.is_like(hazard)));
+        }
+        if self.findings.iter().all(|(known, _)| !known.is_like(hazard)) {
+            let (plan, timeline) = (plan.clone(), timeline(run, at, &key, &text));
+            let finding =
+                Finding { lock: index, plan, text, timeline, remedy, severity, is_allowed };
+            self.findings.push((hazard, finding));
+        }
+    }
+}
+
+/// See [`Basis`].
+fn counts(run: &Run<'_>, hazard: Hazard, basis: Basis) -> bool {
+    let Play { plan, wanted, .. } = run.play;
+    match basis {
+        Basis::Requests | Basis::Copies => true,
+        Basis::Work => escaped_pause(run.log).is_none(),
+        Basis::Plan => {
+            let last_fault = plan.steps.len().checked_sub(1);
+            last_fault.is_none_or(|index| run.log.fired(index).is_some())
+                && (wanted.is_empty() || wanted.contains(&hazard))
+                && escaped_pause(run.log).is_none()
+        }
+    }
+}
+
+/// The index of its lock. That may be another than the disturbed one.
+fn lock_of(run: &Run<'_>, violation: &Violation) -> usize {
+    let lease = run.alone().and_then(|copy| copy.ledger.latest(&violation.key));
+    lease.map_or(run.play.lock, |lease| lease.lock)
+}
+
+fn reservation(hazard: Hazard, run: &Run<'_>) -> Option<Outcome> {
+    let oracle = oracle_of(hazard)?;
+    let remark = || Some(Outcome::new(Verdict::Clean, oracle.remark(hazard, run)?, ""));
+    oracle.unknown(hazard, run).or_else(remark)
+}
+
+fn has_passed_rival(copy: &Activity<'_>) -> bool {
+    let mut attempts = copy.attempts().filter(|ran| ran.follows_rival).map(|ran| ran.request);
+    attempts.any(|request| {
+        matches!((request.effect(), &request.before), (Effect::Replaced, _) | (Effect::Added, None))
+    })
+}

@@ -1,0 +1,71 @@
+//! A program releases its keys on paths of failure too.
+//!
+//! - **Violated** if it has ended with a key that it took before another was denied, or before its next job.
+//! - **Held** if a rival had the lock, and the program has left no such key.
+//! - **Unknown** for a service that holds several keys at once, because that never ends.
+
+use leasehold_history::words::duration;
+
+use super::requirements::{Aim, Program, open};
+use super::{Oracle, Violation};
+use crate::analysis::Run;
+use crate::analysis::ledger::Lease;
+use crate::log::{End, Events, NEVER};
+use crate::{Fault, Hazard, Role};
+
+pub(super) struct KeyLeft;
+
+impl Oracle for KeyLeft {
+    fn hazards(&self) -> &[Hazard] {
+        &[Hazard::KeyLeft]
+    }
+
+    fn requires(&self, _: Hazard, program: Program<'_>) -> Aim {
+        program.releases()?;
+        if program.lock.is_concurrent { program.exits() } else { open() }
+    }
+
+    fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
+        let Some(copy) = run.alone() else { return Vec::new() };
+        let log = run.log;
+        // After other faults, it may have been unable to release.
+        let is_reachable =
+            log.faults().all(|(_, fault, role)| (fault, role) == (Fault::Steal, Role::Acquire));
+        if !is_reachable || !matches!(log.end, End::Exited(_)) {
+            return Vec::new();
+        }
+        let stays = |lease: &Lease| {
+            !lease.is_released
+                && lease.let_go.is_none()
+                && (log.until..NEVER).contains(&lease.until)
+        };
+        let mut leases = copy.ledger.leases.iter().enumerate();
+        let left = leases.find(|(index, lease)| stays(lease) && is_release_owed(run, *index));
+        Vec::from_iter(left.map(|(_, Lease { key, until, .. })| {
+            let rest = duration(until - log.until);
+            let text = format!("it ended without releasing {key}, which stays locked for {rest}");
+            Violation {
+                remedy: RELEASE_ALL.to_owned(),
+                ..Violation::new(Hazard::KeyLeft, log.until, key, text)
+            }
+        }))
+    }
+}
+
+const RELEASE_ALL: &str =
+    "Release each key on every path, also after an exception or when the next key is denied.";
+
+/// Some programs let their keys expire on purpose. So other leases of the lock must have been released.
+fn is_release_owed(run: &Run<'_>, index: usize) -> bool {
+    let leases = &run.first().ledger.leases;
+    let lease = &leases[index];
+    let Some((denied, key)) = run.log.fired(0) else {
+        return leases[index + 1..]
+            .iter()
+            .any(|later| later.lock == lease.lock && later.is_released);
+    };
+    lease.key != *key
+        && lease.from <= denied
+        && run.profile.locks[lease.lock].leases().all(|usual| usual.is_released)
+        && run.first().steps.iter().all(|step| step.at < denied)
+}

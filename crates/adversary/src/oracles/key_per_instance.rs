@@ -1,0 +1,41 @@
+//! All instances of a program lock the same key.
+//!
+//! - **Violated** if two copies have locked different keys, and no two undisturbed runs had a key in common.
+//! - **Held** if one copy has kept the other out, or if a key recurs. That needs no further run.
+//! - **Unknown** if each run has other keys, and two copies cannot meet.
+
+use leasehold_history::words::list;
+
+use super::requirements::{Aim, Program, open};
+use super::{Basis, Oracle, Violation};
+use crate::Hazard;
+use crate::analysis::Run;
+use crate::profile::Exclusion;
+use crate::verdict::Outcome;
+
+pub(super) struct KeyPerInstance;
+
+impl Oracle for KeyPerInstance {
+    fn hazards(&self) -> &[Hazard] {
+        &[Hazard::KeyPerInstance]
+    }
+
+    fn requires(&self, _: Hazard, program: Program<'_>) -> Aim {
+        match &program.lock.exclusion {
+            Exclusion::OwnKeys | Exclusion::Untried => open(),
+            Exclusion::Apart(reason) if program.lock.has_fresh_keys => {
+                Err(Outcome::without_copies(reason))
+            }
+            Exclusion::Apart(_) | Exclusion::Excluded => Err(Outcome::clean()),
+        }
+    }
+
+    fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
+        Vec::from_iter(run.own_keys().map(|(first, second)| {
+            let keys = list([first.clone(), second.key.clone()], 2);
+            let text = format!("two copies locked {keys}, and each run has other keys");
+            Violation::new(Hazard::KeyPerInstance, second.from, &second.key, text)
+                .on(Basis::Requests)
+        }))
+    }
+}

@@ -1,0 +1,29 @@
+//! The clean-up of a failed try does not delete the lease of a later one.
+//!
+//! - **Violated** if a delayed request has deleted the key that gave a later try its majority.
+//! - **Held** if a try has failed, and its clean-up has left the next lease alone, or there was none.
+
+use leasehold_history::words::duration;
+
+use super::{Basis, Oracle, Violation};
+use crate::Hazard;
+use crate::analysis::Run;
+use crate::analysis::ledger::Anomaly;
+
+pub(super) struct LateCleanup;
+
+impl Oracle for LateCleanup {
+    fn hazards(&self) -> &[Hazard] {
+        &[Hazard::DeletedByLateCleanup]
+    }
+
+    fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
+        let Some(copy) = run.alone() else { return Vec::new() };
+        let cleanup = copy.requests.iter().find(|ran| ran.anomaly == Some(Anomaly::UndidLease));
+        Vec::from_iter(cleanup.map(|ran| {
+            let late = duration(ran.at - ran.request.arrived);
+            let text = format!("a clean-up that was {late} late deleted the key of the next try");
+            Violation::at_request(Hazard::DeletedByLateCleanup, ran, text).on(Basis::Requests)
+        }))
+    }
+}

@@ -1,0 +1,109 @@
+//! If the reply to a grant is lost, the program uses or deletes the key that it has stored.
+//!
+//! - **Violated** if that key blocks the lock for half its TTL without any work. If no work shows, it must expire unused.
+//! - **Held** if the reply was lost, and the key was used or deleted sooner.
+//! - **Unknown** if the TTL is too long to wait for.
+
+use leasehold_history::words::duration;
+
+use super::requirements::{Aim, Program};
+use super::{Oracle, Violation};
+use crate::analysis::Run;
+use crate::analysis::activity::LockRequest;
+use crate::inference::thresholds::IDLE_KEY;
+use crate::log::{Effect, End, Micros, NEVER, Request, tokens};
+use crate::profile::Profile;
+use crate::{Fault, Hazard};
+
+pub(super) struct OwnKey;
+
+impl Oracle for OwnKey {
+    fn hazards(&self) -> &[Hazard] {
+        &[Hazard::BlockedByOwnKey]
+    }
+
+    fn requires(&self, _: Hazard, program: Program<'_>) -> Aim {
+        program.expires_in_time()
+    }
+
+    fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
+        let Some(copy) = run.alone() else { return Vec::new() };
+        let follows_loss = |found: &Violation| {
+            run.last_fault(copy, found.at).is_some_and(|step| step.fault == Fault::ReplyLoss)
+        };
+        let is_unheard = |ran: &&LockRequest<'_>| {
+            ran.request.is_abandoned && ran.request.effect() == Effect::Added
+        };
+        let mut grants: Vec<_> =
+            copy.attempts().filter(is_unheard).map(|grant| (grant, next_use(run, grant))).collect();
+        grants.sort_by_key(|(_, next)| next.entry);
+        let first =
+            grants.into_iter().find_map(|(grant, next)| violation(run.profile, grant, &next));
+        Vec::from_iter(first.filter(follows_loss))
+    }
+}
+
+/// The first step or request that concerns the key of a grant, or else the end of the run.
+struct NextUse {
+    /// Its index in the log.
+    entry: usize,
+    at: Micros,
+    /// Whether the key still had the token of the grant.
+    finds_grant: bool,
+}
+
+fn next_use(run: &Run<'_>, grant: &LockRequest<'_>) -> NextUse {
+    let (copy, profile) = (run.first(), run.profile);
+    let mut requests = copy.requests.iter().filter(|ran| ran.entry > grant.entry);
+    let request = requests.find(|ran| changes(ran.request, grant.request)).map(|ran| {
+        let finds_grant =
+            grant.request.added().any(|token| tokens(&ran.request.before).contains(&token));
+        NextUse { entry: ran.entry, at: ran.at, finds_grant }
+    });
+    let is_of_key = |index: usize| {
+        let lease = &copy.ledger.leases[index];
+        lease.key == grant.request.key && profile.can_attribute(&profile.locks[lease.lock])
+    };
+    let step = copy
+        .steps
+        .iter()
+        .find(|step| step.entry > grant.entry && step.lease.is_some_and(is_of_key));
+    let step = step.map(|step| NextUse { entry: step.entry, at: step.at, finds_grant: true });
+    // What a program has left behind stays.
+    let at = if matches!(run.log.end, End::Exited(_)) { NEVER } else { run.log.until };
+    let first = request.into_iter().chain(step).min_by_key(|next| next.entry);
+    first.unwrap_or(NextUse { entry: usize::MAX, at, finds_grant: false })
+}
+
+/// Whether a request has changed what a grant had stored.
+fn changes(request: &Request, grant: &Request) -> bool {
+    let has_effect = match request.effect() {
+        Effect::None | Effect::Armed => false,
+        // Its reply may be lost again.
+        Effect::Renewed | Effect::Counted => !request.is_abandoned,
+        Effect::Added | Effect::Removed | Effect::Replaced => true,
+    };
+    // Other holders of a shared lock come and go beside it.
+    let stays = |token| {
+        request.token.is_some_and(|own| own != token) && tokens(&request.after).contains(&token)
+    };
+    has_effect
+        && (grant.node, &grant.key) == (request.node, &request.key)
+        && !grant.token.is_some_and(stays)
+}
+
+fn violation(profile: &Profile, grant: &LockRequest<'_>, next: &NextUse) -> Option<Violation> {
+    let lock = &profile.locks[grant.lock];
+    let expires = grant.request.after.as_ref()?.expires;
+    let ttl = (expires < NEVER).then_some(expires - grant.at).or(lock.ttl)?;
+    let idle = ttl.min(next.at - grant.at);
+    let is_too_long = if profile.shows_work_of(lock) {
+        idle > IDLE_KEY.of(ttl) + lock.longest(|lease| lease.first_step)
+    } else {
+        // Hidden work may use the key, but would then release or renew it.
+        !next.finds_grant && next.at > expires && lock.leases().any(|lease| lease.is_released)
+    };
+    let text = format!("its own key blocked the lock for {} without any work", duration(idle));
+    is_too_long
+        .then(|| Violation::new(Hazard::BlockedByOwnKey, grant.at + idle, &grant.request.key, text))
+}

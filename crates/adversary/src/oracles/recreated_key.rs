@@ -1,0 +1,35 @@
+//! A renewal does not create a key that is gone. Somebody else may have had the lock in between.
+//!
+//! - **Violated** if a renewal has found no key, and has left one.
+//! - **Held** if the server has lost the key before a renewal, and that has stored none.
+//! - **Unknown** if no renewal was seen.
+
+use super::requirements::{Aim, Program};
+use super::{Oracle, Violation};
+use crate::analysis::Run;
+use crate::{Hazard, Role};
+
+pub(super) struct RecreatedKey;
+
+impl Oracle for RecreatedKey {
+    fn hazards(&self) -> &[Hazard] {
+        &[Hazard::RenewalRecreatesKey]
+    }
+
+    fn requires(&self, _: Hazard, program: Program<'_>) -> Aim {
+        program.renews()
+    }
+
+    fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
+        let Some(copy) = run.alone() else { return Vec::new() };
+        // After a release, it is the matter of `stray_renewal`.
+        let mut renewals =
+            copy.requests.iter().filter(|ran| (ran.role, ran.anomaly) == (Role::Renew, None));
+        let renewal =
+            renewals.find(|ran| ran.request.before.is_none() && ran.request.after.is_some());
+        let text = "a renewal created the missing key";
+        Vec::from_iter(
+            renewal.map(|ran| Violation::at_request(Hazard::RenewalRecreatesKey, ran, text)),
+        )
+    }
+}

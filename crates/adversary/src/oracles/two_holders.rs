@@ -1,0 +1,162 @@
+//! No two copies work at the same time under one lock.
+//!
+//! The campaign plays two copies without a fault: the first gets the lock, and then the second is let in. Further
+//! runs disturb the holder or the waiters. Those can show a violation, but are not needed for "clean".
+//!
+//! - **Violated** if two copies *overlap* under a key that is known to keep a second copy out. That is, for more
+//!   than 100 ms both do steps at their usual pace: one at least three steps, and the other at least two. So a single
+//!   step in flight is no overlap. (Each further lease that a copy holds at the same time adds a step to both
+//!   numbers, and so does output in batches.)
+//!
+//!   An overlap is reported under the name of its [`cause`], such as `works_after_pause`. It is `two_holders` only if
+//!   a copy works on after its own release, or if no cause shows.
+//! - **Held** if the second copy has tried to get the lock, and there was no overlap with that name.
+//! - **Unknown** if an overlap could not have been seen: in this program (see `requires`), or in this run (see
+//!   [`reach`]).
+
+use leasehold_history::words::duration;
+
+use super::requirements::{Aim, Program, SHOW_WORK, open, unattributed_work};
+use super::{Basis, Oracle, Violation};
+use crate::analysis::Run;
+use crate::analysis::overlap::{Overlap, Overlaps, Stretch};
+use crate::inference::exclusion::NO_ATTEMPT;
+use crate::log::{Events, Micros};
+use crate::profile::{Exclusion, Sample, Source};
+use crate::verdict::Outcome;
+use crate::work::quoted;
+use crate::{Fault, Hazard};
+
+pub(super) struct TwoHolders;
+
+impl Oracle for TwoHolders {
+    fn hazards(&self) -> &[Hazard] {
+        &[Hazard::TwoHolders]
+    }
+
+    fn requires(&self, _: Hazard, program: Program<'_>) -> Aim {
+        let Program { profile, lock, .. } = program;
+        if let Exclusion::Apart(reason) = &lock.exclusion {
+            // For example, they share the lock, or flush each other's keys.
+            Err(Outcome::without_copies(reason))
+        } else if lock.exclusion == Exclusion::OwnKeys {
+            Err(Outcome::without_copies("each has keys of its own"))
+        } else if !lock.has_work() && !profile.work.trails {
+            // No step was seen under the lock, nor right after its release.
+            Err(program.no_work())
+        } else if !profile.can_attribute(lock) {
+            Err(unattributed_work())
+        } else if profile.work.pace == 0 {
+            // All steps come at once.
+            Err(Outcome::not_checked("the work ends too soon", SHOW_WORK))
+        } else {
+            open()
+        }
+    }
+
+    fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
+        Vec::from_iter(run.overlaps.first.as_ref().map(|overlap| violation(run, overlap)))
+    }
+}
+
+const RELEASE_LAST: &str = "Release only when the work has ended: await it, also in a signal handler, and \
+                            let only the outermost holder release.";
+const NAME_WORK: &str = " If these lines need no lock, name those that do with --work.";
+
+/// Why a copy has worked beside another.
+enum Reason {
+    /// It had released the lock.
+    Released,
+    /// It had no lease, which is a hazard with a name of its own.
+    Other(Hazard),
+}
+
+fn violation(run: &Run<'_>, overlap: &Overlap<'_>) -> Violation {
+    let key = &overlap.stretches[0].lock.1;
+    let named =
+        |hazard| Violation::new(hazard, overlap.until, key, describe(overlap)).on(Basis::Copies);
+    let mut stretches = overlap.stretches.iter();
+    let first_cause =
+        stretches.find_map(|stretch| Some((stretch.copy, cause(run, stretch, overlap.until)?)));
+    match (first_cause, run.contention.intrusion) {
+        (Some((copy, Reason::Released)), _) => {
+            let work = &run.profile.work;
+            let doubt =
+                if work.trails && work.source() == Source::Guessed { NAME_WORK } else { "" };
+            Violation {
+                text: format!("{}; copy {} had released the lock", describe(overlap), copy + 1),
+                remedy: format!("{RELEASE_LAST}{doubt}"),
+                ..named(Hazard::TwoHolders)
+            }
+        }
+        (Some((_, Reason::Other(hazard))), _) => named(hazard),
+        // Both have a lease, because one has deleted or changed the key of the other.
+        (None, Some(intrusion)) => {
+            let Violation { hazard, basis, .. } = super::foreign_key::of_copy(intrusion);
+            named(hazard).on(basis)
+        }
+        (None, None) => named(Hazard::TwoHolders),
+    }
+}
+
+/// Why a copy should not have done these steps. `None` if it had a lease `until` the overlap ended, or may have had.
+fn cause(run: &Run<'_>, stretch: &Stretch<'_>, until: Micros) -> Option<Reason> {
+    let copy = &run.copies[stretch.copy];
+    let lease = stretch.lease.map(|index| &copy.ledger.leases[index]);
+    let fault = copy.log.faults().rfind(|(at, ..)| *at <= until).map(|(_, fault, _)| fault);
+    let has_released = lease.is_some_and(|lease| lease.is_released);
+    let hazard = match (lease, fault) {
+        (Some(lease), _) if lease.until >= until => return None,
+        (None, Some(Fault::Reset | Fault::Refusal | Fault::Down | Fault::Outage))
+            if run.knows_leases() =>
+        {
+            Hazard::FailsOpen
+        }
+        (_, Some(Fault::Pause)) if !has_released => Hazard::WorksAfterPause,
+        (_, Some(Fault::Partition | Fault::Outage | Fault::Blackout)) => Hazard::WorksAfterExpiry,
+        _ if !run.knows_leases() => return None,
+        _ if has_released => return Some(Reason::Released),
+        (None, _) => Hazard::WorksAfterDenial,
+        (Some(_), _) => Hazard::WorksAfterExpiry,
+    };
+    Some(Reason::Other(hazard))
+}
+
+/// Whether a run of several copies, in which all faults have happened, would have shown an overlap. If not, it is
+/// repeated. An error is what the user is told if that does not help.
+pub(super) fn reach(run: &Run<'_>) -> Result<bool, Outcome> {
+    let is_paused = run.play.plan.has(Fault::Pause);
+    let is_cut_off = run.play.plan.has(Fault::Partition);
+    if run.attempt().is_none() {
+        Err(Outcome::without_copies(NO_ATTEMPT))
+    } else if let Overlaps { first: None, of_other_jobs: Some(overlap) } = &run.overlaps {
+        // Only if the key is unknown, so that nothing but the lines tells the job.
+        let doubt = "their lines name different things, so those may be different jobs";
+        let hint = "offer a single job, with the same ID in every instance";
+        Err(Outcome::not_checked(format!("{}; {doubt}", describe(overlap)), hint))
+    } else if (is_paused || is_cut_off) && run.takeover().is_none() {
+        Err(Outcome::not_checked("no other copy took over", "if one does later, raise --patience"))
+    } else if is_paused && run.first().resumption().is_none() {
+        Ok(false)
+    } else if is_cut_off && has_finished_in_time(run) {
+        let hint = "let a job outlast its lease, if that is renewed";
+        Err(Outcome::not_checked("the work ends too soon", hint))
+    } else {
+        Ok(true)
+    }
+}
+
+/// Whether the first copy has done its whole job before a lease of unknown length has ended.
+fn has_finished_in_time(run: &Run<'_>) -> bool {
+    let is_done = |usual: &Sample| run.first().steps.len() >= usual.steps && !usual.is_cut_off;
+    run.lock.is_opaque && run.overlaps.first.is_none() && run.lock.leases().any(is_done)
+}
+
+fn describe(Overlap { stretches, from, until }: &Overlap<'_>) -> String {
+    let [one, other] = stretches.each_ref().map(|stretch| {
+        let step = stretch.steps.iter().find(|(at, _)| at >= from);
+        let step = step.map_or(String::new(), |(_, event)| quoted(event));
+        format!("{step} in copy {}", stretch.copy + 1)
+    });
+    format!("two copies worked at once for {}: {one} and {other}", duration(until - from))
+}

@@ -1,0 +1,3 @@
+//! Follows a plan.
+
+pub(crate) mod goal;

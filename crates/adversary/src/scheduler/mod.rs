@@ -1,0 +1,3 @@
+//! Decides when a run ends.
+
+pub(crate) mod faults;
