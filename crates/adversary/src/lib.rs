@@ -42,7 +42,7 @@ mod work;
 
 pub use allowance::Allowance;
 pub use analysis::timeline::{Moment, MomentKind, Row, Timeline};
-pub use campaign::{Options, Order, Player, Progress, Task, test};
+pub use campaign::{Options, Player, Progress, Task, test};
 pub use hazard::Hazard;
 pub use inference::template::template;
 pub use inference::test_runner::{CommandWords, TestRunner};
@@ -53,7 +53,8 @@ pub use oracles::requirements::PRINT_STEPS;
 pub use plan::{Fault, Plan, PlanFile, Role, Step};
 pub use play::Play;
 pub use profile::{Lock, Profile};
-pub use runtime::{Control, CopyHandle, MAX_EVENTS, Runtime, Servers};
+pub use runtime::{CopyHandle, MAX_EVENTS, Runtime, Servers};
+pub use scheduler::{Control, Order};
 pub use secrets::hide_secrets_with;
 pub use trigger::Trigger;
 pub use verdict::{Explored, Finding, Outcome, Refusal, Results, Scope, Verdict};

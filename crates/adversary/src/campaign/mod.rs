@@ -27,7 +27,7 @@ use crate::profile::Exclusion;
 use crate::verdict::{Outcome, Results, Scope, Verdict};
 use crate::{Allowance, Fault, Hazard, Plan, PlanFile, Profile};
 use explore::explore;
-pub use runner::{Order, Player, Progress};
+pub use runner::{Player, Progress};
 use runner::{Runner, in_parallel};
 use scenarios::{Scenario, agenda};
 use tally::{ROUNDS, Tally, interrupted};

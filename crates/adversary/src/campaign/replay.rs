@@ -80,8 +80,7 @@ impl<P: Player> Campaign<'_, P> {
         {
             self.repeat(play, 1, &mut tally);
         }
-        let is_stale = tally.has_passed_rival
-            && play.profile.locks[play.lock].exclusion == Exclusion::Excluded;
+        let is_stale = tally.has_passed_rival && play.target().exclusion == Exclusion::Excluded;
         match seen(&tally) {
             _ if is_stale && rests_on_rival(&play.plan, hazard) => stale_rival(),
             // It was seen when the plan was saved.
@@ -123,12 +122,12 @@ fn play_of(profile: &Profile, file: &PlanFile) -> Result<Play, Outcome> {
 
 /// With random work, one run may disturb a job that is too short.
 fn needed_hits(play: &Play) -> usize {
-    if play.profile.locks[play.lock].is_steady() { 1 } else { ROUNDS }
+    if play.target().is_steady() { 1 } else { ROUNDS }
 }
 
 /// Whether a run has taken for renewals what the stalls have since shown to be.
 fn has_known_renewals(play: &Play, run: &Log) -> bool {
-    let lock = &play.profile.locks[play.lock];
+    let lock = play.target();
     !lock.renews_after_stall
         || run.requests().all(|(_, request)| {
             let renews = lock.usages.get(&request.signature).is_some_and(|usage| usage.renews);

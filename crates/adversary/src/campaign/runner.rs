@@ -4,31 +4,10 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 
-use serde::{Deserialize, Serialize};
-
 use crate::log::{End, Log, Micros};
 use crate::play::Play;
+use crate::scheduler::Order;
 use crate::{Hazard, Options};
-
-/// What one run is to do.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Order {
-    /// `None`: only watch, to learn the program.
-    pub play: Option<Play>,
-    /// How long after its first connection an undisturbed run gets SIGTERM.
-    pub length: Option<Micros>,
-    /// When the run is ended at the latest.
-    pub timeout: Micros,
-    /// Whether the log is to have the run's traffic.
-    pub keeps_traffic: bool,
-}
-
-impl Order {
-    /// How many copies of the program it runs.
-    pub fn copies(&self) -> usize {
-        self.play.as_ref().map_or(1, |play| play.plan.others + 1)
-    }
-}
 
 /// How far a test has come.
 #[derive(Clone, Copy, Debug)]
@@ -117,7 +96,7 @@ impl<'a, P: Player> Runner<'a, P> {
 
     pub(crate) fn run(&self, play: Option<&Play>) -> Log {
         let length = *locked(&self.length);
-        let ttl = play.and_then(|play| play.profile.locks[play.lock].ttl).unwrap_or(0);
+        let ttl = play.and_then(|play| play.target().ttl).unwrap_or(0);
         let timeout = self.timeout + length.map_or(0, |length| length + 4 * ttl.min(self.timeout));
         let order = Order { play: play.cloned(), length, timeout, keeps_traffic: false };
         let _running = self.running.acquire(order.copies());

@@ -60,10 +60,8 @@ impl Player for StoredTest {
     type Error = String;
 
     fn play(&self, order: &Order, _: &mut dyn FnMut()) -> Result<Log, String> {
-        let ordered = order
-            .play
-            .as_ref()
-            .map(|play| (&play.profile.locks[play.lock].pattern, &play.plan, &play.wanted));
+        let ordered =
+            order.play.as_ref().map(|play| (&play.target().pattern, &play.plan, &play.wanted));
         let is_ordered = |run: &StoredRun| {
             run.play.as_ref().map(|play| (&play.pattern, &play.plan, &play.wanted)) == ordered
         };

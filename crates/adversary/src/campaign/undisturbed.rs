@@ -180,7 +180,7 @@ impl<P: Player> Campaign<'_, P> {
     ) -> Profile {
         let stalled = in_parallel(plays, self.options.jobs, |play| {
             let mut runs = (0..ROUNDS).map(|_| self.runner.run(Some(play)));
-            let tolerated = play.profile.locks[play.lock].tolerated_stall();
+            let tolerated = play.target().tolerated_stall();
             let log = runs.find(|run| {
                 run.fired(0).is_some_and(|(at, _)| !run.has_stalled(tolerated, at, run.until))
             });

@@ -12,8 +12,8 @@ use redis::Value;
 use tokio::net::unix::OwnedWriteHalf;
 
 use super::node::{Messages, Probe, Upstream};
+use super::proxy::Proxy;
 use super::request::{Received, Words};
-use super::run::Run;
 use crate::log::{Log, Logged, Micros};
 
 pub(super) struct Monitor {
@@ -106,25 +106,29 @@ impl Monitor {
 }
 
 /// Follows `MONITOR`, and starts it again after [`Monitor::suspend`] or a program's `CLIENT KILL`.
-pub(super) async fn follow(run: Rc<Run>, node: usize, mut upstream: Upstream) -> io::Result<()> {
+pub(super) async fn follow(
+    proxy: Rc<Proxy>,
+    node: usize,
+    mut upstream: Upstream,
+) -> io::Result<()> {
     loop {
         let connection = Rc::new(upstream.writer);
-        if let Some(monitor) = &mut *run.monitor.borrow_mut() {
+        if let Some(monitor) = &mut *proxy.monitor.borrow_mut() {
             monitor.connections.insert(node, Rc::clone(&connection));
         }
-        read_lines(&run, node, upstream.messages).await;
-        let _no_probes = run.nodes[node].admin.lock().await;
-        if let Some(monitor) = &mut *run.monitor.borrow_mut() {
+        read_lines(&proxy, node, upstream.messages).await;
+        let _no_probes = proxy.nodes[node].admin.lock().await;
+        if let Some(monitor) = &mut *proxy.monitor.borrow_mut() {
             monitor.resume(node);
         }
-        upstream = Upstream::open(&run.nodes[node].server.socket()).await?;
+        upstream = Upstream::open(&proxy.nodes[node].server.socket()).await?;
         if upstream.ask(&[b"MONITOR"]).await? != Value::Okay {
             return Ok(());
         }
     }
 }
 
-async fn read_lines(run: &Run, node: usize, mut messages: Messages) {
+async fn read_lines(proxy: &Proxy, node: usize, mut messages: Messages) {
     let mut is_probing = false;
     while let Ok(message) = messages.next().await
         && message != b"+OK\r\n"
@@ -134,9 +138,9 @@ async fn read_lines(run: &Run, node: usize, mut messages: Messages) {
         let probe = Probe::shown_in(line);
         is_probing = probe.is_some() || is_probing && is_call;
         if !is_probing {
-            run.tap.line(node, line);
+            proxy.tap.line(node, line);
         }
-        match (&mut *run.monitor.borrow_mut(), probe) {
+        match (&mut *proxy.monitor.borrow_mut(), probe) {
             (Some(monitor), Some(probe)) => monitor.probe(node, probe),
             (Some(monitor), None) if !is_probing => monitor.line(node, line),
             _ => {}

@@ -7,6 +7,7 @@
 mod inbox;
 mod observe;
 mod outlet;
+mod scheduled;
 mod subjects;
 mod wire;
 
@@ -17,49 +18,53 @@ use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::task::{coop, spawn_local};
 
-use super::node::{Outage, Upstream, error_code};
+use super::node::{Upstream, error_code};
+use super::proxy::Proxy;
 use super::request::{Received, script_signature};
-use super::run::Run;
 use crate::log::{Event, MS, Micros, Request};
+use crate::scheduler::{Decision, Outage, Point};
 use inbox::Inbox;
 use wire::Wire;
 
-/// What each round trip of a copy with [`Lag`](crate::Fault::Lag) takes: less than any usual timeout.
-const LAG: Micros = 150 * MS;
 /// A command that may block, and has no reply after so long, does block.
 const BLOCKED: Micros = 50 * MS;
 /// A server takes about 20 ms to quote a value of this size for `MONITOR`, and serves nobody meanwhile.
 const LARGE: usize = 256 << 10;
 
-pub(super) struct Link {
-    pub(super) run: Rc<Run>,
-    pub(super) node: usize,
-    pub(super) id: u32,
-    pub(super) inbox: Rc<Inbox>,
-    pub(super) wire: Rc<Wire>,
+struct Link {
+    proxy: Rc<Proxy>,
+    node: usize,
+    id: u32,
+    inbox: Rc<Inbox>,
+    wire: Rc<Wire>,
     outages: watch::Receiver<Option<Outage>>,
     /// When the latest request was sent, if it may block.
     blocked_since: Option<Micros>,
-    /// When the latest lag began. The requests that had arrived by then have shared it.
-    lagged: Micros,
 }
 
-/// A key of a request: as the server names it, and its entry in the log.
-pub(super) type Subject = (Vec<u8>, Request);
+/// The keys of a request.
+#[derive(Clone, Default)]
+struct Subjects {
+    /// As the server names them.
+    names: Vec<Vec<u8>>,
+    /// What the log is to say about each.
+    requests: Vec<Request>,
+}
 
 /// Serves a client until either side ends the connection.
-pub(super) async fn serve(run: Rc<Run>, node: usize, id: u32, client: TcpStream) {
-    let Ok(upstream) = Upstream::open(&run.nodes[node].server.socket()).await else { return };
+pub(super) async fn serve(proxy: Rc<Proxy>, node: usize, id: u32, client: TcpStream) {
+    let Ok(upstream) = Upstream::open(&proxy.nodes[node].server.socket()).await else { return };
     // Without it, small messages would wait for each other.
     let _ = client.set_nodelay(true);
     let (reader, writer) = client.into_split();
     let inbox = Rc::new(Inbox::default());
-    let reading = spawn_local(inbox::read(Rc::clone(&run), Rc::clone(&inbox), reader));
-    let wire = Wire::start(Rc::clone(&run), node, id, upstream, writer);
-    let outages = run.outages[node].subscribe();
-    let mut link = Link { run, node, id, inbox, wire, outages, blocked_since: None, lagged: 0 };
+    let reading = spawn_local(inbox::read(Rc::clone(&proxy), Rc::clone(&inbox), reader));
+    let wire = Wire::start(Rc::clone(&proxy), node, id, upstream, writer);
+    let outages = proxy.watch_outages(node);
+    let mut link = Link { proxy, node, id, inbox, wire, outages, blocked_since: None };
     // An error is the end of the connection, which is all that the client learns.
     let _ = link.serve().await;
+    link.proxy.update(|scheduler, _, copy| scheduler.disconnected(copy, id));
     link.wire.close().await;
     reading.abort();
 }
@@ -80,8 +85,8 @@ impl Link {
         }
     }
 
-    pub(super) fn outage(&self) -> Option<Outage> {
-        self.run.outage(self.node)
+    fn outage(&self) -> Option<Outage> {
+        self.proxy.outage(self.node)
     }
 
     fn check_connection(&self) -> io::Result<()> {
@@ -106,10 +111,10 @@ impl Link {
             self.check_connection()?;
             match blocked_since.filter(|_| self.inbox.is_closed.get()) {
                 // A server forgets a blocked client that leaves, and what that has sent since.
-                Some(since) if self.run.now() > since + BLOCKED => {
+                Some(since) if self.proxy.now() > since + BLOCKED => {
                     return Err(io::ErrorKind::ConnectionAborted.into());
                 }
-                Some(_) => self.run.sleep_until(self.run.now() + MS).await,
+                Some(_) => self.proxy.driver.sleep_until(self.proxy.now() + MS).await,
                 None => self.await_change().await,
             }
         }
@@ -117,43 +122,31 @@ impl Link {
     }
 
     async fn handle(&mut self, received: Received) -> io::Result<()> {
-        let run = Rc::clone(&self.run);
+        let proxy = Rc::clone(&self.proxy);
         for script in received.scripts() {
-            let scripts = &mut run.state.borrow_mut().scripts;
+            let scripts = &mut proxy.seen.borrow_mut().scripts;
             scripts.entry(script_signature(script)).or_insert_with(|| script.clone());
         }
         // The server would not run it before then, so it is not recorded before.
         if self.blocked_since.is_some() {
             self.await_turn().await?;
         }
-        if let Some(play) = run.play.as_ref().filter(|_| run.is_blind()) {
-            run.await_admission().await;
-            if self.outage() == Some(Outage::Silent) {
-                self.stay_silent(play).await?;
-                return Err(io::ErrorKind::ConnectionReset.into());
-            }
-        }
         let access = self.access(&received).await?;
         let blocks = access.blocks;
         let mut subjects = self.subjects(&received, access);
-        if subjects.iter().any(|(_, request)| run.needs_admission(request)) {
-            run.await_admission().await;
-        }
-        if !subjects.is_empty() && run.state.borrow().lags && received.arrived > self.lagged {
-            self.lagged = run.now();
-            run.sleep_until(self.lagged + LAG).await;
-        }
-        if !self.needs_probes(&received, &subjects) {
-            self.pass(received, subjects).await?;
-            self.blocked_since = blocks.then(|| run.now());
+        let decision = self.ask(Point::Arrival, &received, &mut subjects, &[]).await?;
+        let needs_probes = self.needs_probes(&received, &mut subjects);
+        if !needs_probes && decision != Decision::Intercept {
+            self.pass(&received, subjects).await?;
+            self.blocked_since = blocks.then(|| proxy.now());
             return Ok(());
         }
-        run.note_start();
+        proxy.note_start();
         self.await_turn().await?;
         self.wire.hold();
-        if run.play.is_some() {
-            subjects.retain(|(_, request)| request.part.is_some());
-            return self.on_lock(&received, subjects).await;
+        if decision == Decision::Intercept {
+            // Most requests are not, and its state would make the future of each much larger.
+            return Box::pin(self.intercept(&received, subjects, needs_probes)).await;
         }
         let recorded = self.observe(&received, subjects).await?;
         self.answer(&recorded);
@@ -161,25 +154,25 @@ impl Link {
     }
 
     /// Records and sends a request that concerns no lock.
-    async fn pass(&mut self, received: Received, subjects: Vec<Subject>) -> io::Result<()> {
+    async fn pass(&mut self, received: &Received, subjects: Subjects) -> io::Result<()> {
         if received.verb.starts_with("FLUSH") {
-            return self.flush_server(&received).await;
+            return self.flush_server(received).await;
         }
-        let mut requests = subjects.into_iter().map(|(_, request)| request);
+        let mut requests = subjects.requests.into_iter();
         let mut recorded = Vec::new();
-        if self.run.play.is_none() {
+        if self.proxy.profile.is_none() {
             for request in requests {
-                self.run.note_start();
-                recorded.push(self.run.record(Event::Request(Box::new(request))));
+                self.proxy.note_start();
+                recorded.push(self.proxy.record(Event::Request(Box::new(request))));
             }
         } else if let Some(Request { is_write: true, signature, key, .. }) = requests.next() {
-            self.run.activity(Event::Write { signature, key });
+            self.proxy.record(Event::Write { signature, key });
         }
         let is_large = received.commands.iter().flatten().any(|word| word.len() > LARGE);
-        if is_large && !recorded.is_empty() && !self.run.tap.is_on() {
-            return self.pass_unmonitored(&received, recorded).await;
+        if is_large && !recorded.is_empty() && !self.proxy.tap.is_on() {
+            return self.pass_unmonitored(received, recorded).await;
         }
-        self.wire.pass(&received, recorded);
+        self.wire.pass(received, recorded);
         Ok(())
     }
 
@@ -190,9 +183,9 @@ impl Link {
         recorded: Vec<usize>,
     ) -> io::Result<()> {
         self.await_turn().await?;
-        let run = Rc::clone(&self.run);
-        let _no_probes = run.nodes[self.node].admin.lock().await;
-        if let Some(monitor) = &mut *run.monitor.borrow_mut() {
+        let proxy = Rc::clone(&self.proxy);
+        let _no_probes = proxy.nodes[self.node].admin.lock().await;
+        if let Some(monitor) = &mut *proxy.monitor.borrow_mut() {
             monitor.suspend(self.node);
         }
         self.wire.pass(received, recorded);
@@ -203,7 +196,7 @@ impl Link {
         self.await_turn().await?;
         if self.wire.ask(received).await?.as_ref().and_then(error_code).is_none() {
             let database = (received.verb == "FLUSHDB").then_some(received.database);
-            self.run.record(Event::Flushed { node: self.node, database });
+            self.proxy.record(Event::Flushed { node: self.node, database });
         }
         Ok(())
     }

@@ -240,19 +240,6 @@ pub(super) struct Node {
     pub(super) admin: Mutex<Upstream>,
 }
 
-/// How a server fails from now on.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Outage {
-    /// Requests on locks get no answer.
-    Silent,
-    /// They end their connection. Other requests pass, so that work stays visible.
-    Resets,
-    /// Every connection is ended.
-    Down,
-    /// Besides, nothing listens on its port.
-    Refuses,
-}
-
 /// The first word of a reply that is an error.
 pub(super) fn error_code(reply: &Value) -> Option<String> {
     if let Value::ServerError(error) = reply { Some(error.code().to_uppercase()) } else { None }

@@ -6,14 +6,13 @@ use std::time::Duration;
 
 use leasehold_rig::proxy::pairing::Kind;
 
+use super::proxy::Proxy;
 use super::request::Received;
-use super::run::Run;
 use super::wall_clock;
-use crate::log::Micros;
 use crate::measure::traffic::{Exchange, Rival, Traffic};
 
 /// The argument of the `PING` after which no line of `MONITOR` is missing.
-const END: &str = "leasehold-end-of-run";
+const END: &str = "leasehold-end-of-proxy";
 
 /// Does nothing in a run that keeps no logs.
 #[derive(Default)]
@@ -46,10 +45,6 @@ impl Tap {
     /// One `MONITOR` shows the commands of all copies.
     pub(super) fn needs_monitor(&self) -> bool {
         self.is_on() && self.port_index == 0
-    }
-
-    pub(super) fn overtime_begins(&self, now: Micros) {
-        self.keep(|kept| kept.traffic.overtime_from = Some(now));
     }
 
     pub(super) fn is_on(&self) -> bool {
@@ -118,7 +113,7 @@ impl Tap {
     }
 }
 
-impl Run {
+impl Proxy {
     /// Ends the traffic. No probed request runs from its end until this returns, so that a log that is
     /// taken then has the same requests.
     pub(super) async fn traffic(&self) -> Option<Traffic> {
@@ -139,10 +134,11 @@ impl Run {
         tokio::time::timeout(Duration::from_secs(10), drained).await.ok()?;
         let mut traffic = self.tap.kept.take()?.traffic;
         // Which copy is the first was open when they connected.
-        let runs = self.cast.in_order();
+        let run = self.driver.run.borrow();
         for exchange in &mut traffic.exchanges {
-            exchange.copy = runs.iter().position(|run| run.tap.port_index == exchange.copy)?;
+            exchange.copy = run.number_of(exchange.copy);
         }
-        Some(Traffic { epoch: self.epoch, until, ..traffic })
+        let overtime_from = run.overtime.map(|(since, _)| since);
+        Some(Traffic { epoch: self.epoch, until, overtime_from, ..traffic })
     }
 }

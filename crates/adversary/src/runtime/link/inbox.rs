@@ -9,29 +9,29 @@ use tokio::net::tcp::OwnedReadHalf;
 use tokio::sync::Notify;
 
 use crate::log::Event;
+use crate::runtime::proxy::Proxy;
 use crate::runtime::request::{Reader, Received};
-use crate::runtime::run::Run;
 
 /// Requests that have arrived and wait for their turn.
 #[derive(Default)]
-pub(in crate::runtime) struct Inbox {
-    pub(in crate::runtime) queue: RefCell<VecDeque<Received>>,
+pub(super) struct Inbox {
+    pub(super) queue: RefCell<VecDeque<Received>>,
     /// Whether the client has closed the connection.
-    pub(in crate::runtime) is_closed: Cell<bool>,
+    pub(super) is_closed: Cell<bool>,
     pub(super) changed: Notify,
 }
 
 /// Reads ahead, to see what waits behind a request that is held.
-pub(super) async fn read(run: Rc<Run>, inbox: Rc<Inbox>, mut client: OwnedReadHalf) {
+pub(super) async fn read(proxy: Rc<Proxy>, inbox: Rc<Inbox>, mut client: OwnedReadHalf) {
     let mut reader = Reader::default();
     let mut bytes = vec![0; 1 << 14];
     'connection: while let Ok(length @ 1..) = client.read(&mut bytes).await {
         reader.push(&bytes[..length]);
-        while let Some(next) = reader.next(run.now()).transpose() {
+        while let Some(next) = reader.next(proxy.now()).transpose() {
             let expected =
                 next.as_ref().map_or_else(|deployment| Some(*deployment), Received::expects);
             if let Some(deployment) = expected {
-                run.record(Event::Expects(deployment));
+                proxy.record(Event::Expects(deployment));
             }
             let Ok(received) = next else { break 'connection };
             inbox.queue.borrow_mut().push_back(received);

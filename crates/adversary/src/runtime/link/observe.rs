@@ -4,7 +4,7 @@ use std::io;
 
 use tokio::sync::MutexGuard;
 
-use super::{Link, Subject};
+use super::{Link, Subjects};
 use crate::log::{Effect, Event, MS, Stored};
 use crate::runtime::node::{Probe, Upstream, error_code};
 use crate::runtime::request::Received;
@@ -13,36 +13,36 @@ impl Link {
     /// While `MONITOR` is suspended, whoever starts it again goes first.
     async fn monitored_admin(&self) -> MutexGuard<'_, Upstream> {
         loop {
-            let admin = self.run.nodes[self.node].admin.lock().await;
-            if !self.run.monitor.borrow().as_ref().is_some_and(|it| it.is_suspended(self.node)) {
+            let admin = self.proxy.nodes[self.node].admin.lock().await;
+            if !self.proxy.monitor.borrow().as_ref().is_some_and(|it| it.is_suspended(self.node)) {
                 return admin;
             }
             drop(admin);
-            self.run.sleep_until(self.run.now() + MS).await;
+            self.proxy.driver.sleep_until(self.proxy.now() + MS).await;
         }
     }
 
     /// Runs a request between two probes of its keys. Returns the indices of its events.
-    pub(in crate::runtime) async fn observe(
+    pub(super) async fn observe(
         &self,
         received: &Received,
-        subjects: Vec<Subject>,
+        subjects: Subjects,
     ) -> io::Result<Vec<usize>> {
         let mut admin = self.monitored_admin().await;
-        let names: Vec<&[u8]> = subjects.iter().map(|(name, _)| name.as_slice()).collect();
-        let dumps = self.run.play.is_none() && received.is_conditional;
+        let names: Vec<&[u8]> = subjects.names.iter().map(Vec::as_slice).collect();
+        let dumps = self.proxy.profile.is_none() && received.is_conditional;
         let before = admin.probe(Probe::Before, received.database, &names, false).await?;
         let reply = self.wire.ask(received).await?;
-        if let Some(monitor) = &mut *self.run.monitor.borrow_mut() {
+        if let Some(monitor) = &mut *self.proxy.monitor.borrow_mut() {
             monitor.reply(self.node, self.id, received, reply.as_ref());
         }
         let error = reply.as_ref().and_then(error_code);
         let after = admin.probe(Probe::After, received.database, &names, dumps).await?;
-        let now = self.run.now();
+        let now = self.proxy.now();
         let mut recorded = Vec::new();
-        for (((_, mut request), before), after) in subjects.into_iter().zip(before).zip(after) {
-            request.before = before.map(|probed| self.run.stored(&request.key, &probed));
-            request.after = after.as_ref().map(|probed| self.run.stored(&request.key, probed));
+        for ((mut request, before), after) in subjects.requests.into_iter().zip(before).zip(after) {
+            request.before = before.map(|probed| self.proxy.stored(&request.key, &probed));
+            request.after = after.as_ref().map(|probed| self.proxy.stored(&request.key, probed));
             if let (Some(before), Some(stored)) = (&request.before, &mut request.after)
                 && after.as_ref().is_some_and(|probed| !probed.is_exact)
                 && (before.expires - stored.expires).abs() <= 2 * MS
@@ -58,7 +58,7 @@ impl Link {
             }
             let changed: Vec<_> = request.added().collect();
             let changed = if changed.is_empty() { request.removed().collect() } else { changed };
-            request.token = self.run.state.borrow().tokens.presented(
+            request.token = self.proxy.seen.borrow().tokens.presented(
                 &request.key,
                 received.arguments(),
                 &changed,
@@ -68,15 +68,15 @@ impl Link {
             }
             request.is_abandoned |= self.inbox.is_closed.get();
             request.error.clone_from(&error);
-            recorded.push(self.run.record(Event::Request(Box::new(request))));
+            recorded.push(self.proxy.record(Event::Request(Box::new(request))));
         }
         Ok(recorded)
     }
 
     /// Sends the reply to the request with these events.
-    pub(in crate::runtime) fn answer(&self, recorded: &[usize]) {
-        let now = self.run.now();
-        self.run.amend(recorded, |request| request.replied = request.replied.or(Some(now)));
+    pub(super) fn answer(&self, recorded: &[usize]) {
+        let now = self.proxy.now();
+        self.proxy.amend(recorded, |request| request.replied = request.replied.or(Some(now)));
         self.wire.release();
     }
 }

@@ -5,7 +5,7 @@ use std::io;
 use leasehold_history::words::key_name;
 use leasehold_rig::proxy::pairing::Kind;
 
-use super::{Link, Subject};
+use super::{Link, Subjects};
 use crate::log::Request;
 use crate::runtime::node::Verb;
 use crate::runtime::request::{Received, script_keys, upper};
@@ -43,30 +43,30 @@ impl Link {
     }
 
     async fn describe(&self, name: String) -> io::Result<Verb> {
-        if let Some(verb) = self.run.state.borrow().verbs.get(&name) {
+        if let Some(verb) = self.proxy.seen.borrow().verbs.get(&name) {
             return Ok(*verb);
         }
-        let verb = self.run.nodes[self.node].admin.lock().await.describe(&name).await?;
-        self.run.state.borrow_mut().verbs.insert(name, verb);
+        let verb = self.proxy.nodes[self.node].admin.lock().await.describe(&name).await?;
+        self.proxy.seen.borrow_mut().verbs.insert(name, verb);
         Ok(verb)
     }
 
-    pub(super) fn subjects(&self, received: &Received, access: Access) -> Vec<Subject> {
+    pub(super) fn subjects(&self, received: &Received, access: Access) -> Subjects {
         let Access { mut keys, is_write, blocks } = access;
-        let state = &mut *self.run.state.borrow_mut();
+        let seen = &mut *self.proxy.seen.borrow_mut();
         let key_of = |name: &[u8]| key_name(&String::from_utf8_lossy(name), received.database);
         if is_write && !blocks && keys.is_empty() {
             // Some scripts get their key as an ordinary argument.
-            let known = received.arguments().find(|word| state.tokens.has_key(&key_of(word)));
+            let known = received.arguments().find(|word| seen.tokens.has_key(&key_of(word)));
             keys.extend(known.map(<[u8]>::to_vec));
         }
         // It takes reading a whole script, which a request on other keys is spared in a play.
         let mut hint = None;
-        let mut subjects = Vec::with_capacity(keys.len());
-        for (position, name) in keys.into_iter().enumerate() {
+        let mut requests = Vec::with_capacity(keys.len());
+        for (position, name) in keys.iter().enumerate() {
             let mut request = Request {
                 node: self.node,
-                key: key_of(&name),
+                key: key_of(name),
                 database: received.database,
                 position,
                 signature: received.signature.clone(),
@@ -76,30 +76,39 @@ impl Link {
                 arrived: received.arrived,
                 ..Request::default()
             };
-            let profile = self.run.play.as_ref().map(|play| &play.profile);
-            let known = state.locks.get(&request.key).copied();
+            let profile = self.proxy.profile.as_ref();
+            let known = seen.locks.get(&request.key).copied();
             let lock =
                 known.or_else(|| profile?.lock_acquired_by(&request.key, &request.signature));
             if profile.is_none() || lock.is_some() {
-                request.hint = *hint.get_or_insert_with(|| received.hint(&state.scripts));
+                request.hint = *hint.get_or_insert_with(|| received.hint(&seen.scripts));
             }
             if let Some((profile, lock)) = profile.zip(lock) {
-                state.locks.insert(request.key.clone(), lock);
-                request.token = state.tokens.presented(&request.key, received.arguments(), &[]);
-                request.part = Some((lock, state.ledger.role(&profile.locks[lock], &request)));
+                seen.locks.insert(request.key.clone(), lock);
+                request.token = seen.tokens.presented(&request.key, received.arguments(), &[]);
+                request.part =
+                    Some((lock, self.proxy.copy().ledger.role(&profile.locks[lock], &request)));
             }
-            subjects.push((name, request));
+            requests.push(request);
         }
-        subjects
+        Subjects { names: keys, requests }
     }
 
-    /// A play knows its locks. Until then, any key may be one once a conditional request has named it.
-    pub(super) fn needs_probes(&self, received: &Received, subjects: &[Subject]) -> bool {
-        let mut requests = subjects.iter().map(|(_, request)| request);
-        if self.run.play.is_some() {
-            return requests.any(|request| request.part.is_some());
+    /// A play knows its locks. If a request has one, its other keys are dropped. Until then, any key may be a lock once a
+    /// conditional request has named it.
+    pub(super) fn needs_probes(&self, received: &Received, subjects: &mut Subjects) -> bool {
+        if self.proxy.profile.is_some() {
+            let has_lock = subjects.requests.iter().any(|request| request.part.is_some());
+            if has_lock {
+                let Subjects { names, requests } = std::mem::take(subjects);
+                let locks =
+                    names.into_iter().zip(requests).filter(|(_, request)| request.part.is_some());
+                (subjects.names, subjects.requests) = locks.unzip();
+            }
+            return has_lock;
         }
-        let tokens = &mut self.run.state.borrow_mut().tokens;
+        let mut requests = subjects.requests.iter();
+        let tokens = &mut self.proxy.seen.borrow_mut().tokens;
         // The history needs the reply to the `GET` between `WATCH` and `EXEC`.
         if received.is_conditional || received.verb == "WATCH" {
             requests.clone().for_each(|request| tokens.follow(&request.key));

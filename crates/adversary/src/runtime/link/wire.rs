@@ -12,12 +12,13 @@ use tokio::sync::Notify;
 use tokio::task::spawn_local;
 
 use super::outlet::Outlet;
-use crate::runtime::node::{Messages, Outage, Upstream, error_code};
+use crate::runtime::node::{Messages, Upstream, error_code};
+use crate::runtime::proxy::Proxy;
 use crate::runtime::request::Received;
-use crate::runtime::run::Run;
+use crate::scheduler::Outage;
 
-pub(in crate::runtime) struct Wire {
-    run: Rc<Run>,
+pub(super) struct Wire {
+    proxy: Rc<Proxy>,
     node: usize,
     link: u32,
     server: Rc<Outlet>,
@@ -47,14 +48,14 @@ enum Handling {
 
 impl Wire {
     pub(super) fn start(
-        run: Rc<Run>,
+        proxy: Rc<Proxy>,
         node: usize,
         link: u32,
         server: Upstream,
         client: OwnedWriteHalf,
     ) -> Rc<Wire> {
         let wire = Rc::new(Wire {
-            run,
+            proxy,
             node,
             link,
             server: Outlet::start(server.writer),
@@ -97,12 +98,8 @@ impl Wire {
 
     /// Answers a request with an error. The server gets `DISCARD` in its place, which ends a transaction or uses
     /// up a `CLIENT REPLY SKIP` as the real one would have.
-    pub(in crate::runtime) async fn refuse(
-        &self,
-        received: &Received,
-        error: &'static [u8],
-    ) -> io::Result<()> {
-        let tap = &self.run.tap;
+    pub(super) async fn refuse(&self, received: &Received, error: &'static [u8]) -> io::Result<()> {
+        let tap = &self.proxy.tap;
         tap.replied(tap.sends(self.node, self.link, received), error, true);
         self.write(b"DISCARD\r\n", Kind::Plain, Handling::Replace(error), None);
         self.release();
@@ -149,7 +146,7 @@ impl Wire {
     }
 
     fn send(&self, received: &Received, handling: Handling) {
-        let number = self.run.tap.sends(self.node, self.link, received);
+        let number = self.proxy.tap.sends(self.node, self.link, received);
         self.write(&received.bytes, received.kind, handling, number);
     }
 
@@ -179,16 +176,16 @@ impl Wire {
         while pairing.take_unanswered().is_some() {}
         let pairing::Received::Reply((handling, number)) = received else {
             // A silent server tells nobody that a key has expired.
-            if !self.is_silent() || self.run.has_data(self.node) {
+            if self.proxy.outage(self.node) != Some(Outage::Silent { publishes: false }) {
                 self.deliver(bytes);
             }
             return;
         };
-        self.run.tap.replied(number, bytes, false);
+        self.proxy.tap.replied(number, bytes, false);
         match handling {
             Handling::Pass(recorded) => {
-                self.run.amend(&recorded, |request| {
-                    request.replied = Some(self.run.now());
+                self.proxy.amend(&recorded, |request| {
+                    request.replied = Some(self.proxy.now());
                     request.error = error_code(&value);
                 });
                 self.deliver(bytes);
@@ -202,13 +199,8 @@ impl Wire {
         }
     }
 
-    fn is_silent(&self) -> bool {
-        self.run.outage(self.node) == Some(Outage::Silent)
-    }
-
     fn deliver(&self, bytes: &[u8]) {
-        // Any message may be about the lock then.
-        if self.run.is_blind() && self.is_silent() {
+        if self.proxy.outage(self.node) == Some(Outage::Isolated) {
             return;
         }
         match &mut *self.held.borrow_mut() {

@@ -1,0 +1,111 @@
+//! Calls the scheduler of a run, and carries out what it asks for.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use tokio::sync::mpsc::UnboundedSender;
+use tokio::sync::watch;
+use tokio::task::spawn_local;
+
+use super::MAX_EVENTS;
+use crate::log::{End, Event, Events, MS, Micros, SECOND};
+use crate::scheduler::{Action, Control, Outage, RunState, Scheduler};
+
+pub(super) const TICK: Micros = 20 * MS;
+/// The log is analysed no more often than this.
+const ANALYSIS_INTERVAL: Micros = 100 * MS;
+/// And messages get so many times the time that it takes.
+const ANALYSIS_SHARE: Micros = 20;
+/// How long a client that expects other servers gets to use these all the same.
+const WRONG_SERVERS: Micros = 5 * SECOND;
+
+/// What all copies of a run share.
+pub(super) struct Driver {
+    pub(super) run: RefCell<RunState>,
+    pub(super) scheduler: RefCell<Box<dyn Scheduler>>,
+    /// By the ID of a copy: to the owner of its processes.
+    pub(super) controls: Vec<UnboundedSender<Control>>,
+    /// By the ID of a copy: how each server fails for it.
+    pub(super) outages: Vec<Vec<watch::Sender<Option<Outage>>>>,
+    pub(super) began: Instant,
+}
+
+impl Driver {
+    pub(super) fn now(&self) -> Micros {
+        self.began.elapsed().as_micros() as Micros
+    }
+
+    pub(super) async fn sleep_until(&self, at: Micros) {
+        tokio::time::sleep(Duration::from_micros((at - self.now()).max(0) as u64)).await;
+    }
+
+    /// Brings the run to the present, changes it, and carries out the actions that follow.
+    pub(super) fn update<T>(
+        self: &Rc<Self>,
+        change: impl FnOnce(&mut dyn Scheduler, &mut RunState) -> T,
+    ) -> T {
+        let run = &mut *self.run.borrow_mut();
+        run.log.until = self.now();
+        let result = change(&mut **self.scheduler.borrow_mut(), run);
+        for action in run.actions.drain(..) {
+            match action {
+                // Nobody listens once the run has ended.
+                Action::Control { id, control } => _ = self.controls[id].send(control),
+                Action::Outage { id, node, outage } => {
+                    _ = self.outages[id][node].send_replace(outage)
+                }
+                Action::Wake(at) => drop(spawn_local(Rc::clone(self).wake(at))),
+            }
+        }
+        result
+    }
+
+    async fn wake(self: Rc<Self>, at: Micros) {
+        self.sleep_until(at).await;
+        self.update(|scheduler, run| scheduler.wake(run));
+    }
+
+    /// Measures stalls, and ends the run when the scheduler says so or it exceeds a limit.
+    pub(super) async fn tick(self: Rc<Self>, timeout: Micros) {
+        let mut next_analysis = 0;
+        while self.run.borrow().log.end == End::Running {
+            let due = self.now() + TICK;
+            self.sleep_until(due).await;
+            let now = self.now();
+            let may_analyse = now >= next_analysis;
+            self.update(|scheduler, run| {
+                if now - due > 2 * TICK {
+                    run.record(0, Event::Stalled(now - due));
+                }
+                if run.log.end == End::Running
+                    && let Some(reason) =
+                        exceeded_limit(run, timeout).or_else(|| scheduler.tick(run, may_analyse))
+                {
+                    run.end(reason);
+                }
+            });
+            if may_analyse {
+                next_analysis = now + (ANALYSIS_SHARE * (self.now() - now)).max(ANALYSIS_INTERVAL);
+            }
+        }
+    }
+}
+
+fn exceeded_limit(run: &RunState, timeout: Micros) -> Option<End> {
+    if run.now() > timeout || (0..run.copies.len()).any(|copy| insists_on_other_servers(run, copy))
+    {
+        return Some(End::TimedOut);
+    }
+    run.copies.iter().any(|copy| copy.entries > MAX_EVENTS).then_some(End::TooLong)
+}
+
+fn insists_on_other_servers(run: &RunState, copy: usize) -> bool {
+    if run.copies[copy].has_started || run.now() <= WRONG_SERVERS {
+        return false;
+    }
+    let mut expected =
+        run.log.of_copy(copy).events().filter(|(_, event)| matches!(event, Event::Expects(_)));
+    expected.nth(1).is_some_and(|(at, _)| run.now() - at > WRONG_SERVERS)
+        && expected.next().is_some()
+}

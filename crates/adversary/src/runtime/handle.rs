@@ -1,0 +1,68 @@
+//! The runtime's side of one copy's processes: their output and exit, and the signals for them.
+
+use std::net::SocketAddr;
+use std::rc::Rc;
+
+use tokio::sync::mpsc;
+
+use super::proxy::Proxy;
+use crate::log::Event;
+use crate::scheduler::{Control, Exit};
+
+const MAX_LINE: usize = 500;
+/// A line of JSON must be whole to be read.
+const MAX_JSON_LINE: usize = 16_000;
+
+/// What the owner of one copy's processes needs.
+pub struct CopyHandle {
+    pub(super) proxy: Rc<Proxy>,
+    pub(super) addresses: Vec<SocketAddr>,
+    pub(super) controls: mpsc::UnboundedReceiver<Control>,
+    pub(super) partial_line: Vec<u8>,
+}
+
+impl CopyHandle {
+    /// Where this copy connects.
+    pub fn addresses(&self) -> &[SocketAddr] {
+        &self.addresses
+    }
+
+    /// Waits for the next thing to do. This is cancel safe.
+    pub async fn control(&mut self) -> Control {
+        self.controls.recv().await.unwrap_or(Control::End)
+    }
+
+    /// The copy has printed these bytes.
+    pub fn output(&mut self, bytes: &[u8]) {
+        for &byte in bytes {
+            if byte != b'\n' && byte != b'\r' {
+                let limit =
+                    if self.partial_line.starts_with(b"{") { MAX_JSON_LINE } else { MAX_LINE };
+                self.partial_line.extend((self.partial_line.len() < limit).then_some(byte));
+                continue;
+            }
+            let line = std::mem::take(&mut self.partial_line);
+            if is_binary(&line) {
+                continue;
+            }
+            let line = anstream::adapter::strip_str(&String::from_utf8_lossy(&line)).to_string();
+            if !line.trim().is_empty() {
+                self.proxy.record(Event::Line(line.trim_end().to_owned()));
+            }
+        }
+    }
+
+    /// Its command has ended, with this code unless by a signal. Processes that it has left may still work.
+    pub fn exited(&mut self, code: Option<i32>, has_left_processes: bool) {
+        self.proxy.update(|_, run, copy| {
+            run.copies[copy].exit = Some(Exit { at: run.now(), code, has_left_processes })
+        });
+        self.proxy.record(Event::Exited(code));
+    }
+}
+
+/// Text in an old encoding is no UTF-8 either, but has no control characters that a terminal would not know.
+fn is_binary(line: &[u8]) -> bool {
+    str::from_utf8(line).is_err()
+        && line.iter().any(|byte| matches!(byte, 0..=6 | 14..=26 | 28..=31))
+}

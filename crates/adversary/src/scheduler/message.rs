@@ -1,0 +1,75 @@
+//! What a scheduler is asked, and what it can answer.
+
+use crate::Fault;
+use crate::log::{Micros, Request};
+
+/// Where a request is on its way to the server and back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Point {
+    /// It is the next of its connection. Every request passes this point.
+    Arrival,
+    /// It was intercepted, and all earlier requests of its connection are answered.
+    Sending,
+    /// It was intercepted and has run. The program has not seen its reply.
+    Reply,
+}
+
+/// A request or its reply.
+pub(crate) struct Message<'a> {
+    pub(crate) point: Point,
+    pub(crate) copy: usize,
+    pub(crate) node: usize,
+    /// Differs between the connections of a copy. Each has one message at a time.
+    pub(crate) connection: u32,
+    /// One for each key, without what the request does to that. The log has it once it has run.
+    pub(crate) requests: &'a [Request],
+    /// For a reply: the indices of its entries in the log.
+    pub(crate) entries: &'a [usize],
+    /// Whether the client has closed the connection.
+    pub(crate) has_hung_up: bool,
+    /// Once it has been held at [`Point::Sending`]: the signatures of the requests that wait behind it.
+    pub(crate) behind: Vec<&'a str>,
+}
+
+/// What becomes of a message.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Decision {
+    /// It goes on.
+    Deliver,
+    /// It waits, and the scheduler is asked again at this time.
+    Hold(Micros),
+    /// It is lost with its connection.
+    Reset,
+    /// It is lost, and the connection stays silent until the client gives up.
+    Ignore,
+    /// Only at [`Point::Arrival`]: it goes on, and passes the other two points. This stalls a pipeline.
+    Intercept,
+    /// Only at [`Point::Sending`]: it does not run, and gets an error.
+    Refuse,
+    /// Only at [`Point::Sending`]: it runs after a change at the server.
+    Tamper(Tampering),
+}
+
+/// What happens at a server just before a request.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Tampering {
+    /// Which key of the request it concerns.
+    pub(crate) position: usize,
+    pub(crate) deletes_key: bool,
+    pub(crate) forgets_scripts: bool,
+    /// Takes the key, if that is free.
+    pub(crate) rival: Option<Rival>,
+    /// For the log: the fault that the request has met.
+    pub(crate) fault: Option<Fault>,
+    /// For the log: whether the scheduler is going to lose the reply.
+    pub(crate) loses_reply: bool,
+}
+
+/// An imitation of another holder.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Rival {
+    /// Its key, for `RESTORE`.
+    pub(crate) dump: Vec<u8>,
+    /// Whether it leaves right after the request.
+    pub(crate) is_brief: bool,
+}
