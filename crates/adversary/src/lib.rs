@@ -1,26 +1,40 @@
-//! Finds the lock hazards of any program, by playing faults against it on real servers. It knows no
-//! lock library.
+//! Finds the lock hazards of any program, by injecting faults between it and real Redis servers. It knows no lock
+//! library. Start at [`test()`].
 //!
-//! 1. **Learn.** Two undisturbed runs show which keys are locks, the role of each request, and how
-//!    work looks, and two copies show whether one waits for the other. `learn` turns them into a [`Profile`].
-//! 2. **Play.** `campaign` chooses a [`Plan`] for each [`Hazard`]. `runtime` plays it on fresh servers, and
-//!    records a [`Log`]. This is the only part with I/O.
-//! 3. **Judge.** `judge` finds the symptoms in a log, and names the hazards that they prove. `campaign`
-//!    repeats runs until each hazard has a [`Verdict`].
+//! A *run* starts one or more *copies* of the program behind proxies. Undisturbed runs come first, and yield a
+//! [`Profile`]: which keys are locks, and which lines or writes are *steps* of work. Further runs follow a [`Plan`]
+//! of faults.
 //!
-//! [`test()`] does all three. The files beside these folders have the types that the phases share. Apart from
-//! that, `measure` makes logs of the runs, with what really happened, to measure `diagnose`.
+//! | module | job | uses |
+//! |---|---|---|
+//! | `log` | the events of a run, in one order, each with its copy | |
+//! | `inference` | makes the profile; has the guesses, with their `thresholds` and `words` | log, analysis |
+//! | `analysis` | finds leases, steps and overlaps in a log | log, profile, thresholds |
+//! | `oracles` | one file for each property: is it violated, held or unknown in this run? | analysis |
+//! | `scheduler` | one for each run: holds, changes or delivers each message, and ends the run | oracles, to end early |
+//! | `runtime` | servers and proxies: asks the scheduler and writes the log; the only I/O | scheduler |
+//! | `campaign` | chooses and repeats runs, and gives each [`Hazard`] a [`Verdict`] | all but the runtime |
+//!
+//! A run *hits* if its faults have created the situation that they aim at. A violation that a stall of the machine may
+//! have caused does not count, and its run does not hit. A hazard is
+//!
+//! - **found** if its oracle reports a violation in two runs with the same plan;
+//! - **clean** if no run shows it, and the runs that aim at it hit without the oracle calling it unknown;
+//! - **not checked** if it is unknown, and **not applicable** if the program has nothing that it could concern;
+//! - **inconclusive** if it was seen only once, or if its runs do not hit even when they are repeated.
 //!
 //! | term | meaning |
 //! |---|---|
 //! | lock | keys that differ only in their numbers, such as `orders:*` |
-//! | signature | what stays the same in a request between runs: a script's digest, or `SET NX PX` |
 //! | lease | a time in which a majority of the servers has promised a key to one token |
-//! | step | a line of output or a write that shows work; in a plan, one fault |
-//! | copy | one of several instances of the program in a run. The first gets the lock, and the others wait |
-//! | service | a command that has not ended by itself when its time is up, and gets SIGTERM |
-//! | rival | an imitation of another instance: the program's key from an undisturbed run, restored |
-//! | hit | a run in which the faults have created the situation that they aim at |
+//! | opaque lock | one whose leases cannot be followed, so that only the steps of two copies can test it |
+//! | pace | the usual time between two steps |
+//! | signature | what stays the same in a request between runs: a script's digest, or `SET NX` |
+//! | rival | an imitation of another holder: the program's key from an undisturbed run, restored |
+//! | service | a command that does not exit by itself, as a *job* does, and gets SIGTERM |
+//!
+//! `oracles/mod.rs` and `scheduler/mod.rs` say how to add one. `measure` stands apart: it turns runs into server logs
+//! with known answers, to measure `diagnose`.
 
 mod allowance;
 mod analysis;

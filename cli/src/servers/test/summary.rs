@@ -289,7 +289,7 @@ impl<'a> Summary<'a> {
                 let locks = list(self.locks().map(|lock| lock.name().to_owned()), 3);
                 format!("--allow {allowance} covers no lock; the program has {locks}")
             }));
-            notes.extend(self.locks().filter(|lock| !lock.is_confirmed).take(3).map(|lock| {
+            notes.extend(self.locks().filter(|lock| !lock.is_confirmed()).take(3).map(|lock| {
                 format!(
                     "{} was taken for a lock, although a cache entry could look the same",
                     lock.name()

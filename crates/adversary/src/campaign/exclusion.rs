@@ -8,11 +8,11 @@ use super::runner::{Player, in_parallel};
 use super::together::plan;
 use crate::inference::exclusion::{NO_WAITING, WIPES, exclusion, has_passed_on, wipes};
 use crate::inference::opaque::{learn_blindly, printed_by_waiter};
-use crate::inference::service::does_more_beside_a_copy;
+use crate::inference::service::{does_more_beside_a_copy, while_waiting};
 use crate::inference::thresholds::SLOW_START;
 use crate::inference::waiter::Waiter;
 use crate::inference::{Hints, with_roles};
-use crate::log::{Event, Events, Log};
+use crate::log::Log;
 use crate::play::Play;
 use crate::profile::Exclusion;
 use crate::verdict::Refusal;
@@ -97,18 +97,13 @@ impl<P: Player> Campaign<'_, P> {
             return Err(Refusal::NoMeeting(reason.to_owned()));
         }
         let whole = self.runner.run(Some(&play(&guess, 0, Fault::Linger, Role::Release)));
-        // A copy that has waited, and then works beside the first, has found the lease expired.
-        let mut log = whole.clone();
-        let admitted = whole.of_copy(1).time_of(|event| matches!(event, Event::Admitted));
-        if let Some(since) = admitted.filter(|_| guess.service_time.is_some()) {
-            log.truncate(since + guess.time_to_work(&guess.locks[0]) + guess.work.time_to_notice());
-        }
+        let log = while_waiting(&guess, &whole);
         let lines = guess.work.regex.iter().chain(&guess.work.lines).next();
         let no_waiting = || Refusal::NoWaiting(lines.cloned().unwrap_or_default());
         let mut profile =
             learn_blindly(logs, hints, &printed_by_waiter(&guess, &log)).ok_or_else(no_waiting)?;
         let (exclusion, _) = exclusion(&play(&profile, 0, Fault::Linger, Role::Release), &log);
-        if profile.service_time.is_some() && does_more_beside_a_copy(&profile.work, logs, &whole) {
+        if does_more_beside_a_copy(&profile, logs, &whole) {
             return Err(Refusal::SharedQueue);
         }
         let lock = &mut profile.locks[0];

@@ -18,8 +18,9 @@ mod tests;
 mod together;
 mod undisturbed;
 
+use crate::inference::service::longest_ttl;
 use crate::inference::{Hints, with_roles};
-use crate::log::{Micros, SECOND};
+use crate::log::Micros;
 use crate::oracles::hit::Hit;
 use crate::oracles::judgement::judge;
 use crate::play::Play;
@@ -145,13 +146,8 @@ impl<'a, P: Player> Campaign<'a, P> {
         }
     }
 
-    /// The TTL of a service is often not the user's to choose.
     pub(crate) fn longest_ttl(&self, profile: &Profile) -> Micros {
-        if profile.service_time.is_some() && profile.has_work() {
-            self.options.timeout + SECOND
-        } else {
-            self.options.timeout / 4
-        }
+        longest_ttl(profile, self.options.timeout)
     }
 
     fn scenarios(&self, profile: &Profile, mut undisturbed: Tally, results: &mut Results) {

@@ -64,7 +64,7 @@ impl<'a, P: Player> News<'a, P> {
             .filter(|it| it.aims_at(Hazard::RetriesWithoutPause) && !tally.has_passed_rival);
         real_rivals.extend(denied.map(|scenario| scenario.lock));
         for (hazard, (finding, count)) in &tally.seen {
-            if *count > 1 && self.profile.locks[finding.lock].is_confirmed {
+            if *count > 1 && self.profile.locks[finding.lock].is_confirmed() {
                 found.insert((
                     *hazard,
                     rests_on_rival(&finding.plan, *hazard).then_some(finding.lock),

@@ -10,26 +10,23 @@ use super::choice::first;
 use super::runner::{Player, both, in_parallel};
 use super::together::plan;
 use crate::inference::exclusion::works_once_free;
+use crate::inference::service::is_minor;
 use crate::inference::thresholds::{GUESSES, TRIALS};
 use crate::inference::{Hints, learn};
 use crate::play::Play;
+use crate::profile::Source;
 use crate::verdict::{Outcome, Refusal, Results};
 use crate::{Allowance, Fault, Lock, Log, Profile, Role, Step};
 
 impl<P: Player> Campaign<'_, P> {
     /// The patterns of the locks among the `guesses`.
     pub(super) fn proven_locks(&self, guesses: &Profile, logs: &[Log]) -> Vec<String> {
-        // Celery's broker has a mutex of its own, which would hide whose work a line is.
-        let is_minor = |lock: &Lock| {
-            let is_named = lock.is_chosen && !self.options.keys.is_empty();
-            guesses.service_time.is_some() && lock.is_brief() && !is_named
-        };
         let (sure, mut unsure): (Vec<&Lock>, _) =
-            guesses.locks.iter().partition(|lock| lock.is_confirmed);
+            guesses.locks.iter().partition(|lock| lock.is_confirmed());
         unsure.sort_by_key(|lock| (!lock.is_likely, lock.is_brief()));
         let pattern = |lock: &&Lock| lock.pattern.clone();
         let mut locks: Vec<String> =
-            sure.iter().filter(|lock| !is_minor(lock)).map(pattern).collect();
+            sure.iter().filter(|lock| !is_minor(guesses, lock)).map(pattern).collect();
         let candidates = unsure.iter().filter(|lock| lock.is_chosen).take(GUESSES);
         let trials = candidates.filter_map(|guess| self.trial(&guess.pattern, &locks, logs));
         let trials: Vec<(Profile, usize)> = trials.take(TRIALS).collect();
@@ -42,7 +39,7 @@ impl<P: Player> Campaign<'_, P> {
             return sure.iter().map(pattern).collect();
         }
         // A lock is also brief if it is released before its work.
-        let hasty = sure.iter().filter(|lock| is_minor(lock)).filter(|lock| {
+        let hasty = sure.iter().filter(|lock| is_minor(guesses, lock)).filter(|lock| {
             let work = self.learn_with(&[pattern(lock)], logs).work;
             work.trails && !work.lines.is_subset(&self.learn_with(&locks, logs).work.lines)
         });
@@ -66,7 +63,7 @@ impl<P: Player> Campaign<'_, P> {
             }
         }
         let lock = &mut profile.locks[index];
-        lock.is_confirmed = false;
+        lock.source = Source::Guessed;
         (lock.has_work() || profile.work.trails).then_some((profile, index))
     }
 
@@ -93,7 +90,7 @@ pub(super) fn withdraw_guesses(results: &mut Results, allowed: &[Allowance]) {
     for ((hazard, _), outcome) in &mut results.outcomes {
         let Some(finding) = &outcome.finding else { continue };
         let lock = &results.profile.locks[finding.lock];
-        if !lock.is_confirmed {
+        if !lock.is_confirmed() {
             let is_allowed =
                 finding.is_allowed || allowed.iter().any(|it| it.accepts_everywhere(*hazard));
             has_error |= finding.severity == Severity::Error && !is_allowed;

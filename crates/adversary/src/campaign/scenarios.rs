@@ -45,11 +45,7 @@ impl Scenario {
                 | (Fault::Down | Fault::Steal, Role::Acquire, false),
             ) => 0,
             _ if waits_long && self.plans[0].has(Fault::SlowReply) => 0,
-            Some((_, Role::Start, _))
-                if self.plans[0].others == 0 || profile.service_time.is_none() =>
-            {
-                1
-            }
+            Some((_, Role::Start, _)) if self.plans[0].others == 0 || !profile.is_service() => 1,
             _ if self.is_slow || waits_long => 1,
             Some((Fault::Kill | Fault::Amnesia, ..)) => 3,
             _ => 2,

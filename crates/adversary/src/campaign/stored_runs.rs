@@ -261,7 +261,7 @@ fn lock_lines(lock: &Lock) -> Vec<String> {
     let time = |time: Option<i64>| time.map_or("none".to_owned(), duration);
     let traits = flags(&[
         (lock.is_chosen, "chosen"),
-        (lock.is_confirmed, "confirmed"),
+        (lock.is_confirmed(), "confirmed"),
         (lock.is_steady(), "steady"),
         (lock.is_concurrent, "concurrent"),
         (lock.renews_after_stall, "renews after a stall"),

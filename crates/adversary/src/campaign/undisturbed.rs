@@ -49,7 +49,7 @@ impl<P: Player> Campaign<'_, P> {
         let locks = self.proven_locks(&guesses, logs);
         let mut hints = Hints { locks: Some(&locks), ..self.hints() };
         *profile = learn(logs, hints, &BTreeSet::new());
-        let is_service = profile.service_time.is_some();
+        let is_service = profile.is_service();
         let is_named =
             !self.options.keys.is_empty() && profile.locks.iter().any(|lock| lock.is_chosen);
         if profile.locks.iter().all(Lock::is_brief) && !is_named {

@@ -8,7 +8,7 @@ use super::by_request;
 use super::template::mask;
 use super::words::LOCK_NAMES;
 use crate::log::{Effect, End, Hint, Log, NEVER, Request, Token, tokens};
-use crate::profile::{Lock, Usage};
+use crate::profile::{Lock, Source, Usage};
 
 /// The requests on one key in one run, from the one that created it on a condition.
 type Uses<'a> = Vec<&'a Request>;
@@ -128,8 +128,13 @@ fn lock(pattern: &str, group: &Group<'_>, logs: &[Log]) -> Option<Lock> {
     let shows_token = does(|usage| usage.has_token && (usage.releases || usage.renews));
     let is_sure = (is_released || does(|usage| usage.renews))
         && group.keys.iter().any(|(run, uses)| logs[*run].sure_locks.contains(&uses[0].key));
-    let is_confirmed = is_sure || group.is_chosen;
-    let is_likely = is_confirmed || is_released || (is_renewed && shows_token) || is_named;
+    let source = match (group.is_chosen, is_sure) {
+        (true, _) => Source::Named,
+        (false, true) => Source::Observed,
+        (false, false) => Source::Guessed,
+    };
+    let is_likely =
+        source != Source::Guessed || is_released || (is_renewed && shows_token) || is_named;
     // A leader with a long TTL has done no more than take its key.
     let may_be_kept = logs.iter().any(|log| log.end == End::Stopped)
         && requests().filter_map(|request| request.after.as_ref()).any(|key| key.expires < NEVER);
@@ -161,7 +166,7 @@ fn lock(pattern: &str, group: &Group<'_>, logs: &[Log]) -> Option<Lock> {
         pattern: pattern.to_owned(),
         example: if is_one_key { rival.key.clone() } else { String::new() },
         is_chosen: group.is_chosen,
-        is_confirmed,
+        source,
         is_likely,
         nodes: nodes.max_by_key(BTreeSet::len)?,
         rival: rival.dump.clone(),
@@ -241,6 +246,9 @@ fn usages<'a>(requests: impl Iterator<Item = &'a Request> + Clone) -> BTreeMap<S
             usage.releases = false;
             usage.is_fixture = true;
         }
+        // No request shows that a test has sent it.
+        usage.source =
+            if has_effect && !usage.is_fixture { Source::Observed } else { Source::Guessed };
         (signature.to_owned(), usage)
     });
     completed.collect()

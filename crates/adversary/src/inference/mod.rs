@@ -18,7 +18,7 @@ use crate::analysis::ledger::{Lease, Ledger};
 use crate::analysis::unprotected::Lapse;
 use crate::inference::template::digest;
 use crate::log::{Effect, End, Event, Events, Log, Micros, NEVER, Request};
-use crate::profile::{Lock, Profile, Sample};
+use crate::profile::{Lock, Profile, Sample, Source};
 use crate::work::Work;
 use crate::{Allowance, Role};
 use thresholds::{GRACE, PROMPT_COMPLAINT, WAIT_IN_WORK};
@@ -47,13 +47,15 @@ pub(crate) fn learn(logs: &[Log], hints: Hints<'_>, background: &BTreeSet<String
     let (mut locks, others): (Vec<Lock>, _) =
         locks::find(logs, hints.keys).into_iter().partition(counts);
     for lock in &mut locks {
-        lock.is_confirmed |= hints.locks.is_some();
+        if hints.locks.is_some() {
+            lock.source = lock.source.max(Source::Observed);
+        }
         let allowed = hints.allowed.iter().filter(|allowance| allowance.names(lock));
         lock.allowed = allowed.map(|allowance| allowance.hazard).collect();
     }
     let left_out = |is_confirmed: bool| {
         let meant =
-            others.iter().filter(|lock| lock.is_likely && lock.is_confirmed == is_confirmed);
+            others.iter().filter(|lock| lock.is_likely && lock.is_confirmed() == is_confirmed);
         meant.map(|lock| lock.pattern.clone()).collect()
     };
     let is_service = logs.iter().any(|log| log.end == End::Stopped);
@@ -311,6 +313,9 @@ pub(crate) fn add_renewals(lock: &mut Lock, index: usize, stalled: &Log) {
             || request.role() == Some(Role::Renew) && request.error.is_none();
         if is_renewal && request.part.is_some_and(|(lock, _)| lock == index) {
             let usage = lock.usages.entry(request.signature.clone()).or_default();
+            if request.effect() == Effect::Renewed {
+                usage.source = Source::Observed;
+            }
             usage.renews = true;
             usage.has_token |= request.token.is_some();
             usage.needs_cache |= request.needs_cache;

@@ -8,7 +8,7 @@ use super::thresholds::{EXIT_LAG, PACES_AT_WORK};
 use super::work::repeated;
 use super::{Hints, connected, learn, with_roles};
 use crate::log::{End, Event, Events, Log, Micros};
-use crate::profile::{Lock, Profile, Sample};
+use crate::profile::{Lock, Profile, Sample, Source};
 use crate::work::Recogniser;
 
 /// For a program whose work has no lock that was recognised. Its repeated lines are work, if a second copy waits for them.
@@ -25,14 +25,14 @@ pub(crate) fn learn_blindly(
         let steps = log.events().filter(|(_, event)| recogniser.step(event).is_some());
         let lines: Vec<&str> = steps.clone().filter_map(|(_, event)| event.line()).collect();
         let mut steps: Vec<Micros> = steps.map(|(at, _)| at).collect();
-        if profile.service_time.is_some() {
+        if profile.is_service() {
             steps.truncate(first_job(&profile, &steps).len());
             // The next job may follow without a break.
             steps.truncate(counted_lines(&lines).unwrap_or(usize::MAX));
         }
         let from = connected(log);
         let (first_step, last_step) = (steps.first()? - from, steps.last()? - from);
-        let length = if profile.service_time.is_some() { last_step } else { log.until - from };
+        let length = if profile.is_service() { last_step } else { log.until - from };
         let is_at_work = log.until - steps.last()? < PACES_AT_WORK * profile.work.pace;
         Some(vec![Sample {
             length,
@@ -47,7 +47,7 @@ pub(crate) fn learn_blindly(
     let lock = Lock {
         lead: profile.lead,
         is_chosen: true,
-        is_confirmed: true,
+        source: Source::Observed,
         is_opaque: true,
         samples,
         ..Lock::default()
@@ -68,7 +68,7 @@ pub(crate) fn printed_by_waiter(profile: &Profile, log: &Log) -> BTreeSet<String
     let lines = log.of_copy(1).lines();
     let meanwhile = lines.map(|(at, line)| (at, work.kind_of(line))).filter(|(at, kind)| {
         // A service stays when its job is done.
-        let times = of_first.get(kind).filter(|_| profile.service_time.is_some());
+        let times = of_first.get(kind).filter(|_| profile.is_service());
         let done = times.and_then(|times| first_job(profile, times).last().copied());
         *at < done.unwrap_or(exit - EXIT_LAG)
     });

@@ -2,14 +2,14 @@
 
 use super::thresholds::{
     GRACE, LENGTH_SPREAD, PACES_BEFORE_HANDOVER, PACES_BETWEEN_JOBS, SLOW_START, SLOWER_ALONE,
-    STEP_SPREAD, STEPS, TIME_BETWEEN_JOBS,
+    STEP_SPREAD, STEPS, TIME_BETWEEN_JOBS, TTL_ROUNDING, TTLS_IN_A_RUN,
 };
 use crate::analysis::activity::Activity;
 use crate::analysis::ledger::Lease;
-use crate::log::{Events, Log, Micros, SECOND};
+use crate::log::{Event, Events, Log, Micros, SECOND};
 use crate::play::Play;
-use crate::profile::{Lock, Profile};
-use crate::work::{Recogniser, Work};
+use crate::profile::{Lock, Profile, Source};
+use crate::work::Recogniser;
 
 /// Keeps the leases that the runs can be compared by. One that was cut off counts only if no whole one is as long.
 pub(super) fn keep_comparable_leases(lock: &mut Lock) {
@@ -24,8 +24,11 @@ pub(super) fn keep_comparable_leases(lock: &mut Lock) {
 
 /// Whether the first of two copies has done more steps than it does alone. Then the second was idle only because
 /// its job went to the first, as in Sidekiq.
-pub(crate) fn does_more_beside_a_copy(work: &Work, alone: &[Log], together: &Log) -> bool {
-    let recogniser = Recogniser::new(work);
+pub(crate) fn does_more_beside_a_copy(profile: &Profile, alone: &[Log], together: &Log) -> bool {
+    if !profile.is_service() {
+        return false;
+    }
+    let recogniser = Recogniser::new(&profile.work);
     // How long a run has lasted since its first step, and when the others came.
     let course = |log: &Log| {
         let steps = log.of_copy(0).events().filter(|(_, event)| recogniser.step(event).is_some());
@@ -83,4 +86,32 @@ pub(super) fn first_job<'a>(profile: &Profile, steps: &'a [Micros]) -> &'a [Micr
     let is_same_job =
         |step: &Micros, next: &Micros| !profile.is_service() || next - step <= longest;
     steps.chunk_by(is_same_job).next().unwrap_or_default()
+}
+
+/// Whether a lock may be that of a service's framework. Celery's broker has a mutex of its own, which would hide whose
+/// work a line is.
+pub(crate) fn is_minor(profile: &Profile, lock: &Lock) -> bool {
+    profile.is_service() && lock.is_brief() && lock.source != Source::Named
+}
+
+/// The longest TTL that runs with this timeout wait for. That of a service is often not the user's to choose.
+pub(crate) fn longest_ttl(profile: &Profile, timeout: Micros) -> Micros {
+    if profile.is_service() && profile.has_work() {
+        timeout + TTL_ROUNDING
+    } else {
+        timeout / TTLS_IN_A_RUN
+    }
+}
+
+/// The part of a run of two copies that shows whether the second waits. If that of a service works beside the first
+/// later, it has found the lease expired.
+pub(crate) fn while_waiting(profile: &Profile, together: &Log) -> Log {
+    let mut log = together.clone();
+    let admitted = log.of_copy(1).time_of(|event| matches!(event, Event::Admitted));
+    if let Some(since) = admitted.filter(|_| profile.is_service()) {
+        log.truncate(
+            since + profile.time_to_work(&profile.locks[0]) + profile.work.time_to_notice(),
+        );
+    }
+    log
 }

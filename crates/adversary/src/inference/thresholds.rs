@@ -92,6 +92,8 @@ pub(crate) const LENGTH_SPREAD: Percent = Percent(10);
 pub(crate) const LENGTH_NOISE: Micros = 60 * MS;
 /// A lease with more than this of the lock's usual TTL comes from other code.
 pub(crate) const USUAL_TTL: Percent = Percent(150);
+/// A run of a job may take so many TTLs.
+pub(crate) const TTLS_IN_A_RUN: Micros = 4;
 /// What stands in for the TTL of a lock that has none, or an unknown one.
 pub(crate) const ASSUMED_TTL: Micros = SECOND;
 /// A value that is a time so many seconds ahead is a deadline.

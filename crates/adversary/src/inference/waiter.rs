@@ -23,9 +23,8 @@ impl Waiter {
     /// Whether there is a guess to settle, for which the run must go on after the attempt.
     pub(crate) fn is_worth_watching(play: &Play) -> bool {
         let (lock, work) = (play.target(), &play.profile.work);
-        let has_doubt =
-            play.profile.service_time.is_some() || work.lines.len() + work.writes.len() > 1;
-        !lock.is_confirmed || work.trails || (lock.has_work() && has_doubt)
+        let has_doubt = play.profile.is_service() || work.lines.len() + work.writes.len() > 1;
+        !lock.is_confirmed() || work.trails || (lock.has_work() && has_doubt)
     }
 
     pub(super) fn new(run: &Run<'_>, attempt: Micros) -> Self {

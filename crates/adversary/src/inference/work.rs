@@ -75,7 +75,7 @@ fn find_with(
     let has_lines = kinds
         .iter()
         .any(|(name, kind)| kind.is_line && !background.contains(name) && kind.may_be_work(name));
-    if profile.service_time.is_some() || (has_lines && profile.locks.len() == 1) {
+    if profile.is_service() || (has_lines && profile.locks.len() == 1) {
         // A queue writes once or twice for each job, to count and acknowledge it.
         kinds.retain(|_, kind| kind.is_line || kind.most_in_a_lease >= STEPS);
     }
@@ -119,7 +119,7 @@ fn find_with(
             escaped.contains(name) || !background.contains(name) && kind.may_be_work(name)
         });
         let mut leases = runs.iter().flat_map(|(_, activity)| &activity.ledger.leases);
-        let is_leader = profile.service_time.is_some()
+        let is_leader = profile.is_service()
             && leases.all(|lease| !lease.is_released && lease.let_go.is_none());
         drop_rare_lines(&mut kinds, &mut work, is_leader);
         for (name, kind) in &kinds {

@@ -62,6 +62,6 @@ fn ends_job(run: &Run<'_>, release: &LockRequest<'_>) -> bool {
     });
     left.any(|(index, lease)| match copy.steps_of(index).last() {
         Some(step) => step < at + OUTPUT_LAG,
-        None => run.profile.locks[lease.lock].is_confirmed,
+        None => run.profile.locks[lease.lock].is_confirmed(),
     })
 }

@@ -4,6 +4,7 @@ use leasehold_history::words::duration;
 
 use super::oracle_of;
 use crate::Hazard;
+use crate::inference::thresholds::TTLS_IN_A_RUN;
 use crate::log::{Micros, SECOND};
 use crate::profile::{Lock, Profile};
 use crate::verdict::Outcome;
@@ -108,7 +109,7 @@ impl Program<'_> {
             Some(ttl) if ttl > self.longest_ttl => {
                 let mut hint = "use a shorter TTL in the test".to_owned();
                 if ttl < 3_600 * SECOND && self.lock.has_work() {
-                    let factor = if self.profile.service_time.is_some() { 1 } else { 4 };
+                    let factor = if self.profile.is_service() { 1 } else { TTLS_IN_A_RUN };
                     hint += &format!(", or add --timeout {}s", factor * (ttl / SECOND + 1));
                 }
                 Err(Outcome::not_checked(

@@ -132,7 +132,7 @@ impl Faults {
         let notice = play.profile.work.time_to_notice() + lock.longest(|lease| lease.first_step);
         let after_expiry = ttl + notice + SECOND;
         let giving_up = play.profile.patience + lock.longest(|lease| lease.first_step) + GRACE;
-        let is_service = play.profile.service_time.is_some();
+        let is_service = play.profile.is_service();
         let effect = match (step.fault, step.role) {
             (Fault::Delay, _) => delay(play),
             (Fault::Stall | Fault::ShortStall, _) => ttl + PAST_EXPIRY,
@@ -180,7 +180,7 @@ pub(super) fn longest_lateness(play: &Play) -> Micros {
 pub(super) fn delay(play: &Play) -> Micros {
     let work = &play.profile.work;
     // The heartbeat of a service is slower than its work.
-    let gap = if play.profile.service_time.is_some() { work.pace } else { work.gap };
+    let gap = if play.profile.is_service() { work.pace } else { work.gap };
     (gap * 5 / 2).clamp(300 * MS, 3 * SECOND)
 }
 

@@ -134,7 +134,7 @@ fn has_shown_denial(run: &Run<'_>) -> bool {
     }
     has_passed(run, run.attempt(), listening)
         || run.attempt().is_none() && run.others()[0].exit().is_some()
-        || is_job_done(run) && run.lock.is_confirmed
+        || is_job_done(run) && run.lock.is_confirmed()
 }
 
 /// Whether the first copy has stopped working. A job exits then, while a service releases its lock or falls silent.
