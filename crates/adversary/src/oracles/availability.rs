@@ -103,3 +103,24 @@ fn is_usual(Run { profile, lock, log, .. }: &Run<'_>, lease: &Lease, steps: usiz
     log.end.is_complete()
         && (is_left || log.end == End::CutOff && lease.covers(log.until) && is_active)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::oracles::script::Case;
+
+    #[test]
+    fn two_of_three_servers_must_suffice() {
+        for (hazard, fault) in
+            [(Hazard::NeedsAllNodes, "down"), (Hazard::WaitsForAllNodes, "partition")]
+        {
+            let job = "0 acquire, 100..900 work, 1000 release";
+            let given_up = "0 acquire, 10 release";
+            let fault = format!("0 {fault} acquire#1 n0");
+            let case = Case::learned(hazard, 3, job);
+            case.violated(&format!("{fault}, {given_up}"), "no job was done");
+            case.held(&format!("{fault}, {job}"));
+            Case::learned(hazard, 3, given_up).unknown(&fault, "no work was seen");
+        }
+    }
+}

@@ -43,3 +43,19 @@ impl Oracle for BusyWait {
         Vec::new()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::oracles::script::Case;
+
+    #[test]
+    fn six_retries_without_a_pause_are_a_loop() {
+        let case = Case::new(Hazard::RetriesWithoutPause);
+        let tries = |count| format!("0 steal acquire#1{}", ", 0 acquire".repeat(count));
+        case.violated(&tries(7), "6 tries in a row");
+        case.held(&tries(6));
+        case.held("0 steal acquire#1, 0..900 acquire");
+        case.missed(&tries(0));
+    }
+}

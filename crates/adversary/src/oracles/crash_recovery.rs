@@ -55,3 +55,21 @@ fn orphaned_lease<'a>(run: &'a Run<'_>) -> Option<(&'a Lease, Micros)> {
     let killed = killed.max(lease.last_grant());
     (killed..NEVER).contains(&lease.until).then_some((lease, killed))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::oracles::script::Case;
+
+    #[test]
+    fn a_crash_must_not_leave_a_huge_ttl() {
+        let case = Case::new(Hazard::CrashBlocksLock);
+        case.violated("0 kill acquire#1, 0 acquire ttl=3600000, 10 exit", "a job takes 1s");
+        case.violated(
+            "0 acquire, 500 kill renew#1, 500 renew ttl=7000, 510 exit",
+            "its first TTL was 2s",
+        );
+        case.held("0 kill acquire#1, 0 acquire ttl=300000, 10 exit");
+        case.missed("0 kill acquire#1, 0 acquire futile, 10 exit");
+    }
+}

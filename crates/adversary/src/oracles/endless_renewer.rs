@@ -95,3 +95,25 @@ fn after_sigterm(run: &Run<'_>) -> Option<Violation> {
         Violation::new(Hazard::RenewerNeverStops, renewed, &lease.key, text).on(Basis::Copies)
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::oracles::script::Case;
+
+    #[test]
+    fn renewals_must_end_within_a_ttl_after_the_job() {
+        let case = Case::new(Hazard::RenewerNeverStops);
+        case.violated("0 acquire, 1000 release, 1100..3200 renew", "after the release");
+        case.violated(
+            "0 acquire, 900 release, 1000 acquire, 1100..3200 renew, 3300 exit 0",
+            "all others were released",
+        );
+        case.violated(
+            "0 acquire, 50 b acquire, 100 work, 100 term work#1, 200..3200 renew",
+            "after SIGTERM",
+        );
+        case.held("0 acquire, 1000 release, 1100..1500 renew, 3300 exit 0");
+        Case::silent(Hazard::RenewerNeverStops).unknown("0 acquire", "no renewal was seen");
+    }
+}

@@ -71,3 +71,17 @@ pub(super) fn return_after_expiry(log: &Log, lease: &Lease) -> Option<Micros> {
     });
     renewal.map(|(at, _)| at).into_iter().chain(lease.let_go).min()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::oracles::script::Case;
+
+    #[test]
+    fn a_holder_must_come_back_in_time() {
+        let case = Case::new(Hazard::Logged(Cause::ExpiredNobodyHolds));
+        case.violated("0 acquire, 2500 release", "came back 500ms later");
+        case.held("0 acquire, 1900 release, 2500 exit 0");
+        case.missed("0 acquire, 2400 stall, 2500 release");
+    }
+}

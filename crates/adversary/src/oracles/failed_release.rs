@@ -37,3 +37,20 @@ fn violation(log: &Log) -> Option<Violation> {
         format!("its work was done and its release had run, but it ended with exit code {code}");
     Some(Violation::new(Hazard::ReleaseFailsJob, log.until, log.fired(0)?.1, text))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::SECOND;
+    use crate::oracles::script::Case;
+
+    #[test]
+    fn a_lost_reply_to_the_release_must_not_fail_the_job() {
+        let mut case = Case::new(Hazard::ReleaseFailsJob);
+        let lost = "0 acquire, 900 reply_loss release#1, 900 release";
+        case.violated(&format!("{lost}, 950 exit 3"), "exit code 3");
+        case.held(&format!("{lost}, 950 exit 0"));
+        case.profile.service_time = Some(SECOND);
+        case.unknown(lost, "a command that ends with its job");
+    }
+}

@@ -72,3 +72,26 @@ pub(super) fn of_copy(Intrusion { at, copy, holder, request }: Intrusion<'_>) ->
     let text = format!("the {what} of copy {} {verb} the key of copy {}", copy + 1, holder + 1);
     Violation::new(hazard, at, &request.key, text).on(basis)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::oracles::script::Case;
+
+    #[test]
+    fn a_release_must_compare_the_token() {
+        let case = Case::new(Hazard::DeletedByAnothersRelease);
+        case.violated("0 acquire, 900 steal release#1, 900 del", "deleted a rival's key");
+        case.violated("0 acquire, 100 b acquire, 200 b del", "copy 2 deleted the key of copy 1");
+        case.held("0 acquire, 900 steal release#1, 900 release");
+        case.missed("0 acquire, 800 stall, 900 steal release#1, 900 release");
+    }
+
+    #[test]
+    fn a_renewal_must_compare_the_token() {
+        let case = Case::new(Hazard::RenewsAnothersLock);
+        case.violated("0 acquire, 500 steal renew#1, 500 expire", "changed a rival's key");
+        case.held("0 acquire, 500 steal renew#1, 500 renew");
+        Case::silent(Hazard::RenewsAnothersLock).unknown("0 acquire", "no renewal was seen");
+    }
+}

@@ -65,3 +65,17 @@ fn ends_job(run: &Run<'_>, release: &LockRequest<'_>) -> bool {
         None => run.profile.locks[lease.lock].is_confirmed(),
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::oracles::script::Case;
+
+    #[test]
+    fn some_release_must_have_an_effect() {
+        let case = Case::new(Hazard::Logged(Cause::ReleaseRefused));
+        case.violated("0 acquire, 900 release futile, 950 exit 0", "left job locked");
+        case.held("0 acquire, 100 release, 200 acquire, 900 release futile, 950 exit 0");
+        case.missed("0 acquire, 800 stall, 900 release futile, 950 exit 0");
+    }
+}

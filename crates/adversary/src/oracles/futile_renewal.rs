@@ -80,3 +80,18 @@ pub(super) fn why_futile(log: &Log, lease: &Lease) -> Option<String> {
         format!("renewals came every {interval}, but the last set {granted} of a TTL of {ttl}")
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::oracles::script::Case;
+
+    #[test]
+    fn a_renewal_must_last_until_the_next() {
+        let case = Case::new(Hazard::ExpiresDespiteRenewals);
+        case.violated("0 acquire, 500 renew futile, 2200 release", "changed nothing");
+        case.violated("0 acquire, 500 renew ttl=2, 1000 renew", "the last set 2ms");
+        case.held("0 acquire, 500 renew, 2200 release");
+        Case::silent(Hazard::ExpiresDespiteRenewals).unknown("0 acquire", "no renewal was seen");
+    }
+}

@@ -66,3 +66,26 @@ fn stores_new_values(key: &str, log: &Log) -> bool {
     effects.contains(&Effect::Replaced)
         && effects.iter().all(|effect| !matches!(effect, Effect::None | Effect::Added))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::SECOND;
+    use crate::oracles::script::Case;
+
+    #[test]
+    fn a_finding_counts_unless_another_oracle_explains_it() {
+        let hazard = Hazard::Logged(Cause::NeverReleased);
+        let mut case = Case::new(hazard);
+        case.logged.push(Logged {
+            hazard,
+            key: "job".to_owned(),
+            at: 2 * SECOND,
+            count: 1,
+            remedy: String::new(),
+        });
+        case.violated("0 acquire, 2500 exit 0", "1 lease of job");
+        case.held("0 acquire, 500 renew futile, 2500 exit 0");
+        case.missed("0 acquire, 1500 stall, 2500 exit 0");
+    }
+}

@@ -69,3 +69,22 @@ fn is_release_owed(run: &Run<'_>, index: usize) -> bool {
         && run.profile.locks[lease.lock].leases().all(|usual| usual.is_released)
         && run.first().steps.iter().all(|step| step.at < denied)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::SECOND;
+    use crate::oracles::script::Case;
+
+    #[test]
+    fn the_first_key_must_be_released_if_the_second_is_denied() {
+        let mut case = Case::new(Hazard::KeyLeft);
+        let denied = "0 acquire key=first, 10 steal acquire#2, 10 acquire, 50 exit 1";
+        let released = format!("{denied}, 20 release key=first");
+        case.violated(denied, "without releasing first");
+        case.held(&released);
+        case.profile.service_time = Some(SECOND);
+        case.profile.locks[0].is_concurrent = true;
+        case.unknown(&released, "a command that ends with its job");
+    }
+}

@@ -39,3 +39,20 @@ impl Oracle for KeyPerInstance {
         }))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::oracles::script::Case;
+
+    #[test]
+    fn copies_must_lock_the_same_key() {
+        let mut case = Case::new(Hazard::KeyPerInstance);
+        case.profile.locks[0].has_fresh_keys = true;
+        case.profile.locks[0].exclusion = Exclusion::OwnKeys;
+        case.violated("0 acquire key=job:17, 10 b acquire key=job:18", "job:17, job:18");
+        case.held("0 acquire key=job:17, 5 release key=job:17, 10 b acquire key=job:17");
+        case.profile.locks[0].exclusion = Exclusion::Apart("the runs take turns".to_owned());
+        case.unknown("0 acquire", "the runs take turns");
+    }
+}

@@ -27,3 +27,18 @@ impl Oracle for LateCleanup {
         }))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::oracles::script::Case;
+
+    #[test]
+    fn a_late_cleanup_must_spare_the_next_lease() {
+        let case = Case::new(Hazard::DeletedByLateCleanup);
+        let retry = "0 reset acquire#1, 10 late cleanup#1, 200 acquire";
+        case.violated(&format!("{retry}, 230 cleanup sent=10"), "220ms late");
+        case.held(&format!("{retry}, 230 cleanup sent=10 futile"));
+        case.missed(&format!("{retry}, 230 stall"));
+    }
+}

@@ -6,6 +6,8 @@
 pub(crate) mod hit;
 pub(crate) mod judgement;
 pub(crate) mod requirements;
+#[cfg(test)]
+mod script;
 
 mod availability;
 mod busy_wait;
@@ -147,5 +149,39 @@ impl Violation {
 
     fn on(self, basis: Basis) -> Violation {
         Violation { basis, ..self }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn each_hazard_has_one_oracle() {
+        for hazard in Hazard::ALL {
+            let oracles = ORACLES.iter().filter(|oracle| oracle.hazards().contains(hazard));
+            assert_eq!(oracles.count(), 1, "{hazard}");
+        }
+    }
+
+    #[test]
+    fn oracles_know_nothing_of_how_runs_are_made() {
+        for folder in ["oracles", "analysis", "inference", "log"] {
+            for file in
+                fs::read_dir(format!("{}/src/{folder}", env!("CARGO_MANIFEST_DIR"))).unwrap()
+            {
+                let path = file.unwrap().path();
+                let text = fs::read_to_string(&path).unwrap();
+                for module in ["campaign", "scheduler", "runtime", "tokio"] {
+                    assert!(
+                        !text.contains(&format!("{module}::")),
+                        "{} uses {module}",
+                        path.display()
+                    );
+                }
+            }
+        }
     }
 }

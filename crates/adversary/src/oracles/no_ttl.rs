@@ -34,3 +34,18 @@ fn removed_ttl(copy: &Activity<'_>) -> Option<Violation> {
     })?;
     Some(Violation::at_request(Hazard::NoTtl, renewal, "a renewal removed the TTL"))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::oracles::script::Case;
+
+    #[test]
+    fn a_key_must_have_a_ttl_from_its_grant_on() {
+        let case = Case::new(Hazard::NoTtl);
+        case.violated("0 kill acquire#1, 0 acquire ttl=none, 10 exit", "stays without a TTL");
+        case.violated("0 acquire, 500 set ttl=none", "removed the TTL");
+        case.held("0 kill acquire#1, 0 acquire, 10 exit");
+        case.missed("0 kill acquire#1, 0 acquire futile, 10 exit");
+    }
+}

@@ -107,3 +107,20 @@ fn violation(profile: &Profile, grant: &LockRequest<'_>, next: &NextUse) -> Opti
     is_too_long
         .then(|| Violation::new(Hazard::BlockedByOwnKey, grant.at + idle, &grant.request.key, text))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::oracles::script::Case;
+
+    #[test]
+    fn the_key_of_a_lost_grant_must_be_used_or_deleted() {
+        let case = Case::new(Hazard::BlockedByOwnKey);
+        let lost = "0 reply_loss acquire#1, 0 acquire";
+        case.violated(&format!("{lost}, 100..2100 acquire"), "blocked the lock for 2s");
+        case.held(&format!("{lost}, 100 release, 2100 exit 1"));
+        case.held(&format!("{lost}, 100..900 work, 2100 exit 0"));
+        let slow = Case::learned(Hazard::BlockedByOwnKey, 1, "0 acquire ttl=600000, 50 release");
+        slow.unknown(lost, "too long to wait for");
+    }
+}

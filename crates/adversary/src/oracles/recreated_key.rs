@@ -33,3 +33,17 @@ impl Oracle for RecreatedKey {
         )
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::oracles::script::Case;
+
+    #[test]
+    fn a_renewal_must_leave_a_lost_key_alone() {
+        let case = Case::new(Hazard::RenewalRecreatesKey);
+        case.violated("0 acquire, 500 amnesia renew#1, 500 set", "created the missing key");
+        case.held("0 acquire, 500 amnesia renew#1, 500 renew");
+        Case::silent(Hazard::RenewalRecreatesKey).unknown("0 acquire", "no renewal was seen");
+    }
+}

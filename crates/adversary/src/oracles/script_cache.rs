@@ -42,3 +42,18 @@ fn violation(run: &Run<'_>) -> Option<Violation> {
     let text = format!("its {} got NOSCRIPT, and was not sent again", refused.role.text());
     (!is_resent).then(|| Violation::at_request(Hazard::NeedsScriptCache, refused, text))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::oracles::script::Case;
+
+    #[test]
+    fn a_forgotten_script_must_be_sent_again() {
+        let case = Case::new(Hazard::NeedsScriptCache);
+        let refused = "0 acquire, 500 scripts renew#1, 500 renew noscript";
+        case.violated(refused, "was not sent again");
+        case.held(&format!("{refused}, 510 renew"));
+        case.missed(&format!("{refused}, 510 stall"));
+    }
+}

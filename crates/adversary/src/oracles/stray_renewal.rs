@@ -154,3 +154,32 @@ fn has_left_without_release(log: &Log) -> bool {
         && later.clone().any(|(_, request)| request.fault == Some(Fault::Hold))
         && later.all(|(_, request)| request.role() != Some(Role::Release))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::oracles::script::Case;
+
+    #[test]
+    fn a_stray_must_neither_store_the_key_nor_cause_a_complaint() {
+        let mut case = Case::new(Hazard::RenewalAfterOwnRelease);
+        let race = "0 acquire, 900 hold renew#1, 1000 release replied=1300";
+        let refused = format!("{race}, 1010 renew sent=900");
+        case.violated(&format!("{race}, 1010 set sent=900"), "stored the key again");
+        case.violated(&format!("{refused}, 1015 print already taken"), "then it printed");
+        case.violated(&format!("{refused}, 1500 print lock error"), "later it printed");
+        case.held(&format!("{refused}, 1200 print release timed out"));
+        case.profile.hidden_output = Some(Outcome::not_checked("output is hidden", ""));
+        case.unknown(&refused, "but output is hidden");
+    }
+
+    #[test]
+    fn the_release_may_wait_for_the_renewal_but_must_come() {
+        let case = Case::new(Hazard::RenewalAfterOwnRelease);
+        case.held("0 acquire, 900 hold renew#1, 1300 renew sent=900, 1310 release");
+        case.unknown(
+            "0 acquire, 900 hold renew#1, 1300 renew sent=900, 1310 exit 0",
+            "without a release",
+        );
+    }
+}

@@ -160,3 +160,37 @@ fn describe(Overlap { stretches, from, until }: &Overlap<'_>) -> String {
     });
     format!("two copies worked at once for {}: {one} and {other}", duration(until - from))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::oracles::script::Case;
+
+    #[test]
+    fn work_after_the_release_overlaps_but_a_step_in_flight_does_not() {
+        let case = Case::new(Hazard::TwoHolders);
+        let early = "0 acquire, 320 release, 330 b acquire, 350..950 b work";
+        case.violated(&format!("{early}, 100..900 work"), "copy 1 had released the lock");
+        case.held(&format!("{early}, 100..400 work"));
+        case.missed(&format!("{early}, 100..900 work, 500 stall"));
+    }
+
+    #[test]
+    fn an_overlap_with_a_known_cause_has_the_name_of_that() {
+        let log = "0 acquire, 100..900 work, 130 b acquire, 150..950 b work";
+        Case::new(Hazard::WorksAfterDenial).violated(log, "two copies worked at once");
+        Case::new(Hazard::TwoHolders).held(log);
+    }
+
+    #[test]
+    fn it_is_unknown_unless_an_overlap_could_have_been_seen() {
+        let case = Case::new(Hazard::TwoHolders);
+        case.unknown("0 acquire, 100..900 work, 150 b print starting", "never tried");
+        case.unknown("0 acquire, 100..900 work, 130 b acquire, 150 b flush", "flushes");
+        case.unknown(
+            "0 acquire, 50 b acquire, 100 pause work#1, 3000 resume",
+            "no other copy took over",
+        );
+        Case::silent(Hazard::TwoHolders).unknown("0 acquire, 10 b acquire", "no work was seen");
+    }
+}

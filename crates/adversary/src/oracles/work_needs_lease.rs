@@ -155,3 +155,50 @@ fn unclear_work<'a>(run: &Run<'a>, copy: &Activity<'_>) -> Option<&'a str> {
     }
     None
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::oracles::script::Case;
+
+    #[test]
+    fn work_must_stop_when_its_lease_ends() {
+        for (hazard, fault) in [
+            (Hazard::WorksAfterRefusedRenewal, "steal"),
+            (Hazard::WorksAfterExpiry, "partition"),
+            (Hazard::RenewerDies, "refusal"),
+        ] {
+            let case = Case::new(hazard);
+            let until_expiry = format!("0 acquire, 100..2000 work, 550 {fault} renew#1");
+            case.violated(&format!("{until_expiry}, 2100..2900 work"), "after the lease had ended");
+            case.held(&format!("{until_expiry}, 2100..2200 work"));
+            case.unknown(
+                &format!("{until_expiry}, 2100..2900 print skipping order 7"),
+                "may be work",
+            );
+        }
+    }
+
+    #[test]
+    fn a_pause_counts_only_if_it_stops_the_program() {
+        let case = Case::new(Hazard::WorksAfterPause);
+        let pause = "0 acquire, 100 work, 100 pause work#1, 2200 resume";
+        case.violated(&format!("{pause}, 2200..2900 work"), "after the lease had ended");
+        case.held(&format!("{pause}, 2200 work"));
+        case.unknown(&format!("{pause}, 200..2900 work"), "while its processes were stopped");
+    }
+
+    #[test]
+    fn work_must_not_begin_without_a_lease() {
+        for (hazard, fault) in [
+            (Hazard::WorksAfterDenial, "steal"),
+            (Hazard::FailsOpen, "down"),
+            (Hazard::StartsAfterExpiry, "reply_delay"),
+        ] {
+            let attempt = format!("0 {fault} acquire#1, 0 acquire");
+            Case::new(hazard).violated(&format!("{attempt}, 2300 work"), "the work began");
+            Case::new(hazard).held(&format!("{attempt}, 2300 exit 1"));
+            Case::silent(hazard).unknown(&attempt, "no work was seen");
+        }
+    }
+}

@@ -8,6 +8,8 @@ mod node;
 mod proxy;
 mod request;
 mod tap;
+#[cfg(test)]
+mod tests;
 mod tokens;
 
 use std::cell::RefCell;

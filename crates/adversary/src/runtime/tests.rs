@@ -1,0 +1,72 @@
+//! The runtime under a scheduler that knows neither plans nor locks.
+
+use std::time::Duration;
+
+use leasehold_rig::Program;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::task::LocalSet;
+
+use super::handle::CopyHandle;
+use super::{Runtime, Servers};
+use crate::Plan;
+use crate::log::{End, Events, NEVER};
+use crate::play::Play;
+use crate::profile::Profile;
+use crate::scheduler::{Decision, Message, Order, Point, RunState, Scheduler};
+
+/// Holds the first copy's message at this point. Only then does the second copy run, until it has printed a line.
+struct HoldFirst {
+    point: Point,
+    is_holding: bool,
+}
+
+impl Scheduler for HoldFirst {
+    fn decide(&mut self, message: &Message<'_>, run: &mut RunState) -> Decision {
+        match (message.copy, message.point) {
+            (0, Point::Arrival) => Decision::Intercept,
+            (0, point) if point == self.point && run.log.lines().next().is_none() => {
+                self.is_holding = true;
+                Decision::Hold(run.soon())
+            }
+            (1, _) if !self.is_holding => Decision::Hold(run.soon()),
+            _ => Decision::Deliver,
+        }
+    }
+
+    fn tick(&mut self, _: &mut RunState, _: bool) -> Option<End> {
+        None
+    }
+}
+
+/// Increments a counter, and prints the reply.
+async fn count(mut copy: CopyHandle) {
+    let mut stream = TcpStream::connect(copy.addresses()[0]).await.unwrap();
+    stream.write_all(b"INCR counter\r\n").await.unwrap();
+    let mut reply = [0; 4];
+    stream.read_exact(&mut reply).await.unwrap();
+    copy.output(&reply);
+}
+
+/// What two copies print, in the order of the log.
+async fn lines_with_hold_at(point: Point) -> Vec<String> {
+    let executable = Program::Redis.path().unwrap().unwrap().to_owned();
+    let servers = Servers { executable, count: 1, port: 0 };
+    let play = Some(Play::new(&Profile::default(), 0, Plan::together(&[])));
+    let order = Order { play, length: None, timeout: NEVER, keeps_traffic: false };
+    let scheduler = Box::new(HoldFirst { point, is_holding: false });
+    let (runtime, mut copies) = Runtime::start_with(&servers, order, scheduler).await.unwrap();
+    let both = async { tokio::join!(count(copies.remove(0)), count(copies.remove(0))) };
+    tokio::time::timeout(Duration::from_secs(60), both).await.expect("a message is held for ever");
+    let entries = runtime.finish().await.entries.into_iter();
+    entries
+        .filter_map(|entry| Some(format!("copy {}{}", entry.copy, entry.event.line()?)))
+        .collect()
+}
+
+#[tokio::test]
+async fn a_request_or_a_reply_of_one_copy_waits_while_the_other_runs() {
+    let tasks = LocalSet::new();
+    assert_eq!(tasks.run_until(lines_with_hold_at(Point::Sending)).await, ["copy 1:1", "copy 0:2"]);
+    assert_eq!(tasks.run_until(lines_with_hold_at(Point::Reply)).await, ["copy 1:2", "copy 0:1"]);
+}
