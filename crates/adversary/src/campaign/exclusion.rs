@@ -35,8 +35,7 @@ impl ExclusionTest {
         lock.exclusion = self.exclusion;
         if self.ends_by_itself {
             // Its deadline is in a place that the probe does not read.
-            lock.is_opaque = true;
-            lock.usages.clear();
+            lock.make_opaque();
         }
     }
 }

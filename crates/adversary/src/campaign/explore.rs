@@ -30,8 +30,7 @@ pub(crate) fn explore<P: Player>(
     depth: usize,
     results: &mut Results,
 ) {
-    let chosen =
-        profile.locks.iter().enumerate().filter(|(_, lock)| lock.is_chosen && !lock.is_opaque);
+    let chosen = profile.locks.iter().enumerate().filter(|(_, lock)| lock.is_chosen);
     let mut frontier: Vec<Branch> = chosen.flat_map(|(index, lock)| roots(index, lock)).collect();
     let mut explored = Explored { depth, ..Explored::default() };
     for level in 1..=depth {

@@ -9,10 +9,6 @@ const LAST_LINES: usize = 10;
 const FAILURE_WORDS: [&str; 9] =
     ["error", "exception", "fatal", "panic", "refused", "denied", "cannot", "failed", "caused by"];
 
-pub(super) fn has_succeeded(log: &Log) -> bool {
-    matches!(log.end, End::Exited(Some(0)) | End::Stopped)
-}
-
 /// What keeps any lock from being looked for.
 pub(super) fn of_runs(logs: &[Log]) -> Option<Refusal> {
     // Some clients only ask whether the server is a cluster, and then use it as it is.
@@ -20,7 +16,7 @@ pub(super) fn of_runs(logs: &[Log]) -> Option<Refusal> {
     let expected = logs.iter().find_map(Log::expects).filter(|_| !has_requests);
     let connects = |log: &Log| log.time_of(|event| matches!(event, Event::Connected)).is_some();
     let has_connected = has_requests || logs.iter().any(connects);
-    match (expected, logs.iter().find(|log| !has_succeeded(log)).map(|log| log.end)) {
+    match (expected, logs.iter().find(|log| !log.has_succeeded()).map(|log| log.end)) {
         (Some(deployment), _) => Some(Refusal::Expects(deployment)),
         (None, Some(End::TimedOut)) if !has_connected => Some(Refusal::NeverConnects),
         (None, Some(end)) => Some(Refusal::Failed(end)),
@@ -31,7 +27,7 @@ pub(super) fn of_runs(logs: &[Log]) -> Option<Refusal> {
 /// The last lines of a run, after the first and the last two that name a failure. Stack traces and the messages of a
 /// shutdown would push those out.
 pub(super) fn telling_output(logs: &[Log]) -> Vec<String> {
-    let log = logs.iter().find(|log| !has_succeeded(log)).or(logs.last());
+    let log = logs.iter().find(|log| !log.has_succeeded()).or(logs.last());
     let lines = log.into_iter().flat_map(|log| {
         let cut = log.cut();
         log.lines().filter(move |(at, _)| *at <= cut)

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::refusal::{self, has_succeeded, telling_output};
+use super::refusal::{self, telling_output};
 use super::runner::{Player, Progress, both, in_parallel};
 use super::scenarios::provocations;
 use super::tally::ROUNDS;
@@ -92,21 +92,22 @@ impl<P: Player> Campaign<'_, P> {
                 matches!(log.end, End::TimedOut | End::TooLong) || log.expects().is_some()
             };
             let are_alike =
-                logs.iter().all(has_succeeded) && has_lock(&logs[0]) == has_lock(&logs[1]);
+                logs.iter().all(Log::has_succeeded) && has_lock(&logs[0]) == has_lock(&logs[1]);
             if are_alike
-                || logs.iter().all(|log| !has_succeeded(log) && self.has_overrun(log))
-                || logs.iter().all(|log| !has_succeeded(log) && is_hopeless(log))
+                || logs.iter().all(|log| !log.has_succeeded() && self.has_overrun(log))
+                || logs.iter().all(|log| !log.has_succeeded() && is_hopeless(log))
             {
                 return logs;
             }
-            logs.retain(|log| has_succeeded(log) && has_lock(log));
+            logs.retain(|log| log.has_succeeded() && has_lock(log));
             self.runner.take_turns();
             results.runs_collide = true;
         }
-        while logs.len() < 2 && logs.iter().all(|log| has_succeeded(log) || self.has_overrun(log)) {
+        while logs.len() < 2 && logs.iter().all(|log| log.has_succeeded() || self.has_overrun(log))
+        {
             logs.push(self.watch());
         }
-        results.runs_collide &= logs.iter().all(has_succeeded);
+        results.runs_collide &= logs.iter().all(Log::has_succeeded);
         logs
     }
 

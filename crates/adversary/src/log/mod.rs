@@ -129,6 +129,11 @@ impl Log {
         &rest[..rest.partition_point(|entry| entry.at <= until)]
     }
 
+    /// Whether a job has exited with 0, or a service has run until its time was up.
+    pub(crate) fn has_succeeded(&self) -> bool {
+        matches!(self.end, End::Exited(Some(0)) | End::Stopped)
+    }
+
     /// How far it reaches without the shutdown of a service.
     pub(crate) fn cut(&self) -> Micros {
         self.time_of(|event| matches!(event, Event::Shutdown)).unwrap_or(self.until)

@@ -125,7 +125,10 @@ fn name(run: &Run<'_>, lapse: Lapse, last: Option<Step>) -> Option<Hazard> {
 
 /// What counts in a run of several copies. An overlap says more, and is left to `two_holders`.
 fn beside_others<'a>(run: &Run<'_>, copy: &'a Activity<'_>) -> Option<&'a Unprotected> {
-    if run.overlaps.first.is_some() || !run.knows_leases() || escaped_pause(run.log).is_some() {
+    if run.overlaps.first.is_some()
+        || run.contention.has_handed_over
+        || escaped_pause(run.log).is_some()
+    {
         return None;
     }
     let has_expired =

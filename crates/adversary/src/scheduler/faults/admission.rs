@@ -5,9 +5,9 @@
 //! admitted.
 
 use super::Faults;
+use crate::Fault;
 use crate::log::{Event, MS, Micros, NEVER};
 use crate::scheduler::{Control, Message, RunState};
-use crate::{Fault, Role};
 
 /// A stopped copy goes on this long after its request, so that it finds the reply before it reads its clock.
 const HEAD_START: Micros = 15 * MS;
@@ -51,29 +51,13 @@ impl Faults {
         Some(copy)
     }
 
-    /// Whether the copies wait for each other at this request. Where locks are held together, any attempt will do,
-    /// so that a stopped copy holds none. If attempts cannot be told from other requests, any request will.
-    fn is_attempt(&self, message: &Message<'_>) -> bool {
-        let target = self.play.target();
-        let mut parts = message.requests.iter().filter_map(|request| request.part);
-        target.is_opaque
-            || parts.any(|(lock, role)| {
-                role == Role::Acquire && (lock == self.play.lock || target.is_concurrent)
-            })
-    }
-
     fn have_all_arrived(&self) -> bool {
         self.copies.iter().all(|copy| copy.admission != Admission::Starting)
     }
 
     /// Admits the others once the first has the lock. Returns whether that has happened or still can.
     pub(super) fn gather(&mut self, run: &mut RunState) -> bool {
-        let has_lock = if self.play.target().is_opaque {
-            self.copies[0].steps > 0
-        } else {
-            run.copies[0].ledger.leases_of(self.play.lock).count() > self.play.plan.skip
-        };
-        if self.have_all_arrived() && has_lock {
+        if self.have_all_arrived() && self.has_first_got_lock(run) {
             self.admitted = Some(run.now());
             return true;
         }

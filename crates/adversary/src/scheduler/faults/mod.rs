@@ -1,7 +1,8 @@
 //! The scheduler that follows a [`Plan`](crate::Plan) of faults.
 //!
 //! `admission` lines the copies up, and `cursor` says which fault is due. `requests` and `replies` have the faults
-//! at messages, and `work` the others. The run ends when it has reached its `goal` or its `deadline`.
+//! at messages, and `work` the others. The run ends when it has reached its `goal` or its `deadline`. `target`
+//! says what concerns the lock under test.
 
 mod admission;
 mod cursor;
@@ -9,12 +10,12 @@ mod deadline;
 pub(crate) mod goal;
 mod replies;
 mod requests;
+mod target;
 mod work;
 
 use std::collections::BTreeMap;
 
 use super::{Control, Decision, Message, Outage, Point, RunState, Scheduler};
-use crate::Fault;
 use crate::log::{End, Entry, MS, Micros, Request};
 use crate::play::Play;
 use crate::work::Recogniser;
@@ -100,20 +101,6 @@ impl Faults {
         }
         let is_on_lock = message.requests.iter().any(|request| request.part.is_some());
         if is_on_lock { Decision::Intercept } else { Decision::Deliver }
-    }
-
-    /// How a server fails under a fault. Requests on other keys pass where they can, so that work stays visible.
-    fn outage(&self, fault: Fault, node: usize) -> Option<Outage> {
-        let has_data = self.play.profile.data_nodes.contains(&node);
-        match (fault, has_data) {
-            // Any message may be about the lock.
-            (Fault::Partition, _) if self.play.target().is_opaque => Some(Outage::Isolated),
-            (Fault::Partition, _) => Some(Outage::Silent { publishes: has_data }),
-            (Fault::Outage | Fault::Blackout, _) => Some(Outage::Refuses),
-            (Fault::Down, true) => Some(Outage::Resets),
-            (Fault::Down, false) => Some(Outage::Down),
-            _ => None,
-        }
     }
 }
 

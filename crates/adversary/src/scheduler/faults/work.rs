@@ -11,9 +11,6 @@ use crate::log::{Event, Key, Micros, NEVER};
 use crate::scheduler::{Control, RunState};
 use crate::{Fault, Step};
 
-/// So many of the latest leases may cover a step.
-const OPEN_LEASES: usize = 100;
-
 /// A pause, a stall or a blackout that has not ended.
 pub(super) struct Interruption {
     step: Step,
@@ -38,32 +35,6 @@ impl Faults {
         if let Some(index) = copy.cursor.at_start(&self.play, run.now()) {
             self.inflict(number, index, Key::new(), run);
         }
-    }
-
-    /// If an event is a step of work at which a fault is due: the index of that in the plan, and its key.
-    pub(super) fn due_at_work(
-        &mut self,
-        number: usize,
-        event: &Event,
-        run: &RunState,
-    ) -> Option<(usize, Key)> {
-        let step = self.recogniser.step(event)?;
-        let (play, copy, now) = (&self.play, &mut self.copies[number], run.now());
-        copy.last_work = now;
-        copy.steps += usize::from(copy.admission != Admission::Starting);
-        if copy.admission != Admission::Admitted {
-            return None;
-        }
-        if play.target().is_opaque {
-            return copy.cursor.at_work(play, [(&Key::new(), 0)].into_iter(), now);
-        }
-        let recent = run.copies[number].ledger.leases.iter().rev().take(OPEN_LEASES);
-        let held = recent.filter(|lease| {
-            lease.lock == play.lock
-                && lease.covers(now)
-                && (!play.profile.work.names_keys || step.names(&lease.key))
-        });
-        copy.cursor.at_work(play, held.map(|lease| (&lease.key, lease.from)), now)
     }
 
     pub(super) fn inflict(&mut self, copy: usize, index: usize, key: Key, run: &mut RunState) {
