@@ -15,13 +15,14 @@
 //! | `runtime` | servers and proxies: asks the scheduler and writes the log; the only I/O | scheduler |
 //! | `campaign` | chooses and repeats runs, and gives each [`Hazard`] a [`Verdict`] | all but the runtime |
 //!
-//! A run *hits* if its faults have created the situation that they aim at. A violation that a stall of the machine may
-//! have caused does not count, and its run does not hit. A hazard is
+//! A run *hits* if it has come to the situation that its plan aims at: its faults have happened, and a second copy, if
+//! it has one, has tried to get the lock. A violation that a stall of the machine may have caused does not count, and
+//! its run does not hit. A hazard is
 //!
 //! - **found** if its oracle reports a violation in two runs with the same plan;
 //! - **clean** if no run shows it, and the runs that aim at it hit without the oracle calling it unknown;
 //! - **not checked** if it is unknown, and **not applicable** if the program has nothing that it could concern;
-//! - **inconclusive** if it was seen only once, or if its runs do not hit even when they are repeated.
+//! - **inconclusive** if it was seen only once, or if repeated runs do not hit and no oracle can tell why.
 //!
 //! | term | meaning |
 //! |---|---|

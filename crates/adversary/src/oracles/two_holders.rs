@@ -1,12 +1,14 @@
 //! No two copies work at the same time under one lock.
 //!
-//! The campaign plays two copies without a fault: the first gets the lock, and then the second is let in. Further
-//! runs disturb the holder or the waiters. Those can show a violation, but are not needed for "clean".
+//! One plan aims at this hazard, and has no fault: the first copy gets the lock, and then the second is let in. Only
+//! its runs can make it clean or not checked. Plans that disturb the holder or the waiters can only find it.
 //!
-//! - **Violated** if two copies *overlap* under a key that is known to keep a second copy out. That is, for more
-//!   than 100 ms both do steps at their usual pace: one at least three steps, and the other at least two. So a single
-//!   step in flight is no overlap. (Each further lease that a copy holds at the same time adds a step to both
-//!   numbers, and so does output in batches.)
+//! - **Violated** if two copies *overlap* under an exclusive key. A key is exclusive if it has turned a copy away, in
+//!   this run or in an earlier one, in which the release was delayed for that purpose.
+//!
+//!   Copies overlap if both do steps at their usual pace for more than 100 ms: one at least three steps, and the other
+//!   at least two. So a single step in flight is no overlap. Both numbers are higher by one for each further lease that
+//!   a copy holds at the same time, and by one if its output comes in batches.
 //!
 //!   An overlap is reported under the name of its [`cause`], such as `works_after_pause`. It is `two_holders` only if
 //!   a copy works on after its own release, or if no cause shows.
@@ -34,10 +36,11 @@ impl Oracle for TwoHolders {
         &[Hazard::TwoHolders]
     }
 
+    /// Each error makes the hazard "not checked" without a run. With `open()`, runs decide.
     fn requires(&self, _: Hazard, program: Program<'_>) -> Aim {
         let Program { profile, lock, .. } = program;
         if let Exclusion::Apart(reason) = &lock.exclusion {
-            // For example, they share the lock, or flush each other's keys.
+            // Two copies never compete: for example, the lock is a shared one, or they flush each other's keys.
             Err(Outcome::without_copies(reason))
         } else if lock.exclusion == Exclusion::OwnKeys {
             Err(Outcome::without_copies("each has keys of its own"))
@@ -104,7 +107,9 @@ fn cause(run: &Run<'_>, stretch: &Stretch<'_>, until: Micros) -> Option<Reason> 
     let copy = &run.copies[stretch.copy];
     let lease = stretch.lease.map(|index| &copy.ledger.leases[index]);
     let fault = copy.log.faults().rfind(|(at, ..)| *at <= until).map(|(_, fault, _)| fault);
+    // Only a release in time counts. A holder whose lease has expired in a pause has not released it.
     let has_released = lease.is_some_and(|lease| lease.is_released);
+    // The first arm that fits names it. A copy that was cut off from its servers is named by that in any case.
     let hazard = match (lease, fault) {
         (Some(lease), _) if lease.until >= until => return None,
         (None, Some(Fault::Reset | Fault::Refusal | Fault::Down | Fault::Outage))
@@ -123,7 +128,8 @@ fn cause(run: &Run<'_>, stretch: &Stretch<'_>, until: Micros) -> Option<Reason> 
 }
 
 /// Whether a run of several copies, in which all faults have happened, would have shown an overlap. If not, it is
-/// repeated. An error is what the user is told if that does not help.
+/// repeated. If that does not help, the hazards that it aims at are "not checked" after an error, and "inconclusive"
+/// after `Ok(false)`. Pauses and partitions of two copies aim at other hazards, and come here too.
 pub(super) fn reach(run: &Run<'_>) -> Result<bool, Outcome> {
     let is_paused = run.play.plan.has(Fault::Pause);
     let is_cut_off = run.play.plan.has(Fault::Partition);
@@ -163,6 +169,8 @@ fn describe(Overlap { stretches, from, until }: &Overlap<'_>) -> String {
 
 #[cfg(test)]
 mod tests {
+    //! `script` explains these logs. `b` is the second copy, and `acquire` is denied while the key is taken.
+
     use super::*;
     use crate::oracles::script::Case;
 
