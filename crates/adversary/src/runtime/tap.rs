@@ -12,7 +12,7 @@ use super::wall_clock;
 use crate::measure::traffic::{Exchange, Rival, Traffic};
 
 /// The argument of the `PING` after which no line of `MONITOR` is missing.
-const END: &str = "leasehold-end-of-proxy";
+const END: &str = "leasehold-end-of-run";
 
 /// Does nothing in a run that keeps no logs.
 #[derive(Default)]

@@ -142,14 +142,14 @@ impl RunState {
         }
     }
 
-    /// Lets a copy swap its number with the first, also in the log so far.
-    pub(crate) fn make_first(&mut self, copy: usize) {
-        self.copies.swap(0, copy);
+    /// Lets two copies swap their numbers, also in the log so far.
+    pub(crate) fn swap_numbers(&mut self, one: usize, other: usize) {
+        self.copies.swap(one, other);
         for entry in &mut self.log.entries {
-            if entry.copy == copy {
-                entry.copy = 0;
-            } else if entry.copy == 0 {
-                entry.copy = copy;
+            if entry.copy == one {
+                entry.copy = other;
+            } else if entry.copy == other {
+                entry.copy = one;
             }
         }
     }

@@ -43,6 +43,8 @@ impl Link {
                 scheduler.decide(&message, run)
             });
             match decision {
+                // What waits behind it may change the answer.
+                Decision::Hold(_) if point == Point::Sending && !shows_queue => {}
                 Decision::Hold(until) => self.proxy.driver.sleep_until(until).await,
                 Decision::Reset => return Err(io::ErrorKind::ConnectionReset.into()),
                 Decision::Ignore => return Err(self.stay_silent().await),

@@ -34,15 +34,19 @@ impl Faults {
         if self.copies[copy].admission == Admission::Starting {
             self.copies[copy].admission = Admission::Arrived;
             run.note_start(copy);
-            if !self.have_all_arrived() {
+            let number =
+                self.copies.iter().filter(|it| it.admission == Admission::Starting).count();
+            self.copies.swap(copy, number);
+            run.swap_numbers(copy, number);
+            copy = number;
+            self.copies[copy].cursor.copy = copy;
+            if copy > 0 {
                 run.control(copy, Control::Stop);
                 return None;
             }
-            self.copies.swap(0, copy);
-            run.make_first(copy);
-            copy = 0;
+        } else if self.admitted.is_none() && run.copies[copy].exit.is_none() {
+            return None;
         } else {
-            self.admitted?;
             self.copies[copy].continues = Some(run.now() + HEAD_START);
             run.wake_at(run.now() + HEAD_START);
         }

@@ -31,7 +31,6 @@ impl Faults {
     pub(super) fn begin(&mut self, number: usize, run: &mut RunState) {
         let copy = &mut self.copies[number];
         copy.admission = Admission::Admitted;
-        copy.cursor.copy = number;
         if let Some(index) = copy.cursor.at_start(&self.play, run.now()) {
             self.inflict(number, index, Key::new(), run);
         }
