@@ -32,7 +32,7 @@
 //! | pace | the usual time between two steps |
 //! | signature | what stays the same in a request between runs: a script's digest, or `SET NX` |
 //! | rival | an imitation of another holder: the program's key from an undisturbed run, restored |
-//! | service | a command that does not exit by itself, as a *job* does, and gets SIGTERM |
+//! | service | a command that runs until it gets SIGTERM; a *job* exits by itself |
 //!
 //! `oracles/mod.rs` and `scheduler/mod.rs` say how to add one. `measure` stands apart: it turns runs into server logs
 //! with known answers, to measure `diagnose`.

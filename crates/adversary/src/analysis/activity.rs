@@ -83,7 +83,7 @@ impl<'a> Activity<'a> {
     /// The index of the lease that covers a step, or else of the one that has ended last.
     fn closest_lease(&self, profile: &Profile, at: Micros, step: &WorkStep<'_>) -> Option<usize> {
         let recent = self.ledger.leases.iter().enumerate().rev().take(RECENT_LEASES);
-        let own = recent.filter(|(_, lease)| !profile.work.names_keys || step.names(&lease.key));
+        let own = recent.filter(|(_, lease)| profile.work.may_belong_to(step, &lease.key));
         let covering = own.clone().find(|(_, lease)| lease.covers(at));
         covering.or_else(|| own.max_by_key(|(_, lease)| lease.until)).map(|(index, _)| index)
     }

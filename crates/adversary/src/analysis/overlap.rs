@@ -131,7 +131,7 @@ fn stretches<'a>(play: &Play, number: usize, copy: &Activity<'a>) -> Vec<Stretch
         while let Some((_, attempt)) = attempts.next_if(|(index, _)| *index < step.entry) {
             last_attempt = Some(attempt);
         }
-        let is_named = |key: &str| !work.names_keys || step.work.names(key);
+        let is_named = |key: &str| work.may_belong_to(&step.work, key);
         let attempt = last_attempt.filter(|(.., key)| is_named(key));
         let lease =
             step.lease.or_else(|| ended_lease(&copy.ledger.leases, step.at, attempt, is_named));

@@ -37,7 +37,7 @@ pub(crate) struct Unprotected {
     pub(crate) text: String,
 }
 
-/// Is shown the requests and steps of one copy, in their order.
+/// Follows the requests and steps of one copy, in order.
 pub(super) struct Tracker<'a> {
     profile: &'a Profile,
     /// The first of each kind.

@@ -246,7 +246,7 @@ fn usages<'a>(requests: impl Iterator<Item = &'a Request> + Clone) -> BTreeMap<S
             usage.releases = false;
             usage.is_fixture = true;
         }
-        // No request shows that a test has sent it.
+        // That a request comes from a test's fixture is always a guess.
         usage.source =
             if has_effect && !usage.is_fixture { Source::Observed } else { Source::Guessed };
         (signature.to_owned(), usage)

@@ -1,6 +1,6 @@
 //! The numbers by which a log is read. Each is a guess about how programs behave, and can decide a verdict.
 //!
-//! How long faults and runs last is the matter of the scheduler, and how often they are played that of the campaign.
+//! The scheduler decides how long faults and runs last, and the campaign how often they are played.
 
 use std::ops::Range;
 
@@ -23,7 +23,7 @@ impl Percent {
 
 // Steps of work
 
-/// So many similar lines under one lease are work. And so many steps without a lease count, since no lease can
+/// This many similar lines under one lease are work. And this many steps without a lease count, since no lease can
 /// prevent the step in flight.
 pub(crate) const STEPS: usize = 3;
 /// Work without a lease must also last this long.
@@ -34,11 +34,11 @@ pub(crate) const OUTPUT_LAG: Micros = 50 * MS;
 pub(crate) const BEAT: Micros = 20 * MS;
 /// A time between steps that differs from the usual one by more than this factor is not that of work.
 pub(crate) const GAP_SPREAD: Micros = 4;
-/// A write is work if the undisturbed runs have so many of it together.
+/// A write is work if the undisturbed runs have this many of it together.
 pub(crate) const WRITES: usize = 2;
-/// A pattern with a `*` needs so many lines in each run, because it matches more by chance.
+/// A pattern with a `*` needs this many lines in each run, because it matches more by chance.
 pub(crate) const LINES_OF_A_PATTERN: usize = 2 * STEPS;
-/// A line that is so many times rarer than the most frequent one is no work.
+/// A line that is this many times rarer than the most frequent one is not work.
 pub(crate) const RARE: usize = 5;
 /// The same for a line that only comes with renewals.
 pub(crate) const RARE_WITH_RENEWALS: usize = 2;
@@ -52,22 +52,22 @@ pub(crate) const EMPTY_LEASE: Micros = 50 * MS;
 pub(crate) const ESCAPED_WORK: Micros = SECOND;
 /// Work that prints nothing for this long waits for something.
 pub(crate) const WAIT_IN_WORK: Micros = 50 * MS;
-/// So many leases are searched for the one that a step belongs to.
+/// This many leases are searched for the one that a step belongs to.
 pub(crate) const RECENT_LEASES: usize = 1_000;
 
 // Kinds of lines
 
-/// A `*` stands for up to so many words, as in a name.
+/// A `*` stands for up to this many words, as in a name.
 pub(crate) const LONGEST_GAP: usize = 3;
 /// Fewer templates that are alike are rather the phases of a job.
 pub(crate) const VARIANTS: usize = 4;
-/// A wider pattern replaces a closer one if it has so many times as many variants.
+/// A wider pattern replaces a closer one if it has this many times as many variants.
 pub(crate) const WIDER_PATTERN: usize = 3;
-/// Patterns are learned from so many templates at most.
+/// Patterns are learned from this many templates at most.
 pub(crate) const SAMPLE: usize = 2_000;
-/// So many patterns are kept, because each line is compared with each.
+/// This many patterns are kept, because each line is compared with each.
 pub(crate) const PATTERNS: usize = 16;
-/// So many hexadecimal digits and hyphens are one ID.
+/// This many hexadecimal digits and hyphens are one ID.
 pub(crate) const UUID_LENGTH: usize = 32;
 /// A longer random part of a line may name a job.
 pub(crate) const PROCESS_ID_LENGTH: usize = 7;
@@ -92,24 +92,24 @@ pub(crate) const LENGTH_SPREAD: Percent = Percent(10);
 pub(crate) const LENGTH_NOISE: Micros = 60 * MS;
 /// A lease with more than this of the lock's usual TTL comes from other code.
 pub(crate) const USUAL_TTL: Percent = Percent(150);
-/// A run of a job may take so many TTLs.
+/// A run of a job may take this many TTLs.
 pub(crate) const TTLS_IN_A_RUN: Micros = 4;
 /// What stands in for the TTL of a lock that has none, or an unknown one.
 pub(crate) const ASSUMED_TTL: Micros = SECOND;
-/// A value that is a time so many seconds ahead is a deadline.
+/// A value that is a time this many seconds ahead is a deadline.
 pub(crate) const DEADLINE_SECONDS: Range<f64> = 0.1..86_400.0;
 /// A shorter argument must equal a token to present it. It could be a part of one by chance.
 pub(crate) const SHORTEST_TOKEN_PART: usize = 12;
-/// For so many keys that may be locks, the work under them is looked for. A cache may have thousands.
+/// For this many keys that may be locks, the work under them is looked for. A cache may have thousands.
 pub(crate) const GUESSES: usize = 32;
-/// So many of those are put to the test with two copies.
+/// This many of those are put to the test with two copies.
 pub(crate) const TRIALS: usize = 8;
 
 // Jobs, and copies beside each other
 
-/// Beside others, a copy may take so many times as long as usual to get to its first step.
+/// Beside others, a copy may take this many times as long as usual to get to its first step.
 pub(crate) const SLOW_START: Micros = 2;
-/// A copy that begins this much later still has waited for something else than the key.
+/// A copy that begins this much later still has waited for something other than the key.
 pub(crate) const LATE_START: Micros = 200 * MS;
 /// A job goes on unless its next step is overdue by this multiple of its pace.
 pub(crate) const PACES_AT_WORK: Micros = 2;
@@ -155,7 +155,7 @@ pub(crate) const LONGEST_TAIL: Micros = SECOND;
 pub(crate) const PROMPT_COMPLAINT: Micros = 20 * MS;
 /// A retry within this time has had no pause.
 pub(crate) const NO_PAUSE: Micros = 4 * MS;
-/// So many of them in a row are a loop. Some libraries only begin a new series at once.
+/// This many of them in a row are a loop. Some libraries only begin a new series at once.
 pub(crate) const SPINS: usize = 6;
 /// A key whose grant was lost may stay unused for this much of its TTL.
 pub(crate) const IDLE_KEY: Percent = Percent(50);
@@ -171,7 +171,7 @@ pub(crate) const HIDDEN_WORK: Percent = Percent(200);
 pub(crate) const GROWN_TTL: Percent = Percent(300);
 /// A crash may block a lock for this long, or for [`BLOCKED_JOBS`], whichever is longer.
 pub(crate) const LONGEST_BLOCK: Micros = 300 * SECOND;
-/// A crash may block a lock for the time of so many jobs.
+/// A crash may block a lock for the time of this many jobs.
 pub(crate) const BLOCKED_JOBS: Micros = 100;
 /// A measured TTL may exceed the configured one by this much.
 pub(crate) const TTL_ROUNDING: Micros = SECOND;

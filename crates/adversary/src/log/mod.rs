@@ -90,7 +90,7 @@ impl End {
         matches!(self, End::Exited(_) | End::Stopped)
     }
 
-    /// Whether the program has had all its time, so that it counts what it has not done.
+    /// Whether the program has had all its time, so that a missing action counts as evidence.
     pub(crate) fn is_complete(self) -> bool {
         self.has_command_ended() || self == End::CutOff
     }
@@ -123,7 +123,7 @@ impl Log {
         self.entries.iter().map(|entry| entry.copy + 1).fold(1, usize::max)
     }
 
-    /// The entries from one time to another, with both.
+    /// The entries from one time to another, inclusive.
     pub(crate) fn between(&self, from: Micros, until: Micros) -> &[Entry] {
         let rest = &self.entries[self.entries.partition_point(|entry| entry.at < from)..];
         &rest[..rest.partition_point(|entry| entry.at <= until)]

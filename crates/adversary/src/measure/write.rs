@@ -10,7 +10,7 @@ use crate::log::Micros;
 /// The tokens of a test are no secret, and equal ones must have equal hashes on all servers.
 const SALT: u128 = 0;
 /// The address of what the runtime sends.
-const STAGE: &str = "10.0.0.3:10000";
+const RUNTIME: &str = "10.0.0.3:10000";
 
 /// The path and the text of each log. `loaded` are the scripts that the servers had from the start.
 pub(super) fn files(
@@ -45,12 +45,12 @@ fn load(node: usize, at: Micros, script: &[u8]) -> Command {
     let digest = sha1_smol::Sha1::from(script).digest().to_string();
     Command {
         node,
-        client: STAGE.to_owned(),
+        client: RUNTIME.to_owned(),
         database: 0,
         arrived: 0,
         sent: at,
         reply: Some((at, Reply::Value(digest.into_bytes()))),
-        shown: Some((at, lines(at, STAGE, 0, std::slice::from_ref(&words)))),
+        shown: Some((at, lines(at, RUNTIME, 0, std::slice::from_ref(&words)))),
         words,
     }
 }
@@ -60,7 +60,7 @@ fn monitor(commands: &[&Command], traffic: &Traffic) -> String {
     let mut shown: Vec<_> = commands.iter().filter_map(|command| command.shown.as_ref()).collect();
     shown.retain(|(at, _)| *at <= traffic.until);
     shown.sort_by_key(|(at, _)| *at);
-    let end = lines(traffic.until, STAGE, 0, &[vec![b"PING".to_vec()]]);
+    let end = lines(traffic.until, RUNTIME, 0, &[vec![b"PING".to_vec()]]);
     let all = shown.iter().flat_map(|(_, lines)| lines).chain(&end);
     ["OK"].into_iter().chain(all.map(String::as_str)).flat_map(|line| [line, "\n"]).collect()
 }

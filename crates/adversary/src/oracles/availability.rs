@@ -107,7 +107,7 @@ fn is_usual(Run { profile, lock, log, .. }: &Run<'_>, lease: &Lease, steps: usiz
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::oracles::script::Case;
+    use crate::oracles::test_case::Case;
 
     #[test]
     fn two_of_three_servers_must_suffice() {

@@ -47,7 +47,7 @@ impl Oracle for BusyWait {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::oracles::script::Case;
+    use crate::oracles::test_case::Case;
 
     #[test]
     fn six_retries_without_a_pause_are_a_loop() {

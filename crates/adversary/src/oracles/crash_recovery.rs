@@ -59,7 +59,7 @@ fn orphaned_lease<'a>(run: &'a Run<'_>) -> Option<(&'a Lease, Micros)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::oracles::script::Case;
+    use crate::oracles::test_case::Case;
 
     #[test]
     fn a_crash_must_not_leave_a_huge_ttl() {

@@ -99,7 +99,7 @@ fn after_sigterm(run: &Run<'_>) -> Option<Violation> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::oracles::script::Case;
+    use crate::oracles::test_case::Case;
 
     #[test]
     fn renewals_must_end_within_a_ttl_after_the_job() {

@@ -75,7 +75,7 @@ pub(super) fn return_after_expiry(log: &Log, lease: &Lease) -> Option<Micros> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::oracles::script::Case;
+    use crate::oracles::test_case::Case;
 
     #[test]
     fn a_holder_must_come_back_in_time() {

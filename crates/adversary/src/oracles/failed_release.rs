@@ -42,7 +42,7 @@ fn violation(log: &Log) -> Option<Violation> {
 mod tests {
     use super::*;
     use crate::SECOND;
-    use crate::oracles::script::Case;
+    use crate::oracles::test_case::Case;
 
     #[test]
     fn a_lost_reply_to_the_release_must_not_fail_the_job() {

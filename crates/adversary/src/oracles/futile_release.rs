@@ -69,7 +69,7 @@ fn ends_job(run: &Run<'_>, release: &LockRequest<'_>) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::oracles::script::Case;
+    use crate::oracles::test_case::Case;
 
     #[test]
     fn some_release_must_have_an_effect() {

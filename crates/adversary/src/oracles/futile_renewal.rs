@@ -84,7 +84,7 @@ pub(super) fn why_futile(log: &Log, lease: &Lease) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::oracles::script::Case;
+    use crate::oracles::test_case::Case;
 
     #[test]
     fn a_renewal_must_last_until_the_next() {

@@ -71,7 +71,7 @@ fn stores_new_values(key: &str, log: &Log) -> bool {
 mod tests {
     use super::*;
     use crate::SECOND;
-    use crate::oracles::script::Case;
+    use crate::oracles::test_case::Case;
 
     #[test]
     fn a_finding_counts_unless_another_oracle_explains_it() {

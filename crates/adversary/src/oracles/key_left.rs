@@ -74,7 +74,7 @@ fn is_release_owed(run: &Run<'_>, index: usize) -> bool {
 mod tests {
     use super::*;
     use crate::SECOND;
-    use crate::oracles::script::Case;
+    use crate::oracles::test_case::Case;
 
     #[test]
     fn the_first_key_must_be_released_if_the_second_is_denied() {

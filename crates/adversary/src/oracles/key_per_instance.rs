@@ -43,7 +43,7 @@ impl Oracle for KeyPerInstance {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::oracles::script::Case;
+    use crate::oracles::test_case::Case;
 
     #[test]
     fn copies_must_lock_the_same_key() {

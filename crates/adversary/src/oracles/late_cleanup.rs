@@ -31,7 +31,7 @@ impl Oracle for LateCleanup {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::oracles::script::Case;
+    use crate::oracles::test_case::Case;
 
     #[test]
     fn a_late_cleanup_must_spare_the_next_lease() {

@@ -7,7 +7,7 @@ pub(crate) mod hit;
 pub(crate) mod judgement;
 pub(crate) mod requirements;
 #[cfg(test)]
-mod script;
+mod test_case;
 
 mod availability;
 mod busy_wait;
@@ -15,15 +15,15 @@ mod crash_recovery;
 mod endless_renewer;
 pub(crate) mod expired_lease;
 mod failed_release;
-mod foreign_key;
 mod futile_release;
 mod futile_renewal;
 mod history;
 mod key_left;
 mod key_per_instance;
 mod late_cleanup;
+mod lost_grant;
 mod no_ttl;
-mod own_key;
+mod ownership;
 mod recreated_key;
 mod script_cache;
 mod stray_renewal;
@@ -41,7 +41,7 @@ use requirements::{Aim, Program, open};
 
 /// If two report the same hazard in a run, the earlier one is shown.
 pub(crate) const ORACLES: &[&dyn Oracle] = &[
-    &foreign_key::ForeignKey,
+    &ownership::Ownership,
     &two_holders::TwoHolders,
     &work_needs_lease::WorkNeedsLease,
     &availability::Availability,
@@ -49,7 +49,7 @@ pub(crate) const ORACLES: &[&dyn Oracle] = &[
     &stray_renewal::StrayRenewal,
     &recreated_key::RecreatedKey,
     &no_ttl::NoTtl,
-    &own_key::OwnKey,
+    &lost_grant::LostGrant,
     &busy_wait::BusyWait,
     &script_cache::ScriptCache,
     &futile_renewal::FutileRenewal,

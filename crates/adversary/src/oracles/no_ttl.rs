@@ -38,7 +38,7 @@ fn removed_ttl(copy: &Activity<'_>) -> Option<Violation> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::oracles::script::Case;
+    use crate::oracles::test_case::Case;
 
     #[test]
     fn a_key_must_have_a_ttl_from_its_grant_on() {

@@ -22,7 +22,7 @@ impl Oracle for RecreatedKey {
 
     fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
         let Some(copy) = run.alone() else { return Vec::new() };
-        // After a release, it is the matter of `stray_renewal`.
+        // `stray_renewal` judges those after a release.
         let mut renewals =
             copy.requests.iter().filter(|ran| (ran.role, ran.anomaly) == (Role::Renew, None));
         let renewal =
@@ -37,7 +37,7 @@ impl Oracle for RecreatedKey {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::oracles::script::Case;
+    use crate::oracles::test_case::Case;
 
     #[test]
     fn a_renewal_must_leave_a_lost_key_alone() {

@@ -46,7 +46,7 @@ fn violation(run: &Run<'_>) -> Option<Violation> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::oracles::script::Case;
+    use crate::oracles::test_case::Case;
 
     #[test]
     fn a_forgotten_script_must_be_sent_again() {

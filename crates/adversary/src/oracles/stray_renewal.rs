@@ -158,7 +158,7 @@ fn has_left_without_release(log: &Log) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::oracles::script::Case;
+    use crate::oracles::test_case::Case;
 
     #[test]
     fn a_stray_must_neither_store_the_key_nor_cause_a_complaint() {

@@ -95,7 +95,7 @@ fn violation(run: &Run<'_>, overlap: &Overlap<'_>) -> Violation {
         (Some((_, Reason::Other(hazard))), _) => named(hazard),
         // Both have a lease, because one has deleted or changed the key of the other.
         (None, Some(intrusion)) => {
-            let Violation { hazard, basis, .. } = super::foreign_key::of_copy(intrusion);
+            let Violation { hazard, basis, .. } = super::ownership::of_copy(intrusion);
             named(hazard).on(basis)
         }
         (None, None) => named(Hazard::TwoHolders),
@@ -169,10 +169,10 @@ fn describe(Overlap { stretches, from, until }: &Overlap<'_>) -> String {
 
 #[cfg(test)]
 mod tests {
-    //! `script` explains these logs. `b` is the second copy, and `acquire` is denied while the key is taken.
+    //! `test_case` explains these logs. `b` is the second copy, and `acquire` is denied while the key is taken.
 
     use super::*;
-    use crate::oracles::script::Case;
+    use crate::oracles::test_case::Case;
 
     #[test]
     fn work_after_the_release_overlaps_but_a_step_in_flight_does_not() {

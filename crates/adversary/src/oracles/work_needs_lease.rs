@@ -162,7 +162,7 @@ fn unclear_work<'a>(run: &Run<'a>, copy: &Activity<'_>) -> Option<&'a str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::oracles::script::Case;
+    use crate::oracles::test_case::Case;
 
     #[test]
     fn work_must_stop_when_its_lease_ends() {

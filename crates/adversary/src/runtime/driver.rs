@@ -15,7 +15,7 @@ use crate::scheduler::{Action, Control, Outage, RunState, Scheduler};
 pub(super) const TICK: Micros = 20 * MS;
 /// The log is analysed no more often than this.
 const ANALYSIS_INTERVAL: Micros = 100 * MS;
-/// And messages get so many times the time that it takes.
+/// The interval is also at least this multiple of the last analysis, which blocks all messages.
 const ANALYSIS_SHARE: Micros = 20;
 /// How long a client that expects other servers gets to use these all the same.
 const WRONG_SERVERS: Micros = 5 * SECOND;

@@ -145,7 +145,7 @@ impl Link {
         self.await_turn().await?;
         self.wire.hold();
         if decision == Decision::Intercept {
-            // Most requests are not, and its state would make the future of each much larger.
+            // Boxed, so that the future of an ordinary request stays small.
             return Box::pin(self.intercept(&received, subjects, needs_probes)).await;
         }
         let recorded = self.observe(&received, subjects).await?;

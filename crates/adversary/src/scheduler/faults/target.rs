@@ -50,7 +50,7 @@ impl Faults {
         let held = recent.filter(|lease| {
             lease.lock == play.lock
                 && lease.covers(now)
-                && (!play.profile.work.names_keys || step.names(&lease.key))
+                && play.profile.work.may_belong_to(&step, &lease.key)
         });
         copy.cursor.at_work(play, held.map(|lease| (&lease.key, lease.from)), now)
     }

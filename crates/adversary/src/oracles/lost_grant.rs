@@ -15,9 +15,9 @@ use crate::log::{Effect, End, Micros, NEVER, Request, tokens};
 use crate::profile::Profile;
 use crate::{Fault, Hazard};
 
-pub(super) struct OwnKey;
+pub(super) struct LostGrant;
 
-impl Oracle for OwnKey {
+impl Oracle for LostGrant {
     fn hazards(&self) -> &[Hazard] {
         &[Hazard::BlockedByOwnKey]
     }
@@ -111,7 +111,7 @@ fn violation(profile: &Profile, grant: &LockRequest<'_>, next: &NextUse) -> Opti
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::oracles::script::Case;
+    use crate::oracles::test_case::Case;
 
     #[test]
     fn the_key_of_a_lost_grant_must_be_used_or_deleted() {

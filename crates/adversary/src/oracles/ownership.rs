@@ -13,9 +13,9 @@ use crate::analysis::ledger::Anomaly;
 use crate::log::Effect;
 use crate::{Fault, Hazard, Role, Step};
 
-pub(super) struct ForeignKey;
+pub(super) struct Ownership;
 
-impl Oracle for ForeignKey {
+impl Oracle for Ownership {
     fn hazards(&self) -> &[Hazard] {
         &[Hazard::DeletedByAnothersRelease, Hazard::RenewsAnothersLock]
     }
@@ -76,7 +76,7 @@ pub(super) fn of_copy(Intrusion { at, copy, holder, request }: Intrusion<'_>) ->
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::oracles::script::Case;
+    use crate::oracles::test_case::Case;
 
     #[test]
     fn a_release_must_compare_the_token() {
