@@ -13,7 +13,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stage: [audit, search, test, programs, slurm, packages]
+        stage: [audit, lint, search, test, programs, races, playground, slurm, packages]
     runs-on: ubuntu-latest
     timeout-minutes: 360
     # As for pull requests. The test on Slurm also creates network namespaces.
