@@ -438,6 +438,33 @@ pub(super) fn article(failure: LockFailure) -> Article {
             ],
             fix: Some(QUIET_RELEASE),
         },
+        LockFailure::ReadBeforeLock => Article {
+            found_by: TEST,
+            steps: &[
+                "A reads a value, and has not got the lock yet.",
+                "B takes the lock, changes the value, and releases.",
+                "A takes the lock, and stores what it has computed from the old value.",
+            ],
+            fix: Some(TRANSACTION),
+        },
+        LockFailure::VerifyFailed => Article {
+            found_by: TEST,
+            steps: &[
+                "A reads before it has the lock, or releases before its commit.",
+                "B runs in that gap, and sees the same data as A.",
+                "Both write, and one update is lost.",
+            ],
+            fix: Some(TRANSACTION),
+        },
+        LockFailure::RanTwice => Article {
+            found_by: TEST,
+            steps: &[
+                "A finds the work undone before it has the lock, or does not look at all.",
+                "B takes the lock, does the work, and releases.",
+                "A takes the lock, and does the work again.",
+            ],
+            fix: Some(TRANSACTION),
+        },
         LockFailure::TwoHolders => Article {
             found_by: &["test", "fake", "check", "sim", "sim --client", "soak"],
             steps: &[

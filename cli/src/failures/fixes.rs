@@ -7,6 +7,7 @@ pub(super) enum Kind {
     Stop,
     Token,
     Acquire,
+    Transaction,
     Errors,
     Servers,
     Failover,
@@ -19,6 +20,7 @@ impl Kind {
             Kind::Stop => "Stop the renewer, then release",
             Kind::Token => "Renew and release only your own token, with a fixed TTL",
             Kind::Acquire => "Acquire with one command, and work only after a grant",
+            Kind::Transaction => "Read, write and commit under the lock",
             Kind::Errors => "Handle errors and missing servers",
             Kind::Servers => "Let the servers keep their keys",
             Kind::Failover => "Wait for replicas, or fence the writes",
@@ -416,4 +418,17 @@ try:
     release(key, token)
 except error:
     log(error)    # the work is done, and the key expires",
+);
+
+pub(super) const TRANSACTION: Fix = fix(
+    Kind::Transaction,
+    "pseudo-code",
+    "\
+with lock(\"order:42\"):
+    with transaction():    # begins after the grant
+        order = read(42)   # again, if it was read before
+        if not order.is_paid:
+            charge(order)
+            mark_paid(order)
+    # committed here, and only then released",
 );

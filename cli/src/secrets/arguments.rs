@@ -15,7 +15,18 @@ pub(super) fn in_arguments(arguments: &[Cow<'_, str>]) -> Vec<Secret> {
         let is_in_command = arguments[..index].iter().any(|earlier| earlier == "--");
         let previous = arguments[..index].last().map_or("", |previous| previous);
         let is_key = argument.starts_with("--key=") || previous == "--key";
-        if !is_in_command && (argument.starts_with("--work=") || previous == "--work") {
+        let value_of = |options: &[&str]| {
+            let joined = argument
+                .split_once('=')
+                .filter(|(name, _)| options.contains(name))
+                .map(|(_, value)| value);
+            joined.or(options.contains(&previous).then_some(argument)).filter(|_| !is_in_command)
+        };
+        if let Some(script) = value_of(&["--setup", "--verify", "--other", "--serve"]) {
+            secrets.extend(in_arguments(&["--", "sh", "-c", script].map(Cow::from)));
+            continue;
+        }
+        if value_of(&["--work", "--once"]).is_some() {
             secrets.extend(in_regex(argument));
             continue;
         }

@@ -50,7 +50,8 @@ pub(crate) fn masked_regex(regex: &str) -> String {
     replaced(regex, places(regex, &known()), ".*").into_owned()
 }
 
-fn masked_line(line: &str) -> String {
+/// A line of output without its secrets.
+pub(crate) fn masked_line(line: &str) -> String {
     mask_line(line, &known())
 }
 

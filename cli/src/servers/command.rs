@@ -19,21 +19,27 @@ const POLL: Duration = Duration::from_millis(10);
 const AFTER_KILL: Duration = Duration::from_secs(4);
 
 /// Starts the command with the addresses of the servers in its environment. `prepare` sets its streams.
+/// The addresses also tell which orphans are its own, unless there is another `mark`.
 pub(super) fn start(
     command: &[OsString],
     servers: &[SocketAddr],
+    mark: Option<String>,
     prepare: impl Fn(&mut Command) -> io::Result<()>,
 ) -> io::Result<Job> {
     let first = servers.first().ok_or(io::ErrorKind::InvalidInput)?;
     let urls: Vec<String> = servers.iter().map(|address| format!("redis://{address}")).collect();
-    Job::start(command, format!("REDIS_URLS={}", urls.join(",")), |command| {
-        command
-            .env("REDIS_URLS", urls.join(","))
-            .env("REDIS_URL", &urls[0])
-            .env("REDIS_HOST", first.ip().to_string())
-            .env("REDIS_PORT", first.port().to_string());
-        prepare(command)
-    })
+    Job::start(
+        command,
+        mark.unwrap_or_else(|| format!("REDIS_URLS={}", urls.join(","))),
+        |command| {
+            command
+                .env("REDIS_URLS", urls.join(","))
+                .env("REDIS_URL", &urls[0])
+                .env("REDIS_HOST", first.ip().to_string())
+                .env("REDIS_PORT", first.port().to_string());
+            prepare(command)
+        },
+    )
 }
 
 /// Ends the command and all that it has started: by SIGTERM, and after `grace` by SIGKILL. Returns

@@ -3,7 +3,8 @@
 //!
 //! A *run* starts one or more *copies* of the program behind proxies. Undisturbed runs come first, and yield a
 //! [`Profile`]: which keys are locks, and which lines or writes are *steps* of work. Further runs follow a [`Plan`]
-//! of faults.
+//! of faults, or a [`Schedule`] for the messages of two copies. Most schedules are judged by the checks in the
+//! user's [`Harness`], and need neither a known lock nor steps.
 //!
 //! | module | job | uses |
 //! |---|---|---|
@@ -31,6 +32,7 @@
 //! | opaque lock | one whose leases cannot be followed, so that only the steps of two copies can test it |
 //! | pace | the usual time between two steps |
 //! | signature | what stays the same in a request between runs: a script's digest, or `SET NX` |
+//! | leader, follower | in a schedule: the copy that begins and is held, and the one that runs meanwhile |
 //! | rival | an imitation of another holder: the program's key from an undisturbed run, restored |
 //! | service | a command that runs until it gets SIGTERM; a *job* exits by itself |
 //!
@@ -40,6 +42,7 @@
 mod allowance;
 mod analysis;
 mod campaign;
+mod harness;
 mod hazard;
 mod inference;
 mod log;
@@ -49,6 +52,7 @@ mod plan;
 mod play;
 mod profile;
 mod runtime;
+mod schedule;
 mod scheduler;
 mod secrets;
 mod trigger;
@@ -58,21 +62,23 @@ mod work;
 pub use allowance::Allowance;
 pub use analysis::timeline::{Moment, MomentKind, Row, Timeline};
 pub use campaign::{Options, Player, Progress, Task, test};
+pub use harness::Harness;
 pub use hazard::Hazard;
 pub use inference::template::template;
 pub use inference::test_runner::{CommandWords, TestRunner};
-pub use log::{Deployment, End, Log, Micros, SECOND, rounded};
+pub use log::{Deployment, End, Log, Micros, SECOND, Verified, rounded};
 pub use measure::traffic::Traffic;
 pub use measure::{KeptRun, RunLogs, Truth, logs};
-pub use oracles::requirements::PRINT_STEPS;
+pub use oracles::requirements::ADD_CHECK;
 pub use plan::{Fault, Plan, PlanFile, Role, Step};
 pub use play::Play;
 pub use profile::{Lock, Profile};
-pub use runtime::{CopyHandle, MAX_EVENTS, Runtime, Servers};
+pub use runtime::{Backend, CopyHandle, Endpoints, MAX_EVENTS, Runtime, Servers};
+pub use schedule::Schedule;
 pub use scheduler::{Control, Order};
 pub use secrets::hide_secrets_with;
 pub use trigger::Trigger;
-pub use verdict::{Explored, Finding, Outcome, Refusal, Results, Scope, Verdict};
+pub use verdict::{Coverage, Explored, Finding, Outcome, Refusal, Results, Scope, Verdict};
 pub use work::{Work, check_work_regex, shortened};
 
 /// The most servers of a run.

@@ -27,6 +27,11 @@ impl Play {
         &self.profile.locks[self.lock]
     }
 
+    /// Whether the user's own checks judge it.
+    pub(crate) fn is_checked(&self) -> bool {
+        self.wanted.iter().any(|hazard| hazard.is_users_check())
+    }
+
     pub(crate) fn undisturbed(profile: &Profile) -> Play {
         Play::new(profile, 0, Plan::default())
     }

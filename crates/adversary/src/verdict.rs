@@ -1,11 +1,12 @@
 //! The results of a test.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use leasehold_history::Severity;
 use serde::Serialize;
 
 use crate::log::{Deployment, End, Micros};
+use crate::profile::Lock;
 use crate::{Hazard, Plan, Profile, Timeline};
 
 /// What a test says about a hazard. Of two verdicts for different locks, the earlier one stands.
@@ -118,8 +119,9 @@ impl Outcome {
 
     /// Of two equal verdicts, that with the likelier or shorter plan, or with a remark, says more.
     fn rank(&self) -> impl Ord + use<> {
-        let plan =
-            self.finding.as_ref().map(|found| (found.plan.trigger().0, found.plan.steps.len()));
+        let plan = self.finding.as_ref().map(|found| {
+            (found.plan.trigger().0, found.plan.steps.len(), found.plan.schedule.is_none())
+        });
         (self.verdict, plan.is_none(), plan, self.is_out_of_reach, self.reason.is_empty())
     }
 }
@@ -149,6 +151,28 @@ pub enum Refusal {
     UnprovenLock,
     /// No lock matches the user's patterns.
     NoChosenLock,
+    /// No line matches `--once`.
+    NoMatch,
+    /// Later runs find the work done, because they do this.
+    WorkDone(String),
+    /// No hold has counted: an example with its reason, and what to do.
+    NoSchedule(String, &'static str),
+}
+
+/// What the verdicts of the user's checks rest on.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Coverage {
+    /// The schedules that have counted.
+    pub played: usize,
+    /// Those of them in which a key was removed.
+    pub lost_keys: usize,
+    /// Further ones, whose message only some runs have.
+    pub unreached: usize,
+    /// The servers whose messages were held.
+    pub servers: BTreeSet<String>,
+    /// What they have left open.
+    #[serde(skip)]
+    pub notes: BTreeSet<String>,
 }
 
 /// How far an exploration has come.
@@ -190,6 +214,8 @@ pub struct Results {
     pub runs_collide: bool,
     /// With `--explore`.
     pub explored: Option<Explored>,
+    /// With `--verify` or `--once`.
+    pub coverage: Option<Coverage>,
     /// How often the command has run.
     pub runs: usize,
     /// Whether the user has ended the test.
@@ -197,6 +223,11 @@ pub struct Results {
 }
 
 impl Results {
+    /// The lock that a finding is about. The user's checks concern the whole program.
+    pub fn lock_of(&self, hazard: Hazard, finding: &Finding) -> Option<&Lock> {
+        self.profile.locks.get(finding.lock).filter(|_| !hazard.is_users_check())
+    }
+
     /// Keeps the outcome that says most about a hazard.
     pub(crate) fn add(&mut self, outcomes: impl IntoIterator<Item = (Hazard, Outcome)>) {
         outcomes.into_iter().for_each(|(hazard, outcome)| self.keep(hazard, outcome, false));

@@ -166,6 +166,16 @@ failures! {
     ReleaseFailsJob "release_fails_job" []
         "A finished job failed, because the reply to its release was lost."
         "Log an error of the release, but do not raise it: the work is done, and the key expires.";
+    ReadBeforeLock "read_before_lock" []
+        "A value was read before the lock, changed by another client, and overwritten under the lock."
+        "Read it again under the lock, unless the new value does not depend on the old one.";
+    VerifyFailed "verify_failed" []
+        "Your check of the data failed after two copies had run."
+        "Let all who share the data lock the same key. Then read, check, write and commit, and \
+         release only after that.";
+    RanTwice "ran_twice" []
+        "Something that must happen once was done twice."
+        "Under the lock, check whether the work is done, and record that it is before the release.";
 
     // Found in the model: `check`, `sim`, `replay` and `shrink`.
     TwoHolders "two_holders" ["window exclusion", "overlap"]

@@ -120,7 +120,7 @@ pub(super) async fn run(
 }
 
 fn start(args: &FakeArgs, nodes: &Nodes, seed: u64, output: OwnedFd) -> io::Result<Job> {
-    command::start(&args.command, &nodes.addresses(), |command: &mut Command| {
+    command::start(&args.command, &nodes.addresses(), None, |command: &mut Command| {
         command.env("LEASEHOLD_SEED", seed.to_string());
         if args.seeds.is_some() {
             // Every run must get the same input.

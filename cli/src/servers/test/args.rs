@@ -4,10 +4,12 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use leasehold_adversary::{Allowance, Hazard, MAX_NODES, check_work_regex};
+use leasehold_adversary::{Allowance, Harness, Hazard, MAX_NODES, check_work_regex};
 
 use crate::duration::positive_duration;
 use crate::help::OUTPUT;
+
+const RACES: &str = "Races";
 
 /// The options that a test in the project file can have too.
 #[derive(clap::Args, Clone, Debug, Default)]
@@ -41,6 +43,35 @@ pub(super) struct Settings {
     /// Play only these plans of earlier findings, or those in a directory
     #[arg(long, value_name = "FILE", conflicts_with = "explore", num_args = 1..)]
     pub(super) replay: Vec<PathBuf>,
+    /// A shell command that checks the data after two copies have run, and fails if it is wrong
+    #[arg(long, value_name = "COMMAND", value_parser = parse_command, help_heading = RACES)]
+    pub(super) verify: Option<String>,
+
+    /// No text that matches may be printed twice in a run, such as 'charged order \d+'
+    #[arg(long, value_name = "REGEX", value_parser = parse_work, help_heading = RACES)]
+    pub(super) once: Option<String>,
+
+    /// A shell command that resets the data before each run
+    #[arg(long, value_name = "COMMAND", value_parser = parse_command, help_heading = RACES)]
+    pub(super) setup: Option<String>,
+
+    /// Also hold the requests to the local database or mock whose address is in this variable.
+    /// Repeat for each
+    #[arg(long, value_name = "VARIABLE", help_heading = RACES)]
+    pub(super) via: Vec<String>,
+
+    /// The shell command of the second copy, if it differs
+    #[arg(long, value_name = "COMMAND", value_parser = parse_command, help_heading = RACES)]
+    pub(super) other: Option<String>,
+
+    /// A shell command that starts a web server on $LEASEHOLD_PORT; the copies are its clients
+    #[arg(long, value_name = "COMMAND", value_parser = parse_command, help_heading = RACES)]
+    pub(super) serve: Option<String>,
+
+    /// Also remove the lock's key at each hold, to test fencing or idempotence
+    #[arg(long, help_heading = RACES)]
+    pub(super) lose_lock: bool,
+
     /// The most copies of the command at a time; 1 if they share files or other services
     /// [default: 24]
     #[arg(long, value_name = "N", help_heading = "Runs")]
@@ -77,6 +108,61 @@ impl Settings {
         self.timeout.unwrap_or(Duration::from_secs(300))
     }
 
+    pub(super) fn harness(&self) -> Harness {
+        Harness {
+            has_setup: self.setup.is_some(),
+            has_verify: self.verify.is_some(),
+            once: self.once.clone(),
+            via: self.via.clone(),
+            has_other: self.other.is_some(),
+            has_server: self.serve.is_some(),
+            has_fixed_port: self.port.unwrap_or(0) != 0,
+            loses_lock: self.lose_lock,
+        }
+    }
+
+    /// The options for races that have a value, each with its name.
+    pub(super) fn race_options(&self) -> impl Iterator<Item = (&'static str, &String)> {
+        let single = [
+            ("setup", &self.setup),
+            ("verify", &self.verify),
+            ("once", &self.once),
+            ("other", &self.other),
+            ("serve", &self.serve),
+        ];
+        let single = single.into_iter().filter_map(|(name, value)| Some((name, value.as_ref()?)));
+        single.chain(self.via.iter().map(|variable| ("via", variable)))
+    }
+
+    /// Why these options do not go together. Some may come from the project file.
+    pub(super) fn contradiction(&self) -> Option<String> {
+        let harness = self.harness();
+        let required =
+            Hazard::ALL.iter().filter(|hazard| self.require.contains(&Required::One(**hazard)));
+        let mut unchecked = required.filter(|hazard| !harness.hazards().contains(hazard));
+        let not_for_servers = [
+            ("--for", self.service_time.is_some()),
+            ("--work", self.work.is_some()),
+            ("--explore", self.explore.is_some()),
+        ];
+        if let Some((option, _)) =
+            not_for_servers.iter().find(|(_, is_given)| *is_given && harness.has_server)
+        {
+            Some(format!("--serve excludes {option}; leave one of them out"))
+        } else if self.lose_lock && !harness.has_check() {
+            Some("--lose-lock needs a check; add --verify or --once".to_owned())
+        } else if self.explore.is_some() && harness.has_check() && self.work.is_none() {
+            Some(
+                "beside --verify or --once, --explore needs steps of work; name them with --work"
+                    .to_owned(),
+            )
+        } else {
+            unchecked.find_map(|hazard| {
+                Some(format!("--require {hazard} needs a check; add {}", hazard.option()?))
+            })
+        }
+    }
+
     /// These, with those of the project file where they say nothing.
     pub(super) fn or(self, mut file: Settings) -> Settings {
         fn or<T>(own: Vec<T>, other: Vec<T>) -> Vec<T> {
@@ -103,6 +189,13 @@ impl Settings {
             require: or(self.require, file.require),
             explore: self.explore.or(file.explore),
             replay: or(self.replay, file.replay),
+            verify: self.verify.or(file.verify),
+            once: self.once.or(file.once),
+            setup: self.setup.or(file.setup),
+            other: self.other.or(file.other),
+            serve: self.serve.or(file.serve),
+            via: or(self.via, file.via),
+            lose_lock: self.lose_lock || file.lose_lock,
             jobs: self.jobs.or(file.jobs),
             port: self.port.or(file.port),
             patience: self.patience.or(file.patience),
@@ -169,6 +262,15 @@ fn parse_required(text: &str) -> Result<Required, String> {
         Ok(Required::One(hazard))
     } else {
         Err(format!("no scenario aims at {text}; name a hazard, or all"))
+    }
+}
+
+/// An empty command would always succeed.
+fn parse_command(text: &str) -> Result<String, &'static str> {
+    if text.trim().is_empty() {
+        Err("the command is empty; write a line for the shell")
+    } else {
+        Ok(text.to_owned())
     }
 }
 

@@ -1,18 +1,19 @@
 //! The processes of one copy of the command, which follow the controls of the runtime.
 
 use std::ffi::OsString;
-use std::io;
-use std::net::{Ipv4Addr, TcpListener};
-use std::path::Path;
-use std::process::Stdio;
+use std::fs::File;
+use std::io::Write;
+use std::os::unix::process::ExitStatusExt;
+use std::process::ExitStatus;
+use std::rc::Rc;
 use std::time::Duration;
 
 use leasehold_adversary::{Control, CopyHandle};
 use rustix::process::Signal;
-use tempfile::TempDir;
 use tokio::sync::mpsc::Sender;
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
 
+use super::environment::{COPIES, Environment, Launch};
 use super::terminal::Terminal;
 use super::worker::system;
 use crate::exit::Failure;
@@ -23,78 +24,105 @@ use crate::servers::job::Job;
 const IDLE: Duration = Duration::from_millis(200);
 
 pub(super) struct Instance {
-    pub(super) job: Job,
+    /// Once it has been started.
+    pub(super) job: Option<Job>,
+    status: Option<ExitStatus>,
+    number: usize,
     command: Vec<OsString>,
-    /// Until the run ends. Its servers must not outlive that.
-    handle: Option<CopyHandle>,
+    environment: Rc<Environment>,
     terminal: Terminal,
-    /// A program that is killed cannot remove its temporary files.
-    folder: TempDir,
-}
-
-fn start(
-    command: &[OsString],
-    handle: &CopyHandle,
-    terminal: &Terminal,
-    folder: &Path,
-) -> io::Result<Job> {
-    let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port();
-    command::start(command, handle.addresses(), |command| {
-        command.env("TMPDIR", folder).env("LEASEHOLD_PORT", port.to_string());
-        command.env("NO_COLOR", "1").env("TERM", "dumb").stdin(Stdio::null());
-        command.stdout(terminal.theirs.try_clone()?).stderr(terminal.theirs.try_clone()?);
-        Ok(())
-    })
+    /// Gets its output, for `--verify`.
+    log: Option<File>,
 }
 
 impl Instance {
-    pub(super) fn start(command: &[OsString], handle: CopyHandle) -> Result<Instance, Failure> {
-        let folder = tempfile::Builder::new().prefix("leasehold-").tempdir();
-        let folder = folder.map_err(system("creating a temporary directory"))?;
+    pub(super) fn new(
+        number: usize,
+        command: Vec<OsString>,
+        environment: Rc<Environment>,
+        has_log: bool,
+    ) -> Result<Instance, Failure> {
         let terminal = Terminal::open().map_err(system("opening a pseudo-terminal"))?;
-        let job = start(command, &handle, &terminal, folder.path())
-            .map_err(|error| command::cannot_execute(command, &error.to_string()))?;
-        Ok(Instance { job, command: command.to_vec(), handle: Some(handle), terminal, folder })
+        let log = has_log
+            .then(|| environment.log_of(number))
+            .transpose()
+            .map_err(system("creating a temporary file"))?;
+        Ok(Instance { job: None, status: None, number, command, environment, terminal, log })
+    }
+
+    pub(super) fn start(&mut self, handle: &CopyHandle) -> Result<(), Failure> {
+        let launch = Launch {
+            name: COPIES[self.number],
+            command: &self.command,
+            endpoints: handle.endpoints(),
+            output: &self.terminal.theirs,
+            exits: None,
+        };
+        let job = self.environment.start(&launch);
+        self.job =
+            Some(job.map_err(|error| command::cannot_execute(&self.command, &error.to_string()))?);
+        self.status = None;
+        Ok(())
+    }
+
+    /// As a shell reports it.
+    pub(super) fn exit_code(&self) -> Option<i32> {
+        self.status?.code().or(self.status?.signal().map(|signal| 128 + signal))
+    }
+
+    fn send(&self, signal: Signal) {
+        self.job.iter().for_each(|job| job.send(signal));
+    }
+
+    fn output(&self, handle: &mut CopyHandle, bytes: &[u8]) {
+        handle.output(bytes);
+        if let Some(mut log) = self.log.as_ref() {
+            // On a full disk, the next run fails to begin.
+            let _ = log.write_all(bytes);
+        }
     }
 
     /// Returns when the run ends. Drops `starting` once the start-up no longer needs a core: at the first request,
     /// or with `may_idle` also when the processes rest.
-    pub(super) async fn attend(mut self, starting: Sender<()>, may_idle: bool) -> Instance {
-        let Some(mut handle) = self.handle.take() else { return self };
+    pub(super) async fn attend(
+        mut self,
+        mut handle: CopyHandle,
+        starting: Sender<()>,
+        may_idle: bool,
+    ) -> Instance {
         let mut starting = Some(starting);
         let mut idle = interval_at(Instant::from_std(leasehold_rig::now() + IDLE), IDLE);
         idle.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let (mut cpu_ticks, mut is_running, mut is_terminated) = (0, true, false);
+        let mut cpu_ticks = 0;
+        let mut is_terminated = false;
         loop {
             tokio::select! {
-                Ok(bytes) = self.terminal.read() => handle.output(&bytes),
-                status = self.job.command_ended(), if is_running => {
-                    is_running = false;
+                Ok(bytes) = self.terminal.read() => self.output(&mut handle, &bytes),
+                Some(status) = async { Some(self.job.as_mut()?.command_ended().await) }, if self.status.is_none() => {
+                    self.status = Some(status);
                     if is_terminated {
-                        self.job.send(Signal::KILL);
+                        self.send(Signal::KILL);
                     }
                     self.drain(&mut handle);
-                    handle.exited(status.code(), !is_terminated && self.job.is_running());
+                    handle.exited(status.code(), !is_terminated && self.job.as_mut().is_some_and(Job::is_running));
                 }
                 _ = idle.tick(), if may_idle && starting.is_some() => {
-                    let before = std::mem::replace(&mut cpu_ticks, self.job.cpu_ticks());
+                    let before = std::mem::replace(&mut cpu_ticks, self.job.as_ref().map_or(0, Job::cpu_ticks));
                     starting.take_if(|_| cpu_ticks.abs_diff(before) <= 1);
                 }
                 control = handle.control() => match control {
                     Control::Started => starting = None,
-                    Control::Stop => self.job.send(Signal::STOP),
-                    Control::Continue => self.job.send(Signal::CONT),
-                    Control::Kill => self.job.send(Signal::KILL),
+                    Control::Stop => self.send(Signal::STOP),
+                    Control::Continue => self.send(Signal::CONT),
+                    Control::Kill => self.send(Signal::KILL),
                     Control::Term => {
                         is_terminated = true;
-                        self.job.send_to_command(Signal::TERM);
+                        self.job.iter().for_each(|job| job.send_to_command(Signal::TERM));
                     }
                     Control::Restart => {
-                        self.job.send(Signal::KILL);
+                        self.send(Signal::KILL);
                         // If that fails, no other copy works, and the run proves nothing.
-                        if let Ok(job) = start(&self.command, &handle, &self.terminal, self.folder.path()) {
-                            (self.job, is_running, is_terminated) = (job, true, false);
-                        }
+                        is_terminated &= self.start(&handle).is_err();
                     }
                     Control::End => break,
                 },
@@ -107,7 +135,7 @@ impl Instance {
     fn drain(&self, handle: &mut CopyHandle) {
         // A process that is left may go on printing.
         for bytes in std::iter::from_fn(|| self.terminal.read_now().ok()).take(100) {
-            handle.output(&bytes);
+            self.output(handle, &bytes);
         }
         handle.output(b"\n");
     }

@@ -1,6 +1,6 @@
 //! The results as JSON.
 
-use leasehold_adversary::{Explored, Hazard, MomentKind, Trigger, Verdict, rounded};
+use leasehold_adversary::{Coverage, Explored, Hazard, MomentKind, Trigger, Verdict, rounded};
 use leasehold_history::Severity;
 use serde::Serialize;
 
@@ -23,6 +23,7 @@ pub(super) struct Json<'a> {
     hazards: Vec<HazardResult<'a>>,
     notes: Vec<String>,
     explored: Option<Explored>,
+    schedules: Option<&'a Coverage>,
     runs: usize,
 }
 
@@ -69,14 +70,14 @@ struct HazardResult<'a> {
     copies: Option<usize>,
     plan_file: Option<String>,
     replay: Option<String>,
-    timeline: Vec<Moment<'a>>,
+    timeline: Vec<Moment>,
 }
 
 #[derive(Serialize)]
-struct Moment<'a> {
+struct Moment {
     at_ms: i64,
     kind: MomentKind,
-    text: &'a str,
+    text: String,
 }
 
 /// The results of several tests.
@@ -132,6 +133,7 @@ pub(super) fn of<'a>(summary: &Summary<'a>) -> Json<'a> {
         hazards: summary.entries.iter().map(|entry| hazard(summary, entry)).collect(),
         notes: summary.notes(),
         explored: results.explored,
+        schedules: results.coverage.as_ref(),
         runs: results.runs,
     }
 }
@@ -151,7 +153,7 @@ fn hazard<'a>(summary: &Summary<'a>, entry: &Entry<'a>) -> HazardResult<'a> {
         lock: outcome
             .finding
             .as_ref()
-            .map(|found| &*summary.results.profile.locks[found.lock].pattern),
+            .and_then(|found| Some(&*summary.results.lock_of(entry.hazard, found)?.pattern)),
         trigger: entry.trigger().map(|(trigger, _)| trigger),
         plan: entry.plan(),
         copies: outcome.finding.as_ref().map(|found| found.plan.others + 1),
@@ -161,7 +163,7 @@ fn hazard<'a>(summary: &Summary<'a>, entry: &Entry<'a>) -> HazardResult<'a> {
             .map(|moment| Moment {
                 at_ms: moment.at / 1_000,
                 kind: moment.kind,
-                text: &moment.text,
+                text: moment.sentence(),
             })
             .collect(),
     }

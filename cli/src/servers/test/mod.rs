@@ -1,6 +1,8 @@
 //! `leasehold test`: plays lock hazards against the user's program, on real servers.
 
 mod args;
+mod environment;
+mod hooks;
 mod instance;
 mod json;
 mod live_output;
@@ -10,12 +12,16 @@ mod plans;
 mod player;
 mod progress;
 mod project;
+mod race;
 mod refusal;
 mod selection;
 mod server;
+mod session;
 mod summary;
 mod terminal;
 mod text;
+mod via;
+mod web_server;
 mod worker;
 
 use std::path::PathBuf;

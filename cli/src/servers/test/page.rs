@@ -2,7 +2,7 @@
 
 use leasehold_adversary::{MomentKind, SECOND, Timeline, Verdict};
 
-use super::summary::{ASSUMED, Entry, Summary, verdict_of};
+use super::summary::{Entry, Summary, verdict_of};
 use crate::page::folds::FoldedScale;
 use crate::page::timeline::{legend, row};
 use crate::page::{document, element, escaped, with_code};
@@ -72,7 +72,7 @@ fn test(summary: &Summary<'_>, prefix: &str) -> String {
         element("h1", &heading),
         element("p", &summary.counts()),
         others(summary),
-        element("p", ASSUMED),
+        element("p", summary.assumed()),
         env!("CARGO_PKG_VERSION"),
         element("code", &command::for_shell(&summary.test.command)),
     )
@@ -106,6 +106,10 @@ fn finding(
     let found = entry.outcome.finding.as_ref()?;
     let level = entry.level().name();
     let label = label(entry);
+    let story = match found.plan.schedule {
+        Some(_) => super::race::table(&found.timeline),
+        None => picture(&found.timeline, entry.level(), number == 1),
+    };
     let trigger = found.plan.trigger().0.heading();
     let replay =
         summary.replay(entry).map(|line| format!("<p>Replay: {}</p>", element("code", &line)));
@@ -115,7 +119,7 @@ fn finding(
         element("code", entry.hazard.name()),
         element("h2", entry.hazard.description()),
         with_code(&entry.remedy()),
-        picture(&found.timeline, entry.level(), number == 1),
+        story,
         replay.unwrap_or_default(),
     ))
 }

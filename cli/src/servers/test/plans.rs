@@ -28,11 +28,17 @@ pub(super) struct SavedPlan {
 impl SavedPlan {
     pub(super) fn check_fits(&self, settings: &Settings) -> Result<(), Failure> {
         let PlanFile { nodes, copies, .. } = self.file;
+        if let Some(option) = self.file.missing_option(&settings.harness()) {
+            let reason = format!(
+                "the plan was saved with {option}; replay it with the options of that test"
+            );
+            return Err(Failure::Input { path: self.path.clone(), reason });
+        }
         let reason = match settings.nodes {
             Some(other) if usize::from(other) != nodes => {
                 format!("--nodes {other} differs from the plan, which has {nodes}; leave it out")
             }
-            _ if copies > settings.jobs() => {
+            _ if copies > settings.jobs() && !self.file.hazard.is_users_check() => {
                 let option = settings
                     .port
                     .map_or(format!("--jobs {}", settings.jobs()), |_| "--port".to_owned());
@@ -115,7 +121,7 @@ pub(super) fn save(
     let mut files = PlanFiles::new();
     for (&(hazard, scope), outcome) in &results.outcomes {
         let Some(finding) = &outcome.finding else { continue };
-        let lock = &results.profile.locks[finding.lock].pattern;
+        let lock = results.lock_of(hazard, finding).map_or("", |lock| &lock.pattern);
         let plan = PlanFile::new(hazard, test.nodes(), lock, work.as_deref(), &finding.plan);
         let suffix = if scope == Scope::AllowedLocks { "-allowed" } else { "" };
         let file = folder.join(format!("{hazard}{suffix}.toml"));

@@ -1,9 +1,10 @@
-//! Starts a worker process for each run.
+//! Starts a worker process for each run, or one for all runs of a web server.
 
 use std::io::{self, BufRead, BufReader, Write};
 use std::process::{Child, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use leasehold_adversary::{End, KeptRun, Log, Order, Player, Progress, Servers};
@@ -15,6 +16,7 @@ use super::progress::Display;
 use super::selection::Test;
 use super::worker::{self, Message};
 use crate::exit::Failure;
+use crate::secrets::program::masked_line;
 use crate::servers::job::child::this_program;
 
 const POLL: Duration = Duration::from_millis(50);
@@ -26,6 +28,20 @@ pub(super) struct Workers<'a> {
     keeper: Option<&'a Keeper>,
     stop: &'a AtomicBool,
     progress: Display,
+    /// The one with the web server, between two runs.
+    idle: Mutex<Option<Worker>>,
+}
+
+struct Worker {
+    child: Child,
+    lines: Receiver<String>,
+}
+
+impl Drop for Worker {
+    fn drop(&mut self) {
+        // This closes its input first, so that it cleans up and ends.
+        let _ = self.child.wait();
+    }
 }
 
 impl<'a> Workers<'a> {
@@ -45,32 +61,34 @@ impl<'a> Workers<'a> {
             keeper,
             stop,
             progress: Display::new(test, is_quiet),
+            idle: Mutex::default(),
         })
     }
 
-    fn start(&self) -> io::Result<Child> {
+    fn start(&self) -> io::Result<Worker> {
         let mut command = this_program()?;
         command.args([worker::NAME, "--"]).args(&self.test.command);
         command.current_dir(self.test.directory());
         command.envs(&self.test.variables).envs(&self.live_output.variables);
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
+        let output = BufReader::new(child.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?);
+        let (sender, lines) = mpsc::channel();
+        std::thread::spawn(move || {
+            output.lines().map_while(Result::ok).try_for_each(|line| sender.send(line))
+        });
+        Ok(Worker { child, lines })
     }
 
     /// The last message of a worker.
     fn follow(
         &self,
-        child: &mut Child,
+        Worker { child, lines }: &mut Worker,
         request: &str,
         is_undisturbed: bool,
         started: &mut dyn FnMut(),
     ) -> Option<Message> {
-        let mut input = child.stdin.take();
+        let input = &mut child.stdin;
         writeln!(input.as_mut()?, "{request}").ok()?;
-        let output = BufReader::new(child.stdout.take()?);
-        let (sender, lines) = mpsc::channel();
-        std::thread::spawn(move || {
-            output.lines().map_while(Result::ok).try_for_each(|line| sender.send(line))
-        });
         let began = leasehold_rig::now();
         let mut has_started = false;
         loop {
@@ -104,20 +122,37 @@ impl Player for Workers<'_> {
             return interrupted();
         }
         let system = |error| RigError::System { what: "starting a run", error };
-        let order = Order { keeps_traffic: self.keeper.is_some(), ..order.clone() };
-        let request = serde_json::to_string(&(self.servers, &order)).map_err(Failure::Json)?;
-        let mut child = self.start().map_err(system)?;
-        let last = self.follow(&mut child, &request, order.play.is_none(), started);
-        let status = child.wait().map_err(system)?;
+        let keeper =
+            self.keeper.filter(|_| order.schedule().is_none() && !order.harness.takes_turns());
+        let order = Order { keeps_traffic: keeper.is_some(), ..order.clone() };
+        let request = serde_json::to_string(&(self.servers, self.test.commands(), &order))
+            .map_err(Failure::Json)?;
+        let idle = || self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        let kept = idle().take();
+        let mut worker = kept.map_or_else(|| self.start(), Ok).map_err(system)?;
+        let last = self.follow(
+            &mut worker,
+            &request,
+            order.play.is_none() && !order.harness.has_server,
+            started,
+        );
         match last {
             _ if self.stop.load(Ordering::Relaxed) => interrupted(),
             Some(Message::Ended(log)) => {
+                if order.harness.has_server {
+                    *idle() = Some(worker);
+                }
                 let run = KeptRun { play: order.play, log };
-                self.keeper.map(|keeper| keeper.keep(&run)).transpose()?;
+                keeper.map(|keeper| keeper.keep(&run)).transpose()?;
                 Ok(run.into_log())
             }
-            Some(Message::Failed(text)) => Err(Failure::Server(text)),
+            Some(Message::Failed(text)) => {
+                let lines: Vec<String> =
+                    text.lines().map(|line| format!("{:.500}", masked_line(line))).collect();
+                Err(Failure::Server(lines.join("\n")))
+            }
             Some(Message::Started) | None => {
+                let status = worker.child.wait().map_err(system)?;
                 Err(Failure::Server(format!("a run has ended without a result ({status})")))
             }
         }

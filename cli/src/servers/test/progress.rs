@@ -48,7 +48,11 @@ impl Display {
             end,
             suggestion: Once::new(),
         };
-        let manner = if settings.jobs() == 1 { "one run at a time" } else { "also in parallel" };
+        let manner = if settings.jobs() == 1 || settings.harness().takes_turns() {
+            "one run at a time"
+        } else {
+            "also in parallel"
+        };
         let what = test.name.as_deref().unwrap_or("the command");
         display.say(&format!("{what} will run many times, {manner}, and be paused and killed"));
         if let Some((runner, advice)) = CommandWords::new(&test.command_line()).missing_flag() {

@@ -21,8 +21,15 @@ const TOP_FIELDS: [&str; 5] = ["version", "test", "save", "junit", "html"];
 const OWN_FIELDS: [&str; 3] = ["command", "directory", "env"];
 const EXAMPLE: &str = "a table such as [test.jobs], with command = \"python3 job.py\"";
 /// The stage sets these for each run.
-const RESERVED: [&str; 6] =
-    ["REDIS_URL", "REDIS_URLS", "REDIS_HOST", "REDIS_PORT", "LEASEHOLD_PORT", "TMPDIR"];
+pub(super) const RESERVED: [&str; 7] = [
+    "REDIS_URL",
+    "REDIS_URLS",
+    "REDIS_HOST",
+    "REDIS_PORT",
+    "LEASEHOLD_PORT",
+    "LEASEHOLD_STATE",
+    "TMPDIR",
+];
 
 #[derive(Debug, Default)]
 pub(super) struct Project {
@@ -62,6 +69,9 @@ impl Project {
                 .work
                 .iter()
                 .for_each(|work| secrets::remember(&["--work".into(), work.into()]));
+            for (name, value) in test.settings.race_options() {
+                secrets::remember(&[format!("--{name}").into(), value.into()]);
+            }
             secrets::remember(&words.collect::<Vec<OsString>>());
         }
         Ok(Some(project))
@@ -225,6 +235,8 @@ fn test(table: &Field<'_>, root: &Path) -> Result<Test, Invalid> {
     }
     let mut test =
         Test { name: Some(table.name.to_owned()), root: root.to_owned(), ..Test::default() };
+    // The parser resets a flag whenever it reads another option.
+    let mut loses_lock = false;
     for field in table.table(EXAMPLE)? {
         match field.name {
             "command" => test.command = command(&field)?.into_iter().map(OsString::from).collect(),
@@ -242,6 +254,12 @@ fn test(table: &Field<'_>, root: &Path) -> Result<Test, Invalid> {
                 let variables = field.table("env = { LOCK_TTL = \"2s\" }")?;
                 test.variables = variables.iter().map(variable).collect::<Result<_, _>>()?;
             }
+            "lose-lock" => {
+                loses_lock = field
+                    .value
+                    .as_bool()
+                    .ok_or_else(|| field.invalid("takes true or false, without quotes"))?
+            }
             name if TOP_FIELDS.contains(&name) => {
                 return Err(field.invalid("is for all tests; move it above the first of them"));
             }
@@ -249,6 +267,7 @@ fn test(table: &Field<'_>, root: &Path) -> Result<Test, Invalid> {
         }
     }
     let settings = &mut test.settings;
+    settings.lose_lock = loses_lock;
     if test.command.first().is_none_or(|program| program.is_empty()) {
         return Err(table.invalid("has no command; add one, such as command = \"python3 job.py\""));
     }

@@ -1,7 +1,7 @@
 //! Says why nothing was checked, and what to do.
 
 use leasehold_adversary::{
-    Deployment, End, MAX_EVENTS, PRINT_STEPS, Refusal, SECOND, Verdict, shortened,
+    ADD_CHECK, Deployment, End, MAX_EVENTS, Refusal, SECOND, Verdict, shortened,
 };
 use leasehold_history::words::list;
 
@@ -13,10 +13,10 @@ impl Summary<'_> {
         let single = "let the test connect to $REDIS_URL as to a single server without TLS, or to each of $REDIS_URLS";
         let keys = list(self.results.profile.skipped_keys.iter().cloned(), 3);
         let guess = if keys.is_empty() { keys } else { format!("; {keys} may be one") };
-        let name_it = "name the lock with --key, or print a line for each step under it";
+        let name_it = "name the lock with --key, or say what must hold with --once or --verify";
         let (reason, advice) = match self.results.refusal.as_ref()? {
             Refusal::Failed(End::Exited(code)) => {
-                let end = code.map_or("a signal".to_owned(), |code| format!("exit code {code}"));
+                let end = super::hooks::ending(*code);
                 if self.with(Verdict::Found).any(|entry| entry.hazard.is_expiry()) {
                     let reason = format!(
                         "without any fault, the lock expired during the job, which ended with {end}"
@@ -25,6 +25,10 @@ impl Summary<'_> {
                         reason,
                         "fix that first; faults are played once the command succeeds",
                     ));
+                }
+                if self.test.settings.harness().has_check() {
+                    let advice = "let it succeed in every run, on the empty servers in $REDIS_URL; --setup can reset its data";
+                    return Some((format!("a copy that ran alone ended with {end}"), advice));
                 }
                 let advice = "let it succeed on the empty servers in $REDIS_URL or $REDIS_URLS, which have no \
                               password; --nodes sets their number, and --port a fixed address";
@@ -67,7 +71,7 @@ impl Summary<'_> {
                 let reason = "no lock was seen, and no work that a second copy could wait for";
                 return Some((
                     format!("{reason}{guess}"),
-                    if guess.is_empty() { PRINT_STEPS } else { name_it },
+                    if guess.is_empty() { ADD_CHECK } else { name_it },
                 ));
             }
             Refusal::UnprovenLock => {
@@ -88,6 +92,19 @@ impl Summary<'_> {
                     "if a lock should prevent that, it has failed; name it with --key, or other lines with --work. \
                      Give a queue a single job with a fixed ID, and a semaphore one place",
                 ));
+            }
+            Refusal::NoMatch => (
+                "--once matches no line of the output",
+                "change the expression; if an earlier test has done the work, reset the data with --setup",
+            ),
+            Refusal::WorkDone(sign) => {
+                return Some((
+                    format!("later runs find the work already done: they {sign}"),
+                    "reset all data before each run with --setup",
+                ));
+            }
+            Refusal::NoSchedule(gap, advice) => {
+                return Some((format!("no hold could be judged, such as {gap}"), advice));
             }
             Refusal::SharedQueue => (
                 "no lock was seen: each copy offers a job of its own, which either may do",

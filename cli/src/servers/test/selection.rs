@@ -3,15 +3,21 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use leasehold_adversary::{Micros, Options, Servers, Task};
+use leasehold_adversary::{Backend, Micros, Options, Servers, Task};
 use leasehold_world::counted;
 
 use super::args::{Settings, TestArgs};
+use super::hooks::Commands;
 use super::plans::{self, SavedPlan};
-use super::project::{Project, suggestion};
+use super::project::{Project, RESERVED, suggestion};
 use super::server;
+use super::via::Address;
 use crate::exit::Failure;
+
+/// For `--setup`, `--verify` and the start of `--serve`, unless `--timeout` is given.
+const HOOK_LIMIT: Duration = Duration::from_secs(60);
 
 /// A command that is learned once, and then disturbed.
 #[derive(Clone, Debug, Default)]
@@ -65,14 +71,55 @@ impl Test {
             executable: server::find(self.settings.server.as_deref())?,
             count: self.nodes(),
             port: self.settings.port.unwrap_or(0),
+            backends: self
+                .settings
+                .via
+                .iter()
+                .map(|variable| self.backend(variable))
+                .collect::<Result<_, _>>()?,
         })
+    }
+
+    /// No error has the value, because it may have a login.
+    fn backend(&self, variable: &str) -> Result<Backend, Failure> {
+        if variable.is_empty()
+            || !variable.chars().all(|letter| letter.is_alphanumeric() || "_.-".contains(letter))
+        {
+            return Err(Failure::Argument("--via takes the name of a variable, not its value; write --via DATABASE_URL, without a $".to_owned()));
+        }
+        let invalid = |reason: &str| Failure::Argument(format!("--via {variable}: {reason}"));
+        if RESERVED.contains(&variable) {
+            return Err(invalid(
+                "`test` sets that variable, and always holds the messages of Redis; leave it out",
+            ));
+        }
+        let value = self.variables.get(variable).cloned().or_else(|| std::env::var(variable).ok());
+        let value = value.ok_or_else(|| {
+            invalid(
+                "the variable is not set; export it with the address of a server on this machine",
+            )
+        })?;
+        let addresses = Address::find(&value).and_then(|address| address.targets());
+        let rule = "the variable has no address on this machine; write a host and a port, as in 127.0.0.1:5432 or localhost:5432";
+        Ok(Backend {
+            variable: variable.to_owned(),
+            addresses: addresses.ok_or_else(|| invalid(rule))?,
+        })
+    }
+
+    pub(super) fn commands(&self) -> Commands {
+        let Settings { setup, verify, other, serve, timeout, .. } = self.settings.clone();
+        Commands { setup, verify, other, serve, limit: timeout.unwrap_or(HOOK_LIMIT) }
     }
 
     pub(super) fn options(&self) -> Options {
         let settings = &self.settings;
         let files = self.plans.iter().map(|plan| plan.file.clone());
+        // The plan of a lock without a known key has an empty pattern.
+        let locks = files.clone().map(|file| file.lock).filter(|pattern| !pattern.is_empty());
         Options {
-            keys: files.clone().map(|file| file.lock).chain(settings.keys.clone()).collect(),
+            harness: settings.harness(),
+            keys: locks.chain(settings.keys.clone()).collect(),
             command: self.command_line(),
             work: settings.work.clone(),
             servers: self.nodes(),
@@ -125,6 +172,9 @@ pub(super) fn select(args: &TestArgs, project: Option<&Project>) -> Result<Vec<T
     let mut tests = Vec::new();
     for mut test in chosen {
         test.settings = args.settings.clone().or(test.settings);
+        if let Some(text) = test.settings.contradiction() {
+            return Err(Failure::Argument(text));
+        }
         if !args.command.is_empty() {
             test.command.clone_from(&args.command);
         }

@@ -20,8 +20,11 @@ use crate::report::Level;
 use crate::servers::command;
 
 /// What a verdict without findings rests on.
-pub(super) const ASSUMED: &str = "Clean means that the fault hit a lease and the hazard did not show. \
+const ASSUMED: &str = "Clean means that the fault hit a lease and the hazard did not show. \
     Other leases, other orders of events, and code that the command does not run were not tested.";
+
+const ASSUMED_IN_RACES: &str = "Clean means that your check passed with two copies and one held message at a time. \
+    What the check does not look at, and code that the command does not run, were not tested.";
 
 pub(super) struct Summary<'a> {
     pub(super) args: &'a TestArgs,
@@ -91,7 +94,14 @@ impl Entry<'_> {
     }
 
     pub(super) fn plan(&self) -> Option<Vec<String>> {
-        Some(self.outcome.finding.as_ref()?.plan.steps.iter().map(ToString::to_string).collect())
+        let plan = &self.outcome.finding.as_ref()?.plan;
+        Some(
+            plan.steps
+                .iter()
+                .map(ToString::to_string)
+                .chain(plan.schedule.as_ref().map(ToString::to_string))
+                .collect(),
+        )
     }
 
     /// The copies and the faults of its finding, in words.
@@ -149,6 +159,10 @@ impl<'a> Summary<'a> {
         self.entries.iter().filter(move |entry| entry.outcome.verdict == verdict)
     }
 
+    pub(super) fn assumed(&self) -> &'static str {
+        if self.results.coverage.is_some() { ASSUMED_IN_RACES } else { ASSUMED }
+    }
+
     fn has_checked_nothing(&self) -> bool {
         self.results.refusal.is_some()
             || self.entries.iter().all(|entry| {
@@ -165,12 +179,14 @@ impl<'a> Summary<'a> {
         ExitStatus::of(!has_error && !self.has_checked_nothing(), is_open)
     }
 
-    /// Why a test without errors says nothing about work that loses its lock, with what to add.
+    /// Why a test without errors says nothing about some schedules, or about work that loses its lock, with what to add.
     pub(super) fn blind_spot(&self) -> Option<&Outcome> {
         let is_about_loss = |entry: &&Entry<'_>| Hazard::WORK_AFTER_LOSS.contains(&entry.hazard);
         let mut unchecked = self.with(Verdict::NotChecked);
         if self.status() != ExitStatus::Success {
             None
+        } else if self.results.coverage.is_some() {
+            unchecked.find(|entry| entry.hazard.is_users_check()).map(|entry| entry.outcome)
         } else if !self.results.profile.has_work() {
             unchecked.find(|entry| entry.hazard == Hazard::FailsOpen).map(|entry| entry.outcome)
         } else if self.locks().any(|lock| lock.is_opaque) {
@@ -228,6 +244,9 @@ impl<'a> Summary<'a> {
             count => Some(format!("{count} {}", verdict.words())),
         });
         let counts = counts.collect::<Vec<_>>().join(", ");
+        if let Some(coverage) = &self.results.coverage {
+            return format!("{counts}; {} played", counted(coverage.played, "schedule"));
+        }
         if self.blind_spot().is_some() && !self.results.profile.has_work() {
             return format!(
                 "the lock's requests, but no overlaps, because no work was seen; {counts}"
@@ -272,6 +291,34 @@ impl<'a> Summary<'a> {
         lines
     }
 
+    /// What a check that has not failed rests on.
+    fn notes_on_schedules(&self) -> Vec<String> {
+        let is_unseen = |entry: &Entry<'_>| {
+            entry.hazard.is_users_check()
+                && matches!(entry.outcome.verdict, Verdict::Clean | Verdict::NotChecked)
+        };
+        let Some(coverage) =
+            self.results.coverage.as_ref().filter(|_| self.entries.iter().any(is_unseen))
+        else {
+            return Vec::new();
+        };
+        let settings = &self.test.settings;
+        let mut held = format!(
+            "the schedules held messages of {}",
+            list(coverage.servers.iter().cloned(), usize::MAX)
+        );
+        held.extend(settings.via.is_empty().then_some(" only (--via adds a database)"));
+        held.extend(
+            (coverage.lost_keys > 0).then(|| format!("; {} had a lost key", coverage.lost_keys)),
+        );
+        held.extend((coverage.unreached > 0).then(|| {
+            format!("; {} more could not be reached, because runs differ", coverage.unreached)
+        }));
+        let unreset = (settings.setup.is_none() && settings.once.is_none())
+            .then(|| "without --setup, each run was assumed to have work to do".to_owned());
+        [held].into_iter().chain(unreset).chain(coverage.notes.iter().cloned()).collect()
+    }
+
     /// What else the user should know.
     pub(super) fn notes(&self) -> Vec<String> {
         let mut remarks: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
@@ -280,7 +327,7 @@ impl<'a> Summary<'a> {
         }
         let remarks =
             remarks.iter().map(|(remark, names)| format!("{remark} [{}]", names.join(", ")));
-        let mut notes: Vec<String> = remarks.collect();
+        let mut notes: Vec<String> = self.notes_on_schedules().into_iter().chain(remarks).collect();
         if self.test.settings.keys.is_empty() && !self.test.is_replay() {
             let limited = self.test.settings.allow.iter().filter(|it| it.lock.is_some());
             let unused =
@@ -360,6 +407,13 @@ impl<'a> Summary<'a> {
         words.extend(
             options.into_iter().filter_map(|(name, value)| Some(format!("--{name} {}", value?))),
         );
+        words.extend(settings.race_options().map(|(name, value)| {
+            format!(
+                "--{name}{}{}",
+                if value.starts_with('-') { "=" } else { " " },
+                shell_argument(value)
+            )
+        }));
         words.extend((!command.is_empty()).then(|| format!("-- {}", command::for_shell(command))));
         Some(words.join(" "))
     }
@@ -398,15 +452,21 @@ impl<'a> Summary<'a> {
                 finding.iter().flat_map(|found| super::text::timeline(&found.timeline)).collect();
             details.extend((!hint.is_empty()).then(|| format!("→ {hint}")));
             details.extend(self.replay(entry).map(|line| format!("replay: {line}")));
-            case(&entry.name(), finding.as_ref().map(|found| found.lock), result, message, details)
+            case(
+                &entry.name(),
+                finding.as_ref().and_then(|found| self.results.lock_of(entry.hazard, found)),
+                result,
+                message,
+                details,
+            )
         });
         refusal.into_iter().chain(hazards).collect()
     }
 
-    /// The test and the lock with this index, as far as there are any.
-    fn subject(&self, lock: Option<usize>) -> Option<String> {
+    /// The test and the lock, as far as there are any.
+    fn subject(&self, lock: Option<&Lock>) -> Option<String> {
         let test = self.test.name.as_ref().map(|name| format!("test {name}"));
-        let lock = lock.map(|lock| format!("lock {}", self.results.profile.locks[lock].name()));
+        let lock = lock.map(|lock| format!("lock {}", lock.name()));
         test.into_iter().chain(lock).reduce(|test, lock| format!("{test}, {lock}"))
     }
 }

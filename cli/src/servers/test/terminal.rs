@@ -8,7 +8,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use rustix::fs::OFlags;
 use rustix::io::{FdFlags, fcntl_setfd, ioctl_fionbio};
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
-use rustix::termios::{Winsize, tcsetwinsize};
+use rustix::termios::{OptionalActions, OutputModes, Winsize, tcgetattr, tcsetattr, tcsetwinsize};
 use tokio::net::unix::pipe::Receiver;
 
 pub(super) struct Terminal {
@@ -27,6 +27,10 @@ impl Terminal {
         let flags = OFlags::NOCTTY.bits().cast_signed();
         let theirs = OpenOptions::new().read(true).write(true).custom_flags(flags).open(path)?;
         tcsetwinsize(&theirs, Winsize { ws_row: 50, ws_col: 100, ws_xpixel: 0, ws_ypixel: 0 })?;
+        // Otherwise, each line of a log would end with a carriage return.
+        let mut modes = tcgetattr(&theirs)?;
+        modes.output_modes.remove(OutputModes::OPOST);
+        tcsetattr(&theirs, OptionalActions::Now, &modes)?;
         ioctl_fionbio(&ours, true)?;
         Ok(Terminal { ours: Receiver::from_owned_fd_unchecked(ours)?, theirs })
     }

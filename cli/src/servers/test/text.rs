@@ -3,13 +3,15 @@
 use leasehold_adversary::{MomentKind, Timeline, Verdict};
 use serde::Serialize;
 
-use super::summary::{ASSUMED, Entry, Summary, share_fix, verdict_of};
+use super::summary::{Entry, Summary, share_fix, verdict_of};
 use crate::exit::ExitStatus;
-use crate::layout::printable_quote;
+use crate::layout::{printable_quote, width};
 use crate::report::{Level, Report, coloured, uncoloured};
 
 /// So many locks are described.
 const LOCKS: usize = 3;
+/// Two copies side by side take so many columns at most, with their indent.
+const RACE_WIDTH: usize = 80;
 
 pub(super) fn report(summary: &Summary<'_>, is_one_of_several: bool) -> Report<()> {
     let mut report = Report::new(());
@@ -71,7 +73,7 @@ pub(super) fn report(summary: &Summary<'_>, is_one_of_several: bool) -> Report<(
         report.table(["hazard", "verdict", "why"], others.map(row));
     }
     if summary.status() == ExitStatus::Success {
-        report.text(ASSUMED);
+        report.text(summary.assumed());
     }
     if let Some(worst) = seen.iter().min_by_key(|entry| entry.level()) {
         next_commands(&mut report, summary, worst);
@@ -101,7 +103,11 @@ fn heading(entry: &Entry<'_>) -> &'static str {
 }
 
 fn next_commands(report: &mut Report<()>, summary: &Summary<'_>, worst: &Entry<'_>) {
-    let recipe = summary.results.profile.library().filter(|_| worst.level() == Level::Error);
+    let recipe = summary
+        .results
+        .profile
+        .library()
+        .filter(|_| worst.level() == Level::Error && !worst.hazard.is_users_check());
     report.blank_line();
     report.text(match recipe {
         Some(library) => format!("Next, read the fix, or copy the recipe for {library}:"),
@@ -117,7 +123,7 @@ fn next_commands(report: &mut Report<()>, summary: &Summary<'_>, worst: &Entry<'
 }
 
 /// Keys and output are the user's text.
-fn shown(text: &str) -> String {
+pub(super) fn shown(text: &str) -> String {
     uncoloured(&printable_quote(text))
 }
 
@@ -138,7 +144,10 @@ fn findings(report: &mut Report<()>, group: &[&Entry<'_>], is_detailed: bool) {
         };
         let text = format!("{}\n{lead} {}", entry.title(), shown(&entry.outcome.reason));
         report.finding(entry.level(), text, remedy);
-        if let Some(found) = entry.outcome.finding.as_ref().filter(|_| is_detailed) {
+        let Some(found) = &entry.outcome.finding else { continue };
+        if found.plan.schedule.is_some() && (is_detailed || entry.hazard.is_users_check()) {
+            report.verbatim(super::race::columns(&found.timeline, width().min(RACE_WIDTH) - 4));
+        } else if is_detailed {
             let plan = entry.circumstances().unwrap_or_default();
             let lines = timeline(&found.timeline).into_iter().map(|line| shown(&line) + "\n");
             report.code(format!("plan: {plan}\n{}", lines.collect::<String>()));
@@ -157,6 +166,18 @@ fn unseen(report: &mut Report<()>, summary: &Summary<'_>, verdict: Verdict) {
     for same in entries.chunk_by(|one, other| grounds(one) == grounds(other)) {
         let (level, reason, hint) = grounds(same[0]);
         let names: Vec<String> = same.iter().map(|entry| shown(&entry.name())).collect();
+        if summary.results.profile.ignores_work
+            && level == Level::Note
+            && same.len() > 2
+            && !summary.args.verbose
+        {
+            report.finding(
+                level,
+                format!("{} hazards {}: {}", same.len(), verdict.words(), shown(&reason)),
+                "",
+            );
+            continue;
+        }
         let required = if same[0].is_required && verdict == Verdict::NotChecked {
             "required, but "
         } else {
@@ -176,7 +197,7 @@ pub(super) fn timeline(timeline: &Timeline) -> Vec<String> {
             MomentKind::Fault => "FAULT ",
             MomentKind::Finding => "FOUND ",
         };
-        format!("{:7.3}s  {mark}{}", moment.at as f64 / 1e6, moment.text)
+        format!("{:7.3}s  {mark}{}", moment.at as f64 / 1e6, moment.sentence())
     });
     lines.collect()
 }

@@ -2,31 +2,25 @@
 //! which cleans up even if `test` itself is killed.
 //!
 //! It reads a [`Request`] as one line of JSON, and writes a [`Message`] in each line. The end of its
-//! input ends the run.
+//! input ends the run. With `--serve`, one worker has the web server, and plays all runs.
 
 use std::ffi::OsString;
 use std::io::{self, Write};
-use std::pin::pin;
 use std::process::ExitCode;
-use std::time::Duration;
 
-use leasehold_adversary::{Log, Order, Runtime, Servers};
+use leasehold_adversary::{End, Log, Order, Runtime, Servers};
 use leasehold_rig::RigError;
-use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
-use tokio::sync::{mpsc, oneshot};
-use tokio::task::{LocalSet, spawn_local};
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::task::LocalSet;
 
-use super::instance::Instance;
+use super::hooks::Commands;
+use super::session::Session;
 use crate::exit::Failure;
-use crate::servers::command;
 use crate::servers::job::signals::Signals;
 
 /// The hidden subcommand.
 pub(super) const NAME: &str = "test-run";
-/// The time between SIGTERM and SIGKILL.
-const GRACE: Duration = Duration::from_millis(300);
-
 /// Options of the hidden subcommand.
 #[derive(clap::Args, Debug)]
 pub(crate) struct RunArgs {
@@ -35,7 +29,7 @@ pub(crate) struct RunArgs {
     command: Vec<OsString>,
 }
 
-pub(super) type Request = (Servers, Order);
+pub(super) type Request = (Servers, Commands, Order);
 
 #[derive(Serialize, Deserialize)]
 pub(super) enum Message {
@@ -62,7 +56,7 @@ fn read_request() -> Result<Request, Failure> {
     serde_json::from_str(&line).map_err(Failure::Json)
 }
 
-fn send(message: &Message) {
+pub(super) fn send(message: &Message) {
     // If `test` is gone, only the clean-up matters.
     let _ = serde_json::to_string(message).map(|line| writeln!(io::stdout(), "{line}"));
 }
@@ -71,68 +65,41 @@ pub(super) fn system(what: &'static str) -> impl FnOnce(io::Error) -> Failure {
     move |error| RigError::System { what, error }.into()
 }
 
-async fn play(args: &RunArgs, request: Request) -> Result<Log, Failure> {
+/// Returns the log of the last run, after the clean-up.
+async fn play(args: &RunArgs, (servers, commands, mut order): Request) -> Result<Log, Failure> {
     let mut signals = Signals::listen().map_err(system("signals"))?;
-    let tasks = LocalSet::new();
-    let (log, mut copies) = tasks.run_until(supervise(args, request, &mut signals)).await?;
-    // This ends the servers.
-    drop(tasks);
-    let mut are_gone = true;
-    for job in copies.iter_mut().map(|copy| &mut copy.job) {
-        job.claim_all_children();
-        job.send(Signal::CONT);
-        are_gone &= command::stop(job, GRACE).await;
-    }
-    if are_gone {
-        return Ok(log);
-    }
-    Err(Failure::Server(
-        "processes of the command are still running after SIGKILL; end them as the user that they run as".to_owned(),
-    ))
-}
-
-async fn supervise(
-    args: &RunArgs,
-    (servers, order): Request,
-    signals: &mut Signals,
-) -> Result<(Log, Vec<Instance>), Failure> {
-    let (input_ended, mut abandoned) = oneshot::channel::<()>();
+    let (sender, mut requests) = mpsc::unbounded_channel();
+    let (input_ended, abandoned) = oneshot::channel::<()>();
     std::thread::spawn(move || {
-        let _ = io::copy(&mut io::stdin(), &mut io::sink());
+        while read_request().is_ok_and(|request| sender.send(request).is_ok()) {}
         drop(input_ended);
     });
-    // While it is learned, a program may be waiting for a download.
-    let may_idle = order.play.is_some();
-    let (runtime, handles) = Runtime::start(&servers, order).await?;
-    let (started, mut starting) = mpsc::channel::<()>(1);
-    let mut attending = Vec::new();
-    for handle in handles {
-        let copy = Instance::start(&args.command, handle)?;
-        attending.push(spawn_local(copy.attend(started.clone(), may_idle)));
-    }
-    drop(started);
-    spawn_local(async move {
-        starting.recv().await;
-        send(&Message::Started);
-    });
-    let mut ended = pin!(async {
-        let mut copies = Vec::new();
-        for task in attending {
-            copies.push(task.await.map_err(io::Error::other).map_err(system("running a copy"))?);
+    let (interrupt, mut interruption) = watch::channel(());
+    let mut session = Session::new(&args.command, commands, &order, interruption.clone())?;
+    let tasks = LocalSet::new();
+    tasks.spawn_local(async move {
+        tokio::select! {
+            _ = abandoned => {}
+            _ = signals.next() => {}
         }
-        Ok::<_, Failure>(copies)
+        drop(interrupt);
     });
-    let copies = tokio::select! {
-        copies = &mut ended => Some(copies),
-        _ = &mut abandoned => None,
-        _ = signals.next() => None,
-    };
-    let copies = match copies {
-        Some(copies) => copies,
-        None => {
-            runtime.interrupt();
-            ended.await
+    let runs = async {
+        let mut runtime = Runtime::start(&servers, &order).await?;
+        loop {
+            let log = session.play(&mut runtime, &order).await?;
+            if !order.harness.has_server || log.end == End::Interrupted {
+                return Ok(log);
+            }
+            send(&Message::Ended(log));
+            tokio::select! {
+                Some((_, _, next)) = requests.recv() => order = next,
+                _ = interruption.changed() => return Ok(Log { end: End::Interrupted, ..Log::default() }),
+            }
         }
     };
-    Ok((runtime.finish().await, copies?))
+    let result = tasks.run_until(runs).await;
+    // This ends the servers.
+    drop(tasks);
+    session.close().await.and(result)
 }

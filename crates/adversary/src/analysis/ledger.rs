@@ -187,7 +187,8 @@ impl Ledger {
         request: &Request,
     ) -> Option<Anomaly> {
         let (index, role) = request.part?;
-        let lock = &locks[index];
+        // A request of a web server may be left from a run that knew other locks.
+        let lock = locks.get(index)?;
         let effect = request.effect();
         if (request.error.is_some() && effect == Effect::None) || request.is_on_other_field() {
             return None;

@@ -2,8 +2,11 @@
 
 pub(crate) mod activity;
 pub(crate) mod contention;
+pub(crate) mod interleaving;
 pub(crate) mod ledger;
+pub(crate) mod marks;
 pub(crate) mod overlap;
+mod side_by_side;
 pub(crate) mod timeline;
 pub(crate) mod unprotected;
 

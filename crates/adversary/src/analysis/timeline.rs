@@ -7,6 +7,8 @@ use serde::Serialize;
 
 use super::Run;
 use super::activity::{Activity, WorkDone};
+use super::interleaving::Interleaving;
+use super::side_by_side::side_by_side;
 use crate::log::{Effect, Event, Events, Log, MS, Micros, Request, Resource, tokens};
 use crate::profile::Profile;
 use crate::secrets::masked;
@@ -49,6 +51,16 @@ pub struct Moment {
     pub kind: MomentKind,
     /// What happened.
     pub text: String,
+    /// In the story of a schedule: whose column it belongs in, if that is known.
+    pub copy: Option<usize>,
+}
+
+impl Moment {
+    /// What happened, for a list without columns.
+    pub fn sentence(&self) -> String {
+        self.copy
+            .map_or_else(|| self.text.clone(), |copy| format!("copy {}: {}", copy + 1, self.text))
+    }
 }
 
 /// Who acted.
@@ -73,6 +85,9 @@ struct Repetition {
 
 /// The story of what was found `until` this time, at this key. An empty key stands for that of the first fault.
 pub(crate) fn timeline(run: &Run<'_>, until: Micros, key: &str, text: &str) -> Timeline {
+    if let Some(turns) = Interleaving::of(run) {
+        return side_by_side(&turns, until, text);
+    }
     let (profile, copies) = (run.profile, &run.copies[..]);
     let Activity { log, ledger, .. } = run.first();
     let first_fault = log.fired(0).map(|(at, _)| at).filter(|at| *at <= until);
@@ -104,7 +119,12 @@ pub(crate) fn timeline(run: &Run<'_>, until: Micros, key: &str, text: &str) -> T
     moments.sort_by_key(|(moment, _)| moment.at);
     let several_nodes = profile.locks.iter().any(|lock| lock.nodes.len() > 1);
     let mut moments = shortened(grouped(moments), several_nodes);
-    moments.push(Moment { at: until, kind: MomentKind::Finding, text: text.to_owned() });
+    moments.push(Moment {
+        at: until,
+        kind: MomentKind::Finding,
+        text: text.to_owned(),
+        copy: None,
+    });
 
     let zero = moments[0].at;
     moments.iter_mut().for_each(|moment| moment.at -= zero);
@@ -156,7 +176,8 @@ fn story(
     let recogniser = Recogniser::new(&profile.work);
     let mut moments = Vec::new();
     let mut last_line = None;
-    let mut add = |at, kind, text: String, node| moments.push((Moment { at, kind, text }, node));
+    let mut add =
+        |at, kind, text: String, node| moments.push((Moment { at, kind, text, copy: None }, node));
     for (at, event) in log.events().filter(|(at, _)| is_shown(at)) {
         let (kind, text) = match event {
             Event::Request(request) if request.key == key => {
@@ -177,6 +198,8 @@ fn story(
             Event::Resumed => (MomentKind::Program, "the fault ends".to_owned()),
             Event::Exited(_) => (MomentKind::Program, "it exits".to_owned()),
             Event::Request(_)
+            | Event::Call(_)
+            | Event::Scheduled(_)
             | Event::Connected
             | Event::Admitted
             | Event::Line(_)
@@ -222,7 +245,7 @@ fn verbs(role: Role) -> (&'static str, &'static str) {
     }
 }
 
-fn describe(request: &Request) -> String {
+pub(super) fn describe(request: &Request) -> String {
     let role = request.role().unwrap_or(Role::Other);
     let (to_do, does) = verbs(role);
     if let Some(error) = &request.error {
@@ -287,6 +310,7 @@ fn shortened(groups: Vec<Repetition>, several_nodes: bool) -> Vec<Moment> {
                     at: moment.at,
                     kind: MomentKind::Program,
                     text: "…".to_owned(),
+                    copy: None,
                 });
             }
             continue;

@@ -74,7 +74,10 @@ impl<P: Player> Campaign<'_, P> {
 
     /// Why copies cannot meet, if the undisturbed runs show that.
     pub(super) fn obstacle(&self, profile: &Profile, logs: &[Log]) -> Option<&'static str> {
-        if self.runner.is_serial() {
+        if self.options.harness.has_server {
+            return Some("one web server works for both");
+        }
+        if !self.runner.has_copies() {
             return Some("the runs take turns");
         }
         logs.iter().any(|log| wipes(&with_roles(profile, log))).then_some(WIPES)

@@ -10,6 +10,7 @@ mod refusal;
 mod replay;
 mod runner;
 mod scenarios;
+mod schedules;
 #[cfg(test)]
 mod stored_runs;
 mod tally;
@@ -17,6 +18,7 @@ mod tally;
 mod tests;
 mod together;
 mod undisturbed;
+mod without_work;
 
 use crate::inference::service::longest_ttl;
 use crate::inference::{Hints, with_roles};
@@ -26,7 +28,7 @@ use crate::oracles::judgement::judge;
 use crate::play::Play;
 use crate::profile::Exclusion;
 use crate::verdict::{Outcome, Results, Scope, Verdict};
-use crate::{Allowance, Fault, Hazard, Plan, PlanFile, Profile};
+use crate::{Allowance, Fault, Harness, Hazard, Plan, PlanFile, Profile};
 use explore::explore;
 pub use runner::{Player, Progress};
 use runner::{Runner, in_parallel};
@@ -59,6 +61,8 @@ pub struct Options {
     pub service_time: Option<Micros>,
     /// For each run. It also limits the TTLs that scenarios wait for.
     pub timeout: Micros,
+    /// What the user has put around the command.
+    pub harness: Harness,
 }
 
 /// What to play after the undisturbed runs.
@@ -84,6 +88,9 @@ pub fn test<P: Player>(player: &P, options: &Options) -> Result<Results, P::Erro
     let rest = if results.is_interrupted {
         results.refusal = None;
         interrupted()
+    } else if results.refusal.is_none() && results.profile.locks.iter().all(|lock| !lock.is_chosen)
+    {
+        Outcome::not_checked("no key was recognised as a lock", "")
     } else {
         Outcome::not_checked("no scenario could be played", "")
     };
@@ -92,9 +99,25 @@ pub fn test<P: Player>(player: &P, options: &Options) -> Result<Results, P::Erro
     } else {
         Hazard::ALL.iter().map(|hazard| (*hazard, Scope::Program)).collect()
     };
+    for &(hazard, _) in
+        asked.iter().filter(|(hazard, _)| !options.harness.hazards().contains(hazard))
+    {
+        results.add(
+            hazard
+                .option()
+                .map(|option| (hazard, Outcome::not_applicable(&format!("{option} is not given")))),
+        );
+    }
     let known: Vec<Hazard> = results.outcomes.keys().map(|(hazard, _)| *hazard).collect();
     let open = asked.into_iter().filter(|(hazard, _)| !known.contains(hazard));
     results.outcomes.extend(open.map(|key| (key, rest.clone())));
+    // A program that passed without this warning must not fail because it is undecided.
+    if let Some(outcome) = results.outcomes.get_mut(&(Hazard::ReadBeforeLock, Scope::Program))
+        && outcome.verdict == Verdict::Inconclusive
+        && !results.is_interrupted
+    {
+        *outcome = Outcome::out_of_reach(outcome.reason.clone());
+    }
     results.runs = campaign.runner.finish()?;
     Ok(results)
 }
@@ -114,7 +137,8 @@ impl<'a, P: Player> Campaign<'a, P> {
         let (logs, is_ready) = self.learn(&mut results);
         let profile = results.profile.clone();
         let mut tally = Tally::default();
-        if !profile.locks.is_empty() {
+        let has_locks = profile.locks.iter().any(|lock| lock.lease_count() > 0);
+        if has_locks {
             let play = Play::undisturbed(&profile);
             for log in &logs {
                 tally.add(&play.plan, judge(&play, &with_roles(&profile, log)));
@@ -123,6 +147,7 @@ impl<'a, P: Player> Campaign<'a, P> {
         match &self.options.task {
             _ if !is_ready => results.add(tally.findings()),
             Task::Replay(files) => self.replay(files, &tally, &mut results),
+            _ if !has_locks => {}
             Task::Scenarios | Task::Explore(_) => self.scenarios(&profile, tally, &mut results),
         }
         if let Task::Explore(depth) = self.options.task
@@ -142,12 +167,13 @@ impl<'a, P: Player> Campaign<'a, P> {
             work: self.options.work.as_deref(),
             patience: self.options.patience,
             servers: self.options.servers,
-            has_copies: !self.runner.is_serial(),
+            has_copies: self.runner.has_copies(),
+            harness: Some(&self.options.harness),
         }
     }
 
     pub(crate) fn longest_ttl(&self, profile: &Profile) -> Micros {
-        longest_ttl(profile, self.options.timeout)
+        if profile.ignores_work { 0 } else { longest_ttl(profile, self.options.timeout) }
     }
 
     fn scenarios(&self, profile: &Profile, mut undisturbed: Tally, results: &mut Results) {
@@ -159,7 +185,8 @@ impl<'a, P: Player> Campaign<'a, P> {
             results.add_for(lock, agenda.outcomes);
             scenarios.extend(agenda.scenarios);
         }
-        scenarios.retain(|scenario| scenario.plans[0].others < self.options.jobs);
+        let most_copies = if self.runner.has_copies() { self.options.jobs } else { 1 };
+        scenarios.retain(|scenario| scenario.plans[0].others < most_copies);
         scenarios.sort_by_key(|scenario| scenario.turn(profile));
         let news = progress::News::new(self.runner.player, profile);
         news.tell(None, &undisturbed);
@@ -167,7 +194,9 @@ impl<'a, P: Player> Campaign<'a, P> {
         self.runner.player.show(Progress::Phase("scenarios", scenarios.len()));
         let mut tallies = std::thread::scope(|scope| {
             scope.spawn(|| {
-                if chosen.iter().any(|lock| !profile.locks[*lock].is_steady()) {
+                if !profile.ignores_work
+                    && chosen.iter().any(|lock| !profile.locks[*lock].is_steady())
+                {
                     self.repeat(&Play::undisturbed(profile), MORE_UNDISTURBED, &mut undisturbed);
                 }
                 while undisturbed.count(Hit::Yes) < 2 && undisturbed.hits.len() < 2 + ROUNDS {
@@ -175,12 +204,16 @@ impl<'a, P: Player> Campaign<'a, P> {
                 }
                 self.confirm(profile, &mut undisturbed, |_| true);
             });
-            in_parallel(&scenarios, self.options.jobs, |scenario| {
-                let tally = self.scenario(profile, scenario);
-                news.tell(Some(scenario), &tally);
-                self.runner.player.show(Progress::Done);
-                tally
-            })
+            in_parallel(
+                &scenarios,
+                if self.runner.is_serial() { 1 } else { self.options.jobs },
+                |scenario| {
+                    let tally = self.scenario(profile, scenario);
+                    news.tell(Some(scenario), &tally);
+                    self.runner.player.show(Progress::Done);
+                    tally
+                },
+            )
         });
         let refuted = refute_rivals(profile, &scenarios, &mut tallies);
         self.confirm_the_rest(profile, &undisturbed, &scenarios, &mut tallies);

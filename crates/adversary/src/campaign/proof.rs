@@ -46,7 +46,7 @@ impl<P: Player> Campaign<'_, P> {
         locks.iter().cloned().chain(hasty.map(pattern)).collect()
     }
 
-    fn learn_with(&self, locks: &[String], logs: &[Log]) -> Profile {
+    pub(super) fn learn_with(&self, locks: &[String], logs: &[Log]) -> Profile {
         learn(logs, Hints { locks: Some(locks), ..self.hints() }, &BTreeSet::new())
     }
 
@@ -88,7 +88,9 @@ impl<P: Player> Campaign<'_, P> {
 pub(super) fn withdraw_guesses(results: &mut Results, allowed: &[Allowance]) {
     let mut has_error = false;
     for ((hazard, _), outcome) in &mut results.outcomes {
-        let Some(finding) = &outcome.finding else { continue };
+        let Some(finding) = outcome.finding.as_ref().filter(|_| !hazard.is_users_check()) else {
+            continue;
+        };
         let lock = &results.profile.locks[finding.lock];
         if !lock.is_confirmed() {
             let is_allowed =
@@ -99,7 +101,7 @@ pub(super) fn withdraw_guesses(results: &mut Results, allowed: &[Allowance]) {
             outcome.is_out_of_reach = true;
         }
     }
-    if has_error && results.refusal.is_none() {
+    if has_error && results.refusal.is_none() && results.coverage.is_none() {
         let profile = &mut results.profile;
         profile.skipped_keys.extend(profile.locks.drain(..).map(|lock| lock.pattern));
         results.outcomes.clear();

@@ -16,6 +16,12 @@ use crate::{Hazard, Log, PlanFile, Profile, Role};
 
 impl<P: Player> Campaign<'_, P> {
     pub(super) fn replay(&self, files: &[PlanFile], undisturbed: &Tally, results: &mut Results) {
+        // Those of the user's checks have been played already.
+        let (places, files): (Vec<usize>, Vec<&PlanFile>) =
+            files.iter().enumerate().filter(|(_, file)| !file.hazard.is_users_check()).unzip();
+        if files.is_empty() {
+            return;
+        }
         let early = &results.profile;
         let plays: Vec<Option<Play>> = files.iter().map(|file| play_of(early, file).ok()).collect();
         self.runner.player.show(Progress::Left(self.time_to_play(early)));
@@ -45,7 +51,7 @@ impl<P: Player> Campaign<'_, P> {
             }
             Ok(self.finish(&play, file.hazard, tally))
         });
-        for (index, (file, outcome)) in files.iter().zip(outcomes).enumerate() {
+        for (index, (file, outcome)) in places.into_iter().zip(files.iter().zip(outcomes)) {
             let outcome = outcome.unwrap_or_else(|obstacle| obstacle);
             results.outcomes.insert((file.hazard, Scope::Plan(index)), outcome);
         }
@@ -108,10 +114,11 @@ fn play_of(profile: &Profile, file: &PlanFile) -> Result<Play, Outcome> {
         let is_unknown = file.lock.is_empty() || lock.pattern.is_empty();
         is_unknown || covers(&file.lock, lock.name()) || covers(lock.name(), &file.lock)
     });
-    let lock = same.or(like).ok_or_else(|| {
-        let reason = format!("the program has no lock {}", file.lock);
-        Outcome::not_checked(reason, "change `lock` in the plan, or delete the plan")
-    })?;
+    let lock =
+        same.or(like).filter(|lock| profile.locks[*lock].lease_count() > 0).ok_or_else(|| {
+            let reason = format!("the program has no lock {}", file.lock);
+            Outcome::not_checked(reason, "change `lock` in the plan, or delete the plan")
+        })?;
     if let Exclusion::Apart(reason) = &profile.locks[lock].exclusion
         && file.copies > 1
     {

@@ -7,7 +7,7 @@ use std::thread;
 use crate::log::{End, Log, Micros};
 use crate::play::Play;
 use crate::scheduler::Order;
-use crate::{Hazard, Options};
+use crate::{Harness, Hazard, Options};
 
 /// How far a test has come.
 #[derive(Clone, Copy, Debug)]
@@ -40,12 +40,15 @@ pub trait Player: Sync {
 pub(crate) struct Runner<'a, P: Player> {
     pub(crate) player: &'a P,
     timeout: Micros,
+    harness: Harness,
     /// See [`Order::length`].
     length: Mutex<Option<Micros>>,
     running: Semaphore,
     /// Start-ups cost most of the CPU time; the rest of a run is mostly sleep.
     starting: Semaphore,
     is_serial: AtomicBool,
+    /// Whether faults may be played against several copies.
+    has_copies: AtomicBool,
     is_stopped: AtomicBool,
     runs: AtomicUsize,
     error: Mutex<Option<P::Error>>,
@@ -54,14 +57,18 @@ pub(crate) struct Runner<'a, P: Player> {
 impl<'a, P: Player> Runner<'a, P> {
     pub(crate) fn new(player: &'a P, options: &Options) -> Self {
         let Options { jobs, timeout, service_time, .. } = *options;
+        let harness = options.harness.clone();
+        let at_a_time = if harness.takes_turns() { 1 } else { jobs };
         Runner {
             player,
             timeout,
             length: Mutex::new(service_time),
-            running: Semaphore::new(jobs),
+            running: Semaphore::new(at_a_time),
             // The first run may have to build or install the program.
             starting: Semaphore::new(1),
-            is_serial: AtomicBool::new(jobs == 1),
+            is_serial: AtomicBool::new(at_a_time == 1),
+            has_copies: AtomicBool::new(jobs > 1 && !harness.shares_proxy()),
+            harness,
             is_stopped: AtomicBool::new(false),
             runs: AtomicUsize::new(0),
             error: Mutex::new(None),
@@ -72,6 +79,7 @@ impl<'a, P: Player> Runner<'a, P> {
     pub(crate) fn take_turns(&self) {
         locked(&self.running.queue).permits = 1;
         self.is_serial.store(true, Ordering::Relaxed);
+        self.has_copies.store(false, Ordering::Relaxed);
     }
 
     pub(crate) fn use_all_cores(&self) {
@@ -89,6 +97,10 @@ impl<'a, P: Player> Runner<'a, P> {
         self.is_serial.load(Ordering::Relaxed)
     }
 
+    pub(crate) fn has_copies(&self) -> bool {
+        self.has_copies.load(Ordering::Relaxed)
+    }
+
     /// Whether the user or an error has ended the test. Runs then end at once.
     pub(crate) fn is_stopped(&self) -> bool {
         self.is_stopped.load(Ordering::Relaxed)
@@ -98,7 +110,13 @@ impl<'a, P: Player> Runner<'a, P> {
         let length = *locked(&self.length);
         let ttl = play.and_then(|play| play.target().ttl).unwrap_or(0);
         let timeout = self.timeout + length.map_or(0, |length| length + 4 * ttl.min(self.timeout));
-        let order = Order { play: play.cloned(), length, timeout, keeps_traffic: false };
+        let order = Order {
+            play: play.cloned(),
+            length,
+            timeout,
+            keeps_traffic: false,
+            harness: self.harness.clone(),
+        };
         let _running = self.running.acquire(order.copies());
         let mut starting = Some(self.starting.acquire(order.copies()));
         let interrupted = Log { end: End::Interrupted, ..Log::default() };

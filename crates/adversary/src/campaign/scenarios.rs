@@ -1,6 +1,7 @@
 //! Which plans to play against a lock, for the hazards that their oracles can look for.
 
 use super::choice::{Choice, at_renewal, at_work, choose, first};
+use super::without_work::restrict;
 use crate::log::{Micros, SECOND};
 use crate::oracles::ORACLES;
 use crate::oracles::requirements::{Aim, Program, too_short};
@@ -44,6 +45,7 @@ impl Scenario {
                 (Fault::Steal, Role::Release, _)
                 | (Fault::Down | Fault::Steal, Role::Acquire, false),
             ) => 0,
+            _ if self.aims_at(Hazard::ReadBeforeLock) => 0,
             _ if waits_long && self.plans[0].has(Fault::SlowReply) => 0,
             Some((_, Role::Start, _)) if self.plans[0].others == 0 || !profile.is_service() => 1,
             _ if self.is_slow || waits_long => 1,
@@ -86,6 +88,9 @@ pub(crate) fn agenda(profile: &Profile, index: usize, longest_ttl: Micros) -> Ag
     planner.at_one_node();
     planner.together();
     planner.extras();
+    if profile.ignores_work {
+        restrict(&mut planner.agenda, &profile.harness);
+    }
     planner.agenda
 }
 

@@ -24,8 +24,8 @@ use crate::oracles::judgement::{Judgement, judge};
 use crate::scheduler::faults::goal::is_decided;
 use crate::verdict::{Outcome, Results};
 use crate::{
-    End, Hazard, Lock, Log, Options, Order, Plan, Play, Player, Profile, Progress, SECOND, Task,
-    Verdict,
+    End, Harness, Hazard, Lock, Log, Options, Order, Plan, Play, Player, Profile, Progress, SECOND,
+    Task, Verdict,
 };
 
 /// One test on real servers.
@@ -127,6 +127,7 @@ impl Judged {
             |option| Some(value(option)?.trim_end_matches('s').parse::<i64>().unwrap() * SECOND);
         let options = Options {
             task: Task::Scenarios,
+            harness: Harness::default(),
             keys: value("--key").into_iter().collect(),
             work: value("--work"),
             patience: time("--patience").unwrap(),

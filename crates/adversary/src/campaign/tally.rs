@@ -83,7 +83,9 @@ impl<P: Player> Campaign<'_, P> {
         let enough =
             |tally: &Tally| tally.count(Hit::Yes) + tally.count(Hit::BlockedWork) >= scenario.hits;
         for round in 0..ROUNDS {
-            let is_shown = if wanted.is_empty() {
+            let is_shown = if scenario.plans[0].schedule.is_some() {
+                round > 1 || !tally.seen.is_empty()
+            } else if wanted.is_empty() {
                 tally.hits.iter().any(|hit| *hit != Hit::Stalled)
             } else {
                 wanted.iter().all(|hazard| tally.seen.contains_key(hazard))

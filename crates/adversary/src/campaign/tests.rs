@@ -4,7 +4,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::log::{Event, MS, Micros, Request, SECOND, Stored};
 use crate::{
-    End, Fault, Hazard, Log, Options, Order, Player, Progress, Role, Scope, Task, Verdict, test,
+    End, Fault, Harness, Hazard, Log, Options, Order, Player, Progress, Role, Scope, Task, Verdict,
+    test,
 };
 
 /// What happens in a run with the plan `steal release#1`.
@@ -92,6 +93,7 @@ impl Player for Scripted {
 fn options() -> Options {
     Options {
         task: Task::Scenarios,
+        harness: Harness::default(),
         keys: Vec::new(),
         work: None,
         allowed: Vec::new(),

@@ -2,10 +2,11 @@
 
 use super::choice::{Choice, at_work, choose, first};
 use super::scenarios::{Planner, Scenario};
-use crate::oracles::requirements::{Aim, open};
+use crate::oracles::requirements::{Aim, ONLY_COPIES, open};
 use crate::profile::{Exclusion, Sample};
+use crate::schedule::Turns;
 use crate::verdict::Outcome;
-use crate::{Fault, Hazard, Plan, Role, Step};
+use crate::{Fault, Hazard, Plan, Role, Schedule, Step};
 
 pub(super) fn plan(choice: Choice, steps: &[Step]) -> Plan {
     Plan { skip: choice.skip, ..Plan::together(steps) }
@@ -13,6 +14,12 @@ pub(super) fn plan(choice: Choice, steps: &[Step]) -> Plan {
 
 impl Planner<'_> {
     pub(super) fn together(&mut self) {
+        let scheduled = |order| Plan::scheduled(Schedule::new(order, 0));
+        self.aim_at(
+            Hazard::ReadBeforeLock,
+            self.program.aim(Hazard::ReadBeforeLock),
+            scheduled(Turns::HoldAttempt),
+        );
         if self.lock.exclusion == Exclusion::Untried {
             // Another lock of the program stands for this one.
             return;
@@ -22,6 +29,7 @@ impl Planner<'_> {
         self.aim_at(Hazard::KeyPerInstance, self.program.aim(Hazard::KeyPerInstance), pair.clone());
         self.aim_at(Hazard::TwoHolders, overlap.clone(), pair);
         if overlap.is_ok() {
+            self.add_extra(scheduled(Turns::Lockstep));
             self.disturb_holder();
             self.disturb_waiters();
         }
@@ -72,10 +80,11 @@ impl Planner<'_> {
     /// What needs to understand single requests.
     pub(super) fn without_leases(&mut self) {
         let is_open = |hazard: &&Hazard| {
-            !self.agenda.scenarios.iter().any(|scenario| scenario.aims_at(**hazard))
+            !hazard.is_users_check()
+                && !self.agenda.scenarios.iter().any(|scenario| scenario.aims_at(**hazard))
                 && self.agenda.outcomes.iter().all(|(known, _)| known != *hazard)
         };
-        let unknown = Outcome::not_checked("only copies can test this form of lock", "");
+        let unknown = Outcome::not_checked(ONLY_COPIES, "");
         let rest: Vec<_> =
             Hazard::ALL.iter().filter(is_open).map(|hazard| (*hazard, unknown.clone())).collect();
         self.agenda.outcomes.extend(rest);

@@ -26,19 +26,45 @@ impl<P: Player> Campaign<'_, P> {
         let mut logs = self.undisturbed(results);
         results.profile = learn(&logs, self.hints(), &BTreeSet::new());
         results.refusal =
-            refusal::of_runs(&logs).or_else(|| self.settle(&mut results.profile, &mut logs).err());
+            refusal::of_runs(&logs).or_else(|| self.check_and_settle(results, &mut logs).err());
         results.profile.hidden_output =
             hidden_output(&self.options.command, &results.profile, &logs);
-        if results.refusal.is_some() {
+        if results.refusal.is_some() && results.output.is_empty() {
             results.output = telling_output(&logs);
         }
         (logs, results.refusal.is_none() && !self.runner.is_stopped())
     }
 
+    /// The user's checks come first: they need no proven lock, and they stand if there is none.
+    fn check_and_settle(&self, results: &mut Results, logs: &mut Vec<Log>) -> Result<(), Refusal> {
+        let is_checked = match &self.options.task {
+            Task::Replay(files) => files.iter().any(|file| file.hazard.is_users_check()),
+            Task::Scenarios | Task::Explore(_) => self.options.harness.has_check(),
+        };
+        let contended = if is_checked { self.schedules(logs, results)? } else { Vec::new() };
+        let guesses = results.profile.clone();
+        let settled = if guesses.ignores_work {
+            self.settle_without_work(&mut results.profile, logs, &contended)
+        } else {
+            self.settle(&mut results.profile, logs)
+        };
+        match (settled, &mut results.coverage) {
+            (Err(refusal), Some(coverage)) => {
+                coverage.notes.extend(
+                    (refusal == Refusal::NoChosenLock)
+                        .then(|| "--key matches no key that was recognised as a lock".to_owned()),
+                );
+                results.profile = guesses;
+                results.profile.locks.iter_mut().for_each(|lock| lock.is_chosen = false);
+                Ok(())
+            }
+            (settled, _) => settled,
+        }
+    }
+
     /// Replaces the guesses in `profile` with what further runs show.
     fn settle(&self, profile: &mut Profile, logs: &mut Vec<Log>) -> Result<(), Refusal> {
-        // The plan of a lock without a known key has an empty pattern.
-        if self.options.keys.iter().any(|pattern| !pattern.is_empty())
+        if !self.options.keys.is_empty()
             && profile.locks.iter().any(|lock| lock.lease_count() > 0)
             && profile.locks.iter().all(|lock| !lock.is_chosen)
         {

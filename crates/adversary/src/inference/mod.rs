@@ -1,5 +1,7 @@
 //! From undisturbed runs to a profile.
 
+pub(crate) mod baseline;
+mod early_reads;
 pub(crate) mod exclusion;
 mod locks;
 pub(crate) mod opaque;
@@ -20,7 +22,7 @@ use crate::inference::template::digest;
 use crate::log::{Effect, End, Event, Events, Log, Micros, NEVER, Request};
 use crate::profile::{Lock, Profile, Sample, Source};
 use crate::work::Work;
-use crate::{Allowance, Role};
+use crate::{Allowance, Harness, Role};
 use thresholds::{GRACE, PROMPT_COMPLAINT, WAIT_IN_WORK};
 
 /// What is known about the program, apart from its undisturbed runs.
@@ -39,6 +41,7 @@ pub(crate) struct Hints<'a> {
     pub(crate) servers: usize,
     /// Whether two copies can put a guess to the test: that lines after the release are work.
     pub(crate) has_copies: bool,
+    pub(crate) harness: Option<&'a Harness>,
 }
 
 /// `background` has the kinds of lines and writes that are known not to be work.
@@ -59,7 +62,11 @@ pub(crate) fn learn(logs: &[Log], hints: Hints<'_>, background: &BTreeSet<String
         meant.map(|lock| lock.pattern.clone()).collect()
     };
     let is_service = logs.iter().any(|log| log.end == End::Stopped);
+    let harness = hints.harness.cloned().unwrap_or_default();
     let mut profile = Profile {
+        ignores_work: harness.has_server || harness.has_check() && hints.work.is_none(),
+        harness,
+        read_then_written: early_reads::read_then_written(logs),
         locks,
         skipped_keys: left_out(false),
         minor_locks: left_out(true),
@@ -86,6 +93,7 @@ pub(crate) fn learn(logs: &[Log], hints: Hints<'_>, background: &BTreeSet<String
         let farewell = log.lines().filter(|(at, _)| *at > cut);
         profile.usual_lines.extend(farewell.map(|(_, line)| digest(line)));
     }
+    let with_reads = logs;
     let logs: Vec<Log> = logs.iter().map(|log| with_roles(&profile, log)).collect();
     let analysed = |profile: &Profile| {
         logs.iter().map(|log| Activity::new(profile, log.of_copy(0))).collect::<Vec<_>>()
@@ -96,11 +104,16 @@ pub(crate) fn learn(logs: &[Log], hints: Hints<'_>, background: &BTreeSet<String
     let workers = workers.max().unwrap_or(1);
     let runs: Vec<(&Log, &Activity<'_>)> = logs.iter().zip(&activities).collect();
     profile.usual_lines.extend(usual_lines(&runs));
-    profile.work = work::find(&profile, &runs, &data_times, hints, background);
+    if !profile.ignores_work {
+        profile.work = work::find(&profile, &runs, &data_times, hints, background);
+    }
     profile.work.workers = workers;
     let activities = analysed(&profile);
     for (index, lock) in profile.locks.iter_mut().enumerate() {
         measure(index, lock, &logs, &activities, &profile.work);
+        lock.has_early_read = with_reads.iter().zip(&activities).any(|(log, run)| {
+            run.leases(index).next().is_some_and(|lease| early_reads::has_early_read(log, lease))
+        });
     }
     profile
 }

@@ -44,5 +44,5 @@ pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<
         entries.extend(other.events.into_iter().map(|(at, event)| Entry { at, copy, event }));
     }
     entries.sort_by_key(|entry| entry.at);
-    Ok(Log { entries, until, end, logged, sure_locks, scripts, traffic })
+    Ok(Log { entries, until, end, logged, sure_locks, scripts, traffic, ..Log::default() })
 }

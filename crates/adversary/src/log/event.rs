@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Key, Micros, Request};
+use super::{Call, Key, Micros, Request, Scheduling};
 use crate::{Fault, Role};
 
 /// Something that was seen.
@@ -17,6 +17,10 @@ pub enum Event {
         /// Its first key.
         key: Key,
     },
+    /// A request is sent on to its server. Only in schedules, and in the undisturbed runs before those of a check.
+    Call(Box<Call>),
+    /// The scheduler of a schedule has acted.
+    Scheduled(Scheduling),
     /// The program has printed a line.
     Line(String),
     /// A fault has begun.
@@ -73,7 +77,7 @@ pub enum Event {
 /// Where an event happens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Resource {
-    /// A Redis server, with its number if that was recorded.
+    /// A server, with its number if that was recorded.
     Server(Option<usize>),
     /// What the copy prints.
     Output,
@@ -89,6 +93,8 @@ impl Event {
             | Event::Rival { node, .. }
             | Event::Flushed { node, .. } => Resource::Server(Some(*node)),
             Event::Write { .. }
+            | Event::Call(_)
+            | Event::Scheduled(_)
             | Event::Connected
             | Event::GaveUp
             | Event::WriteBlocked
@@ -105,6 +111,10 @@ impl Event {
 
     pub(crate) fn request(&self) -> Option<&Request> {
         if let Event::Request(request) = self { Some(request) } else { None }
+    }
+
+    pub(crate) fn call(&self) -> Option<&Call> {
+        if let Event::Call(call) = self { Some(call) } else { None }
     }
 
     pub(crate) fn line(&self) -> Option<&str> {

@@ -1,6 +1,7 @@
 //! What was seen in one run: one list of events, in the order in which they happened. Every verdict rests on it.
 
 pub(crate) mod by_copy;
+mod call;
 mod event;
 mod query;
 mod request;
@@ -8,6 +9,8 @@ mod request;
 use serde::{Deserialize, Serialize};
 
 use crate::{Hazard, Traffic};
+pub use call::Verified;
+pub(crate) use call::{Answer, Call, KeyUse, Operation, REDIS, Release, Scheduling};
 pub use event::Deployment;
 pub(crate) use event::{Event, Resource};
 pub(crate) use query::{CopyLog, Events};
@@ -49,6 +52,12 @@ pub struct Log {
     pub scripts: Vec<Vec<u8>>,
     /// Only if the order has asked for it. Nothing that judges a run reads it.
     pub traffic: Option<Box<Traffic>>,
+    /// What `--verify` has said after a schedule.
+    pub verified: Option<Verified>,
+    /// Whether it had passed before the run already. See [`Order::verifies_first`](crate::Order::verifies_first).
+    pub passed_before: Option<bool>,
+    /// Whether any key has expired at a server. Only in schedules.
+    pub has_expired_keys: bool,
 }
 
 /// An event, with its time and its copy.

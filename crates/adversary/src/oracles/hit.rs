@@ -1,7 +1,9 @@
 //! Whether a run has created the situation that its plan aims at. Only such a run can make a hazard clean.
 
+use super::void::void;
 use crate::analysis::Run;
 use crate::analysis::activity::Activity;
+use crate::analysis::interleaving::Interleaving;
 use crate::inference::exclusion::WIPES;
 use crate::inference::thresholds::{ASSUMED_TTL, JOIN, LONGEST_TAIL, OUTPUT_LAG, PAUSE_SETTLING};
 use crate::log::{Effect, End, Event, Events, Log, Micros, Request};
@@ -24,6 +26,11 @@ pub(crate) enum Hit {
 /// An error says what in the program has kept the run from hitting.
 pub(super) fn hit(run: &Run<'_>) -> Result<Hit, Outcome> {
     let (log, steps) = (run.log, &run.play.plan.steps);
+    if let Some(turns) = Interleaving::of(run) {
+        return void(&turns).map_or(Ok(Hit::Yes), |void| {
+            Err(Outcome::out_of_reach(format!("{}: {}", turns.schedule, void.reason())))
+        });
+    }
     if run.contention.has_wiped {
         return Err(Outcome::without_copies(WIPES));
     }

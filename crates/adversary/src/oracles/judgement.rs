@@ -1,9 +1,11 @@
 //! Asks all oracles about a run, and keeps the violations that count.
 
 use super::hit::{Hit, escaped_pause, has_stalled, hit, is_spoilt_by_any_stall};
+use super::void::void;
 use super::{Basis, ORACLES, Violation, oracle_of};
 use crate::analysis::Run;
 use crate::analysis::activity::Activity;
+use crate::analysis::interleaving::Interleaving;
 use crate::analysis::timeline::timeline;
 use crate::log::{Effect, Events, Log};
 use crate::play::Play;
@@ -47,6 +49,12 @@ pub(crate) fn judge(play: &Play, log: &Log) -> Judgement {
 
 /// What all oracles report. Nothing counts once a copy has wiped the keys of another, as the fixtures of tests do.
 pub(crate) fn violations(run: &Run<'_>) -> Vec<Violation> {
+    if let Some(turns) = Interleaving::of(run) {
+        let found = ORACLES.iter().filter_map(|oracle| oracle.race(&turns));
+        return found
+            .filter(|found| found.hazard.is_users_check() == run.play.is_checked())
+            .collect();
+    }
     let oracles = ORACLES.iter().filter(|_| !run.contention.has_wiped);
     oracles.flat_map(|oracle| oracle.violations(run)).collect()
 }
@@ -71,13 +79,15 @@ impl Judgement {
         let index = if plan.steps.is_empty() { seen_at } else { run.play.lock };
         let lock = &profile.locks[index];
         let Violation { hazard, at, key, text, remedy, severity, basis } = violation;
-        if basis != Basis::Requests && has_stalled(run, lock, at) {
-            if !is_spoilt_by_any_stall(run) {
+        if !matches!(basis, Basis::Requests | Basis::Schedule) && has_stalled(run, lock, at) {
+            if plan.schedule.is_some() {
+                self.hit = Hit::No;
+            } else if !is_spoilt_by_any_stall(run) {
                 self.hit = Hit::Stalled;
             }
             return;
         }
-        let is_allowed = profile.locks[seen_at].allows(hazard);
+        let is_allowed = !hazard.is_users_check() && profile.locks[seen_at].allows(hazard);
         // What is allowed at another lock must not take the place of this one's verdict.
         let is_elsewhere = !lock.is_chosen || is_allowed && !lock.allows(hazard);
         if !counts(run, hazard, basis) || is_elsewhere && run.alone().is_some() {
@@ -100,6 +110,7 @@ fn counts(run: &Run<'_>, hazard: Hazard, basis: Basis) -> bool {
     let Play { plan, wanted, .. } = run.play;
     match basis {
         Basis::Requests | Basis::Copies => true,
+        Basis::Schedule => Interleaving::of(run).is_some_and(|turns| void(&turns).is_none()),
         Basis::Work => escaped_pause(run.log).is_none(),
         Basis::Plan => {
             let last_fault = plan.steps.len().checked_sub(1);

@@ -1,13 +1,15 @@
 //! One file for each property. An oracle reads a run, and says that its property is violated, unknown or held.
 //!
 //! To add one, copy `failed_release.rs`, list it below, and name its [`Hazard`]. `judgement` asks all oracles, `hit`
-//! says whether a run counts, and `requirements` has what oracles need of a program.
+//! and `void` say whether a run counts, and `requirements` has what oracles need of a program.
 
 pub(crate) mod hit;
 pub(crate) mod judgement;
+mod race_remedy;
 pub(crate) mod requirements;
 #[cfg(test)]
 mod test_case;
+pub(crate) mod void;
 
 mod availability;
 mod busy_wait;
@@ -23,17 +25,21 @@ mod key_per_instance;
 mod late_cleanup;
 mod lost_grant;
 mod no_ttl;
+pub(crate) mod once;
 mod ownership;
 mod recreated_key;
 mod script_cache;
+mod stale_read;
 mod stray_renewal;
 mod two_holders;
+mod verify;
 mod work_needs_lease;
 
 use leasehold_history::Severity;
 
 use crate::analysis::Run;
 use crate::analysis::activity::LockRequest;
+use crate::analysis::interleaving::Interleaving;
 use crate::log::{Key, Micros};
 use crate::verdict::Outcome;
 use crate::{Hazard, Step};
@@ -61,6 +67,9 @@ pub(crate) const ORACLES: &[&dyn Oracle] = &[
     &failed_release::FailedRelease,
     &key_per_instance::KeyPerInstance,
     &history::History,
+    &stale_read::StaleRead,
+    &verify::Verify,
+    &once::Once,
 ];
 
 /// Judges one property. That has held if a run hits, and the oracle neither reports a violation nor calls it unknown.
@@ -79,7 +88,14 @@ pub(crate) trait Oracle {
     }
 
     /// What is wrong in a run, which may still go on.
-    fn violations(&self, run: &Run<'_>) -> Vec<Violation>;
+    fn violations(&self, _: &Run<'_>) -> Vec<Violation> {
+        Vec::new()
+    }
+
+    /// What is wrong in a run with a schedule. That is asked in place of `violations`.
+    fn race(&self, _: &Interleaving<'_>) -> Option<Violation> {
+        None
+    }
 
     /// Why a run that has ended does not rule a hazard out.
     fn unknown(&self, _: Hazard, _: &Run<'_>) -> Option<Outcome> {
@@ -127,6 +143,8 @@ pub(crate) enum Basis {
     Work,
     /// The program's reaction to faults. Besides, all of them must have happened, and aim at this hazard.
     Plan,
+    /// The user's check. The schedule must not be void.
+    Schedule,
 }
 
 impl Violation {
@@ -145,6 +163,11 @@ impl Violation {
 
     fn at_request(hazard: Hazard, ran: &LockRequest<'_>, text: impl Into<String>) -> Violation {
         Violation::new(hazard, ran.at, &ran.request.key, text)
+    }
+
+    /// With a remedy of its own, if there is one.
+    fn advising(self, remedy: Option<String>) -> Violation {
+        Violation { remedy: remedy.unwrap_or(self.remedy), ..self }
     }
 
     fn on(self, basis: Basis) -> Violation {

@@ -10,8 +10,9 @@ use crate::profile::{Lock, Profile};
 use crate::verdict::Outcome;
 
 /// What a program without visible work lacks.
-pub const PRINT_STEPS: &str = "print a line such as \"charging order 7\" for each step under the lock, unbuffered; \
-                               if you do, name it with --work '^charging'";
+pub const ADD_CHECK: &str = "say what must hold: --once REGEX for a line that must not be printed twice, or \
+    --verify COMMAND to check the data";
+pub(crate) const ONLY_COPIES: &str = "only copies can test this form of lock";
 pub(super) const SHOW_WORK: &str = "print a line such as \"work orders:42\" for each step, unbuffered and only \
                          under the lock, and add --work '^work (\\S+)'";
 
@@ -96,7 +97,7 @@ impl Program<'_> {
             (Some(_), None) => {
                 "flush each line as it is printed, and let no pipe or test runner capture it"
             }
-            (None, None) => PRINT_STEPS,
+            (None, None) => ADD_CHECK,
         };
         let outcome = Outcome::not_checked(problem.unwrap_or("no work was seen"), hint);
         Outcome { is_due_to_work_regex: problem.is_some(), ..outcome }

@@ -96,7 +96,7 @@ impl Case {
             Program { profile, lock: &profile.locks[0], longest_ttl: 60 * SECOND }.aim(hazard)?;
         let Script { mut log, steps, .. } = Script::read(profile.servers, script);
         log.logged.clone_from(&self.logged);
-        let plan = Plan { skip: 0, steps, others: log.copy_count() - 1 };
+        let plan = Plan { skip: 0, steps, others: log.copy_count() - 1, schedule: None };
         let mut judgement =
             judge(&Play { wanted: vec![hazard], ..Play::new(profile, 0, plan) }, &log);
         let finding = judgement.findings.iter().find(|(found, _)| *found == hazard);

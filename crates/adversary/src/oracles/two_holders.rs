@@ -1,7 +1,8 @@
 //! No two copies work at the same time under one lock.
 //!
 //! One plan aims at this hazard, and has no fault: the first copy gets the lock, and then the second is let in. Only
-//! its runs can make it clean or not checked. Plans that disturb the holder or the waiters can only find it.
+//! its runs can make it clean or not checked. Plans that disturb the holder or the waiters can only find it, and
+//! so can lockstep.
 //!
 //! - **Violated** if two copies *overlap* under an exclusive key. A key is exclusive if it has turned a copy away, in
 //!   this run or in an earlier one, in which the release was delayed for that purpose.
@@ -18,13 +19,16 @@
 
 use leasehold_history::words::duration;
 
+use super::race_remedy::one_request;
 use super::requirements::{Aim, Program, SHOW_WORK, open, unattributed_work};
 use super::{Basis, Oracle, Violation};
 use crate::analysis::Run;
+use crate::analysis::interleaving::Interleaving;
 use crate::analysis::overlap::{Overlap, Overlaps, Stretch};
 use crate::inference::exclusion::NO_ATTEMPT;
 use crate::log::{Events, Micros};
 use crate::profile::{Exclusion, Sample, Source};
+use crate::schedule::Turns;
 use crate::verdict::Outcome;
 use crate::work::quoted;
 use crate::{Fault, Hazard};
@@ -59,6 +63,19 @@ impl Oracle for TwoHolders {
 
     fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
         Vec::from_iter(run.overlaps.first.as_ref().map(|overlap| violation(run, overlap)))
+    }
+
+    fn race(&self, turns: &Interleaving<'_>) -> Option<Violation> {
+        let run = turns.run;
+        let overlap = run
+            .overlaps
+            .first
+            .as_ref()
+            .filter(|_| turns.schedule.order == Turns::Lockstep && !run.contention.has_wiped)?;
+        let remedy =
+            turns.checked_then_set().filter(|_| run.lock.is_opaque).map(|key| one_request(key));
+        Some(violation(run, overlap).advising(remedy))
+            .filter(|found| found.hazard == Hazard::TwoHolders)
     }
 }
 

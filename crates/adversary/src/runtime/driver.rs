@@ -1,6 +1,7 @@
 //! Calls the scheduler of a run, and carries out what it asks for.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
@@ -9,7 +10,8 @@ use tokio::sync::watch;
 use tokio::task::spawn_local;
 
 use super::MAX_EVENTS;
-use crate::log::{End, Event, Events, MS, Micros, SECOND};
+use super::node::Node;
+use crate::log::{End, Event, Events, Key, MS, Micros, SECOND};
 use crate::scheduler::{Action, Control, Outage, RunState, Scheduler};
 
 pub(super) const TICK: Micros = 20 * MS;
@@ -25,15 +27,18 @@ pub(super) struct Driver {
     pub(super) run: RefCell<RunState>,
     pub(super) scheduler: RefCell<Box<dyn Scheduler>>,
     /// By the ID of a copy: to the owner of its processes.
-    pub(super) controls: Vec<UnboundedSender<Control>>,
+    pub(super) controls: RefCell<Vec<UnboundedSender<Control>>>,
     /// By the ID of a copy: how each server fails for it.
     pub(super) outages: Vec<Vec<watch::Sender<Option<Outage>>>>,
-    pub(super) began: Instant,
+    pub(super) began: Cell<Instant>,
+    pub(super) nodes: Rc<Vec<Node>>,
+    /// The database and the name of each key of a logged call.
+    pub(super) keys: RefCell<BTreeMap<Key, (u32, Vec<u8>)>>,
 }
 
 impl Driver {
     pub(super) fn now(&self) -> Micros {
-        self.began.elapsed().as_micros() as Micros
+        self.began.get().elapsed().as_micros() as Micros
     }
 
     pub(super) async fn sleep_until(&self, at: Micros) {
@@ -51,14 +56,21 @@ impl Driver {
         for action in run.actions.drain(..) {
             match action {
                 // Nobody listens once the run has ended.
-                Action::Control { id, control } => _ = self.controls[id].send(control),
+                Action::Control { id, control } => _ = self.controls.borrow()[id].send(control),
                 Action::Outage { id, node, outage } => {
                     _ = self.outages[id][node].send_replace(outage)
                 }
+                Action::RemoveKey(key) => (0..self.nodes.len())
+                    .for_each(|node| drop(spawn_local(Rc::clone(self).remove(node, key.clone())))),
                 Action::Wake(at) => drop(spawn_local(Rc::clone(self).wake(at))),
             }
         }
         result
+    }
+
+    async fn remove(self: Rc<Self>, node: usize, key: Key) -> Option<()> {
+        let (database, name) = self.keys.borrow().get(&key)?.clone();
+        self.nodes[node].admin.lock().await.ask_in(database, &[b"DEL", &name]).await.ok().map(drop)
     }
 
     async fn wake(self: Rc<Self>, at: Micros) {

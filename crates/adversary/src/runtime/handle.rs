@@ -13,18 +13,42 @@ const MAX_LINE: usize = 500;
 /// A line of JSON must be whole to be read.
 const MAX_JSON_LINE: usize = 16_000;
 
+const MAX_WHOLE_LINE: usize = 1 << 20;
+
+/// The ports of one proxy.
+#[derive(Clone, Debug)]
+pub struct Endpoints {
+    /// One for each Redis server.
+    pub redis: Vec<SocketAddr>,
+    /// One on 127.0.0.1 for each [`Backend`](super::Backend).
+    pub backends: Vec<u16>,
+}
+
 /// What the owner of one copy's processes needs.
 pub struct CopyHandle {
     pub(super) proxy: Rc<Proxy>,
-    pub(super) addresses: Vec<SocketAddr>,
+    pub(super) endpoints: Endpoints,
+    /// Whether `--once` needs whole lines.
+    pub(super) keeps_long_lines: bool,
     pub(super) controls: mpsc::UnboundedReceiver<Control>,
     pub(super) partial_line: Vec<u8>,
 }
 
 impl CopyHandle {
     /// Where this copy connects.
-    pub fn addresses(&self) -> &[SocketAddr] {
-        &self.addresses
+    pub fn endpoints(&self) -> &Endpoints {
+        &self.endpoints
+    }
+
+    /// A handle for the output of the web server, which is logged for this copy.
+    pub fn for_server(&self) -> CopyHandle {
+        CopyHandle {
+            proxy: Rc::clone(&self.proxy),
+            endpoints: self.endpoints.clone(),
+            keeps_long_lines: self.keeps_long_lines,
+            controls: mpsc::unbounded_channel().1,
+            partial_line: Vec::new(),
+        }
     }
 
     /// Waits for the next thing to do. This is cancel safe.
@@ -36,8 +60,13 @@ impl CopyHandle {
     pub fn output(&mut self, bytes: &[u8]) {
         for &byte in bytes {
             if byte != b'\n' && byte != b'\r' {
-                let limit =
-                    if self.partial_line.starts_with(b"{") { MAX_JSON_LINE } else { MAX_LINE };
+                let limit = if self.keeps_long_lines {
+                    MAX_WHOLE_LINE
+                } else if self.partial_line.starts_with(b"{") {
+                    MAX_JSON_LINE
+                } else {
+                    MAX_LINE
+                };
                 self.partial_line.extend((self.partial_line.len() < limit).then_some(byte));
                 continue;
             }

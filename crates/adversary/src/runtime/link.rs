@@ -4,6 +4,7 @@
 //! Most requests pass without waiting for earlier replies. One on a key that may be a lock runs alone, between two
 //! probes of that key, and may meet a fault.
 
+mod call;
 mod inbox;
 mod observe;
 mod outlet;
@@ -21,9 +22,10 @@ use tokio::task::{coop, spawn_local};
 use super::node::{Upstream, error_code};
 use super::proxy::Proxy;
 use super::request::{Received, script_signature};
-use crate::log::{Event, MS, Micros, Request};
+use crate::log::{Call, Event, MS, Micros, Request};
 use crate::scheduler::{Decision, Outage, Point};
 use inbox::Inbox;
+use subjects::Access;
 use wire::Wire;
 
 /// A command that may block, and has no reply after so long, does block.
@@ -49,6 +51,8 @@ struct Subjects {
     names: Vec<Vec<u8>>,
     /// What the log is to say about each.
     requests: Vec<Request>,
+    /// In a run that logs calls.
+    call: Option<Box<Call>>,
 }
 
 /// Serves a client until either side ends the connection.
@@ -132,9 +136,15 @@ impl Link {
             self.await_turn().await?;
         }
         let access = self.access(&received).await?;
-        let blocks = access.blocks;
+        let Access { blocks, is_write, .. } = access;
         let mut subjects = self.subjects(&received, access);
+        if proxy.logs_calls.get() {
+            subjects.call = self.call(&received, &subjects, is_write || blocks).map(Box::new);
+        }
         let decision = self.ask(Point::Arrival, &received, &mut subjects, &[]).await?;
+        if let Some(call) = &subjects.call {
+            proxy.record(Event::Call(call.clone()));
+        }
         let needs_probes = self.needs_probes(&received, &mut subjects);
         if !needs_probes && decision != Decision::Intercept {
             self.pass(&received, subjects).await?;
@@ -160,7 +170,7 @@ impl Link {
         }
         let mut requests = subjects.requests.into_iter();
         let mut recorded = Vec::new();
-        if self.proxy.profile.is_none() {
+        if self.proxy.profile.borrow().is_none() {
             for request in requests {
                 self.proxy.note_start();
                 recorded.push(self.proxy.record(Event::Request(Box::new(request))));

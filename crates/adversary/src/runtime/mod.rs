@@ -1,5 +1,6 @@
 //! Private servers behind a proxy for each copy. It asks the scheduler and writes the log, and is the only part with I/O.
 
+mod backend;
 mod driver;
 mod handle;
 mod history;
@@ -12,7 +13,7 @@ mod tap;
 mod tests;
 mod tokens;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::io;
 use std::path::PathBuf;
 use std::rc::Rc;
@@ -21,12 +22,14 @@ use std::time::{Duration, SystemTime};
 use leasehold_rig::{RigError, Server};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex, mpsc, watch};
-use tokio::task::spawn_local;
+use tokio::task::{JoinHandle, spawn_local};
 
 use crate::log::{End, Log, Micros};
-use crate::scheduler::{Order, RunState, Scheduler};
+use crate::profile::Profile;
+use crate::scheduler::{Idle, Order, RunState};
+pub use backend::Backend;
 use driver::Driver;
-pub use handle::CopyHandle;
+pub use handle::{CopyHandle, Endpoints};
 use history::Monitor;
 use node::{Node, Upstream};
 use proxy::{Proxy, Seen, listen};
@@ -45,12 +48,18 @@ pub struct Servers {
     pub count: usize,
     /// That of the first; the others have the ports after it. 0 selects free ports.
     pub port: u16,
+    /// Those of `--via`, which exist already.
+    pub backends: Vec<Backend>,
 }
 
-/// The servers and the proxy of one run. It needs a tokio `LocalSet`; the servers end with that.
+/// The servers and their proxies. It needs a tokio `LocalSet`; the servers end with that.
+///
+/// It serves one run, or one after the other for a web server that keeps its connections.
 pub struct Runtime {
-    /// That of the copy which starts first. It has what exists once in a run.
-    first: Rc<Proxy>,
+    driver: Rc<Driver>,
+    /// One for each copy, in the order of their starts. The first has what exists once in a run.
+    proxies: Vec<(Rc<Proxy>, Endpoints)>,
+    ticker: Option<JoinHandle<()>>,
 }
 
 fn system(error: io::Error) -> RigError {
@@ -58,95 +67,166 @@ fn system(error: io::Error) -> RigError {
 }
 
 impl Runtime {
-    /// Starts the servers. Also returns a handle for each copy of the program.
+    /// Starts the servers for a first run. Until that begins, all messages pass and count for nothing.
     ///
     /// # Errors
     /// If one does not start, or a port is in use.
-    pub async fn start(
-        servers: &Servers,
-        order: Order,
-    ) -> Result<(Runtime, Vec<CopyHandle>), RigError> {
-        let scheduler = order.scheduler();
-        Runtime::start_with(servers, order, scheduler).await
-    }
-
-    async fn start_with(
-        servers: &Servers,
-        order: Order,
-        scheduler: Box<dyn Scheduler>,
-    ) -> Result<(Runtime, Vec<CopyHandle>), RigError> {
-        let profile = order.play.as_ref().map(|play| &play.profile);
-        let scripts: Vec<_> = order.play.iter().flat_map(|play| &play.profile.scripts).collect();
+    pub async fn start(servers: &Servers, order: &Order) -> Result<Runtime, RigError> {
         let mut nodes = Vec::new();
         for _ in 0..servers.count {
             let server = Server::start_executable(&servers.executable, &[])?;
-            let mut admin = Upstream::open(&server.socket()).await.map_err(system)?;
-            for text in &scripts {
-                admin.ask(&[b"SCRIPT", b"LOAD", text]).await.map_err(system)?;
-            }
+            let admin = Upstream::open(&server.socket()).await.map_err(system)?;
             nodes.push(Node { server, admin: Mutex::new(admin) });
         }
-        let nodes = Rc::new(nodes);
-        let copies = 0..order.copies();
-        let locks = profile.map(|profile| profile.locks.clone()).unwrap_or_default();
-        let (controls, receivers): (_, Vec<_>) =
-            copies.clone().map(|_| mpsc::unbounded_channel()).unzip();
+        let copies = if order.harness.has_server { 2 } else { order.copies() };
         let driver = Rc::new(Driver {
-            run: RefCell::new(RunState::new(copies.len(), locks)),
-            scheduler: RefCell::new(scheduler),
-            controls,
-            outages: copies
+            run: RefCell::new(RunState::new(copies, Vec::new())),
+            scheduler: RefCell::new(Box::new(Idle)),
+            controls: RefCell::new(vec![mpsc::unbounded_channel().0; copies]),
+            outages: (0..copies)
                 .map(|_| nodes.iter().map(|_| watch::Sender::new(None)).collect())
                 .collect(),
-            began: leasehold_rig::now(),
+            began: Cell::new(leasehold_rig::now()),
+            nodes: Rc::new(nodes),
+            keys: RefCell::default(),
         });
-        let epoch = wall_clock();
-        driver.update(|scheduler, run| scheduler.start(run));
         let tap = if order.keeps_traffic { Tap::new(servers.count) } else { Tap::default() };
-        let mut handles = Vec::new();
-        for (id, controls) in receivers.into_iter().enumerate() {
-            let scripts = scripts.iter().map(|text| (script_signature(text), text.to_vec()));
+        let mut proxies: Vec<(Rc<Proxy>, Endpoints)> = Vec::new();
+        for id in 0..copies {
             let proxy = Rc::new(Proxy {
                 driver: Rc::clone(&driver),
                 id,
-                profile: profile.cloned(),
-                nodes: Rc::clone(&nodes),
-                seen: RefCell::new(Seen { scripts: scripts.collect(), ..Seen::default() }),
-                epoch,
-                monitor: RefCell::new(
-                    profile.is_none().then(|| Monitor::new(servers.count, epoch)),
-                ),
+                profile: RefCell::new(Some(Profile::default())),
+                logs_calls: Cell::new(false),
+                backend_connections: Cell::new(0),
+                nodes: Rc::clone(&driver.nodes),
+                seen: RefCell::default(),
+                epoch: Cell::new(0),
+                monitor: RefCell::new(None),
                 tap: tap.for_copy(id),
             });
-            let addresses = listen(&proxy, servers.port).await?;
-            handles.push(CopyHandle { proxy, addresses, controls, partial_line: Vec::new() });
+            if id > 0 && order.harness.shares_proxy() {
+                proxies.push((proxy, proxies[0].1.clone()));
+                continue;
+            }
+            let redis = listen(&proxy, servers.port, order.play.is_none()).await?;
+            let mut backends = Vec::new();
+            for backend in &servers.backends {
+                backends.push(backend::listen(&proxy, backend).await.map_err(system)?);
+            }
+            proxies.push((proxy, Endpoints { redis, backends }));
         }
-        spawn_local(driver.tick(order.timeout));
-        Ok((Runtime { first: Rc::clone(&handles[0].proxy) }, handles))
+        Ok(Runtime { driver, proxies, ticker: None })
+    }
+
+    /// Where the web server connects, and the commands before and after a run.
+    pub fn endpoints(&self) -> &Endpoints {
+        &self.proxies[0].1
+    }
+
+    /// Sends a command to all servers.
+    async fn ask_all(&self, words: &[&[u8]]) -> Result<Vec<redis::Value>, RigError> {
+        let mut replies = Vec::new();
+        for node in self.driver.nodes.iter() {
+            replies.push(node.admin.lock().await.ask(words).await.map_err(system)?);
+        }
+        Ok(replies)
+    }
+
+    /// Empties the servers for another run.
+    ///
+    /// # Errors
+    /// If one has ended.
+    pub async fn flush(&self) -> Result<(), RigError> {
+        self.ask_all(&[b"FLUSHALL"]).await?;
+        self.ask_all(&[b"CONFIG", b"RESETSTAT"]).await.map(drop)
+    }
+
+    /// Begins a run, and returns a handle for each copy of the program.
+    ///
+    /// # Errors
+    /// If a server has ended.
+    pub async fn begin(&mut self, order: &Order) -> Result<Vec<CopyHandle>, RigError> {
+        let profile = order.play.as_ref().map(|play| &play.profile);
+        let scripts: Vec<_> = profile.iter().flat_map(|profile| &profile.scripts).collect();
+        for text in &scripts {
+            self.ask_all(&[b"SCRIPT", b"LOAD", text]).await?;
+        }
+        let driver = &self.driver;
+        let locks = profile.map(|profile| profile.locks.clone()).unwrap_or_default();
+        let (controls, receivers): (_, Vec<_>) =
+            (0..order.copies()).map(|_| mpsc::unbounded_channel()).unzip();
+        driver.run.replace(RunState::new(order.copies(), locks));
+        driver.scheduler.replace(order.scheduler());
+        driver.controls.replace(controls);
+        driver.began.set(leasehold_rig::now());
+        let epoch = wall_clock();
+        driver.update(|scheduler, run| scheduler.start(run));
+        let mut handles = Vec::new();
+        for ((proxy, endpoints), controls) in self.proxies.iter().cloned().zip(receivers) {
+            let mut known = proxy.seen.take().scripts;
+            known.extend(scripts.iter().map(|text| (script_signature(text), text.to_vec())));
+            proxy.seen.replace(Seen { scripts: known, ..Seen::default() });
+            proxy.profile.replace(profile.cloned());
+            proxy.logs_calls.set(order.logs_calls());
+            proxy.epoch.set(epoch);
+            proxy
+                .monitor
+                .replace(profile.is_none().then(|| Monitor::new(driver.nodes.len(), epoch)));
+            let keeps_long_lines = order.harness.once.is_some();
+            handles.push(CopyHandle {
+                proxy,
+                endpoints,
+                keeps_long_lines,
+                controls,
+                partial_line: Vec::new(),
+            });
+        }
+        self.ticker = Some(spawn_local(Rc::clone(driver).tick(order.timeout)));
+        Ok(handles)
     }
 
     /// Ends the run, unless it has ended.
     pub fn interrupt(&self) {
-        self.first.driver.update(|_, run| run.end(End::Interrupted));
+        self.driver.update(|_, run| run.end(End::Interrupted));
     }
 
     /// What was seen. After the program's own end, requests that have reached the proxy still run.
-    pub async fn finish(self) -> Log {
-        let proxy = &self.first;
+    pub async fn finish(&mut self) -> Log {
+        self.ticker.take().inspect(|ticker| ticker.abort());
+        let (proxy, _) = &self.proxies[0];
         let end = proxy.driver.run.borrow().log.end;
         if end.has_command_ended() {
             tokio::time::sleep(Duration::from_millis(60)).await;
         }
         let traffic = proxy.traffic().await.map(Box::new);
         let until = proxy.now();
+        self.driver.scheduler.replace(Box::new(Idle));
         let mut entries = std::mem::take(&mut proxy.driver.run.borrow_mut().log.entries);
-        if end == End::TooLong && proxy.profile.is_none() {
+        if end == End::TooLong && proxy.profile.borrow().is_none() {
             // The run is refused. Handing its requests over would take longer than it did.
             entries.retain(|entry| entry.event.request().is_none());
         }
         let scripts = proxy.seen.borrow().scripts.values().cloned().collect();
         let history = proxy.monitor.take().map(|monitor| monitor.finish(until));
-        Log { entries, until, end, scripts, traffic, ..history.unwrap_or_default() }
+        let has_expired_keys = proxy.logs_calls.get() && self.has_expired_keys().await;
+        Log {
+            entries,
+            until,
+            end,
+            scripts,
+            traffic,
+            has_expired_keys,
+            ..history.unwrap_or_default()
+        }
+    }
+
+    async fn has_expired_keys(&self) -> bool {
+        let mut replies = self.ask_all(&[b"INFO", b"stats"]).await.into_iter().flatten();
+        replies.any(|reply| {
+            redis::from_redis_value::<redis::InfoDict>(reply)
+                .is_ok_and(|info| info.get::<u64>("expired_keys") > Some(0))
+        })
     }
 }
 

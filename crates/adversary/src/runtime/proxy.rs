@@ -1,6 +1,6 @@
 //! The proxy of one copy: its ports, and what all its connections share.
 
-use std::cell::{Ref, RefCell};
+use std::cell::{Cell, Ref, RefCell};
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
@@ -30,11 +30,14 @@ pub(super) struct Proxy {
     /// The place of its copy in the order of starts. The scheduler may give that another number.
     pub(super) id: usize,
     /// `None` while the program is learned.
-    pub(super) profile: Option<Profile>,
+    pub(super) profile: RefCell<Option<Profile>>,
+    pub(super) logs_calls: Cell<bool>,
+    /// How many it has had to the servers of `--via`.
+    pub(super) backend_connections: Cell<u32>,
     pub(super) nodes: Rc<Vec<Node>>,
     pub(super) seen: RefCell<Seen>,
     /// The start of the run, since 1970.
-    pub(super) epoch: Micros,
+    pub(super) epoch: Cell<Micros>,
     /// Only while the program is learned.
     pub(super) monitor: RefCell<Option<Monitor>>,
     pub(super) tap: Tap,
@@ -101,7 +104,7 @@ impl Proxy {
         let tokens = &mut self.seen.borrow_mut().tokens;
         let mut content = DefaultHasher::new();
         probed.values.hash(&mut content);
-        let now = (self.epoch + self.now()) as f64 / 1e6;
+        let now = (self.epoch.get() + self.now()) as f64 / 1e6;
         let number =
             probed.values.first().and_then(|value| str::from_utf8(value).ok()?.parse::<f64>().ok());
         let is_soon = |seconds: f64| DEADLINE_SECONDS.contains(&(seconds - now));
@@ -111,7 +114,7 @@ impl Proxy {
             content: content.finish(),
             // A key still exists in the last millisecond of its TTL.
             expires: probed.expires_ms.map_or(NEVER, |ms| {
-                ms.saturating_add(1).saturating_mul(MS).saturating_sub(self.epoch).min(NEVER)
+                ms.saturating_add(1).saturating_mul(MS).saturating_sub(self.epoch.get()).min(NEVER)
             }),
         }
     }
@@ -121,6 +124,7 @@ impl Proxy {
 pub(super) async fn listen(
     proxy: &Rc<Proxy>,
     first_port: u16,
+    is_learning: bool,
 ) -> Result<Vec<SocketAddr>, RigError> {
     let mut addresses = Vec::new();
     for (node, server) in proxy.nodes.iter().map(|node| &node.server).enumerate() {
@@ -130,7 +134,7 @@ pub(super) async fn listen(
             .await
             .map_err(|error| RigError::Listen { address, error })?;
         addresses.push(listener.local_addr().map_err(system)?);
-        if proxy.profile.is_none() || proxy.tap.needs_monitor() {
+        if is_learning || proxy.tap.needs_monitor() {
             let mut upstream = Upstream::open(&server.socket()).await.map_err(system)?;
             upstream.ask(&[b"MONITOR"]).await.map_err(system)?;
             spawn_local(follow(Rc::clone(proxy), node, upstream));

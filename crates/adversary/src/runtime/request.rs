@@ -47,6 +47,8 @@ pub(super) struct Reader {
     /// own words.
     is_malformed: bool,
     last_arrival: Micros,
+    /// The clock starts anew with each run, and the connections of a web server outlive that.
+    last_read: Micros,
 }
 
 impl Reader {
@@ -57,7 +59,8 @@ impl Reader {
     /// The next complete request. An error means that the client speaks TLS.
     pub(super) fn next(&mut self, now: Micros) -> Result<Option<Received>, Deployment> {
         // The time of arrival also tells the requests of a pipeline apart.
-        self.last_arrival = now.max(self.last_arrival + 1);
+        let is_new_run = now < std::mem::replace(&mut self.last_read, now);
+        self.last_arrival = if is_new_run { now } else { now.max(self.last_arrival + 1) };
         while let Some(&first) = self.buffer.unread().first() {
             let message = match first {
                 _ if self.is_malformed => Err(NotResp),
@@ -253,7 +256,7 @@ pub(super) fn script_signature(text: &[u8]) -> String {
     format!("script {:.8}", sha1_smol::Sha1::from(text).digest().to_string())
 }
 
-fn signature(words: &[Vec<u8>]) -> String {
+pub(super) fn signature(words: &[Vec<u8>]) -> String {
     let verb = upper(&words[0]);
     let name = words.get(1).map(Vec::as_slice).unwrap_or_default();
     match verb.trim_end_matches("_RO") {

@@ -139,6 +139,6 @@ impl Proxy {
             exchange.copy = run.number_of(exchange.copy);
         }
         let overtime_from = run.overtime.map(|(since, _)| since);
-        Some(Traffic { epoch: self.epoch, until, overtime_from, ..traffic })
+        Some(Traffic { epoch: self.epoch.get(), until, overtime_from, ..traffic })
     }
 }

@@ -9,11 +9,11 @@ use tokio::task::LocalSet;
 
 use super::handle::CopyHandle;
 use super::{Runtime, Servers};
-use crate::Plan;
 use crate::log::{End, Events, NEVER};
 use crate::play::Play;
 use crate::profile::Profile;
 use crate::scheduler::{Decision, Message, Order, Point, RunState, Scheduler};
+use crate::{Harness, Plan};
 
 /// Holds the first copy's message at this point. Only then does the second copy run, until it has printed a line.
 struct HoldFirst {
@@ -41,7 +41,7 @@ impl Scheduler for HoldFirst {
 
 /// Increments a counter, and prints the reply.
 async fn count(mut copy: CopyHandle) {
-    let mut stream = TcpStream::connect(copy.addresses()[0]).await.unwrap();
+    let mut stream = TcpStream::connect(copy.endpoints().redis[0]).await.unwrap();
     stream.write_all(b"INCR counter\r\n").await.unwrap();
     let mut reply = [0; 4];
     stream.read_exact(&mut reply).await.unwrap();
@@ -51,11 +51,19 @@ async fn count(mut copy: CopyHandle) {
 /// What two copies print, in the order of the log.
 async fn lines_with_hold_at(point: Point) -> Vec<String> {
     let executable = Program::Redis.path().unwrap().unwrap().to_owned();
-    let servers = Servers { executable, count: 1, port: 0 };
+    let servers = Servers { executable, count: 1, port: 0, backends: Vec::new() };
     let play = Some(Play::new(&Profile::default(), 0, Plan::together(&[])));
-    let order = Order { play, length: None, timeout: NEVER, keeps_traffic: false };
+    let order = Order {
+        play,
+        length: None,
+        timeout: NEVER,
+        keeps_traffic: false,
+        harness: Harness::default(),
+    };
     let scheduler = Box::new(HoldFirst { point, is_holding: false });
-    let (runtime, mut copies) = Runtime::start_with(&servers, order, scheduler).await.unwrap();
+    let mut runtime = Runtime::start(&servers, &order).await.unwrap();
+    let mut copies = runtime.begin(&order).await.unwrap();
+    runtime.driver.scheduler.replace(scheduler);
     let both = async { tokio::join!(count(copies.remove(0)), count(copies.remove(0))) };
     tokio::time::timeout(Duration::from_secs(60), both).await.expect("a message is held for ever");
     let entries = runtime.finish().await.entries.into_iter();

@@ -1,7 +1,7 @@
 //! What a scheduler is asked, and what it can answer.
 
 use crate::Fault;
-use crate::log::{Micros, Request};
+use crate::log::{Call, Micros, Request};
 
 /// Where a request is on its way to the server and back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,6 +23,10 @@ pub(crate) struct Message<'a> {
     pub(crate) connection: u32,
     /// One for each key, without what the request does to that. The log has it once it has run.
     pub(crate) requests: &'a [Request],
+    /// In a run that logs calls: the request, if it concerns data.
+    pub(crate) call: Option<&'a Call>,
+    /// Whether further requests wait on its connection.
+    pub(crate) has_queue: bool,
     /// For a reply: the indices of its entries in the log.
     pub(crate) entries: &'a [usize],
     /// Whether the client has closed the connection.

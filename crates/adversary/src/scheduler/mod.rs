@@ -5,16 +5,21 @@
 
 pub(crate) mod faults;
 mod message;
+mod schedules;
 mod state;
 mod undisturbed;
 
 use serde::{Deserialize, Serialize};
 
-use crate::log::{End, Micros};
+use crate::log::{End, MS, Micros};
 use crate::play::Play;
+use crate::{Harness, Schedule};
 pub(crate) use message::{Decision, Message, Point, Rival, Tampering};
 pub use state::Control;
 pub(crate) use state::{Action, CopyState, Exit, Outage, RunState};
+
+/// A stopped copy goes on this long after its request, so that it finds the reply before it reads its clock.
+const HEAD_START: Micros = 15 * MS;
 
 /// The runtime calls these, and then carries out what they have asked of `run`.
 pub(crate) trait Scheduler {
@@ -40,6 +45,15 @@ pub(crate) trait Scheduler {
     fn tick(&mut self, run: &mut RunState, may_analyse: bool) -> Option<End>;
 }
 
+/// Delivers everything, before and after a run.
+pub(crate) struct Idle;
+
+impl Scheduler for Idle {
+    fn tick(&mut self, _: &mut RunState, _: bool) -> Option<End> {
+        None
+    }
+}
+
 /// What one run is to do.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Order {
@@ -51,6 +65,8 @@ pub struct Order {
     pub timeout: Micros,
     /// Whether the log is to have the run's traffic.
     pub keeps_traffic: bool,
+    /// What the user has put around the command.
+    pub harness: Harness,
 }
 
 impl Order {
@@ -59,10 +75,40 @@ impl Order {
         self.play.as_ref().map_or(1, |play| play.plan.others + 1)
     }
 
+    /// Its schedule, if it has one.
+    pub fn schedule(&self) -> Option<&Schedule> {
+        self.play.as_ref()?.plan.schedule.as_ref()
+    }
+
+    /// Whether a copy is started only by [`Control::Restart`].
+    pub fn defers(&self, copy: usize) -> bool {
+        self.schedule().is_some_and(|schedule| {
+            copy == schedule.follower() && schedule.defers_follower(&self.harness)
+        })
+    }
+
+    /// Whether the user's checks judge the run.
+    pub fn is_checked(&self) -> bool {
+        self.play.as_ref().is_some_and(Play::is_checked)
+    }
+
+    /// Whether `--verify` is to run before the copy. Without `--setup`, that shows if an earlier run has done the work.
+    pub fn verifies_first(&self) -> bool {
+        self.play.is_none() && !self.harness.has_setup
+    }
+
+    pub(crate) fn logs_calls(&self) -> bool {
+        self.schedule().is_some() || self.play.is_none() && self.harness.has_check()
+    }
+
     pub(crate) fn scheduler(&self) -> Box<dyn Scheduler> {
-        match &self.play {
-            None => Box::new(undisturbed::Undisturbed { length: self.length }),
-            Some(play) => Box::new(faults::Faults::new(play.clone(), self.keeps_traffic)),
+        match (&self.play, self.schedule()) {
+            (None, _) => Box::new(undisturbed::Undisturbed {
+                length: self.length,
+                has_server: self.harness.has_server,
+            }),
+            (Some(play), Some(schedule)) => schedules::scheduler(play, schedule),
+            (Some(play), None) => Box::new(faults::Faults::new(play.clone(), self.keeps_traffic)),
         }
     }
 }

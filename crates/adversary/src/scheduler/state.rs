@@ -2,7 +2,7 @@
 
 use crate::MAX_NODES;
 use crate::analysis::ledger::Ledger;
-use crate::log::{End, Entry, Event, Log, MS, Micros, Request};
+use crate::log::{End, Entry, Event, Key, Log, MS, Micros, Request};
 use crate::profile::Lock;
 
 /// How often a scheduler looks whether what it waits for has happened.
@@ -21,7 +21,7 @@ pub enum Control {
     Kill,
     /// Send SIGTERM to the command alone. When that has ended, kill the rest, as the end of a container does.
     Term,
-    /// Kill what is left, and start the command again.
+    /// Kill what is left, and start the command again, or for the first time.
     Restart,
     /// Stop attending to them. After all copies, call [`finish`](crate::Runtime::finish) and end them.
     End,
@@ -43,11 +43,12 @@ pub(crate) enum Outage {
 }
 
 /// What the runtime is to do. A copy is named by its [`CopyState::id`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Action {
     Control { id: usize, control: Control },
     Outage { id: usize, node: usize, outage: Option<Outage> },
     Wake(Micros),
+    RemoveKey(Key),
 }
 
 /// The end of a command.
@@ -181,6 +182,11 @@ impl RunState {
     pub(crate) fn set_outage(&mut self, copy: usize, node: usize, outage: Option<Outage>) {
         self.copies[copy].outages[node] = outage;
         self.actions.push(Action::Outage { id: self.copies[copy].id, node, outage });
+    }
+
+    /// Deletes the key of a logged call at all servers.
+    pub(crate) fn remove_key(&mut self, key: Key) {
+        self.actions.push(Action::RemoveKey(key));
     }
 
     /// Has [`Scheduler::wake`](super::Scheduler::wake) called at this time.

@@ -30,7 +30,7 @@ impl Link {
     ) -> io::Result<Vec<usize>> {
         let mut admin = self.monitored_admin().await;
         let names: Vec<&[u8]> = subjects.names.iter().map(Vec::as_slice).collect();
-        let dumps = self.proxy.profile.is_none() && received.is_conditional;
+        let dumps = self.proxy.profile.borrow().is_none() && received.is_conditional;
         let before = admin.probe(Probe::Before, received.database, &names, false).await?;
         let reply = self.wire.ask(received).await?;
         if let Some(monitor) = &mut *self.proxy.monitor.borrow_mut() {

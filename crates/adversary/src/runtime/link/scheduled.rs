@@ -32,6 +32,8 @@ impl Link {
                     node: self.node,
                     connection: self.id,
                     requests: &subjects.requests,
+                    call: subjects.call.as_deref(),
+                    has_queue: !self.inbox.queue.borrow().is_empty(),
                     entries,
                     has_hung_up: self.inbox.is_closed.get(),
                     behind: queue
@@ -140,7 +142,8 @@ impl Link {
                 continue;
             };
             let prefix = format!("{} ", received.signature);
-            let mut writes = self.proxy.profile.iter().flat_map(|profile| &profile.work.writes);
+            let profile = self.proxy.profile.borrow();
+            let mut writes = profile.iter().flat_map(|profile| &profile.work.writes);
             if writes.any(|kind| kind.starts_with(&prefix)) {
                 self.proxy.record(Event::WriteBlocked);
             }

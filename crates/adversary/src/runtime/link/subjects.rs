@@ -17,7 +17,7 @@ const MAX_KEYS: usize = 64;
 #[derive(Default)]
 pub(super) struct Access {
     keys: Vec<Vec<u8>>,
-    is_write: bool,
+    pub(super) is_write: bool,
     pub(super) blocks: bool,
 }
 
@@ -76,7 +76,8 @@ impl Link {
                 arrived: received.arrived,
                 ..Request::default()
             };
-            let profile = self.proxy.profile.as_ref();
+            let profile = self.proxy.profile.borrow();
+            let profile = profile.as_ref();
             let known = seen.locks.get(&request.key).copied();
             let lock =
                 known.or_else(|| profile?.lock_acquired_by(&request.key, &request.signature));
@@ -91,16 +92,17 @@ impl Link {
             }
             requests.push(request);
         }
-        Subjects { names: keys, requests }
+        Subjects { names: keys, requests, call: None }
     }
 
     /// A play knows its locks. If a request has one, its other keys are dropped. Until then, any key may be a lock once a
     /// conditional request has named it.
     pub(super) fn needs_probes(&self, received: &Received, subjects: &mut Subjects) -> bool {
-        if self.proxy.profile.is_some() {
+        if self.proxy.profile.borrow().is_some() {
             let has_lock = subjects.requests.iter().any(|request| request.part.is_some());
             if has_lock {
-                let Subjects { names, requests } = std::mem::take(subjects);
+                let (names, requests) =
+                    (std::mem::take(&mut subjects.names), std::mem::take(&mut subjects.requests));
                 let locks =
                     names.into_iter().zip(requests).filter(|(_, request)| request.part.is_some());
                 (subjects.names, subjects.requests) = locks.unzip();

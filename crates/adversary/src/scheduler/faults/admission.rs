@@ -7,10 +7,8 @@
 use super::Faults;
 use crate::Fault;
 use crate::log::{Event, MS, Micros, NEVER};
-use crate::scheduler::{Control, Message, RunState};
+use crate::scheduler::{Control, HEAD_START, Message, RunState};
 
-/// A stopped copy goes on this long after its request, so that it finds the reply before it reads its clock.
-const HEAD_START: Micros = 15 * MS;
 /// The least time between the end of a copy and its next start.
 const REST: Micros = 200 * MS;
 

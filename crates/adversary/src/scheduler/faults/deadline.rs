@@ -33,7 +33,13 @@ impl Faults {
         if let Some(exit) = state.exit {
             // What the command has left behind gets its time only while it works.
             let last = copy.last_work.max(exit.at - LAST_OUTPUT);
-            if is_late || now > last + PACES_AT_WORK * self.play.profile.work.pace {
+            let profile = &self.play.profile;
+            let rest = if profile.harness.has_server {
+                profile.duration
+            } else {
+                PACES_AT_WORK * profile.work.pace
+            };
+            if is_late || now > last + rest {
                 return Some(End::Exited(exit.code));
             }
         }
@@ -127,11 +133,17 @@ impl Faults {
         };
         let lock = play.target();
         let step = play.plan.steps[index];
-        let ttl = lock.ttl.unwrap_or(ASSUMED_TTL);
+        let ttl = if play.profile.ignores_work { 0 } else { lock.ttl.unwrap_or(ASSUMED_TTL) };
         let job = lock.longest(|lease| lease.length);
         let notice = play.profile.work.time_to_notice() + lock.longest(|lease| lease.first_step);
         let after_expiry = ttl + notice + SECOND;
-        let giving_up = play.profile.patience + lock.longest(|lease| lease.first_step) + GRACE;
+        // Without steps of work, a program that gives up can only show that it leaves another key.
+        let patience = if play.profile.ignores_work && !lock.is_concurrent {
+            0
+        } else {
+            play.profile.patience
+        };
+        let giving_up = patience + lock.longest(|lease| lease.first_step) + GRACE;
         let is_service = play.profile.is_service();
         let effect = match (step.fault, step.role) {
             (Fault::Delay, _) => delay(play),
@@ -153,7 +165,11 @@ impl Faults {
             (Fault::Amnesia, _) if play.wanted == [Hazard::RenewalRecreatesKey] => {
                 after_expiry.min(RECOVERY)
             }
-            (Fault::Busy | Fault::Reset, Role::Acquire) if ttl > RECOVERY => RECOVERY,
+            (Fault::Busy | Fault::Reset, Role::Acquire)
+                if ttl > RECOVERY || play.profile.ignores_work =>
+            {
+                RECOVERY
+            }
             _ => after_expiry,
         };
         let next = play.plan.steps.get(index + 1).filter(|next| next.role != Role::Cleanup);

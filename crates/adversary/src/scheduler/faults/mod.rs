@@ -134,7 +134,8 @@ impl Scheduler for Faults {
         if let Some((index, key)) = self.due_at_work(copy, event, run) {
             self.inflict(copy, index, key, run);
         }
-        let is_gone = run.copies[copy].exit.is_some_and(|exit| !exit.has_left_processes);
+        let is_gone = run.copies[copy].exit.is_some_and(|exit| !exit.has_left_processes)
+            && !self.play.profile.harness.has_server;
         if let Some(end) = run.copies[copy].end().filter(|_| is_gone && self.is_alone()) {
             run.end(end);
         }

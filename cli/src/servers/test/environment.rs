@@ -1,0 +1,117 @@
+//! What all commands of a run are told: addresses, a port and two folders.
+
+use std::ffi::OsString;
+use std::fs::{self, File};
+use std::io;
+use std::net::{Ipv4Addr, TcpListener};
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+
+use leasehold_adversary::{Endpoints, Harness};
+use tempfile::TempDir;
+
+use super::via::Address;
+use crate::servers::command;
+use crate::servers::job::Job;
+
+/// The copies, in the names of their logs.
+pub(super) const COPIES: [&str; 3] = ["A", "B", "C"];
+/// Tells whose a process is, where the address of its proxy cannot.
+const OWNER: &str = "LEASEHOLD_OWNER";
+
+pub(super) struct Environment {
+    /// A program that is killed cannot remove its temporary files, so they are in here too.
+    folder: TempDir,
+    harness: Harness,
+    /// That of the web server. Without one, each command gets a port of its own.
+    pub(super) port: Option<u16>,
+}
+
+/// One command to start.
+pub(super) struct Launch<'a> {
+    /// Differs between the commands of a run.
+    pub(super) name: &'a str,
+    pub(super) command: &'a [OsString],
+    pub(super) endpoints: &'a Endpoints,
+    pub(super) output: &'a File,
+    /// For `--verify`: the exit codes of the copies.
+    pub(super) exits: Option<&'a str>,
+}
+
+pub(super) fn shell(line: &str) -> Vec<OsString> {
+    ["sh", "-c", line].map(OsString::from).to_vec()
+}
+
+fn free_port() -> io::Result<u16> {
+    Ok(TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port())
+}
+
+impl Environment {
+    pub(super) fn new(harness: &Harness) -> io::Result<Environment> {
+        let folder = tempfile::Builder::new().prefix("leasehold-").tempdir()?;
+        Ok(Environment {
+            folder,
+            harness: harness.clone(),
+            port: harness.has_server.then(free_port).transpose()?,
+        })
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.folder.path().join(name)
+    }
+
+    /// Empties the shared folder and the logs.
+    pub(super) fn clear(&self) -> io::Result<()> {
+        empty(&self.path("state"))?;
+        empty(&self.path("logs"))?;
+        (0..2).try_for_each(|copy| self.log_of(copy).map(drop))
+    }
+
+    /// The file in which `--verify` finds the output of a copy.
+    pub(super) fn log_of(&self, copy: usize) -> io::Result<File> {
+        File::create(self.path("logs").join(COPIES[copy]).with_extension("out"))
+    }
+
+    pub(super) fn log_of_server(&self) -> io::Result<File> {
+        File::create(self.path("logs").join("server.log"))
+    }
+
+    pub(super) fn start(&self, launch: &Launch<'_>) -> io::Result<Job> {
+        let Launch { name, endpoints, output, .. } = launch;
+        let port = self.port.map_or_else(free_port, Ok)?;
+        fs::create_dir_all(self.path(name))?;
+        let mark = self.harness.takes_turns().then(|| format!("{OWNER}={name}"));
+        command::start(launch.command, &endpoints.redis, mark, |command| {
+            command
+                .env("TMPDIR", self.path(name))
+                .env("LEASEHOLD_PORT", port.to_string())
+                .env(OWNER, name);
+            command
+                .env("LEASEHOLD_STATE", self.path("state"))
+                .env("LEASEHOLD_LOGS", self.path("logs"));
+            command.envs(launch.exits.map(|exits| ("LEASEHOLD_EXITS", exits)));
+            for (variable, port) in self.harness.via.iter().zip(&endpoints.backends) {
+                let value = std::env::var(variable).unwrap_or_default();
+                command.envs(
+                    Address::find(&value).map(|address| (variable, address.redirected(*port))),
+                );
+            }
+            command.env("NO_COLOR", "1").env("TERM", "dumb").stdin(Stdio::null());
+            command.stdout(output.try_clone()?).stderr(output.try_clone()?);
+            Ok(())
+        })
+    }
+}
+
+/// The folder itself stays, because it may be the working directory of the web server.
+fn empty(folder: &Path) -> io::Result<()> {
+    fs::create_dir_all(folder)?;
+    folder.read_dir()?.try_for_each(|entry| {
+        let entry = entry?;
+        if entry.file_type()?.is_dir() {
+            fs::remove_dir_all(entry.path())
+        } else {
+            fs::remove_file(entry.path())
+        }
+    })
+}

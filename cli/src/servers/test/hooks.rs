@@ -1,0 +1,129 @@
+//! The user's commands before and after a run: `--setup` and `--verify`.
+
+use std::io::{Read, Seek, SeekFrom};
+use std::time::Duration;
+
+use leasehold_adversary::{Endpoints, Verified};
+use serde::{Deserialize, Serialize};
+
+use super::environment::{Environment, Launch, shell};
+use super::worker::system;
+use crate::exit::Failure;
+use crate::servers::job::Job;
+
+/// So many bytes from the end of an output are kept.
+pub(super) const TAIL: usize = 16 << 10;
+/// So many of its lines are quoted in an error, and in a finding.
+const LINES_IN_ERROR: usize = 8;
+const LINES_IN_FINDING: usize = 3;
+
+/// The shell lines of the options with these names.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Commands {
+    pub(super) setup: Option<String>,
+    pub(super) verify: Option<String>,
+    pub(super) other: Option<String>,
+    pub(super) serve: Option<String>,
+    /// How long the first two may take, and the start of the last.
+    pub(super) limit: Duration,
+}
+
+pub(super) struct Hooks<'a> {
+    pub(super) commands: &'a Commands,
+    pub(super) environment: &'a Environment,
+    pub(super) endpoints: Endpoints,
+}
+
+impl Hooks<'_> {
+    /// Each command is added to `jobs` at its start, so that it is ended even if this is cancelled.
+    pub(super) async fn setup(&self, jobs: &mut Vec<Job>) -> Result<(), Failure> {
+        let Some(line) = &self.commands.setup else { return Ok(()) };
+        match self.run("setup", line, None, jobs).await? {
+            (Some(0), _) => Ok(()),
+            (code, output) => Err(failure(
+                &format!("--setup ended with {}; it must succeed before every run", ending(code)),
+                &output,
+            )),
+        }
+    }
+
+    pub(super) async fn verify(
+        &self,
+        exits: &str,
+        jobs: &mut Vec<Job>,
+    ) -> Result<Option<Verified>, Failure> {
+        let Some(line) = &self.commands.verify else { return Ok(None) };
+        match self.run("verify", line, Some(exits), jobs).await? {
+            // These are the codes of a shell that cannot execute a program.
+            (code @ (None | Some(126 | 127)), output) => {
+                let text = format!(
+                    "--verify could not check anything: it ended with {}; try it in a shell",
+                    ending(code)
+                );
+                Err(failure(&text, &output))
+            }
+            (Some(code), output) => {
+                Ok(Some(Verified { code, output: last_lines(&output, LINES_IN_FINDING) }))
+            }
+        }
+    }
+
+    /// Returns the exit code and the end of the output. That goes to a file, since a terminal would start pagers.
+    async fn run(
+        &self,
+        name: &str,
+        line: &str,
+        exits: Option<&str>,
+        jobs: &mut Vec<Job>,
+    ) -> Result<(Option<i32>, Vec<u8>), Failure> {
+        let mut file = tempfile::tempfile().map_err(system("creating a temporary file"))?;
+        let launch = Launch {
+            name,
+            command: &shell(line),
+            endpoints: &self.endpoints,
+            output: &file,
+            exits,
+        };
+        let index = jobs.len();
+        jobs.push(self.environment.start(&launch).map_err(system("starting a shell"))?);
+        let status = tokio::time::timeout(self.commands.limit, jobs[index].command_ended()).await;
+        let mut output = Vec::new();
+        let start = file.seek(SeekFrom::End(-(TAIL as i64))).map(drop).or_else(|_| file.rewind());
+        start
+            .and_then(|()| file.take(TAIL as u64).read_to_end(&mut output))
+            .map_err(system("reading a temporary file"))?;
+        let limit = humantime::format_duration(self.commands.limit);
+        match status {
+            Ok(status) => Ok((status.code(), output)),
+            Err(_) => Err(failure(
+                &format!(
+                    "--{name} did not end within {limit}; let it exit by itself, or raise --timeout"
+                ),
+                &output,
+            )),
+        }
+    }
+}
+
+pub(super) fn ending(code: Option<i32>) -> String {
+    code.map_or("a signal".to_owned(), |code| format!("exit code {code}"))
+}
+
+/// An error with the end of a command's output. The reader of the worker hides the secrets in that.
+pub(super) fn failure(text: &str, output: &[u8]) -> Failure {
+    let lines: String =
+        last_lines(output, LINES_IN_ERROR).iter().map(|line| format!("\n  | {line}")).collect();
+    Failure::Server(format!(
+        "{text}{}{lines}",
+        if lines.is_empty() { "" } else { ". Its output ends with:" }
+    ))
+}
+
+fn last_lines(output: &[u8], count: usize) -> Vec<String> {
+    let text = anstream::adapter::strip_str(&String::from_utf8_lossy(output)).to_string();
+    // A line without its start could have half a secret.
+    let whole = text.lines().skip(usize::from(output.len() >= TAIL));
+    let mut lines: Vec<String> =
+        whole.filter(|line| !line.trim().is_empty()).map(str::to_owned).collect();
+    lines.split_off(lines.len().saturating_sub(count))
+}

@@ -1,0 +1,49 @@
+//! What the user has put around the command.
+
+use serde::{Deserialize, Serialize};
+
+use crate::Hazard;
+
+/// The options that reset, serve and check a program. Their commands stay with whoever runs the processes.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Harness {
+    /// `--setup` resets the data before each run.
+    pub has_setup: bool,
+    /// `--verify` checks the data after each schedule.
+    pub has_verify: bool,
+    /// The value of `--once`.
+    pub once: Option<String>,
+    /// The variables of `--via`.
+    pub via: Vec<String>,
+    /// The second copy has the command of `--other`.
+    pub has_other: bool,
+    /// The copies are clients of `--serve`.
+    pub has_server: bool,
+    /// `--port` gives all copies the same address.
+    pub has_fixed_port: bool,
+    /// `--lose-lock`.
+    pub loses_lock: bool,
+}
+
+impl Harness {
+    /// The hazards that the user's own checks decide.
+    pub fn hazards(&self) -> Vec<Hazard> {
+        let verify = self.has_verify.then_some(Hazard::VerifyFailed);
+        verify.into_iter().chain(self.once.as_ref().map(|_| Hazard::RanTwice)).collect()
+    }
+
+    /// Whether the user has said what must hold.
+    pub fn has_check(&self) -> bool {
+        self.has_verify || self.once.is_some()
+    }
+
+    /// Whether runs may share data outside Redis, so that only one can go on at a time.
+    pub fn takes_turns(&self) -> bool {
+        self.has_check() || self.has_setup || self.has_server
+    }
+
+    /// Whether the requests of both copies come through one proxy. They are then all logged for the first.
+    pub fn shares_proxy(&self) -> bool {
+        self.has_server || self.has_fixed_port
+    }
+}

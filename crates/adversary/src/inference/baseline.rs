@@ -1,0 +1,78 @@
+//! What a command does while it has the servers to itself. Schedules are timed and judged by that.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::analysis::ledger::Ledger;
+use crate::analysis::marks::Marks;
+use crate::log::{Call, Entry, Event, Log, Micros};
+use crate::profile::Lock;
+
+/// From two runs of one command.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Baseline {
+    /// From its start to its first request.
+    pub(crate) lead: Micros,
+    /// From then to its end.
+    pub(crate) length: Micros,
+    /// Its longest silence in that time.
+    pub(crate) gap: Micros,
+    /// How long a web server goes on after its client has ended.
+    pub(crate) tail: Micros,
+    /// How often it sends each kind of request.
+    pub(crate) counts: BTreeMap<String, usize>,
+    /// What it has done in both runs.
+    pub(crate) marks: Marks,
+    /// The same for its first lease of each lock, by the index of that.
+    pub(crate) sections: BTreeMap<usize, Marks>,
+}
+
+/// An undisturbed run, or a serial run until its second copy starts.
+pub(crate) fn solo(log: &Log) -> &[Entry] {
+    let mut admissions =
+        (0..log.entries.len()).filter(|index| matches!(log.entries[*index].event, Event::Admitted));
+    &log.entries[..admissions.nth(1).unwrap_or(log.entries.len())]
+}
+
+/// The requests among these entries.
+pub(crate) fn calls(entries: &[Entry]) -> impl Iterator<Item = &Call> + Clone {
+    entries.iter().filter_map(|entry| entry.event.call())
+}
+
+impl Baseline {
+    pub(crate) fn new(locks: &[Lock], earlier: &Log, latest: &Log) -> Baseline {
+        let (earlier, latest) = (solo(earlier), solo(latest));
+        let mut baseline = Baseline {
+            marks: Marks::of(earlier).common(&Marks::of(latest)),
+            ..Baseline::default()
+        };
+        baseline.add_times(earlier);
+        baseline.add_times(latest);
+        calls(latest).for_each(|call| *baseline.counts.entry(call.kind()).or_default() += 1);
+        let mut ledger = Ledger::default();
+        latest.iter().for_each(|entry| ledger.follow(locks, entry.at, &entry.event));
+        for lease in &ledger.leases {
+            let section = || {
+                Marks::of(latest.iter().filter(|entry| lease.covers(entry.at)))
+                    .common(&baseline.marks)
+            };
+            baseline.sections.entry(lease.lock).or_insert_with(section);
+        }
+        baseline
+    }
+
+    fn add_times(&mut self, entries: &[Entry]) {
+        let active = entries.iter().skip_while(|entry| entry.event.call().is_none());
+        let active = active.filter(|entry| {
+            matches!(entry.event, Event::Call(_) | Event::Line(_) | Event::Exited(_))
+        });
+        let times: Vec<Micros> = active.map(|entry| entry.at).collect();
+        let (Some(first), Some(last)) = (times.first(), times.last()) else { return };
+        let exit = entries.iter().find(|entry| matches!(entry.event, Event::Exited(_)));
+        self.lead = self.lead.max(*first);
+        self.length = self.length.max(last - first);
+        self.gap = times.windows(2).map(|pair| pair[1] - pair[0]).fold(self.gap, Micros::max);
+        self.tail = self.tail.max(exit.map_or(0, |exit| last - exit.at));
+    }
+}

@@ -1,0 +1,45 @@
+//! Keys that an undisturbed run reads and later writes. Another copy may come between the two.
+
+use std::collections::BTreeSet;
+
+use super::template::mask;
+use crate::analysis::ledger::Lease;
+use crate::log::{Events, Key, Log, Operation, Request};
+
+/// The patterns of all such keys.
+pub(super) fn read_then_written(logs: &[Log]) -> BTreeSet<String> {
+    let mut patterns = BTreeSet::new();
+    for log in logs {
+        let mut read = BTreeSet::new();
+        for (_, Request { key, is_write, .. }) in log.requests() {
+            if !is_write {
+                read.insert(key);
+            } else if read.remove(key) {
+                patterns.insert(mask(key, '*'));
+            }
+        }
+    }
+    patterns
+}
+
+/// Whether a key is read before a lease and overwritten during it, unless a `GET` has come first. Fields of hashes
+/// are not known here, so a run of two copies has the last word.
+pub(super) fn has_early_read(log: &Log, lease: &Lease) -> bool {
+    let requests =
+        |from, until| log.between(from, until).iter().filter_map(|entry| entry.event.request());
+    let overwrites = |request: &Request| {
+        let mut commands = request.signature.trim_start_matches("EXEC ").split(", ");
+        commands.any(|signature| {
+            Operation::of(signature, true, request.is_conditional) == Some(Operation::Overwrite)
+        })
+    };
+    let reads =
+        requests(0, lease.from).filter(|request| !request.is_write && request.key != lease.key);
+    let mut stale: BTreeSet<&Key> = reads.map(|request| &request.key).collect();
+    requests(lease.from, lease.until).any(|request| {
+        if request.signature == "GET" {
+            stale.remove(&request.key);
+        }
+        stale.contains(&request.key) && overwrites(request)
+    })
+}

@@ -1,0 +1,126 @@
+//! What schedules add to a log: the requests to all servers, and what the scheduler has done with them.
+
+use serde::{Deserialize, Serialize};
+
+use super::Key;
+use crate::Role;
+
+/// The name of all private servers.
+pub(crate) const REDIS: &str = "Redis";
+
+/// A request to Redis or to a server of `--via`, without its values. Logins and the like are none.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Call {
+    /// `Redis`, or the variable of `--via`.
+    pub server: String,
+    /// What stays the same between runs, such as `GET order:*`, `COMMIT` or `(encrypted)`.
+    pub label: String,
+    /// What it does to a known lock.
+    pub role: Option<Role>,
+    /// What it does to Redis keys.
+    pub uses: Vec<KeyUse>,
+    /// Only followed at the servers of `--via`.
+    pub answer: Answer,
+}
+
+impl Call {
+    pub(crate) fn verb(&self) -> &str {
+        self.label.split(' ').next().unwrap_or_default()
+    }
+
+    /// Whether its label tells it from other requests.
+    pub(crate) fn is_readable(&self) -> bool {
+        !self.label.starts_with('(')
+    }
+
+    /// Its server and its label.
+    pub(crate) fn kind(&self) -> String {
+        format!("{} {}", self.server, self.label)
+    }
+}
+
+/// Whether a server has answered a request.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Answer {
+    /// It has.
+    #[default]
+    Given,
+    /// Not yet.
+    Pending,
+    /// The connection has ended before, as after a goodbye.
+    Never,
+}
+
+/// What a command does to a key, by its name.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct KeyUse {
+    /// The key.
+    pub key: Key,
+    /// The digests of the fields of a hash that it names. Without any, it concerns the whole key.
+    pub fields: Vec<u64>,
+    /// What it does.
+    pub operation: Operation,
+}
+
+/// See [`KeyUse`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Operation {
+    /// It changes nothing.
+    Read,
+    /// It stores a value whatever the key has, like a plain `SET`.
+    Overwrite,
+    /// Any other write, such as `INCR`, `SET NX` or a script.
+    Update,
+}
+
+impl Operation {
+    /// That of a request with this [signature](super::Request::signature). `None` if it only concerns the TTL.
+    pub(crate) fn of(signature: &str, is_write: bool, is_conditional: bool) -> Option<Operation> {
+        let verb = signature.split(' ').next().unwrap_or_default();
+        match verb {
+            "WATCH" | "PERSIST" => None,
+            _ if verb.contains("EXPIRE") => None,
+            _ if !is_write || verb == "GETEX" => Some(Operation::Read),
+            _ if is_conditional || signature.contains(" GET") => Some(Operation::Update),
+            "SET" | "SETEX" | "PSETEX" | "MSET" | "HSET" | "HMSET" => Some(Operation::Overwrite),
+            _ => Some(Operation::Update),
+        }
+    }
+}
+
+/// What the scheduler of a schedule has done.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum Scheduling {
+    /// It holds this request, or its reply.
+    Held(Box<Call>),
+    /// It has ended the hold, for this reason.
+    Released(Release),
+    /// It has removed the key of a lock.
+    KeyLost(Key),
+    /// In lockstep, it has let a request of each copy go at once.
+    Paired,
+}
+
+/// Why a hold has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Release {
+    /// The follower has ended.
+    Ended,
+    /// It waits for the lock with this index.
+    Denied(usize),
+    /// It is silent, or repeats a request.
+    Waits,
+    /// It has begun its locked section without the lock.
+    GoesOn,
+    /// The hold has had its time.
+    TimeUp,
+}
+
+/// What `--verify` has said.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Verified {
+    /// Its exit code.
+    pub code: i32,
+    /// The last lines that it has printed.
+    pub output: Vec<String>,
+}

@@ -1,0 +1,56 @@
+//! No text that matches the user's `--once` is printed twice in a run.
+//!
+//! - **Violated** if two lines have the same matching text, whoever has printed them, and the schedule is not void.
+//! - **Held** if there are matches, and all differ.
+//! - **Unknown** if nothing matches.
+
+use std::collections::BTreeSet;
+
+use regex::Regex;
+
+use super::race_remedy::race_remedy;
+use super::void::Void;
+use super::{Basis, Oracle, Violation};
+use crate::analysis::Run;
+use crate::analysis::interleaving::Interleaving;
+use crate::log::Entry;
+use crate::verdict::Outcome;
+use crate::work::shortened;
+use crate::{Harness, Hazard};
+
+pub(super) struct Once;
+
+impl Oracle for Once {
+    fn hazards(&self) -> &[Hazard] {
+        &[Hazard::RanTwice]
+    }
+
+    fn race(&self, turns: &Interleaving<'_>) -> Option<Violation> {
+        let log = turns.run.log;
+        let mut printed = BTreeSet::new();
+        let twice = once_matches(&turns.run.profile.harness, &log.entries)
+            .into_iter()
+            .find(|text| !printed.insert(*text))?;
+        let text = format!("\"{}\" was printed twice", shortened(twice));
+        Some(
+            Violation::new(Hazard::RanTwice, log.until, "", text)
+                .on(Basis::Schedule)
+                .advising(race_remedy(turns)),
+        )
+    }
+
+    fn unknown(&self, _: Hazard, run: &Run<'_>) -> Option<Outcome> {
+        let is_silent = once_matches(&run.profile.harness, &run.log.entries).is_empty();
+        is_silent.then(|| Outcome::not_checked(Void::NoMatch.reason(), Void::NoMatch.hint()))
+    }
+}
+
+/// The texts that match `--once`. A line of JSON may repeat its message, so each counts once for a line.
+pub(crate) fn once_matches<'a>(harness: &Harness, entries: &'a [Entry]) -> Vec<&'a str> {
+    let Some(Ok(regex)) = harness.once.as_deref().map(Regex::new) else { return Vec::new() };
+    let lines = entries.iter().filter_map(|entry| entry.event.line());
+    let texts = lines.flat_map(|line| {
+        regex.find_iter(line).map(|found| found.as_str()).collect::<BTreeSet<_>>()
+    });
+    texts.filter(|text| !text.is_empty()).collect()
+}

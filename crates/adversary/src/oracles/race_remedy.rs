@@ -1,0 +1,67 @@
+//! What to change after a failed check, as far as the schedule shows it. No verdict depends on this.
+
+use std::collections::BTreeSet;
+
+use crate::Role;
+use crate::analysis::interleaving::Interleaving;
+use crate::schedule::Turns;
+use crate::work::shortened;
+
+const SERIAL: &str = "The copies did not overlap. Correct the check, let --setup reset all data, or let the \
+    program see that its work is already done: a lock alone does not make a job run once.";
+const FENCE: &str = "Let the write itself fail after a lost key: compare a fencing token or a version in the \
+    same statement, or use a unique constraint or an idempotency key.";
+const ONLY_GRANTED: &str =
+    "Do not go on unless the lock was granted, also when the wait for it times out.";
+const GAVE_UP: &str = "One copy was denied the lock, and never got it. Let it wait, or stop without any work. If \
+    it may give up, let the check accept that; $LEASEHOLD_EXITS has the exit codes.";
+const SAME_KEY: &str =
+    "The copies locked different keys. Name the key after the data that they share.";
+const READ_AGAIN: &str = "Read again under the lock, in a new transaction: what was read or checked before it \
+    may be out of date.";
+const COMMIT_FIRST: &str = "Commit before the release: take the lock outside the transaction, and await all \
+    work under it.";
+
+/// For a lock that is taken in two requests.
+pub(super) fn one_request(key: &str) -> String {
+    format!(
+        "Both copies checked {}, and then both set it. Take a lock in one request, SET with NX and PX, and work \
+         only if that succeeds.",
+        shortened(key)
+    )
+}
+
+pub(super) fn race_remedy(turns: &Interleaving<'_>) -> Option<String> {
+    let schedule = turns.schedule;
+    let remedy = if schedule.order == Turns::Serial {
+        SERIAL
+    } else if schedule.lost_keys.is_some() {
+        FENCE
+    } else if turns.leases().next().is_none() {
+        return turns.checked_then_set().map(|key| one_request(key));
+    } else if schedule.outlasts_waiter || turns.has_ignored_denial() {
+        ONLY_GRANTED
+    } else if turns.after_denial().is_some() && turns.leases().count() == 1 {
+        GAVE_UP
+    } else if has_own_keys(turns) {
+        SAME_KEY
+    } else if turns.held.is_none() || turns.holds_owner() {
+        return None;
+    } else if turns.early_leases().next().is_none() || turns.held?.1.role == Some(Role::Acquire) {
+        READ_AGAIN
+    } else {
+        COMMIT_FIRST
+    };
+    Some(remedy.to_owned())
+}
+
+/// Whether each copy has used keys, and none that was locked is among those of both.
+fn has_own_keys(turns: &Interleaving<'_>) -> bool {
+    let [one, other] = [0, 1].map(|copy| {
+        let own = turns.key_uses().filter(|(index, _)| turns.actor(*index) == Some(copy));
+        own.map(|(_, used)| &used.key).collect::<BTreeSet<_>>()
+    });
+    !one.is_subset(&other)
+        && !other.is_subset(&one)
+        && turns.leases().all(|lease| one.contains(&lease.key) != other.contains(&lease.key))
+}

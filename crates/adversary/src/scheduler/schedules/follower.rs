@@ -1,0 +1,76 @@
+//! Whether the copy that runs during a hold has come to wait.
+
+use std::collections::BTreeMap;
+
+use super::QUIET;
+use super::pair::SLOWDOWN;
+use crate::inference::baseline::{Baseline, calls};
+use crate::log::{Answer, Effect, Entry, Key, Micros, Release, Request, SECOND};
+use crate::scheduler::RunState;
+
+/// Takes the place of [`QUIET`] if nothing explains the silence, because the machine may only be busy.
+const UNEXPLAINED: Micros = SECOND;
+/// A copy polls if it sends a request twice as often as usual, and so many times more.
+const EXTRA_REQUESTS: usize = 4;
+
+/// What the follower has done since it was let in.
+#[derive(Default)]
+pub(super) struct Follower {
+    since: Micros,
+    /// Its latest request or line, or when its first is overdue.
+    pub(super) last_seen: Micros,
+    counts: BTreeMap<String, usize>,
+    /// For each key at each server: its lock, and how often it was denied since it last changed hands.
+    denials: BTreeMap<(Key, usize), (usize, usize)>,
+    /// Whether a request is queued behind the held one.
+    pub(super) is_queued: bool,
+}
+
+impl Follower {
+    pub(super) fn new(now: Micros, start_up: Micros) -> Follower {
+        Follower { since: now, last_seen: now + SLOWDOWN * start_up, ..Follower::default() }
+    }
+
+    /// Takes an entry of either copy into account.
+    pub(super) fn see(&mut self, Entry { at, event, .. }: &Entry, is_own: bool) {
+        if let Some(request @ Request { part: Some((lock, _)), key, node, .. }) = event.request() {
+            if is_own && request.is_denied() {
+                self.denials.entry((key.clone(), *node)).or_insert((*lock, 0)).1 += 1;
+            } else if matches!(request.effect(), Effect::Added | Effect::Removed) {
+                self.denials.remove(&(key.clone(), *node));
+            }
+        } else if let Some(call) = event.call().filter(|_| is_own) {
+            *self.counts.entry(call.kind()).or_default() += 1;
+            self.last_seen = *at;
+        } else if is_own && event.line().is_some() {
+            self.last_seen = self.last_seen.max(*at);
+        }
+    }
+
+    pub(super) fn wait(&self, usual: &Baseline, run: &RunState) -> Option<Release> {
+        let silence = run.now() - self.last_seen;
+        let leases = run.copies.iter().flat_map(|copy| &copy.ledger.leases);
+        let new: Vec<&Key> = leases
+            .filter(|lease| lease.from > self.since && lease.covers(run.now()))
+            .map(|lease| &lease.key)
+            .collect();
+        // A thread that waits for another of its own copy is not kept out by the hold.
+        let (internal, denials): (Vec<_>, Vec<_>) =
+            self.denials.iter().partition(|((key, _), _)| new.contains(&key));
+        let denial = denials.into_iter().map(|(_, denial)| *denial).max_by_key(|(_, count)| *count);
+        if let Some((lock, count)) = denial
+            && (count > 1 || new.is_empty() && silence > QUIET)
+        {
+            return Some(Release::Denied(lock));
+        }
+        let is_repeated = |(kind, count): (&String, &usize)| {
+            *count >= 2 * usual.counts.get(kind).unwrap_or(&0) + EXTRA_REQUESTS
+        };
+        let is_blocked = self.is_queued
+            || calls(run.log.between(self.since, run.now()))
+                .any(|call| call.answer == Answer::Pending);
+        let limit = if is_blocked { QUIET } else { UNEXPLAINED } + usual.gap * 3 / 2;
+        (silence > limit || internal.is_empty() && self.counts.iter().any(is_repeated))
+            .then_some(Release::Waits)
+    }
+}

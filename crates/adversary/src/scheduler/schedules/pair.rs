@@ -1,0 +1,131 @@
+//! The two copies of a schedule: when each may begin, and when it has ended.
+
+use crate::analysis::ledger::Lease;
+use crate::inference::baseline::{Baseline, calls};
+use crate::log::{Answer, End, Event, MS, Micros, Request, SECOND};
+use crate::play::Play;
+use crate::scheduler::undisturbed::SHUTDOWN;
+use crate::scheduler::{Control, RunState};
+use crate::{Harness, Role, Schedule};
+
+/// A web server may log a request this long after its response.
+const AFTER_RESPONSE: Micros = 30 * MS;
+/// A web server that works after its response may try again for a lock this long after a denial.
+const NEXT_TRY: Micros = 2 * SECOND;
+/// A copy may take so many times as long as it does alone.
+pub(super) const SLOWDOWN: Micros = 3;
+
+pub(super) struct Pair {
+    pub(super) play: Play,
+    pub(super) schedule: Schedule,
+    /// When each copy was let in.
+    pub(super) admitted: [Option<Micros>; 2],
+    /// A copy whose processes are stopped, so that its timeouts do not fire.
+    stopped: Option<usize>,
+}
+
+impl Pair {
+    pub(super) fn new(play: Play, schedule: Schedule) -> Pair {
+        Pair { play, schedule, admitted: [None; 2], stopped: None }
+    }
+
+    pub(super) fn harness(&self) -> &Harness {
+        &self.play.profile.harness
+    }
+
+    pub(super) fn baseline(&self, copy: usize) -> &Baseline {
+        &self.play.profile.baselines[copy]
+    }
+
+    pub(super) fn defers_follower(&self) -> bool {
+        self.schedule.defers_follower(self.harness())
+    }
+
+    pub(super) fn admit(&mut self, copy: usize, run: &mut RunState) {
+        self.admitted[copy] = Some(run.now());
+        run.record(copy, Event::Admitted);
+        if copy == self.schedule.follower() && self.defers_follower() {
+            run.restart(copy);
+        }
+    }
+
+    pub(super) fn stop(&mut self, copy: usize, run: &mut RunState) {
+        self.stopped = Some(copy);
+        run.control(copy, Control::Stop);
+    }
+
+    /// Call this [`HEAD_START`](crate::scheduler::HEAD_START) after its message was let go.
+    pub(super) fn resume(&mut self, run: &mut RunState) {
+        if let Some(copy) = self.stopped.take() {
+            run.control(copy, Control::Continue);
+        }
+    }
+
+    /// How long the copies get for their jobs, from their start or from the end of a hold.
+    pub(super) fn time_limit(&self) -> Micros {
+        let profile = &self.play.profile;
+        let jobs = profile.baselines.iter().map(|usual| usual.lead + usual.length);
+        SLOWDOWN * jobs.fold(profile.duration, Micros::max) + profile.patience + SHUTDOWN
+    }
+
+    /// Whether a copy that has been free to act `since` this time has ended. A service gets SIGTERM for that.
+    pub(super) fn await_end(&self, copy: usize, since: Micros, run: &mut RunState) -> bool {
+        let state = &run.copies[copy];
+        if let Some(exit) = state.exit {
+            return !self.harness().has_server
+                || self.is_server_idle(copy, exit.at.max(since), run);
+        }
+        if let Some(shutdown) = state.shutdown {
+            if run.now() > shutdown + SHUTDOWN {
+                run.control(copy, Control::Kill);
+            }
+        } else if let Some(time) = self.play.profile.service_time
+            && run.now()
+                > since.max(state.connected.unwrap_or(since + self.play.profile.lead)) + time
+        {
+            run.shut_down(copy);
+        }
+        false
+    }
+
+    /// Whether the web server has finished what it began for this client, which has been gone `since` this time.
+    fn is_server_idle(&self, copy: usize, since: Micros, run: &RunState) -> bool {
+        let (now, tail) = (run.now(), self.baseline(copy).tail);
+        let from = self.admitted[copy].unwrap_or(0);
+        let entries = run.log.between(from, now);
+        let is_due = |lease: &Lease| {
+            let mut usual = self.play.profile.locks[lease.lock].leases();
+            lease.from >= from
+                && lease.covers(now)
+                && lease.let_go.is_none()
+                && usual.all(|usual| usual.is_released)
+        };
+        let mut recent =
+            run.log.between(now - NEXT_TRY, now).iter().filter_map(|entry| entry.event.request());
+        let attempt = recent.rfind(|request| request.role() == Some(Role::Acquire));
+        now > since + AFTER_RESPONSE + SLOWDOWN * tail
+            && calls(entries).all(|call| call.answer != Answer::Pending)
+            && !run.copies[0].ledger.leases.iter().any(is_due)
+            && !(tail > 0 && attempt.is_some_and(Request::is_denied))
+    }
+
+    /// How the run ends, once nothing has been held `since` this time.
+    pub(super) fn finish(&self, since: Micros, run: &mut RunState) -> Option<End> {
+        if [0, 1].map(|copy| self.await_end(copy, since, run)) == [true; 2] {
+            return Some(End::Decided);
+        }
+        (run.now() > since + self.time_limit()).then_some(End::CutOff)
+    }
+
+    /// Lets the follower in once the leader has ended, and then ends the run.
+    pub(super) fn take_turns(&mut self, since: Micros, run: &mut RunState) -> Option<End> {
+        let follower = self.schedule.follower();
+        if let Some(admitted) = self.admitted[follower] {
+            return self.finish(admitted, run);
+        }
+        if self.await_end(self.schedule.leader(), since, run) {
+            self.admit(follower, run);
+        }
+        None
+    }
+}
