@@ -72,6 +72,7 @@ mod test_logs;
 #[cfg(all(feature = "servers", target_os = "linux"))]
 mod test_project;
 #[cfg(all(feature = "servers", target_os = "linux"))]
+mod test_races;
 mod test_runners;
 #[cfg(all(feature = "servers", target_os = "linux"))]
 mod test_secrets;

@@ -175,5 +175,8 @@ fn without_work_the_first_line_says_what_was_not_checked_and_the_next_what_to_ad
         test_in(&folder, &["--for", "1m", "--patience", "1s"], "silent steps=3").quiet();
     let (first, next) = text.split_once("\n→ ").unwrap();
     assert!(first.starts_with("Partly checked: the lock's requests, but no overlaps"), "{text}");
-    assert!(code == 0 && next.starts_with("print a line") && !first.contains("orders"), "{text}");
+    assert!(
+        code == 0 && next.starts_with("say what must hold") && !first.contains("orders"),
+        "{text}"
+    );
 }

@@ -165,3 +165,35 @@ impl fmt::Display for Schedule {
         extras.iter().filter(|(applies, _)| *applies).try_for_each(|(_, text)| f.write_str(text))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::PlanFile;
+
+    /// As version 3 of the format has it. It must open in every later release.
+    const PLAN: &str = r#"# leasehold test --replay FILE -- COMMAND
+version = 3
+hazard = "verify_failed"
+nodes = 1
+lock = ""
+copies = 2
+faults = []
+
+[schedule]
+order.hold_reply = { server = "Redis", request = "GET \"größe\":*", number = 2 }
+other_leads = true
+starts_late = true
+outlasts_waiter = true
+lost_keys = ["lock:*"]
+"#;
+
+    #[test]
+    fn a_plan_is_read_as_it_was_written_and_must_fit_its_hazard() {
+        assert_eq!(PLAN.parse::<PlanFile>().unwrap().to_string(), PLAN);
+        for (right, wrong) in
+            [("verify_failed", "no_ttl"), ("copies = 2", "copies = 1"), ("starts_late", "late")]
+        {
+            assert!(PLAN.replace(right, wrong).parse::<PlanFile>().is_err(), "{wrong}");
+        }
+    }
+}

@@ -113,7 +113,7 @@ pub(super) fn ending(code: Option<i32>) -> String {
 pub(super) fn failure(text: &str, output: &[u8]) -> Failure {
     let lines: String =
         last_lines(output, LINES_IN_ERROR).iter().map(|line| format!("\n  | {line}")).collect();
-    Failure::Server(format!(
+    Failure::Argument(format!(
         "{text}{}{lines}",
         if lines.is_empty() { "" } else { ". Its output ends with:" }
     ))

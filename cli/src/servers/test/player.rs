@@ -98,7 +98,7 @@ impl<'a> Workers<'a> {
                         has_started = true;
                         started();
                     }
-                    last @ (Message::Ended(_) | Message::Failed(_)) => return Some(last),
+                    last @ (Message::Ended(_) | Message::Failed(_) | Message::Invalid(_)) => return Some(last),
                 },
                 Err(RecvTimeoutError::Timeout) if self.stop.load(Ordering::Relaxed) => {
                     drop(input.take())
@@ -146,10 +146,11 @@ impl Player for Workers<'_> {
                 keeper.map(|keeper| keeper.keep(&run)).transpose()?;
                 Ok(run.into_log())
             }
-            Some(Message::Failed(text)) => {
+            Some(Message::Failed(text)) => Err(Failure::Server(text)),
+Some(Message::Invalid(text)) => {
                 let lines: Vec<String> =
                     text.lines().map(|line| format!("{:.500}", masked_line(line))).collect();
-                Err(Failure::Server(lines.join("\n")))
+                Err(Failure::Argument(lines.join("\n")))
             }
             Some(Message::Started) | None => {
                 let status = worker.child.wait().map_err(system)?;

@@ -165,7 +165,7 @@ impl<'a> Summary<'a> {
 
     fn has_checked_nothing(&self) -> bool {
         self.results.refusal.is_some()
-            || self.entries.iter().all(|entry| {
+            || self.results.coverage.is_none() && self.entries.iter().all(|entry| {
                 entry.outcome.verdict > Verdict::Inconclusive
                     && entry.outcome.verdict != Verdict::Clean
             })

@@ -22,7 +22,7 @@ impl Marks {
         for Entry { event, .. } in entries {
             marks.lines.extend(event.line().map(digest));
             if let Some(call) =
-                event.call().filter(|call| call.role.is_none() && call.answer != Answer::Never)
+                event.call().filter(|call| call.role.is_none() && call.answer != Answer::Unwanted)
             {
                 let count = marks.calls.entry(call.kind()).or_default();
                 *count = if call.is_readable() { 1 } else { *count + 1 };

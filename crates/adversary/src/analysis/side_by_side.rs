@@ -69,7 +69,7 @@ fn words(turns: &Interleaving<'_>, event: &Event) -> Option<String> {
             code.map_or("is ended by a signal".to_owned(), |code| format!("exits with {code}"))
         })
     } else {
-        event.call().filter(|call| call.role.is_none() && call.answer != Answer::Never).map(name)
+        event.call().filter(|call| call.role.is_none() && call.answer != Answer::Unwanted).map(name)
     }
 }
 
@@ -81,7 +81,7 @@ fn scheduling(turns: &Interleaving<'_>, what: &Scheduling) -> Option<String> {
         Scheduling::Held(call) => Some(format!("HELD: {}", name(call))),
         Scheduling::Released(_) => Some("THE HOLD ENDS".to_owned()),
         Scheduling::KeyLost(key) => Some(format!("LOST KEY: {}", shortened(key))),
-        Scheduling::Paired => None,
+        Scheduling::Paired | Scheduling::KeptWaiting => None,
     }
 }
 

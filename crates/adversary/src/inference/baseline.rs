@@ -12,7 +12,7 @@ use crate::profile::Lock;
 /// From two runs of one command.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Baseline {
-    /// From its start to its first request.
+    /// From its start to its first request, or to its end if it sends none.
     pub(crate) lead: Micros,
     /// From then to its end.
     pub(crate) length: Micros,
@@ -63,7 +63,7 @@ impl Baseline {
     }
 
     fn add_times(&mut self, entries: &[Entry]) {
-        let active = entries.iter().skip_while(|entry| entry.event.call().is_none());
+        let active = entries.iter().skip_while(|entry| !matches!(entry.event, Event::Call(_) | Event::Exited(_)));
         let active = active.filter(|entry| {
             matches!(entry.event, Event::Call(_) | Event::Line(_) | Event::Exited(_))
         });

@@ -42,13 +42,13 @@ impl Call {
 /// Whether a server has answered a request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Answer {
-    /// It has.
+    /// It has, or the connection has ended.
     #[default]
     Given,
     /// Not yet.
     Pending,
-    /// The connection has ended before, as after a goodbye.
-    Never,
+    /// It was encrypted, and the client has left without waiting: a goodbye.
+Unwanted,
 }
 
 /// What a command does to a key, by its name.
@@ -99,6 +99,8 @@ pub enum Scheduling {
     KeyLost(Key),
     /// In lockstep, it has let a request of each copy go at once.
     Paired,
+/// It has kept the first request of this copy back for long enough to upset a client.
+KeptWaiting,
 }
 
 /// Why a hold has ended.

@@ -54,3 +54,20 @@ pub(crate) fn once_matches<'a>(harness: &Harness, entries: &'a [Entry]) -> Vec<&
     });
     texts.filter(|text| !text.is_empty()).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::Hazard;
+    use crate::oracles::test_case::Case;
+
+    #[test]
+    fn only_the_matching_text_is_compared() {
+        let mut case = Case::with_hold(Hazard::RanTwice);
+        case.profile.harness.once = Some(r"paid \d+".to_owned());
+        let run =
+            |one, other| format!("0 hold, 1 b print {one}, 2 unhold, 3 print {other}, 4 verify 0");
+        case.violated(&run("9:01 paid 7", "9:02 paid 7"), "\"paid 7\" was printed twice");
+        case.held(&run("paid 7 (paid 7)", "paid 8"));
+        case.unknown(&run("busy", "busy"), "nothing matched");
+    }
+}

@@ -74,3 +74,27 @@ impl Oracle for StaleRead {
         None
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::Hazard;
+    use crate::oracles::test_case::Case;
+
+    #[test]
+    fn the_read_the_change_and_the_overwrite_must_concern_one_value() {
+        let case = Case::with_hold(Hazard::ReadBeforeLock);
+        let run = |read, other, locked| {
+            format!(
+                "0 read {read}, 1 hold, 2 b {other}, 3 unhold, 4 acquire, 5 {locked}, 8 release, 9 verify 0"
+            )
+        };
+        case.violated(&run("n", "write n", "write n"), "copy 1 read n before the lock");
+        case.violated(&run("h", "update h.1", "read h.2, 6 write h.1"), "");
+        case.held(&run("n", "write n", "read n, 6 write n"));
+        case.held(&run("n", "write n", "update n"));
+        case.held(&run("n", "read n", "write n"));
+        case.held(&run("h", "write h.2", "write h.1"));
+        case.held(&run("h.2", "write h.1", "write h.1"));
+        case.unknown("0 read n, 1 b write n, 2 verify 0", "not reached");
+    }
+}

@@ -10,6 +10,8 @@
 //! | `work`, `print TEXT` | a step of work, and any other line |
 //! | `steal renew#1` | a fault, as in a plan |
 //! | `resume`, `stall`, `flush` | a pause ends, the machine has stalled, the program empties its server |
+//! | `read KEY`, `write KEY`, `update KEY` | a call on data; `KEY.1` is a field of a hash |
+//! | `hold`, `unhold`, `hang_up`, `verify CODE` | in a schedule: its hold, a timeout, and the end of the run |
 //! | `exit CODE` | the end of the run; otherwise it is cut off after its last item |
 //!
 //! A request may have `key=NAME`, `ttl=MS` or `ttl=none`, `sent=MS` and `replied=MS`. It is `futile` if it changes
@@ -20,15 +22,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::hit::Hit;
 use super::judgement::judge;
 use super::requirements::{Aim, Program};
+use crate::inference::baseline::Baseline;
 use crate::inference::{Hints, learn};
 use crate::log::{
-    End, Entry, Event, Events, Key, Log, Logged, MS, Micros, NEVER, Request, SECOND, Stored, Token,
-    tokens,
+    Call, End, Entry, Event, Events, Key, KeyUse, Log, Logged, MS, Micros, NEVER, Operation,
+    Release, Request, SECOND, Scheduling, Stored, Token, Verified, tokens,
 };
 use crate::play::Play;
 use crate::profile::{Exclusion, Profile};
+use crate::schedule::Turns;
 use crate::verdict::{Outcome, Verdict};
-use crate::{Fault, Hazard, Plan, Role, Step};
+use crate::{Fault, Hazard, Plan, Role, Schedule, Step};
 
 /// The undisturbed run of most tests.
 const USUAL: &str = "0 acquire, 100..900 work, 550 renew, 1000 release, 1050 exit 0";
@@ -41,6 +45,7 @@ pub(super) struct Case {
     pub(super) profile: Profile,
     /// What the lock history has found in each run.
     pub(super) logged: Vec<Logged>,
+    pub(super) schedule: Option<Schedule>,
 }
 
 impl Case {
@@ -55,12 +60,22 @@ impl Case {
             Hints { keys: &["*".to_owned()], servers, patience: SECOND, ..Hints::default() };
         let mut profile = learn(&[log.clone(), log], hints, &BTreeSet::new());
         profile.locks[0].exclusion = Exclusion::Excluded;
-        Case { hazard, profile, logged: Vec::new() }
+        Case { hazard, profile, logged: Vec::new(), schedule: None }
     }
 
     /// A program that neither prints nor renews.
     pub(super) fn silent(hazard: Hazard) -> Case {
         Case::learned(hazard, 1, "0 acquire, 50 release")
+    }
+
+    /// A silent program that reads and writes `n` under its lock, in a schedule with a hold.
+    pub(super) fn with_hold(hazard: Hazard) -> Case {
+        let mut case =
+            Case { schedule: Some(Schedule::new(Turns::HoldAttempt, 0)), ..Case::silent(hazard) };
+        let alone = Script::read(1, "0 acquire, 1 read n, 2 write n, 3 release").log;
+        case.profile.baselines.fill(Baseline::new(&case.profile.locks, &alone, &alone));
+        case.profile.locks[0].has_early_read = true;
+        case
     }
 
     #[track_caller]
@@ -96,7 +111,8 @@ impl Case {
             Program { profile, lock: &profile.locks[0], longest_ttl: 60 * SECOND }.aim(hazard)?;
         let Script { mut log, steps, .. } = Script::read(profile.servers, script);
         log.logged.clone_from(&self.logged);
-        let plan = Plan { skip: 0, steps, others: log.copy_count() - 1, schedule: None };
+        let plan =
+            Plan { skip: 0, steps, others: log.copy_count() - 1, schedule: self.schedule.clone() };
         let mut judgement =
             judge(&Play { wanted: vec![hazard], ..Play::new(profile, 0, plan) }, &log);
         let finding = judgement.findings.iter().find(|(found, _)| *found == hazard);
@@ -129,6 +145,16 @@ fn stored(token: Token, expires: Micros) -> Stored {
     Stored { tokens: vec![token], content: token.into(), expires, is_deadline: false }
 }
 
+fn call(label: &str, key: &str, operation: Operation) -> Event {
+    let (key, field) = key.split_once('.').unwrap_or((key, ""));
+    let uses = vec![KeyUse {
+        key: key.to_owned(),
+        fields: field.parse().into_iter().collect(),
+        operation,
+    }];
+    Event::Call(Box::new(Call { label: label.to_owned(), uses, ..Call::default() }))
+}
+
 impl Script {
     fn read(servers: usize, text: &str) -> Script {
         let mut items = Vec::new();
@@ -156,6 +182,18 @@ impl Script {
                 Event::Line(format!("charging order {}", self.log.of_copy(copy).lines().count()))
             }
             ("print", text) => Event::Line(text.to_owned()),
+            ("read", key) => call(item, key, Operation::Read),
+            ("write", key) => call(item, key, Operation::Overwrite),
+            ("update", key) => call(item, key, Operation::Update),
+            ("hold", _) => Event::Scheduled(Scheduling::Held(Box::default())),
+            ("unhold", _) => Event::Scheduled(Scheduling::Released(Release::Ended)),
+            ("hang_up", _) => Event::GaveUp,
+            ("verify", code) => {
+                self.log.end = End::Decided;
+                self.log.verified =
+                    Some(Verified { code: code.parse().unwrap(), output: Vec::new() });
+                Event::Exited(Some(0))
+            }
             ("resume", _) => Event::Resumed,
             ("stall", _) => Event::Stalled(SECOND),
             ("flush", _) => Event::Flushed { node: 0, database: None },

@@ -38,3 +38,39 @@ impl Oracle for Verify {
         )
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::Hazard;
+    use crate::oracles::test_case::Case;
+
+    #[test]
+    fn the_check_decides_unless_the_schedule_is_void() {
+        let case = Case::with_hold(Hazard::VerifyFailed);
+        let run = "0 acquire, 1 hold, 2 b acquire";
+        case.violated(&format!("{run}, 3 unhold, 4 release, 5 verify 1"), "exit code 1");
+        case.held(&format!("{run}, 3 unhold, 4 release, 5 verify 0"));
+        case.unknown(&format!("{run}, 3 unhold"), "did not end");
+        for code in [0, 1] {
+            case.unknown(
+                &format!("{run}, 2100 unhold, 2101 release, 2102 verify {code}"),
+                "outlasted the lease",
+            );
+            case.unknown(&format!("{run}, 3 hang_up, 4 unhold, 5 verify {code}"), "timeout");
+            case.unknown(&format!("{run}, 3 exit 1, 4 unhold, 5 verify {code}"), "timeout");
+            case.unknown(&format!("0 acquire, 1 b acquire, 2 verify {code}"), "not reached");
+        }
+    }
+
+    #[test]
+    fn a_long_hold_convicts_only_a_waiter_that_goes_on() {
+        let mut case = Case::with_hold(Hazard::VerifyFailed);
+        case.schedule.as_mut().unwrap().outlasts_waiter = true;
+        let run = |waiter| {
+            format!("0 acquire, 1 hold, 2 b acquire, {waiter}, 10 unhold, 11 release, 20 verify 1")
+        };
+        case.violated(&run("3 b read n, 4 b write n"), "");
+        case.held(&run("3 b read n, 4 b write audit"));
+        case.held(&run("12 b acquire, 13 b read n, 14 b write n"));
+    }
+}

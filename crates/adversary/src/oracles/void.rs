@@ -54,7 +54,7 @@ pub(crate) fn void(turns: &Interleaving<'_>) -> Option<Void> {
     };
     let is_cut_short =
         matches!(turns.released, Some((_, Release::TimeUp))) && schedule.control.is_none();
-    if has_timed_out(turns) {
+    if has_timed_out(turns) || (0..2).any(|copy| has_failed_after_waiting(turns, copy)) {
         Some(Void::Timeout)
     } else if !is_reached {
         Some(Void::NotReached)
@@ -73,6 +73,19 @@ fn has_timed_out(turns: &Interleaving<'_>) -> bool {
         .zip(turns.hold())
         .is_some_and(|((at, code), (_, until))| at < until && code != Some(0));
     has_failed || turns.run.log.time_of(|event| matches!(event, Event::GaveUp)).is_some()
+}
+
+/// Whether a copy has waited long for its turn, and has then failed without a denial or a lost key. A late start
+/// spares it that wait. Lockstep has none, but the holds stand for it if it has only missed something.
+fn has_failed_after_waiting(turns: &Interleaving<'_>, copy: usize) -> bool {
+ let (log, schedule) = (turns.run.log, turns.schedule);
+ let own = log.of_copy(copy);
+ let matters = schedule.call().is_some() || log.verified.as_ref().is_some_and(|verified| verified.code != 0);
+ let has_lost_key = schedule.lost_keys.is_some() && copy == schedule.leader();
+ matters && !has_lost_key && !turns.run.profile.is_service()
+   && own.time_of(|event| matches!(event, Event::Scheduled(Scheduling::KeptWaiting))).is_some()
+   && turns.exit(copy).is_some_and(|(_, code)| code != Some(0))
+   && !own.requests().any(|(_, request)| request.is_denied())
 }
 
 /// Without a known lease, any key that has expired may have been one.

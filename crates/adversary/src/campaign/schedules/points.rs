@@ -38,7 +38,7 @@ pub(super) fn points(leader: usize, earlier: &Log, latest: &Log) -> Vec<HoldPoin
             (so_far.of(call, request), totals.of(call, request), earlier_counts.of(call, request));
         let is_chosen =
             number <= 2 || number == total || number == before || is_random || !call.is_readable();
-        if !is_chosen || call.answer != Answer::Given {
+        if !is_chosen || call.answer == Answer::Unwanted {
             continue;
         }
         let id = CallId { server: call.server.clone(), request: request.to_owned(), number };
@@ -74,5 +74,33 @@ impl<'a> Counts<'a> {
 
     fn of(&self, call: &'a Call, name: &'a str) -> usize {
         self.0.get(&(&call.server, name)).copied().unwrap_or(0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::log::{Call, Event, Log};
+
+    fn held(earlier: &str, latest: &str) -> String {
+        let [earlier, latest] = [earlier, latest].map(|labels| {
+            Log::of(labels.split(", ").map(|label| {
+                (0, Event::Call(Box::new(Call { label: label.to_owned(), ..Call::default() })))
+            }))
+        });
+        let points = super::points(0, &earlier, &latest);
+        let ids = points.iter().filter_map(|point| point.schedule.call());
+        ids.map(|id| format!("{} #{}", id.request, id.number)).collect::<Vec<_>>().join(", ")
+    }
+
+    #[test]
+    fn only_readable_repetitions_are_left_out() {
+        let same = |labels| held(labels, labels);
+        assert_eq!(same("a, a, a, b, a, a"), "a #1, a #2, b #1, a #5");
+        assert_eq!(same("(x), (x), (x), (x)"), "(x) #1, (x) #2, (x) #3, (x) #4");
+    }
+
+    #[test]
+    fn a_random_name_is_found_by_its_verb() {
+        assert_eq!(held("GET /cart, GET /qwe", "GET /cart, GET /zxc"), "GET /cart #1, GET #2");
     }
 }

@@ -21,6 +21,7 @@ pub(super) struct Labeller {
     is_postgres: bool,
     is_mysql: bool,
     has_begun: bool,
+pub(super) is_encrypted: bool,
 }
 
 impl Labeller {
@@ -31,9 +32,7 @@ impl Labeller {
             self.is_mysql = matches!(bytes, [low, high, 0, 1, rest @ ..] if usize::from(u16::from_le_bytes([*low, *high])) <= rest.len());
         }
         let readable = match bytes {
-            [20..=23, 3, 1..=4, ..] => {
-                return has_tls_data(bytes).then(|| "(encrypted)".to_owned());
-            }
+            [20..=23, 3, 1..=4, ..] => { self.is_encrypted = true; return has_tls_data(bytes).then(|| "(encrypted)".to_owned()); }
             [b'p' | b'X' | 0, ..] if self.is_postgres => return None,
             _ if self.is_postgres => self.postgres(bytes),
             // The number of a packet is 0 in each new command. Those that close something get no answer.
@@ -116,4 +115,72 @@ fn http(bytes: &[u8]) -> Option<String> {
         .map(|part| if is_word(part) || is_version(part) { part } else { "*" })
         .collect();
     METHODS.contains(&method).then(|| format!("{method} {:.200}", parts.join("/")))
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::Labeller;
+
+    const POSTGRES: &[u8] = b"\0\0\0\x12\0\x03\0\0user\0ada\0\0";
+    const MYSQL: &[u8] = b"\x04\0\0\x01ada\0";
+
+    fn labels(requests: &[&[u8]]) -> Vec<String> {
+        let mut labeller = Labeller::default();
+        requests.iter().filter_map(|bytes| labeller.label(bytes)).collect()
+    }
+
+    fn message(kind: u8, body: &str) -> Vec<u8> {
+        [&[kind], &(body.len() as u32 + 4).to_be_bytes()[..], body.as_bytes()].concat()
+    }
+
+    #[test]
+    fn a_prepared_statement_keeps_its_label_and_no_parameter_shows() {
+        let bind = message(b'B', "\0s1\0select hunter");
+        let first = [message(b'P', "s1\0select $1\0"), bind.clone()].concat();
+        let requests = [
+            POSTGRES,
+            &message(b'p', "hunter"),
+            &first,
+            &bind,
+            &message(b'd', "select hunter"),
+            &message(b'X', ""),
+        ];
+        assert_eq!(labels(&requests), ["select ?", "select ?", "(binary)"]);
+    }
+
+    #[test]
+    fn mysql_http_and_tls_show_only_what_is_safe() {
+        assert_eq!(
+            labels(&[MYSQL, b"\x10\0\0\0\x03select \"hunter\"", b"\x0e\0\0\0\x17select hunter"]),
+            ["select …", "(binary)"]
+        );
+        assert_eq!(
+            labels(&[
+                b"PUT /v1/users/a@b/7?key=x HTTP/1.1\r\nCookie: x",
+                b"GET http://a:b@c/ HTTP/1.1\r\n",
+                b"select hunter"
+            ]),
+            ["PUT /v1/users/*/*", "GET *", "(binary)"]
+        );
+        assert_eq!(
+            labels(&[
+                b"\x16\x03\x01\0\0",
+                b"\x14\x03\x03\0\0\x17\x03\x03\0\0",
+                b"\x17\x03\x03\0\0"
+            ]),
+            ["(encrypted)"]
+        );
+    }
+
+    proptest! {
+        #[test]
+        fn any_bytes_get_a_short_label(start in "[QPB]\0\0\0|...\0\x03", rest: Vec<u8>) {
+            for login in [POSTGRES, MYSQL, b"?"] {
+                let labels = labels(&[login, &[start.as_bytes(), &rest].concat()]);
+                prop_assert!(labels.iter().all(|label| label.chars().count() < 220));
+            }
+        }
+    }
 }

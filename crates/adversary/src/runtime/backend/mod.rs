@@ -70,7 +70,7 @@ impl Connection {
             self.requests(from_client, to_server),
             self.replies(from_server, to_client)
         );
-        self.settle(Answer::Never);
+        self.settle(Answer::Given);
         result.map(drop)
     }
 
@@ -99,7 +99,8 @@ impl Connection {
             server.write_all(&bytes).await?;
             bytes.clear();
         }
-        self.settle(Answer::Never);
+// Any other client may only have closed its half, and still wait.
+if labeller.is_encrypted { self.settle(Answer::Unwanted); }
         server.shutdown().await
     }
 

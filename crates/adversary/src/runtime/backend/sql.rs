@@ -92,3 +92,36 @@ fn without_leading_comments(mut text: &str) -> Option<&str> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::outline;
+
+    #[test]
+    fn an_outline_has_names_and_no_values() {
+        for (statement, expected) in [
+            (
+                "update a set b = -1.5, c = TRUE, d = 0xAB\n where id = $1;",
+                "update a set b = ?, c = ?, d = ? where id = ?",
+            ),
+            ("/* user:ada */ -- name\nSELECT \"a\".\"b\" FROM \"a\"", "SELECT a.b FROM a"),
+            ("select one, two, three, four, five, six from t1", "select … from t1"),
+            ("insert into t values (1, 'it''s', 2)", "insert into t values (?, …"),
+            ("set role ada", "SET"),
+        ] {
+            assert_eq!(outline(statement.as_bytes(), '"').as_deref(), Some(expected));
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn nothing_after_the_start_of_a_string_or_comment_is_kept(
+            before in "[ -~é]{0,12}", start in r#"'|"|\$\$|\$tag\$|--|/\*|#"#, inside in "[ -~é]{0,12}",
+        ) {
+            let statement = format!("select {before}{start}{inside}hunter");
+            prop_assert!(!outline(statement.as_bytes(), '`').unwrap().contains("hunter"));
+        }
+    }
+}

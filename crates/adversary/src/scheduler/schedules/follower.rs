@@ -5,23 +5,24 @@ use std::collections::BTreeMap;
 use super::QUIET;
 use super::pair::SLOWDOWN;
 use crate::inference::baseline::{Baseline, calls};
+use crate::inference::template::digest;
 use crate::log::{Answer, Effect, Entry, Key, Micros, Release, Request, SECOND};
 use crate::scheduler::RunState;
 
 /// Takes the place of [`QUIET`] if nothing explains the silence, because the machine may only be busy.
 const UNEXPLAINED: Micros = SECOND;
-/// A copy polls if it sends a request twice as often as usual, and so many times more.
-const EXTRA_REQUESTS: usize = 4;
 
 /// What the follower has done since it was let in.
 #[derive(Default)]
 pub(super) struct Follower {
     since: Micros,
-    /// Its latest request or line, or when its first is overdue.
+    /// Its latest progress, or when its first request is overdue.
     pub(super) last_seen: Micros,
     counts: BTreeMap<String, usize>,
     /// For each key at each server: its lock, and how often it was denied since it last changed hands.
     denials: BTreeMap<(Key, usize), (usize, usize)>,
+    /// Whether it has sent a request more often than usual since then. That is no progress.
+    polls: bool,
     /// Whether a request is queued behind the held one.
     pub(super) is_queued: bool,
 }
@@ -32,7 +33,7 @@ impl Follower {
     }
 
     /// Takes an entry of either copy into account.
-    pub(super) fn see(&mut self, Entry { at, event, .. }: &Entry, is_own: bool) {
+    pub(super) fn see(&mut self, Entry { at, event, .. }: &Entry, is_own: bool, usual: &Baseline) {
         if let Some(request @ Request { part: Some((lock, _)), key, node, .. }) = event.request() {
             if is_own && request.is_denied() {
                 self.denials.entry((key.clone(), *node)).or_insert((*lock, 0)).1 += 1;
@@ -40,9 +41,15 @@ impl Follower {
                 self.denials.remove(&(key.clone(), *node));
             }
         } else if let Some(call) = event.call().filter(|_| is_own) {
-            *self.counts.entry(call.kind()).or_default() += 1;
-            self.last_seen = *at;
-        } else if is_own && event.line().is_some() {
+            let count = self.counts.entry(call.kind()).or_default();
+            *count += 1;
+            self.polls = *count > usual.counts.get(&call.kind()).copied().unwrap_or(1);
+            if !self.polls {
+                self.last_seen = *at;
+            }
+        } else if is_own
+            && event.line().is_some_and(|line| usual.marks.lines.contains(&digest(line)))
+        {
             self.last_seen = self.last_seen.max(*at);
         }
     }
@@ -55,22 +62,18 @@ impl Follower {
             .map(|lease| &lease.key)
             .collect();
         // A thread that waits for another of its own copy is not kept out by the hold.
-        let (internal, denials): (Vec<_>, Vec<_>) =
-            self.denials.iter().partition(|((key, _), _)| new.contains(&key));
-        let denial = denials.into_iter().map(|(_, denial)| *denial).max_by_key(|(_, count)| *count);
+        let denials = self.denials.iter().filter(|((key, _), _)| !new.contains(&key));
+        let denial = denials.map(|(_, denial)| *denial).max_by_key(|(_, count)| *count);
         if let Some((lock, count)) = denial
             && (count > 1 || new.is_empty() && silence > QUIET)
         {
             return Some(Release::Denied(lock));
         }
-        let is_repeated = |(kind, count): (&String, &usize)| {
-            *count >= 2 * usual.counts.get(kind).unwrap_or(&0) + EXTRA_REQUESTS
-        };
         let is_blocked = self.is_queued
+            || self.polls && new.is_empty()
             || calls(run.log.between(self.since, run.now()))
                 .any(|call| call.answer == Answer::Pending);
         let limit = if is_blocked { QUIET } else { UNEXPLAINED } + usual.gap * 3 / 2;
-        (silence > limit || internal.is_empty() && self.counts.iter().any(is_repeated))
-            .then_some(Release::Waits)
+        (silence > limit).then_some(Release::Waits)
     }
 }

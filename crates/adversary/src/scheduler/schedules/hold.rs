@@ -66,13 +66,13 @@ impl Hold {
 
     /// Keeps the first request of a copy back until its turn.
     fn at_gate(&mut self, message: &Message<'_>, run: &mut RunState) -> Decision {
-        run.note_start(message.copy);
+        self.pair.arrive(message.copy, run);
         if message.has_hung_up {
             run.record(message.copy, Event::GaveUp);
             run.end(End::CutOff);
             return Decision::Reset;
         }
-        if self.phase == Phase::Gathering && run.copies.iter().all(|copy| copy.has_started) {
+        if self.phase == Phase::Gathering && self.pair.arrived.iter().all(Option::is_some) {
             self.lead(run);
         }
         Decision::Hold(run.soon())
@@ -225,10 +225,9 @@ impl Scheduler for Hold {
 
     fn logged(&mut self, entry: usize, run: &mut RunState) {
         let entry = &run.log.entries[entry];
-        self.follower.see(
-            entry,
-            entry.copy == self.pair.schedule.follower() || self.pair.harness().shares_proxy(),
-        );
+        let follower = self.pair.schedule.follower();
+        let is_own = entry.copy == follower || self.pair.harness().shares_proxy();
+        self.follower.see(entry, is_own, self.pair.baseline(follower));
     }
 
     fn wake(&mut self, run: &mut RunState) {
@@ -259,7 +258,11 @@ impl Scheduler for Hold {
             SLOWDOWN * usual + SECOND
         };
         match (self.phase, self.joined(), schedule.control) {
-            _ if (0..2).any(has_left_gate) => return Some(End::CutOff),
+_ if (0..2).any(has_left_gate) => {
+ // It has timed out, unless it needs no server at all.
+ if self.pair.arrived.iter().all(Option::is_some) { run.record(0, Event::GaveUp); }
+ return Some(End::CutOff);
+}
             (Phase::Gathering, ..) => return (now > limit).then_some(End::CutOff),
             (Phase::Leading(since), ..) => {
                 return (now > since + limit || self.pair.await_end(schedule.leader(), since, run))

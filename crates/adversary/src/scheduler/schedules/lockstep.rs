@@ -113,7 +113,7 @@ impl Scheduler for Lockstep {
         {
             return Decision::Deliver;
         }
-        run.note_start(message.copy);
+        self.pair.arrive(message.copy, run);
         let is_first = self.rounds == 0 && self.waiting.is_empty();
         let since = *self.waiting.entry(sender).or_insert(run.now());
         if message.has_hung_up {

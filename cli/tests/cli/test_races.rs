@@ -1,0 +1,335 @@
+//! `leasehold test` with schedules. The programs are shell scripts; tests/races has real clients and databases.
+
+use std::fs;
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpListener;
+use std::path::Path;
+
+use leasehold_tests::command::{Ended, command, leasehold};
+use leasehold_tests::{eventually, signal};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+const FUNCTIONS: &str = r#"
+r() { redis-cli -u "$REDIS_URL" "$@"; }
+try() { r set lock:job "token-of-$$" nx px "${TTL:-600000}" | grep -q OK; }
+lock() { until try; do sleep 0.05; done; }
+unlock() {
+    r eval "if redis.call('get', KEYS[1]) == ARGV[1] then redis.call('del', KEYS[1]) end" 1 lock:job "token-of-$$" >/dev/null
+}
+load() { n=$(r get count); }
+store() { r set count $((n + 1)) >/dev/null; }
+"#;
+const CORRECT: &str = "lock; load; store; unlock";
+const VERIFY: [&str; 2] =
+    ["--verify", r#"n=$(redis-cli -u $REDIS_URL get count); echo "count is $n"; test "$n" = 2"#];
+
+struct Project(TempDir);
+
+struct Report {
+    code: i32,
+    json: Value,
+}
+
+impl Project {
+    fn new() -> Project {
+        let project = Project(tempfile::tempdir().unwrap());
+        project.write("functions", FUNCTIONS);
+        project
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        fs::write(self.0.path().join(name), text).unwrap();
+    }
+
+    fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.0.path().join(name)).unwrap_or_default()
+    }
+
+    fn run(&self, options: &[&str], job: &str) -> Ended {
+        self.write("job", &format!(". ./functions\n{job}"));
+        leasehold(
+            self.0.path(),
+            &[&["test", "--quiet", "--patience", "2s"], options, &["--", "bash", "job"]].concat(),
+        )
+    }
+
+    fn test(&self, options: &[&str], job: &str) -> Report {
+        let ended = self.run(&[&["--json"], options].concat(), job);
+        Report {
+            code: ended.code,
+            json: serde_json::from_str(&ended.stdout).unwrap_or_else(|_| panic!("{ended:?}")),
+        }
+    }
+
+    fn verify(&self, options: &[&str], job: &str) -> Report {
+        self.test(&[&VERIFY, options].concat(), job)
+    }
+}
+
+impl Report {
+    /// The hazard has this verdict, and `text` somewhere in its entry.
+    #[track_caller]
+    fn has(&self, hazard: &str, verdict: &str, text: &str) -> &Report {
+        let entry = self.json["hazards"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .find(|it| it["name"] == hazard)
+            .unwrap();
+        assert!(
+            entry["verdict"] == verdict && entry.to_string().contains(text),
+            "{} {entry:#}",
+            self.json["summary"]
+        );
+        self
+    }
+
+    #[track_caller]
+    fn says(&self, code: i32, start: &str) -> &Report {
+        assert!(
+            self.code == code && self.json["summary"].as_str().unwrap().starts_with(start),
+            "{}",
+            self.json
+        );
+        self
+    }
+}
+
+#[test]
+fn a_write_after_the_release_is_shown_side_by_side_and_replayed_until_it_is_fixed() {
+    let project = Project::new();
+    let faulty = "lock; load; unlock; store";
+    let (code, text) = project.run(&[&VERIFY[..], &["--html", "r.html"]].concat(), faulty).quiet();
+    let story = [
+        "--verify said: count is 1",
+        "Commit before the release",
+        "HELD: the reply to its release",
+        "| SET count",
+        "THE HOLD ENDS",
+    ];
+    assert!(
+        code == 1
+            && story
+                .map(|part| text.find(part).unwrap_or_else(|| panic!("{part}: {text}")))
+                .is_sorted(),
+        "{text}"
+    );
+    assert!(project.read("r.html").contains("<td></td><td class=\"second\">SET count</td>"));
+
+    let replay = ["--replay", "counterexamples/verify_failed.toml"];
+    project.verify(&replay, faulty).says(1, "FAILED");
+    assert_eq!(project.verify(&replay, CORRECT).says(0, "Passed").json["schedules"]["played"], 2);
+    // The plan's script is gone, and the race is not.
+    project.verify(&replay, "lock; load; r del lock:job; store").says(1, "FAILED");
+    let unchecked = project.run(&replay, faulty);
+    assert!(
+        unchecked.code == 2 && unchecked.stderr.contains("saved with --verify"),
+        "{unchecked:?}"
+    );
+}
+
+#[test]
+fn a_pass_counts_its_schedules_and_single_requests_are_still_judged() {
+    let report = Project::new().verify(&[], "lock; load; store; r del lock:job");
+    report.has("verify_failed", "clean", "").has("deleted_by_anothers_release", "found", "").has(
+        "works_after_pause",
+        "not_checked",
+        "--work",
+    );
+    // Serial, lockstep, four requests, their replies, and the long hold.
+    assert_eq!(
+        report.json["schedules"],
+        json!({ "played": 11, "lost_keys": 0, "unreached": 0, "servers": ["Redis"] })
+    );
+}
+
+#[test]
+fn each_race_gets_its_own_remedy() {
+    let other = ". ./functions; r set lock:other 1 nx px 9000; load; store; r del lock:other";
+    for (options, job, remedy) in [
+        (&[][..], "load; lock; store; unlock", "Read again under the lock"),
+        (
+            &[],
+            "while r get mutex | grep -q 1; do sleep 0.05; done; r set mutex 1; load; store; r del mutex",
+            "SET with NX",
+        ),
+        (&["--other", other], CORRECT, "different keys"),
+        (&["--lose-lock"], CORRECT, "fencing token"),
+    ] {
+        Project::new().verify(options, job).says(1, "FAILED").has("verify_failed", "found", remedy);
+    }
+}
+
+#[test]
+fn a_waiter_may_give_up_but_not_go_on() {
+    let wait = "wait() { for i in 1 2 3 4 5 6 7 8; do try && return; sleep 0.1; done; false; }";
+    let project = Project::new();
+    project.verify(&[], &format!("{wait}; wait; load; store; unlock")).has(
+        "verify_failed",
+        "found",
+        "until the waiter gives up",
+    );
+    project.verify(&[], &format!("{wait}; wait || exit 0; load; store; unlock")).has(
+        "verify_failed",
+        "clean",
+        "",
+    );
+}
+
+#[test]
+fn a_hold_beyond_a_timeout_neither_convicts_nor_acquits() {
+    let hangs_up = "timeout 1 redis-cli -u $REDIS_URL get a || exit 1";
+    let keeps_connection =
+        "s=$(date +%s%3N); r get a; test $(($(date +%s%3N) - s)) -lt 1000 || exit 1";
+    for start in [hangs_up, keeps_connection] {
+        let report = Project::new().verify(&[], &format!("{start}; sleep 1.1; r incr count"));
+        report.says(0, "Partly checked").has("verify_failed", "not_checked", "outlasted a timeout");
+    }
+}
+
+#[test]
+fn a_text_may_be_printed_once() {
+    let once = ["--once", r"charged \d+"];
+    let project = Project::new();
+    let charge = "test -n \"$n\" || printf '%0600d charged 7\\n'; store";
+    project.test(&once, &format!("load; lock; {charge}; unlock")).has(
+        "ran_twice",
+        "found",
+        "Read again",
+    );
+    project.test(&once, "lock; echo charged 7; unlock").has(
+        "ran_twice",
+        "found",
+        "did not overlap",
+    );
+    project.test(&once, "echo charged $(r incr next)").says(0, "Passed").has(
+        "ran_twice",
+        "clean",
+        "",
+    );
+}
+
+#[test]
+fn a_test_without_work_checks_nothing() {
+    for (options, job, reason) in [
+        (["--once", "charged"], CORRECT, "--once matches no line"),
+        (
+            ["--once", "charged"],
+            "lock; test -e done || echo charged; touch done; unlock",
+            "later runs find the work",
+        ),
+        (["--verify", "test -e done"], "lock; touch done; unlock", "later runs find the work"),
+        (["--verify", "true"], "r ping", "no lock was seen, because no request"),
+        (["--verify", "true"], "lock; false", "a copy that ran alone ended with exit code 1"),
+    ] {
+        Project::new().test(&options, job).says(1, &format!("Nothing checked: {reason}"));
+    }
+}
+
+#[test]
+fn the_check_sees_state_logs_and_exit_codes_also_from_the_project_file() {
+    let project = Project::new();
+    project.write(
+        "leasehold.toml",
+        r#"version = 1
+[test.job]
+command = "false"
+setup = 'test ! -e $LEASEHOLD_STATE/seed && echo sown >$LEASEHOLD_STATE/seed'
+verify = 'echo $LEASEHOLD_EXITS $(cat $LEASEHOLD_LOGS/*.out) end; false'
+"#,
+    );
+    let report =
+        project.test(&["job"], "cat $LEASEHOLD_STATE/seed; test $(r incr runs) = 1 || exit 7");
+    report.says(1, "FAILED").has("verify_failed", "found", "said: 0 7 sown sown end");
+}
+
+#[test]
+fn requests_to_a_mock_are_held_and_shown_without_their_secrets() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let project = Project::new();
+    let address = listener.local_addr().unwrap();
+    project.write(
+        "leasehold.toml",
+        &format!("version = 1\n[test.job]\ncommand = 'false'\nvia = 'PAY'\nenv.PAY = '{address}'"),
+    );
+    std::thread::spawn(move || {
+        for mut client in listener.incoming().flatten() {
+            std::thread::spawn(move || {
+                BufReader::new(&client)
+                    .read_line(&mut String::new())
+                    .and_then(|_| client.write_all(b"OK\n"))
+            });
+        }
+    });
+    let job = r"r get a; n=$(cat $LEASEHOLD_STATE/n); exec 3<>/dev/tcp/${PAY/://}
+        printf 'POST /charges/Xy?card=hunter HTTP/1.1\r\n' >&3; read <&3; echo $((n + 1)) >$LEASEHOLD_STATE/n";
+    let report = project.test(&["job", "--verify", "grep 2 $LEASEHOLD_STATE/n"], job);
+    report.has("verify_failed", "found", "HELD: POST /charges/*");
+    let plan = project.read("counterexamples/job/verify_failed.toml");
+    assert!(
+        plan.contains("server = \"PAY\"") && !format!("{plan}{}", report.json).contains("hunter"),
+        "{plan}"
+    );
+}
+
+#[test]
+fn a_broken_option_is_an_error() {
+    for (options, error) in [
+        (&["--setup", "echo no such table; exit 3"][..], "| no such table"),
+        (&["--setup", "sleep 60", "--timeout", "1s"], "--setup did not end within 1s"),
+        (&["--verify", "sleep 60", "--timeout", "1s"], "--verify did not end within 1s"),
+        (&["--verify", "./missing"], "--verify could not check anything"),
+        (&["--verify", " "], "the command is empty"),
+        (&["--serve", "exit 4"], "--serve ended with exit code 4"),
+        (&["--serve", "sleep 60", "--timeout", "1s"], "--serve did not listen"),
+        (&["--via", "PATH"], "has no address"),
+        (&["--via", "postgres://localhost:1"], "the name of a variable"),
+        (&["--lose-lock"], "needs a check"),
+        (&["--require", "ran_twice"], "add --once"),
+    ] {
+        let ended = Project::new().run(options, CORRECT);
+        assert!(ended.code == 2 && ended.stderr.contains(error), "{options:?}: {ended:?}");
+    }
+}
+
+#[test]
+fn ctrl_c_ends_the_users_commands() {
+    for option in ["--setup", "--verify", "--serve"] {
+        let project = Project::new();
+        let arguments =
+            ["test", "--quiet", option, "setsid sleep 600 & echo $! >pid; wait", "--", "true"];
+        let mut test = command(project.0.path(), &arguments).spawn().unwrap();
+        assert!(eventually(|| project.read("pid").ends_with('\n')));
+        signal(test.id(), "INT");
+        assert!(!test.wait().unwrap().success());
+        assert!(!Path::new("/proc").join(project.read("pid").trim()).exists(), "{option}");
+    }
+}
+
+#[test]
+fn without_options_a_read_before_the_lock_is_a_warning() {
+    for (job, verdict) in [
+        ("load; lock; store; unlock", "found"),
+        ("r hget h a; lock; r hset h a $$; unlock", "found"),
+        ("r hget h a; lock; r hset h b $$; unlock", "clean"),
+        ("r hget h a; lock; r hget h a; r hset h a $$; unlock", "clean"),
+        ("load; lock; r incr count; unlock", "clean"),
+    ] {
+        let report = Project::new().test(&[], &format!("TTL=2000; {job}"));
+        report.has("read_before_lock", verdict, "\"severity\":\"warning\"");
+    }
+}
+
+#[test]
+fn without_options_check_then_set_has_two_holders() {
+    let work = "for step in $(seq 15); do echo step $step; sleep 0.1; done";
+    let project = Project::new();
+    let job = format!(
+        "sleep 0.$((RANDOM % 5)); r get mutex | grep -q 1 && exit; r setex mutex 3 1; {work}; r del mutex"
+    );
+    project.test(&[], &job).says(1, "FAILED").has("two_holders", "found", "SET with NX");
+    project
+        .test(&["--replay", "counterexamples/two_holders.toml"], &format!("lock; {work}; unlock"))
+        .says(0, "Passed");
+}
