@@ -98,7 +98,9 @@ impl<'a> Workers<'a> {
                         has_started = true;
                         started();
                     }
-                    last @ (Message::Ended(_) | Message::Failed(_) | Message::Invalid(_)) => return Some(last),
+                    last @ (Message::Ended(_) | Message::Failed(_) | Message::Invalid(_)) => {
+                        return Some(last);
+                    }
                 },
                 Err(RecvTimeoutError::Timeout) if self.stop.load(Ordering::Relaxed) => {
                     drop(input.take())
@@ -147,7 +149,7 @@ impl Player for Workers<'_> {
                 Ok(run.into_log())
             }
             Some(Message::Failed(text)) => Err(Failure::Server(text)),
-Some(Message::Invalid(text)) => {
+            Some(Message::Invalid(text)) => {
                 let lines: Vec<String> =
                     text.lines().map(|line| format!("{:.500}", masked_line(line))).collect();
                 Err(Failure::Argument(lines.join("\n")))

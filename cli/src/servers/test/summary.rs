@@ -165,10 +165,11 @@ impl<'a> Summary<'a> {
 
     fn has_checked_nothing(&self) -> bool {
         self.results.refusal.is_some()
-            || self.results.coverage.is_none() && self.entries.iter().all(|entry| {
-                entry.outcome.verdict > Verdict::Inconclusive
-                    && entry.outcome.verdict != Verdict::Clean
-            })
+            || self.results.coverage.is_none()
+                && self.entries.iter().all(|entry| {
+                    entry.outcome.verdict > Verdict::Inconclusive
+                        && entry.outcome.verdict != Verdict::Clean
+                })
     }
 
     pub(super) fn status(&self) -> ExitStatus {

@@ -36,8 +36,8 @@ pub(super) enum Message {
     Started,
     Ended(Log),
     Failed(String),
-/// One of the user's commands is broken. The text may quote its output.
-Invalid(String),
+    /// One of the user's commands is broken. The text may quote its output.
+    Invalid(String),
 }
 
 /// Runs the hidden subcommand.
@@ -48,7 +48,11 @@ pub(crate) fn play_one_run(args: &RunArgs) -> ExitCode {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         runtime.map_err(system("creating a tokio runtime"))?.block_on(play(args, request))
     });
-send(&match result { Ok(log) => Message::Ended(log), Err(Failure::Argument(text)) => Message::Invalid(text), Err(failure) => Message::Failed(failure.to_string()) });
+    send(&match result {
+        Ok(log) => Message::Ended(log),
+        Err(Failure::Argument(text)) => Message::Invalid(text),
+        Err(failure) => Message::Failed(failure.to_string()),
+    });
     ExitCode::SUCCESS
 }
 

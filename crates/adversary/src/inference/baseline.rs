@@ -63,7 +63,9 @@ impl Baseline {
     }
 
     fn add_times(&mut self, entries: &[Entry]) {
-        let active = entries.iter().skip_while(|entry| !matches!(entry.event, Event::Call(_) | Event::Exited(_)));
+        let active = entries
+            .iter()
+            .skip_while(|entry| !matches!(entry.event, Event::Call(_) | Event::Exited(_)));
         let active = active.filter(|entry| {
             matches!(entry.event, Event::Call(_) | Event::Line(_) | Event::Exited(_))
         });

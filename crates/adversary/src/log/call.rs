@@ -48,7 +48,7 @@ pub enum Answer {
     /// Not yet.
     Pending,
     /// It was encrypted, and the client has left without waiting: a goodbye.
-Unwanted,
+    Unwanted,
 }
 
 /// What a command does to a key, by its name.
@@ -99,8 +99,8 @@ pub enum Scheduling {
     KeyLost(Key),
     /// In lockstep, it has let a request of each copy go at once.
     Paired,
-/// It has kept the first request of this copy back for long enough to upset a client.
-KeptWaiting,
+    /// It has kept the first request of this copy back for long enough to upset a client.
+    KeptWaiting,
 }
 
 /// Why a hold has ended.

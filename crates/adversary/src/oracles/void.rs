@@ -78,14 +78,17 @@ fn has_timed_out(turns: &Interleaving<'_>) -> bool {
 /// Whether a copy has waited long for its turn, and has then failed without a denial or a lost key. A late start
 /// spares it that wait. Lockstep has none, but the holds stand for it if it has only missed something.
 fn has_failed_after_waiting(turns: &Interleaving<'_>, copy: usize) -> bool {
- let (log, schedule) = (turns.run.log, turns.schedule);
- let own = log.of_copy(copy);
- let matters = schedule.call().is_some() || log.verified.as_ref().is_some_and(|verified| verified.code != 0);
- let has_lost_key = schedule.lost_keys.is_some() && copy == schedule.leader();
- matters && !has_lost_key && !turns.run.profile.is_service()
-   && own.time_of(|event| matches!(event, Event::Scheduled(Scheduling::KeptWaiting))).is_some()
-   && turns.exit(copy).is_some_and(|(_, code)| code != Some(0))
-   && !own.requests().any(|(_, request)| request.is_denied())
+    let (log, schedule) = (turns.run.log, turns.schedule);
+    let own = log.of_copy(copy);
+    let matters = schedule.call().is_some()
+        || log.verified.as_ref().is_some_and(|verified| verified.code != 0);
+    let has_lost_key = schedule.lost_keys.is_some() && copy == schedule.leader();
+    matters
+        && !has_lost_key
+        && !turns.run.profile.is_service()
+        && own.time_of(|event| matches!(event, Event::Scheduled(Scheduling::KeptWaiting))).is_some()
+        && turns.exit(copy).is_some_and(|(_, code)| code != Some(0))
+        && !own.requests().any(|(_, request)| request.is_denied())
 }
 
 /// Without a known lease, any key that has expired may have been one.

@@ -91,15 +91,18 @@ impl<P: Player> Campaign<'_, P> {
             {
                 return Err(Refusal::WorkDone(sign));
             }
-            if harness.once.is_some()
-                && once_matches(harness, &trial.log.entries).is_empty()
-            {
+            if harness.once.is_some() && once_matches(harness, &trial.log.entries).is_empty() {
                 return Err(Refusal::NoMatch);
             }
             let baseline = Baseline::new(&search.profile.locks, earlier, &trial.log);
             search.profile.baselines[leader..=if harness.has_other { leader } else { 1 }]
                 .fill(baseline);
-            if let Some(void) = trial.void { return Err(Refusal::NoSchedule(format!("{serial}: {}", void.reason()), void.hint())); }
+            if let Some(void) = trial.void {
+                return Err(Refusal::NoSchedule(
+                    format!("{serial}: {}", void.reason()),
+                    void.hint(),
+                ));
+            }
             search.confirm(&trial, ROUNDS);
             all.extend(points(leader, earlier, &trial.log));
             self.runner.player.show(Progress::Done);

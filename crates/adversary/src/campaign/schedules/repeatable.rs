@@ -1,13 +1,13 @@
 //! Whether each run has work to do. Two copies that both find it done pass any check.
 
-use std::collections::{BTreeSet};
+use std::collections::BTreeSet;
 
-use crate::{Harness};
-use crate::analysis::marks::{Marks};
+use crate::Harness;
+use crate::analysis::marks::Marks;
 use crate::inference::baseline::{calls, solo};
-use crate::log::{Call, Entry, Event, Log, Operation, REDIS};
-use crate::oracles::once::{once_matches};
-use crate::inference::template::{template};
+use crate::inference::template::template;
+use crate::log::{Entry, Log, Operation, REDIS};
+use crate::oracles::once::once_matches;
 
 /// What the first run has done, and later ones have not. `later` are two runs of the same command.
 pub(super) fn work_already_done(
@@ -45,13 +45,20 @@ pub(super) fn work_already_done(
 
 /// A random word may have a digit in one run and none in another, so one with a digit matches any.
 fn has_line_of_its_own(log: &Log, other: &Log) -> bool {
- let templates = |entries: &[Entry]| entries.iter().filter_map(|entry| entry.event.line()).map(template).collect::<BTreeSet<_>>();
- let others = templates(solo(other));
- let is_alike = |one: &str, other: &str| {
-   let [one, other] = [one, other].map(|line| line.split(' '));
-   one.clone().count() == other.clone().count() && one.zip(other).all(|(one, other)| one == other || one.contains('#') || other.contains('#'))
- };
- templates(since_redis(log)).difference(&others).any(|line| !others.iter().any(|other| is_alike(line, other)))
+    let templates = |entries: &[Entry]| {
+        entries.iter().filter_map(|entry| entry.event.line()).map(template).collect::<BTreeSet<_>>()
+    };
+    let others = templates(solo(other));
+    let is_alike = |one: &str, other: &str| {
+        let [one, other] = [one, other].map(|line| line.split(' '));
+        one.clone().count() == other.clone().count()
+            && one
+                .zip(other)
+                .all(|(one, other)| one == other || one.contains('#') || other.contains('#'))
+    };
+    templates(since_redis(log))
+        .difference(&others)
+        .any(|line| !others.iter().any(|other| is_alike(line, other)))
 }
 
 /// What comes before may be a migration or a build.
@@ -78,23 +85,38 @@ fn writes(log: &Log) -> BTreeSet<(&str, String)> {
 
 #[cfg(test)]
 mod tests {
+    use crate::Harness;
+    use crate::log::{Call, Event, Log, REDIS};
 
-/// Each item is a request to a database, or a line after `>`.
-fn is_done(first: &str, later: &str) -> bool {
- let call = |server: &str, label: &str| Event::Call(Box::new(Call { server: server.to_owned(), label: label.to_owned(), ..Call::default() }));
- let [first, later] = [first, later].map(|items| Log::of(items.split(", ").map(|item| (0, match item.strip_prefix('>') {
-   Some(line) => Event::Line(line.to_owned()),
-   None => call(if item == "lock" { REDIS } else { "DB" }, item),
- }))));
- super::work_already_done(&Harness::default(), &first, [&later, &later]).is_some()
-}
+    /// Each item is a request to a database, or a line after `>`.
+    fn is_done(first: &str, later: &str) -> bool {
+        let call = |server: &str, label: &str| {
+            Event::Call(Box::new(Call {
+                server: server.to_owned(),
+                label: label.to_owned(),
+                ..Call::default()
+            }))
+        };
+        let [first, later] = [first, later].map(|items| {
+            Log::of(items.split(", ").map(|item| {
+                (
+                    0,
+                    match item.strip_prefix('>') {
+                        Some(line) => Event::Line(line.to_owned()),
+                        None => call(if item == "lock" { REDIS } else { "DB" }, item),
+                    },
+                )
+            }))
+        });
+        super::work_already_done(&Harness::default(), &first, [&later, &later]).is_some()
+    }
 
-#[test]
-fn work_is_done_if_later_runs_lack_its_requests_or_lines() {
- assert!(is_done("lock, select, update", "lock, select"));
- assert!(is_done("lock, (encrypted), (encrypted)", "lock, (encrypted)"));
- assert!(is_done("lock, >charged order 7", "lock, >skipped order 7"));
- assert!(!is_done("insert migration, >built, lock, update", "lock, update"));
- assert!(!is_done("lock, >wrote /tmp/qWeRty", "lock, >wrote /tmp/a5dfGh"));
-}
+    #[test]
+    fn work_is_done_if_later_runs_lack_its_requests_or_lines() {
+        assert!(is_done("lock, select, update", "lock, select"));
+        assert!(is_done("lock, (encrypted), (encrypted)", "lock, (encrypted)"));
+        assert!(is_done("lock, >charged order 7", "lock, >skipped order 7"));
+        assert!(!is_done("insert migration, >built, lock, update", "lock, update"));
+        assert!(!is_done("lock, >wrote /tmp/qWeRty", "lock, >wrote /tmp/a5dfGh"));
+    }
 }

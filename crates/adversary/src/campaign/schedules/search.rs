@@ -68,8 +68,9 @@ impl<'a, P: Player> Search<'a, P> {
         let is_hold = schedule.call().is_some();
         let starts_late = schedule.starts_late || self.starts_late && is_hold;
         let mut trial = self.run(Schedule { starts_late, ..schedule.clone() });
-        let has_taken_long = trial.void == Some(Void::Unfinished) || schedule.outlasts_waiter && trial.release == Some(Release::TimeUp);
-if trial.void.is_some() && !has_taken_long {
+        let has_taken_long = trial.void == Some(Void::Unfinished)
+            || schedule.outlasts_waiter && trial.release == Some(Release::TimeUp);
+        if trial.void.is_some() && !has_taken_long {
             trial = self.run(Schedule { starts_late: is_hold && !starts_late, ..schedule.clone() });
             if is_hold && trial.void.is_none() {
                 self.starts_late = trial.schedule.starts_late;
@@ -91,12 +92,15 @@ if trial.void.is_some() && !has_taken_long {
     /// A timeout need not show on the wire. If the same hold upsets the leader and fails the check although no other
     /// copy runs meanwhile, then it has shown no race.
     fn is_due_to_delay(&mut self, trial: &Trial) -> bool {
-        if trial.schedule.call().is_none() || trial.schedule.outlasts_waiter || trial.is_leader_as_usual {
+        if trial.schedule.call().is_none()
+            || trial.schedule.outlasts_waiter
+            || trial.is_leader_as_usual
+        {
             return false;
         }
         let control = self.run(Schedule {
             control: Some(trial.hold),
-            
+
             lost_keys: None,
             ..trial.schedule.clone()
         });

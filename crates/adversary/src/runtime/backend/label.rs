@@ -21,7 +21,7 @@ pub(super) struct Labeller {
     is_postgres: bool,
     is_mysql: bool,
     has_begun: bool,
-pub(super) is_encrypted: bool,
+    pub(super) is_encrypted: bool,
 }
 
 impl Labeller {
@@ -32,7 +32,10 @@ impl Labeller {
             self.is_mysql = matches!(bytes, [low, high, 0, 1, rest @ ..] if usize::from(u16::from_le_bytes([*low, *high])) <= rest.len());
         }
         let readable = match bytes {
-            [20..=23, 3, 1..=4, ..] => { self.is_encrypted = true; return has_tls_data(bytes).then(|| "(encrypted)".to_owned()); }
+            [20..=23, 3, 1..=4, ..] => {
+                self.is_encrypted = true;
+                return has_tls_data(bytes).then(|| "(encrypted)".to_owned());
+            }
             [b'p' | b'X' | 0, ..] if self.is_postgres => return None,
             _ if self.is_postgres => self.postgres(bytes),
             // The number of a packet is 0 in each new command. Those that close something get no answer.

@@ -99,8 +99,10 @@ impl Connection {
             server.write_all(&bytes).await?;
             bytes.clear();
         }
-// Any other client may only have closed its half, and still wait.
-if labeller.is_encrypted { self.settle(Answer::Unwanted); }
+        // Any other client may only have closed its half, and still wait.
+        if labeller.is_encrypted {
+            self.settle(Answer::Unwanted);
+        }
         server.shutdown().await
     }
 

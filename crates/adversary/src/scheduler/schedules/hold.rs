@@ -258,11 +258,13 @@ impl Scheduler for Hold {
             SLOWDOWN * usual + SECOND
         };
         match (self.phase, self.joined(), schedule.control) {
-_ if (0..2).any(has_left_gate) => {
- // It has timed out, unless it needs no server at all.
- if self.pair.arrived.iter().all(Option::is_some) { run.record(0, Event::GaveUp); }
- return Some(End::CutOff);
-}
+            _ if (0..2).any(has_left_gate) => {
+                // It has timed out, unless it needs no server at all.
+                if self.pair.arrived.iter().all(Option::is_some) {
+                    run.record(0, Event::GaveUp);
+                }
+                return Some(End::CutOff);
+            }
             (Phase::Gathering, ..) => return (now > limit).then_some(End::CutOff),
             (Phase::Leading(since), ..) => {
                 return (now > since + limit || self.pair.await_end(schedule.leader(), since, run))

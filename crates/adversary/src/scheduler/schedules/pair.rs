@@ -1,10 +1,10 @@
 //! The two copies of a schedule: when each may begin, and when it has ended.
 
-use crate::analysis::ledger::{Lease};
+use crate::analysis::ledger::Lease;
 use crate::inference::baseline::{Baseline, calls};
 use crate::log::{Answer, End, Event, MS, Micros, Request, SECOND, Scheduling};
-use crate::play::{Play};
-use crate::scheduler::undisturbed::{SHUTDOWN};
+use crate::play::Play;
+use crate::scheduler::undisturbed::SHUTDOWN;
 use crate::scheduler::{Control, RunState};
 use crate::{Harness, Role, Schedule};
 
@@ -20,8 +20,8 @@ pub(super) const SLOWDOWN: Micros = 3;
 pub(super) struct Pair {
     pub(super) play: Play,
     pub(super) schedule: Schedule,
-/// Since when each copy has waited for its turn.
-pub(super) arrived: [Option<Micros>; 2],
+    /// Since when each copy has waited for its turn.
+    pub(super) arrived: [Option<Micros>; 2],
     /// When each copy was let in.
     pub(super) admitted: [Option<Micros>; 2],
     /// A copy whose processes are stopped, so that its timeouts do not fire.
@@ -45,11 +45,16 @@ impl Pair {
         self.schedule.defers_follower(self.harness())
     }
 
-pub(super) fn arrive(&mut self, copy: usize, run: &mut RunState) { self.arrived[copy].get_or_insert(run.now()); run.note_start(copy); }
+    pub(super) fn arrive(&mut self, copy: usize, run: &mut RunState) {
+        self.arrived[copy].get_or_insert(run.now());
+        run.note_start(copy);
+    }
 
     pub(super) fn admit(&mut self, copy: usize, run: &mut RunState) {
         self.admitted[copy] = Some(run.now());
-if self.arrived[copy].is_some_and(|since| run.now() > since + HARMLESS_WAIT) { run.record(copy, Event::Scheduled(Scheduling::KeptWaiting)); }
+        if self.arrived[copy].is_some_and(|since| run.now() > since + HARMLESS_WAIT) {
+            run.record(copy, Event::Scheduled(Scheduling::KeptWaiting));
+        }
         run.record(copy, Event::Admitted);
         if copy == self.schedule.follower() && self.defers_follower() {
             run.restart(copy);
