@@ -225,6 +225,8 @@ fn a_test_without_work_checks_nothing() {
     ] {
         Project::new().test(&options, job).says(1, &format!("Nothing checked: {reason}"));
     }
+let job = "lock; test -e done || echo charged; touch done; unlock";
+Project::new().test(&["--setup", "true", "--verify", "true"], job).says(1, "Nothing checked: later runs");
 }
 
 #[test]
@@ -271,6 +273,23 @@ fn requests_to_a_mock_are_held_and_shown_without_their_secrets() {
         plan.contains("server = \"PAY\"") && !format!("{plan}{}", report.json).contains("hunter"),
         "{plan}"
     );
+}
+
+#[test]
+fn a_web_server_is_started_once_and_must_overlap_its_requests() {
+    let project = Project::new();
+    project.write("handler", ". ./functions; load; lock; store; unlock");
+    project.write("server.py", "import os, socketserver, sys
+kind = getattr(socketserver, sys.argv[1])
+kind.verify_request = lambda self, request, _: request.recv(1)
+kind(('127.0.0.1', int(os.environ['LEASEHOLD_PORT'])), lambda *_: os.system('bash handler')).serve_forever()");
+    let test = |kind| {
+        let server = format!("echo started >>starts; python3 server.py {kind}");
+        project.verify(&["--serve", &server], "exec 3<>/dev/tcp/127.0.0.1/$LEASEHOLD_PORT; echo >&3; cat <&3")
+    };
+    test("ThreadingTCPServer").has("verify_failed", "found", "").has("deleted_by_anothers_release", "clean", "");
+    assert_eq!(project.read("starts"), "started\n");
+    test("TCPServer").says(1, "Nothing checked: no schedule could be judged, because the web server handles one");
 }
 
 #[test]

@@ -171,8 +171,8 @@ failures! {
         "Read it again under the lock, unless the new value does not depend on the old one.";
     VerifyFailed "verify_failed" []
         "Your check of the data failed after two copies had run."
-        "Let all who share the data lock the same key. Then read, check, write and commit, and \
-         release only after that.";
+        "Read, check, write and commit under the lock, and release only then. All who share the \
+         data must lock the same key.";
     RanTwice "ran_twice" []
         "Something that must happen once was done twice."
         "Under the lock, check whether the work is done, and record that it is before the release.";

@@ -104,7 +104,7 @@ impl Summary<'_> {
                 ));
             }
             Refusal::NoSchedule(gap, advice) => {
-                return Some((format!("no schedule could be judged; {gap}"), advice));
+                return Some((format!("no schedule could be judged, because {gap}"), advice));
             }
             Refusal::SharedQueue => (
                 "no lock was seen: each copy offers a job of its own, which either may do",

@@ -7,7 +7,7 @@ use super::ledger::Lease;
 use super::marks::Marks;
 use crate::Schedule;
 use crate::log::{
-    Call, Entry, Event, Events, Key, KeyUse, Micros, NEVER, Operation, Release, Scheduling,
+    Call, Entry, Event, Events, Key, KeyUse, Micros, NEVER, Operation, REDIS, Release, Scheduling,
 };
 use crate::schedule::Turns;
 
@@ -21,6 +21,8 @@ pub(crate) struct Interleaving<'a> {
     pub(crate) joined: Option<usize>,
     /// Where the hold ended, and why.
     pub(crate) released: Option<(usize, Release)>,
+    /// Where the first request after that may have freed a follower that a server of `--via` had blocked.
+    unblocked: Option<usize>,
 }
 
 impl<'a> Interleaving<'a> {
@@ -29,7 +31,14 @@ impl<'a> Interleaving<'a> {
     }
 
     pub(crate) fn new(run: &'a Run<'a>, schedule: &'a Schedule) -> Self {
-        let mut turns = Interleaving { run, schedule, held: None, joined: None, released: None };
+        let mut turns = Interleaving {
+            run,
+            schedule,
+            held: None,
+            joined: None,
+            released: None,
+            unblocked: None,
+        };
         for (index, Entry { copy, event, .. }) in run.log.entries.iter().enumerate() {
             if let Event::Scheduled(Scheduling::Held(call)) = event {
                 turns.held = Some((index, call));
@@ -37,6 +46,10 @@ impl<'a> Interleaving<'a> {
                 turns.released = Some((index, *why));
             } else if matches!(event, Event::Admitted) && *copy == schedule.follower() {
                 turns.joined = Some(index);
+            } else if matches!(turns.released, Some((_, Release::Blocked)))
+                && event.call().is_some_and(|call| call.server != REDIS)
+            {
+                turns.unblocked.get_or_insert(index);
             }
         }
         turns
@@ -61,9 +74,9 @@ impl<'a> Interleaving<'a> {
         match self.released {
             _ if self.schedule.order == Turns::Lockstep => None,
             _ if self.joined.is_none_or(|joined| index < joined) => Some(self.schedule.leader()),
-            Some((end, why)) if index > end && self.joined < Some(end) => {
-                (why == Release::Ended).then(|| self.schedule.leader())
-            }
+            Some((end, why)) if index > end && self.joined < Some(end) => (why == Release::Ended
+                || Some(index) <= self.unblocked)
+                .then(|| self.schedule.leader()),
             Some(_) | None => Some(self.schedule.follower()),
         }
     }
@@ -72,6 +85,20 @@ impl<'a> Interleaving<'a> {
     pub(crate) fn entries_of(&self, copy: usize) -> impl Iterator<Item = &'a Entry> + Clone {
         let entries = self.run.log.entries.iter().enumerate();
         entries.filter(move |(index, _)| self.actor(*index) == Some(copy)).map(|(_, entry)| entry)
+    }
+
+    /// Whether the follower has sent a request or has ended during the hold.
+    pub(crate) fn has_follower_acted(&self) -> bool {
+        let Some((joined, (end, why))) = self.joined.zip(self.released) else { return false };
+        why == Release::Ended
+            || self
+                .run
+                .log
+                .entries
+                .iter()
+                .take(end)
+                .skip(joined)
+                .any(|entry| entry.event.call().is_some())
     }
 
     /// The leases of both copies.

@@ -7,7 +7,7 @@ use crate::work::{Recogniser, shortened};
 
 /// Of a longer stretch between two moments that matter, only the ends are shown.
 const LONGEST_STRETCH: usize = 9;
-/// A moment that is among so many of the latest ones of its copy is a repetition.
+/// A moment repeats the last of its copy, if that is among so many of the latest.
 const RECENT: usize = 2;
 
 /// What has led to the finding `text`. Lines of output may have any data, so only those that the user has named or
@@ -37,14 +37,15 @@ pub(super) fn side_by_side(turns: &Interleaving<'_>, until: Micros, text: &str) 
         let stretch =
             moments.iter_mut().rev().take_while(|(known, _)| known.kind != MomentKind::Fault);
         let mut recent = stretch.take(RECENT).filter(|(known, _)| known.copy == copy);
-        match recent.find(|(known, _)| known.text == text) {
+        match recent.next().filter(|(known, _)| known.text == text) {
             Some((_, count)) => *count += 1,
             None => moments.push((Moment { at: *at, kind, text, copy }, 1)),
         }
     }
+    let unit = if profile.servers > 1 { "times, over all servers" } else { "times" };
     let counted = moments.into_iter().map(|(moment, count)| match count {
         1 => moment,
-        _ => Moment { text: format!("{} ({count} times)", moment.text), ..moment },
+        _ => Moment { text: format!("{} ({count} {unit})", moment.text), ..moment },
     });
     let mut moments = folded(&counted.collect::<Vec<_>>());
     moments.push(Moment {

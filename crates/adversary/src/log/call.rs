@@ -110,6 +110,8 @@ pub enum Release {
     Ended,
     /// It waits for the lock with this index.
     Denied(usize),
+    /// It waits for the answer of a server of `--via`, as for a locked row.
+    Blocked,
     /// It is silent, or repeats a request.
     Waits,
     /// It has begun its locked section without the lock.

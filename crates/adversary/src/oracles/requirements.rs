@@ -11,7 +11,7 @@ use crate::verdict::Outcome;
 
 /// What a program without visible work lacks.
 pub const ADD_CHECK: &str = "say what must hold: --once REGEX for a line that must not be printed twice, or \
-    --verify COMMAND to check the data";
+    --verify COMMAND to check the data; --work names steps that it already shows";
 pub(crate) const ONLY_COPIES: &str = "only copies can test this form of lock";
 pub(super) const SHOW_WORK: &str = "print a line such as \"work orders:42\" for each step, unbuffered and only \
                          under the lock, and add --work '^work (\\S+)'";

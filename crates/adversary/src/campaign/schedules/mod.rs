@@ -99,7 +99,7 @@ impl<P: Player> Campaign<'_, P> {
                 .fill(baseline);
             if let Some(void) = trial.void {
                 return Err(Refusal::NoSchedule(
-                    format!("{serial}: {}", void.reason()),
+                    format!("{} ({serial})", void.reason()),
                     void.hint(),
                 ));
             }
@@ -137,7 +137,7 @@ impl<P: Player> Campaign<'_, P> {
                 Err(Refusal::NoSchedule(gap.clone(), hint))
             }
             gaps @ [(gap, hint), ..] => Ok(Outcome::not_checked(
-                format!("{} left out, such as {gap}", counted(gaps.len(), "schedule")),
+                format!("{} left out, the first because {gap}", counted(gaps.len(), "schedule")),
                 hint,
             )),
         }
@@ -168,11 +168,17 @@ impl<P: Player> Campaign<'_, P> {
                 .log
                 .time_of(|event| matches!(event, Event::Scheduled(Scheduling::KeyLost(_))))
                 .is_some();
-            if trial.void.is_none() && is_readable && has_lost_key == schedule.lost_keys.is_some() {
+            if trial.void.is_none()
+                && trial.has_follower_acted
+                && is_readable
+                && has_lost_key == schedule.lost_keys.is_some()
+            {
                 return self.outcome_of(search, file.hazard);
             }
         }
-        search.coverage.notes.insert("the plan names no message that is sure to be the same now, so all schedules were played".to_owned());
+        search.coverage.notes.insert(
+            "the plan alone could not decide this, so all schedules were played".to_owned(),
+        );
         search.play_all(points, schedule.lost_keys.as_deref().or(lost_keys));
         self.outcome_of(search, file.hazard)
     }

@@ -26,8 +26,8 @@ pub(super) fn work_already_done(
     if let Some((server, verb)) = before.difference(&after).next() {
         return Some(format!("send no {verb} to {server}"));
     }
-    // A web server does much only once, and with --setup the user has seen to the data.
-    if harness.has_setup || harness.has_server {
+    // A web server does much only once.
+    if harness.has_server {
         return None;
     }
     let [before, second, third] = [first, later[0], later[1]].map(|log| {

@@ -2,11 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use leasehold_history::words::duration;
+
 use super::points::HoldPoint;
 use super::trial::Trial;
+use crate::analysis::marks::Marks;
 use crate::campaign::runner::{Player, Progress, Runner};
 use crate::campaign::tally::ROUNDS;
-use crate::log::{Event, Events, REDIS, Release, SECOND, Scheduling};
+use crate::log::{Event, Events, REDIS, Release, Scheduling, rounded};
 use crate::oracles::void::Void;
 use crate::play::Play;
 use crate::profile::Profile;
@@ -82,6 +85,13 @@ impl<'a, P: Player> Search<'a, P> {
             trial.findings.clear();
             trial.void = Some(Void::Timeout);
         }
+        // A later hold can show the race that one which was left out would have explained.
+        if !self.gaps.is_empty() && schedule.lost_keys.is_none() && !schedule.outlasts_waiter {
+            trial
+                .findings
+                .iter_mut()
+                .for_each(|(hazard, finding)| finding.remedy = hazard.remedy());
+        }
         if trial.void.is_none() {
             self.coverage.played += 1;
             self.coverage.servers.extend(schedule.call().map(|id| id.server.clone()));
@@ -136,7 +146,7 @@ impl<'a, P: Player> Search<'a, P> {
         let (points, rest) = points.split_at(points.len().min(MOST_HOLDS));
         let too_many = |point: &HoldPoint| {
             (
-                format!("{}: there are more than {MOST_HOLDS}", point.schedule),
+                format!("there are more than {MOST_HOLDS} holds ({})", point.schedule),
                 "test a smaller part of the program",
             )
         };
@@ -153,6 +163,24 @@ impl<'a, P: Player> Search<'a, P> {
             self.confirm(trial, ROUNDS);
         }
         trials.retain(|trial| trial.void.is_none());
+        if self.profile.harness.has_server
+            && !trials.is_empty()
+            && !trials.iter().any(|trial| trial.has_follower_acted)
+        {
+            if lockstep.void.is_some() {
+                self.coverage.servers.clear();
+                let advice =
+                    "let it handle two at a time, with two threads or workers and two connections";
+                return self.gaps.insert(
+                    0,
+                    ("the web server handles one request at a time".to_owned(), advice),
+                );
+            }
+            self.coverage.notes.insert(
+                "both requests share one connection, so neither could overtake the other there"
+                    .to_owned(),
+            );
+        }
         if let Some(patterns) = lost_keys.filter(|_| !self.is_over()) {
             self.lose_keys(&trials, patterns);
         }
@@ -179,7 +207,7 @@ impl<'a, P: Player> Search<'a, P> {
         match trial.void {
             Some(Void::NotReached) if !is_regular => self.coverage.unreached += 1,
             Some(void) => {
-                self.gaps.push((format!("{}: {}", trial.schedule, void.reason()), void.hint()))
+                self.gaps.push((format!("{} ({})", void.reason(), trial.schedule), void.hint()))
             }
             None => {}
         }
@@ -205,7 +233,7 @@ impl<'a, P: Player> Search<'a, P> {
             .count();
         if self.coverage.lost_keys == 0 {
             self.gaps.push((
-                "--lose-lock: no lock's key was seen during a hold".to_owned(),
+                "--lose-lock found no key to remove".to_owned(),
                 "name the lock with --key",
             ));
         }
@@ -223,14 +251,14 @@ impl<'a, P: Player> Search<'a, P> {
         if groups.is_empty() && trials.iter().any(|trial| trial.release == Some(Release::Waits)) {
             self.coverage.notes.insert("a copy waited, but not for a known lock; what it does when it gives up was not tested".to_owned());
         }
-        for mut schedules in groups.into_values() {
+        for ((lock, _), mut schedules) in groups {
             if self.profile.harness.has_server {
                 // It cannot be stopped, and its queries tend to have longer timeouts than its requests to Redis.
                 schedules
                     .sort_by_key(|schedule| schedule.call().is_some_and(|id| id.server == REDIS));
             }
             for (index, schedule) in schedules.into_iter().enumerate() {
-                if self.is_over() || !self.outlast_waiter(schedule) && index == 0 {
+                if self.is_over() || !self.outlast_waiter(lock, schedule) && index == 0 {
                     break;
                 }
             }
@@ -238,20 +266,27 @@ impl<'a, P: Player> Search<'a, P> {
     }
 
     /// Returns whether the waiter may have gone on.
-    fn outlast_waiter(&mut self, schedule: &Schedule) -> bool {
+    fn outlast_waiter(&mut self, lock: usize, schedule: &Schedule) -> bool {
         self.runner.player.show(Progress::Phase("holds until the waiter gives up", 1));
         let trial = self.play(&Schedule { outlasts_waiter: true, ..schedule.clone() });
         self.confirm(&trial, ROUNDS);
         if trial.release == Some(Release::TimeUp) {
             self.coverage.played += 1;
-            let seconds = (trial.hold + SECOND / 2) / SECOND;
+            let time = duration(rounded(trial.hold));
             self.coverage.notes.insert(format!(
-                "a denied copy still waited after {seconds}s; what it does later was not tested"
+                "a denied copy still waited after {time}; what it does later was not tested"
             ));
             return false;
         }
         self.note_gap(&trial, true);
-        if trial.has_failed_verify() && trial.findings.is_empty() {
+        if self.profile.baselines[schedule.follower()]
+            .sections
+            .get(&lock)
+            .is_none_or(Marks::is_empty)
+        {
+            let note = "not checked: whether a waiter that gives up goes on, since nothing is sent or printed under the lock";
+            self.coverage.notes.insert(note.to_owned());
+        } else if trial.has_failed_verify() && trial.findings.is_empty() {
             let note = "--verify failed after a waiter had given up, but that was not seen to go on without the lock";
             self.coverage.notes.insert(note.to_owned());
         }

@@ -18,7 +18,8 @@ pub(super) struct Trial {
     pub(super) release: Option<Release>,
     /// How long it has lasted.
     pub(super) hold: Micros,
-    /// See [`Interleaving`] for these two.
+    /// See [`Interleaving`] for these three.
+    pub(super) has_follower_acted: bool,
     pub(super) holds_owner: bool,
     pub(super) is_leader_as_usual: bool,
     /// Whether a denied follower has done anything of its locked section.
@@ -36,6 +37,7 @@ impl Trial {
             findings: judgement.findings,
             release: turns.released.map(|(_, why)| why),
             hold: turns.hold().map_or(0, |(from, until)| until - from),
+            has_follower_acted: turns.has_follower_acted(),
             holds_owner: turns.holds_owner(),
             is_leader_as_usual: turns.is_leader_as_usual(),
             may_have_gone_on: turns

@@ -25,7 +25,7 @@ pub(super) struct Labeller {
 }
 
 impl Labeller {
-    /// For the first bytes of a request. `None` for a handshake, a login or a goodbye, which touch no data.
+    /// For the first bytes of a request. `None` for a handshake, a login, a ping or a goodbye, which touch no data.
     pub(super) fn label(&mut self, bytes: &[u8]) -> Option<String> {
         if !std::mem::replace(&mut self.has_begun, true) {
             self.is_postgres = is_postgres_start(bytes);
@@ -39,7 +39,7 @@ impl Labeller {
             [b'p' | b'X' | 0, ..] if self.is_postgres => return None,
             _ if self.is_postgres => self.postgres(bytes),
             // The number of a packet is 0 in each new command. Those that close something get no answer.
-            [_, _, _, 1..=255, ..] | [1, 0, 0, 0, 0x01] | [5, 0, 0, 0, 0x19, _, _, _, _]
+            [_, _, _, 1..=255, ..] | [1, 0, 0, 0, 0x01 | 0x0e] | [5, 0, 0, 0, 0x19, _, _, _, _]
                 if self.is_mysql =>
             {
                 return None;
@@ -51,7 +51,7 @@ impl Labeller {
             }
             _ => http(bytes),
         };
-        Some(readable.unwrap_or_else(|| "(binary)".to_owned()))
+        Some(readable.unwrap_or_else(|| "(binary)".to_owned())).filter(|label| !label.is_empty())
     }
 
     /// The last statement among messages that each have a type and a length. The first is often just `BEGIN`.
@@ -148,6 +148,7 @@ mod tests {
             &first,
             &bind,
             &message(b'd', "select hunter"),
+            &message(b'Q', "-- ping\0"),
             &message(b'X', ""),
         ];
         assert_eq!(labels(&requests), ["select ?", "select ?", "(binary)"]);

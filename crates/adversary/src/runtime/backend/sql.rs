@@ -30,10 +30,13 @@ const NAMED: [&str; 14] = [
 ];
 
 /// Numbers become `?`. Where a string ends depends on the server's settings, so the outline ends at the first.
-/// `quote` is the letter around the names of tables and columns.
+/// `quote` is the letter around the names of tables and columns. The ping of a pool has an empty outline.
 pub(super) fn outline(bytes: &[u8], quote: char) -> Option<String> {
     let text = String::from_utf8_lossy(&bytes[..bytes.len().min(LONGEST_TEXT)]);
     let text = without_leading_comments(&text)?;
+    if matches!(text, "" | ";") {
+        return Some(String::new());
+    }
     let verb = text.split(|letter: char| !letter.is_ascii_alphabetic()).next()?;
     let is_among = |verbs: &[&str]| verbs.iter().any(|known| known.eq_ignore_ascii_case(verb));
     if !is_among(&SHOWN) {
@@ -84,7 +87,7 @@ fn without_leading_comments(mut text: &str) -> Option<&str> {
     loop {
         text = text.trim_start();
         if text.starts_with("--") {
-            text = text.split_once('\n')?.1;
+            text = text.split_once('\n').unwrap_or_default().1;
         } else if let Some(rest) = text.strip_prefix("/*") {
             text = rest.split_once("*/").filter(|(comment, _)| !comment.contains("/*"))?.1;
         } else {

@@ -54,6 +54,11 @@ impl Follower {
         }
     }
 
+    /// Whether a server of `--via` has not answered it yet.
+    pub(super) fn awaits_answer(&self, run: &RunState) -> bool {
+        calls(run.log.between(self.since, run.now())).any(|call| call.answer == Answer::Pending)
+    }
+
     pub(super) fn wait(&self, usual: &Baseline, run: &RunState) -> Option<Release> {
         let silence = run.now() - self.last_seen;
         let leases = run.copies.iter().flat_map(|copy| &copy.ledger.leases);
@@ -69,11 +74,9 @@ impl Follower {
         {
             return Some(Release::Denied(lock));
         }
-        let is_blocked = self.is_queued
-            || self.polls && new.is_empty()
-            || calls(run.log.between(self.since, run.now()))
-                .any(|call| call.answer == Answer::Pending);
-        let limit = if is_blocked { QUIET } else { UNEXPLAINED } + usual.gap * 3 / 2;
-        (silence > limit).then_some(Release::Waits)
+        let is_blocked = self.awaits_answer(run);
+        let is_explained = is_blocked || self.is_queued || self.polls && new.is_empty();
+        let limit = if is_explained { QUIET } else { UNEXPLAINED } + usual.gap * 3 / 2;
+        (silence > limit).then_some(if is_blocked { Release::Blocked } else { Release::Waits })
     }
 }

@@ -153,15 +153,13 @@ impl Hold {
     fn end_of_long_hold(&self, joined: Micros, run: &RunState) -> Option<Release> {
         let analysed = Run::new(&self.pair.play, &run.log);
         let turns = Interleaving::of(&analysed)?;
-        let (done, section) =
-            turns.after_denial().filter(|(done, section)| !done.common(section).is_empty()).unzip();
-        if let Some((done, section)) = done.zip(section) {
+        if let Some((done, section)) = turns.after_denial()
+            && !done.common(section).is_empty()
+        {
+            let gap = self.pair.baseline(self.pair.schedule.follower()).gap;
+            let is_blocked = run.now() > self.follower.last_seen + QUIET + SLOWDOWN * gap;
             // A section without requests can only be raced by running beside it.
-            let is_blocked = run.now()
-                > self.follower.last_seen
-                    + QUIET
-                    + SLOWDOWN * self.pair.baseline(self.pair.schedule.follower()).gap;
-            if section.calls.is_empty() || is_blocked && !done.calls.is_empty() {
+            if section.calls.is_empty() || is_blocked && self.follower.awaits_answer(run) {
                 return Some(Release::GoesOn);
             }
         }
