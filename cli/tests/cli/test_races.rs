@@ -220,13 +220,20 @@ fn a_test_without_work_checks_nothing() {
             "later runs find the work",
         ),
         (["--verify", "test -e done"], "lock; touch done; unlock", "later runs find the work"),
+        (
+            ["--verify", "true"],
+            "mkdir $LEASEHOLD_STATE/port || exit 1; r incr a; rmdir $LEASEHOLD_STATE/port",
+            "no schedule could be judged, because the second copy failed",
+        ),
         (["--verify", "true"], "r ping", "no lock was seen, because no request"),
         (["--verify", "true"], "lock; false", "a copy that ran alone ended with exit code 1"),
     ] {
         Project::new().test(&options, job).says(1, &format!("Nothing checked: {reason}"));
     }
-let job = "lock; test -e done || echo charged; touch done; unlock";
-Project::new().test(&["--setup", "true", "--verify", "true"], job).says(1, "Nothing checked: later runs");
+    let job = "lock; test -e done || echo charged; touch done; unlock";
+    Project::new()
+        .test(&["--setup", "true", "--verify", "true"], job)
+        .says(1, "Nothing checked: later runs");
 }
 
 #[test]
@@ -285,11 +292,21 @@ kind.verify_request = lambda self, request, _: request.recv(1)
 kind(('127.0.0.1', int(os.environ['LEASEHOLD_PORT'])), lambda *_: os.system('bash handler')).serve_forever()");
     let test = |kind| {
         let server = format!("echo started >>starts; python3 server.py {kind}");
-        project.verify(&["--serve", &server], "exec 3<>/dev/tcp/127.0.0.1/$LEASEHOLD_PORT; echo >&3; cat <&3")
+        project.verify(
+            &["--serve", &server],
+            "exec 3<>/dev/tcp/127.0.0.1/$LEASEHOLD_PORT; echo >&3; cat <&3",
+        )
     };
-    test("ThreadingTCPServer").has("verify_failed", "found", "").has("deleted_by_anothers_release", "clean", "");
+    test("ThreadingTCPServer").has("verify_failed", "found", "").has(
+        "deleted_by_anothers_release",
+        "clean",
+        "",
+    );
     assert_eq!(project.read("starts"), "started\n");
-    test("TCPServer").says(1, "Nothing checked: no schedule could be judged, because the web server handles one");
+    test("TCPServer").says(
+        1,
+        "Nothing checked: no schedule could be judged, because the web server handles one",
+    );
 }
 
 #[test]

@@ -149,7 +149,8 @@ impl Settings {
             not_for_servers.iter().find(|(_, is_given)| *is_given && harness.has_server)
         {
             Some(format!("--serve excludes {option}; leave one of them out"))
-} else if self.lose_lock && self.service_time.is_some() { Some("--lose-lock excludes --for, since a service is not held under its lock; test one job".to_owned())
+        } else if self.lose_lock && self.service_time.is_some() {
+            Some("--lose-lock excludes --for; test a single job of the service".to_owned())
         } else if self.lose_lock && !harness.has_check() {
             Some("--lose-lock needs a check; add --verify or --once".to_owned())
         } else if self.explore.is_some() && harness.has_check() && self.work.is_none() {

@@ -211,7 +211,11 @@ fn others(summary: &Summary<'_>) -> String {
         });
         let items: Vec<String> = items.collect();
         if !items.is_empty() {
-            let needs_action = matches!(verdict, Verdict::Inconclusive | Verdict::NotChecked) && (!summary.results.profile.ignores_work || summary.with(verdict).any(|entry| entry.is_required || !entry.outcome.hint.is_empty()));
+            let needs_action = matches!(verdict, Verdict::Inconclusive | Verdict::NotChecked)
+                && (!summary.results.profile.ignores_work
+                    || summary
+                        .with(verdict)
+                        .any(|entry| entry.is_required || !entry.outcome.hint.is_empty()));
             let open = if needs_action { " open=\"\"" } else { "" };
             let heading = element("strong", &format!("{heading}: {}", items.len()));
             html += &format!(

@@ -27,7 +27,7 @@ pub(super) fn columns(timeline: &Timeline, width: usize) -> String {
     let mut table = row(HEADINGS[0], HEADINGS[1]) + &format!("{0}-+-{0}\n", "-".repeat(half));
     for moment in moments(timeline) {
         // The library takes an ellipsis for two columns.
-let text = shown(&moment.text).replace('…', "...");
+        let text = shown(&moment.text).replace('…', "...");
         match moment.copy {
             Some(0) => table.extend(wrapped(&text, half).lines().map(|line| row(line, ""))),
             Some(_) => table.extend(wrapped(&text, half).lines().map(|line| row("", line))),

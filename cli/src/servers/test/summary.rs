@@ -313,10 +313,15 @@ impl<'a> Summary<'a> {
             (coverage.lost_keys > 0).then(|| format!("; {} had a lost key", coverage.lost_keys)),
         );
         held.extend((coverage.unreached > 0).then(|| {
-            format!("; {} more were not reached, since they do not arise in every run", coverage.unreached)
+            format!(
+                "; {} more were not reached, since they do not arise in every run",
+                coverage.unreached
+            )
         }));
-        let unreset = (settings.setup.is_none() && settings.once.is_none())
-            .then(|| "only Redis and $LEASEHOLD_STATE were reset between runs; other data needs --setup".to_owned());
+        let unreset = (settings.setup.is_none() && settings.once.is_none()).then(|| {
+            "only Redis and $LEASEHOLD_STATE were reset between runs; other data needs --setup"
+                .to_owned()
+        });
         [held].into_iter().chain(unreset).chain(coverage.notes.iter().cloned()).collect()
     }
 

@@ -128,8 +128,16 @@ impl<'a> Interleaving<'a> {
     /// Whether the leader has succeeded, and visibly done just what it does alone.
     pub(crate) fn is_leader_as_usual(&self) -> bool {
         let leader = self.schedule.leader();
+        let usual = &self.run.profile.baselines[leader];
+        let mut counts: BTreeMap<String, usize> = BTreeMap::new();
+        let calls = self.entries_of(leader).filter_map(|entry| entry.event.call());
+        calls
+            .filter(|call| call.role.is_none())
+            .for_each(|call| *counts.entry(call.kind()).or_default() += 1);
+        let has_retried = counts.iter().any(|(kind, count)| Some(count) > usual.counts.get(kind));
         matches!(self.exit(leader), Some((_, Some(0))))
-            && Marks::of(self.entries_of(leader)) == self.run.profile.baselines[leader].marks
+            && !has_retried
+            && Marks::of(self.entries_of(leader)) == usual.marks
     }
 
     /// If the follower was denied a lock: what it has done from then until it got any, and what it usually does

@@ -186,7 +186,14 @@ impl<'a, P: Player> Campaign<'a, P> {
             scenarios.extend(agenda.scenarios);
         }
         let most_copies = if self.runner.has_copies() { self.options.jobs } else { 1 };
-        scenarios.retain(|scenario| scenario.plans[0].others < most_copies);
+        for dropped in scenarios.extract_if(.., |scenario| scenario.plans[0].others >= most_copies)
+        {
+            let aims = dropped
+                .aims
+                .into_iter()
+                .map(|(hazard, _)| (hazard, Outcome::without_copies("the runs take turns")));
+            results.add_for(dropped.lock, aims);
+        }
         scenarios.sort_by_key(|scenario| scenario.turn(profile));
         let news = progress::News::new(self.runner.player, profile);
         news.tell(None, &undisturbed);

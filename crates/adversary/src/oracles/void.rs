@@ -12,6 +12,7 @@ pub(crate) enum Void {
     Lease,
     Timeout,
     Unfinished,
+    FollowerFailed,
     NoMatch,
 }
 
@@ -22,6 +23,7 @@ impl Void {
             Void::Lease => "the hold outlasted the lease",
             Void::Timeout => "the hold outlasted a timeout of the program",
             Void::Unfinished => "a copy did not end",
+            Void::FollowerFailed => "the second copy failed before its first request",
             Void::NoMatch => "nothing matched --once",
         }
     }
@@ -30,6 +32,9 @@ impl Void {
         match self {
             Void::NotReached | Void::NoMatch => {
                 "let each run do the same work; --setup can reset the data"
+            }
+            Void::FollowerFailed => {
+                "let two copies run side by side, each on its own $LEASEHOLD_PORT"
             }
             Void::Lease => "use a longer TTL in the test, such as 60s",
             Void::Timeout => {
@@ -58,6 +63,8 @@ pub(crate) fn void(turns: &Interleaving<'_>) -> Option<Void> {
         Some(Void::Timeout)
     } else if !is_reached {
         Some(Void::NotReached)
+    } else if has_follower_failed(turns) {
+        Some(Void::FollowerFailed)
     } else if schedule.order != Turns::Serial && has_outlasted_lease(turns) {
         Some(Void::Lease)
     } else {
@@ -89,6 +96,15 @@ fn has_failed_after_waiting(turns: &Interleaving<'_>, copy: usize) -> bool {
         && own.time_of(|event| matches!(event, Event::Scheduled(Scheduling::KeptWaiting))).is_some()
         && turns.exit(copy).is_some_and(|(_, code)| code != Some(0))
         && !own.requests().any(|(_, request)| request.is_denied())
+}
+
+/// Whether it has failed during the hold without any of its usual requests, as it would at a port that is in use.
+fn has_follower_failed(turns: &Interleaving<'_>) -> bool {
+    let follower = turns.schedule.follower();
+    matches!(turns.released, Some((_, Release::Ended)))
+        && turns.exit(follower).is_some_and(|(_, code)| code != Some(0))
+        && !turns.run.profile.baselines[follower].counts.is_empty()
+        && turns.entries_of(follower).all(|entry| entry.event.call().is_none())
 }
 
 /// Without a known lease, any key that has expired may have been one.

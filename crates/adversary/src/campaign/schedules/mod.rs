@@ -12,8 +12,9 @@ use super::runner::{Player, Progress};
 use super::tally::{ROUNDS, interrupted};
 use super::{Campaign, Task};
 use crate::inference::baseline::{Baseline, calls, solo};
-use crate::log::{End, Event, Events, Log, REDIS, Scheduling};
+use crate::log::{End, Event, Events, Log, REDIS};
 use crate::oracles::once::once_matches;
+use crate::oracles::void::Void;
 use crate::profile::Lock;
 use crate::schedule::{CallId, Turns};
 use crate::verdict::{Outcome, Refusal, Results, Scope};
@@ -91,13 +92,16 @@ impl<P: Player> Campaign<'_, P> {
             {
                 return Err(Refusal::WorkDone(sign));
             }
-            if harness.once.is_some() && once_matches(harness, &trial.log.entries).is_empty() {
+            if leader == 0
+                && harness.once.is_some()
+                && once_matches(harness, &trial.log.entries).is_empty()
+            {
                 return Err(Refusal::NoMatch);
             }
             let baseline = Baseline::new(&search.profile.locks, earlier, &trial.log);
             search.profile.baselines[leader..=if harness.has_other { leader } else { 1 }]
                 .fill(baseline);
-            if let Some(void) = trial.void {
+            if let Some(void) = trial.void.filter(|void| *void != Void::NoMatch) {
                 return Err(Refusal::NoSchedule(
                     format!("{} ({serial})", void.reason()),
                     void.hint(),
@@ -132,6 +136,9 @@ impl<P: Player> Campaign<'_, P> {
         }
         match &search.gaps[..] {
             _ if self.runner.is_stopped() => Ok(interrupted()),
+            [] if search.coverage.servers.is_empty() => {
+                Err(Refusal::NoSchedule("no hold was reached".to_owned(), Void::NotReached.hint()))
+            }
             [] => Ok(Outcome::clean()),
             [(gap, hint), ..] if search.coverage.servers.is_empty() && search.seen.is_empty() => {
                 Err(Refusal::NoSchedule(gap.clone(), hint))
@@ -164,14 +171,10 @@ impl<P: Player> Campaign<'_, P> {
                 return Ok(Outcome::seen(finding.clone(), 2, 2));
             }
             let is_readable = schedule.call().is_some_and(|id| !id.request.starts_with('('));
-            let has_lost_key = trial
-                .log
-                .time_of(|event| matches!(event, Event::Scheduled(Scheduling::KeyLost(_))))
-                .is_some();
             if trial.void.is_none()
                 && trial.has_follower_acted
                 && is_readable
-                && has_lost_key == schedule.lost_keys.is_some()
+                && trial.has_lost_key() == schedule.lost_keys.is_some()
             {
                 return self.outcome_of(search, file.hazard);
             }

@@ -23,7 +23,11 @@ pub(super) fn work_already_done(
         return Some("pass --verify before they start".to_owned());
     }
     let (before, after) = (writes(first), writes(later[1]));
-    if let Some((server, verb)) = before.difference(&after).next() {
+    // A web server may keep what one write has got it, such as an access token.
+    let is_missed = |(server, _): &&(&str, String)| {
+        !harness.has_server || after.iter().all(|(other, _)| other != server)
+    };
+    if let Some((server, verb)) = before.difference(&after).find(is_missed) {
         return Some(format!("send no {verb} to {server}"));
     }
     // A web server does much only once.

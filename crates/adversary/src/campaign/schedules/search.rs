@@ -9,7 +9,7 @@ use super::trial::Trial;
 use crate::analysis::marks::Marks;
 use crate::campaign::runner::{Player, Progress, Runner};
 use crate::campaign::tally::ROUNDS;
-use crate::log::{Event, Events, REDIS, Release, Scheduling, rounded};
+use crate::log::{Event, Events, REDIS, Release, rounded};
 use crate::oracles::void::Void;
 use crate::play::Play;
 use crate::profile::Profile;
@@ -167,24 +167,31 @@ impl<'a, P: Player> Search<'a, P> {
             && !trials.is_empty()
             && !trials.iter().any(|trial| trial.has_follower_acted)
         {
-            if lockstep.void.is_some() {
-                self.coverage.servers.clear();
-                let advice =
-                    "let it handle two at a time, with two threads or workers and two connections";
-                return self.gaps.insert(
-                    0,
-                    ("the web server handles one request at a time".to_owned(), advice),
-                );
-            }
-            self.coverage.notes.insert(
-                "both requests share one connection, so neither could overtake the other there"
-                    .to_owned(),
-            );
+            self.note_lack_of_overlap(&lockstep);
         }
         if let Some(patterns) = lost_keys.filter(|_| !self.is_over()) {
             self.lose_keys(&trials, patterns);
         }
         self.outlast_waiters(&trials);
+    }
+
+    /// No hold has let the second request of a web server go on. If the two could go in step, they share a connection.
+    /// That hides no race on the data behind it, but one on any other.
+    fn note_lack_of_overlap(&mut self, lockstep: &Trial) {
+        if lockstep.void.is_some() {
+            self.coverage.servers.clear();
+            let advice =
+                "let it handle two at a time, with two threads or workers and two connections";
+            self.gaps
+                .insert(0, ("the web server handles one request at a time".to_owned(), advice));
+            return;
+        }
+        let shared = "both requests share one connection, so a hold stops them both".to_owned();
+        if self.profile.baselines[0].marks.calls.is_empty() {
+            self.gaps.push((shared, "hold the requests to its database too, with --via"));
+        } else {
+            self.coverage.notes.insert(shared);
+        }
     }
 
     fn holds(&mut self, schedules: impl Iterator<Item = (Schedule, bool)>) -> Vec<Trial> {
@@ -206,6 +213,10 @@ impl<'a, P: Player> Search<'a, P> {
     pub(super) fn note_gap(&mut self, trial: &Trial, is_regular: bool) {
         match trial.void {
             Some(Void::NotReached) if !is_regular => self.coverage.unreached += 1,
+            // Once an earlier hold has let it run, it may just have found the work done.
+            Some(Void::FollowerFailed) if !self.coverage.servers.is_empty() => {
+                self.coverage.unreached += 1
+            }
             Some(void) => {
                 self.gaps.push((format!("{} ({})", void.reason(), trial.schedule), void.hint()))
             }
@@ -226,11 +237,8 @@ impl<'a, P: Player> Search<'a, P> {
             .show(Progress::Phase("schedules with a lost key", schedules.clone().count()));
         let trials = self.holds(schedules);
         trials.iter().for_each(|trial| self.confirm(trial, ROUNDS));
-        let is_loss = |event: &Event| matches!(event, Event::Scheduled(Scheduling::KeyLost(_)));
-        self.coverage.lost_keys = trials
-            .iter()
-            .filter(|trial| trial.void.is_none() && trial.log.time_of(is_loss).is_some())
-            .count();
+        self.coverage.lost_keys =
+            trials.iter().filter(|trial| trial.void.is_none() && trial.has_lost_key()).count();
         if self.coverage.lost_keys == 0 {
             self.gaps.push((
                 "--lose-lock found no key to remove".to_owned(),
@@ -271,7 +279,7 @@ impl<'a, P: Player> Search<'a, P> {
         let trial = self.play(&Schedule { outlasts_waiter: true, ..schedule.clone() });
         self.confirm(&trial, ROUNDS);
         if trial.release == Some(Release::TimeUp) {
-            self.coverage.played += 1;
+            self.coverage.played += usize::from(trial.void != Some(Void::Timeout));
             let time = duration(rounded(trial.hold));
             self.coverage.notes.insert(format!(
                 "a denied copy still waited after {time}; what it does later was not tested"

@@ -2,7 +2,7 @@
 
 use crate::analysis::Run;
 use crate::analysis::interleaving::Interleaving;
-use crate::log::{Log, Micros, Release};
+use crate::log::{Event, Events, Log, Micros, Release, Scheduling};
 use crate::oracles::judgement::judge;
 use crate::oracles::void::{Void, void};
 use crate::play::Play;
@@ -50,6 +50,12 @@ impl Trial {
 
     pub(super) fn shows(&self, hazard: Hazard) -> bool {
         self.findings.iter().any(|(found, _)| *found == hazard)
+    }
+
+    pub(super) fn has_lost_key(&self) -> bool {
+        self.log
+            .time_of(|event| matches!(event, Event::Scheduled(Scheduling::KeyLost(_))))
+            .is_some()
     }
 
     pub(super) fn has_failed_verify(&self) -> bool {

@@ -9,9 +9,11 @@ use crate::scheduler::{Control, RunState};
 use crate::{Harness, Role, Schedule};
 
 /// A web server may log a request this long after its response.
-const AFTER_RESPONSE: Micros = 30 * MS;
+const LATE_LOG: Micros = 30 * MS;
 /// A web server that works after its response may try again for a lock this long after a denial.
 const NEXT_TRY: Micros = 2 * SECOND;
+/// After so long, an unreadable request is taken for one that gets no answer, such as the closing of a statement.
+const NO_ANSWER: Micros = SECOND;
 /// A wait for its turn that is shorter than this upsets no copy.
 const HARMLESS_WAIT: Micros = 200 * MS;
 /// A copy may take so many times as long as it does alone.
@@ -115,8 +117,10 @@ impl Pair {
         let mut recent =
             run.log.between(now - NEXT_TRY, now).iter().filter_map(|entry| entry.event.request());
         let attempt = recent.rfind(|request| request.role() == Some(Role::Acquire));
-        now > since + AFTER_RESPONSE + SLOWDOWN * tail
-            && calls(entries).all(|call| call.answer != Answer::Pending)
+        now > since + LATE_LOG + SLOWDOWN * tail
+            && calls(entries).all(|call| {
+                call.answer != Answer::Pending || !call.is_readable() && now > since + NO_ANSWER
+            })
             && !run.copies[0].ledger.leases.iter().any(is_due)
             && !(tail > 0 && attempt.is_some_and(Request::is_denied))
     }
@@ -137,7 +141,10 @@ impl Pair {
         }
         if self.await_end(self.schedule.leader(), since, run) {
             self.admit(follower, run);
+            return None;
         }
-        None
+        // Nothing is known yet about the time that the command of `--other` takes.
+        let exit = run.copies[self.schedule.leader()].exit?;
+        (run.now() > exit.at.max(since) + self.time_limit()).then_some(End::CutOff)
     }
 }
