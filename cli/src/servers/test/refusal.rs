@@ -27,7 +27,8 @@ impl Summary<'_> {
                     ));
                 }
                 if self.test.settings.harness().has_check() {
-                    let advice = "let it succeed in every run, on the empty servers in $REDIS_URL; --setup can reset its data";
+                    let advice = "let it succeed in every run, on the empty servers in $REDIS_URL; \
+                         --setup can reset its data";
                     return Some((format!("a copy that ran alone ended with {end}"), advice));
                 }
                 let advice = "let it succeed on the empty servers in $REDIS_URL or $REDIS_URLS, which have no \

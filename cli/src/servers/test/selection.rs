@@ -85,7 +85,11 @@ impl Test {
         if variable.is_empty()
             || !variable.chars().all(|letter| letter.is_alphanumeric() || "_.-".contains(letter))
         {
-            return Err(Failure::Argument("--via takes the name of a variable, not its value; write --via DATABASE_URL, without a $".to_owned()));
+            return Err(Failure::Argument(
+                "--via takes the name of a variable, not its value; write --via \
+                 DATABASE_URL, without a $"
+                    .to_owned(),
+            ));
         }
         let invalid = |reason: &str| Failure::Argument(format!("--via {variable}: {reason}"));
         if RESERVED.contains(&variable) {
@@ -100,7 +104,8 @@ impl Test {
             )
         })?;
         let addresses = Address::find(&value).and_then(|address| address.targets());
-        let rule = "the variable has no address on this machine; write a host and a port, as in 127.0.0.1:5432 or localhost:5432";
+        let rule = "the variable has no address on this machine; write a host and a \
+             port, as in 127.0.0.1:5432 or localhost:5432";
         Ok(Backend {
             variable: variable.to_owned(),
             addresses: addresses.ok_or_else(|| invalid(rule))?,

@@ -218,6 +218,10 @@ async fn stop(job: &mut Job) -> Result<(), Failure> {
     }
     job.send(Signal::CONT);
     command::stop(job, GRACE).await.then_some(()).ok_or_else(|| {
-        Failure::Server("processes of the command are still running after SIGKILL; end them as the user that they run as".to_owned())
+        Failure::Server(
+            "processes of the command are still running after SIGKILL; end them \
+             as the user that they run as"
+                .to_owned(),
+        )
     })
 }

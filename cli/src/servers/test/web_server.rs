@@ -67,7 +67,10 @@ impl WebServer {
         let result = timeout(limit, listens).await;
         result.unwrap_or_else(|_| {
             let limit = humantime::format_duration(limit);
-            let text = format!("--serve did not listen on $LEASEHOLD_PORT within {limit}; give it that port, in single quotes, or raise --timeout");
+            let text = format!(
+                "--serve did not listen on $LEASEHOLD_PORT within {limit}; give it \
+                 that port, in single quotes, or raise --timeout"
+            );
             Err(failure(&text, &self.output.borrow().tail))
         })
     }

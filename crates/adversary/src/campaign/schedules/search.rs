@@ -257,7 +257,11 @@ impl<'a, P: Player> Search<'a, P> {
             }
         }
         if groups.is_empty() && trials.iter().any(|trial| trial.release == Some(Release::Waits)) {
-            self.coverage.notes.insert("a copy waited, but not for a known lock; what it does when it gives up was not tested".to_owned());
+            self.coverage.notes.insert(
+                "a copy waited, but not for a known lock; what it does when it \
+                 gives up was not tested"
+                    .to_owned(),
+            );
         }
         for ((lock, _), mut schedules) in groups {
             if self.profile.harness.has_server {
@@ -292,7 +296,8 @@ impl<'a, P: Player> Search<'a, P> {
             .get(&lock)
             .is_none_or(Marks::is_empty)
         {
-            let note = "not checked: whether a waiter that gives up goes on, since nothing is sent or printed under the lock";
+            let note = "not checked: whether a waiter that gives up goes on, since nothing \
+                 is sent or printed under the lock";
             self.coverage.notes.insert(note.to_owned());
         } else if trial.has_failed_verify() && trial.findings.is_empty() {
             let note = "--verify failed after a waiter had given up, but that was not seen to go on without the lock";

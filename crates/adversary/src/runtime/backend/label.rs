@@ -29,7 +29,7 @@ impl Labeller {
     pub(super) fn label(&mut self, bytes: &[u8]) -> Option<String> {
         if !std::mem::replace(&mut self.has_begun, true) {
             self.is_postgres = is_postgres_start(bytes);
-            self.is_mysql = matches!(bytes, [low, high, 0, 1, rest @ ..] if usize::from(u16::from_le_bytes([*low, *high])) <= rest.len());
+            self.is_mysql = is_mysql_start(bytes);
         }
         let readable = match bytes {
             [20..=23, 3, 1..=4, ..] => {
@@ -87,6 +87,12 @@ impl Labeller {
 /// Version 3 of the protocol, or the wish for encryption.
 fn is_postgres_start(bytes: &[u8]) -> bool {
     matches!(bytes, [0, 0, _, _, 0, 3, 0, _, ..] | [0, 0, 0, _, 0x04, 0xd2, 0x16, _, ..])
+}
+
+/// A packet with its length and the number 1, which answers the server's greeting.
+fn is_mysql_start(bytes: &[u8]) -> bool {
+    let [low, high, 0, 1, rest @ ..] = bytes else { return false };
+    usize::from(u16::from_le_bytes([*low, *high])) <= rest.len()
 }
 
 /// Whether TLS records have more than a handshake. The record after a change of cipher ends that.
