@@ -122,6 +122,12 @@ fn a_write_after_the_release_is_shown_side_by_side_and_replayed_until_it_is_fixe
     assert_eq!(project.verify(&replay, CORRECT).says(0, "Passed").json["schedules"]["played"], 2);
     // The plan's script is gone, and the race is not.
     project.verify(&replay, "lock; load; r del lock:job; store").says(1, "FAILED");
+    let both = [&replay[..], &["--once", "sent"]].concat();
+    project.verify(&both, &format!("{CORRECT}; echo sent")).says(1, "FAILED").has(
+        "ran_twice",
+        "found",
+        "",
+    );
     let unchecked = project.run(&replay, faulty);
     assert!(
         unchecked.code == 2 && unchecked.stderr.contains("saved with --verify"),
@@ -186,6 +192,21 @@ fn a_hold_beyond_a_timeout_neither_convicts_nor_acquits() {
         let report = Project::new().verify(&[], &format!("{start}; sleep 1.1; r incr count"));
         report.says(0, "Partly checked").has("verify_failed", "not_checked", "outlasted a timeout");
     }
+}
+
+#[test]
+fn a_mistyped_key_does_not_pass_beside_a_check() {
+    Project::new()
+        .verify(&["--key", "lokc:*"], CORRECT)
+        .says(1, "Nothing checked: no lock matches");
+}
+
+#[test]
+fn both_commands_of_a_service_are_held() {
+    let other = ". ./functions; load; lock; store; unlock; exec sleep 60";
+    Project::new()
+        .verify(&["--for", "1s", "--other", other], &format!("{CORRECT}; exec sleep 60"))
+        .has("verify_failed", "found", "Read again");
 }
 
 #[test]

@@ -120,11 +120,13 @@ impl Test {
     pub(super) fn options(&self) -> Options {
         let settings = &self.settings;
         let files = self.plans.iter().map(|plan| plan.file.clone());
-        // The plan of a lock without a known key has an empty pattern.
-        let locks = files.clone().map(|file| file.lock).filter(|pattern| !pattern.is_empty());
+        let of_locks = files.clone().filter(|file| !file.hazard.is_users_check());
+        let locks = of_locks.map(|file| file.lock);
+        // A lock without a known key has an empty pattern, and is looked for only if no other is named.
+        let are_all_known = locks.clone().all(|pattern| !pattern.is_empty());
         Options {
             harness: settings.harness(),
-            keys: locks.chain(settings.keys.clone()).collect(),
+            keys: locks.filter(|_| are_all_known).chain(settings.keys.clone()).collect(),
             command: self.command_line(),
             work: settings.work.clone(),
             servers: self.nodes(),

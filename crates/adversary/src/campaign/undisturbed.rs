@@ -48,17 +48,15 @@ impl<P: Player> Campaign<'_, P> {
         } else {
             self.settle(&mut results.profile, logs)
         };
-        match (settled, &mut results.coverage) {
-            (Err(refusal), Some(coverage)) => {
-                coverage.notes.extend(
-                    (refusal == Refusal::NoChosenLock)
-                        .then(|| "--key matches no key that was recognised as a lock".to_owned()),
-                );
+        match settled {
+            // For --lose-lock, --key may name a key that was not recognised.
+            Err(Refusal::NoChosenLock) if !self.options.harness.loses_lock => settled,
+            Err(_) if results.coverage.is_some() => {
                 results.profile = guesses;
                 results.profile.locks.iter_mut().for_each(|lock| lock.is_chosen = false);
                 Ok(())
             }
-            (settled, _) => settled,
+            Ok(()) | Err(_) => settled,
         }
     }
 

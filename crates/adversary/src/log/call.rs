@@ -28,15 +28,19 @@ impl Call {
         self.label.split(' ').next().unwrap_or_default()
     }
 
-    /// Whether its label tells it from other requests.
     pub(crate) fn is_readable(&self) -> bool {
-        !self.label.starts_with('(')
+        is_readable(&self.label)
     }
 
     /// Its server and its label.
     pub(crate) fn kind(&self) -> String {
         format!("{} {}", self.server, self.label)
     }
+}
+
+/// Whether a label tells its request from others.
+pub(crate) fn is_readable(label: &str) -> bool {
+    !label.starts_with('(')
 }
 
 /// Whether a server has answered a request.

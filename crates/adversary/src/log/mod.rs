@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Hazard, Traffic};
 pub use call::Verified;
-pub(crate) use call::{Answer, Call, KeyUse, Operation, REDIS, Release, Scheduling};
+pub(crate) use call::{Answer, Call, KeyUse, Operation, REDIS, Release, Scheduling, is_readable};
 pub use event::Deployment;
 pub(crate) use event::{Event, Resource};
 pub(crate) use query::{CopyLog, Events};

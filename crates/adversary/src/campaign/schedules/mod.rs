@@ -5,6 +5,8 @@ mod repeatable;
 mod search;
 mod trial;
 
+use std::collections::BTreeSet;
+
 use leasehold_world::counted;
 
 use super::refusal::telling_output;
@@ -12,7 +14,7 @@ use super::runner::{Player, Progress};
 use super::tally::{ROUNDS, interrupted};
 use super::{Campaign, Task};
 use crate::inference::baseline::{Baseline, calls, solo};
-use crate::log::{End, Event, Events, Log, REDIS};
+use crate::log::{End, Event, Events, Log, REDIS, is_readable};
 use crate::oracles::once::once_matches;
 use crate::oracles::void::Void;
 use crate::profile::Lock;
@@ -45,6 +47,9 @@ impl<P: Player> Campaign<'_, P> {
                 let outcome = self.replay_schedule(&mut search, file, &points, lost_keys)?;
                 results.outcomes.insert((file.hazard, Scope::Plan(index)), outcome);
             }
+            // A fix for one check may have broken the other.
+            search.seen.retain(|hazard, _| files.iter().all(|file| file.hazard != *hazard));
+            results.add(search.seen);
         } else {
             if !search.is_over() {
                 search.play_all(&points, lost_keys);
@@ -87,8 +92,9 @@ impl<P: Player> Campaign<'_, P> {
                     telling_output(&[Log { entries: solo(&trial.log).to_vec(), ..trial.log }]);
                 return Err(Refusal::Failed(end));
             }
-            if let Some(sign) = repeatable::work_already_done(harness, first, [second, &trial.log])
-                .filter(|_| leader == 0)
+            if leader == 0
+                && let Some(sign) =
+                    repeatable::work_already_done(harness, first, [second, &trial.log])
             {
                 return Err(Refusal::WorkDone(sign));
             }
@@ -121,7 +127,8 @@ impl<P: Player> Campaign<'_, P> {
         all.sort_by_key(|point| (point.rank, point.schedule.leader()));
         if search.profile.is_service() {
             // Each of its runs takes all of --for.
-            all.truncate(1);
+            let mut leaders = BTreeSet::new();
+            all.retain(|point| leaders.insert(point.schedule.leader()));
             search
                 .coverage
                 .notes
@@ -170,7 +177,8 @@ impl<P: Player> Campaign<'_, P> {
             {
                 return Ok(Outcome::seen(finding.clone(), 2, 2));
             }
-            let is_readable = schedule.call().is_some_and(|id| !id.request.starts_with('('));
+            search.confirm(&trial, ROUNDS);
+            let is_readable = schedule.call().is_some_and(|id| is_readable(&id.request));
             if trial.void.is_none()
                 && trial.has_follower_acted
                 && is_readable
