@@ -251,7 +251,11 @@ async fn altered_recordings_do_not_replay() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn altered_recordings_are_not_paths_of_the_model() {
     let recording = short_recording().await;
-    assert_eq!(follow(&recording).unwrap().leases, conform(&recording).unwrap().leases);
+    let paths = follow(&recording).unwrap();
+    // The last lease races with the failed connection. The model has no command that is never sent.
+    assert!(paths.leases >= 3, "{paths:?}");
+    let beyond: u64 = paths.beyond.values().sum();
+    assert_eq!(paths.leases + beyond, conform(&recording).unwrap().leases);
     path_fails(&recording, "is not the next one", |line| match line {
         Line::Step(step) => match &mut step.input {
             Input::Answer { command: command @ Command::Release, .. } => {
