@@ -110,10 +110,10 @@ fn a_key_that_differs_in_each_copy_is_a_warning() {
 #[test]
 fn a_lock_whose_leases_are_unknown_is_tested_with_copies_alone() {
     let careful = Tested::new(&[], "zset no_renewal steps=15");
-    careful.assert("clean", "two_holders key_per_instance works_after_pause");
+    careful.assert("clean", "two_holders key_per_instance works_after_pause no_ttl");
     // Its job ends before a lease that is cut off does.
     assert_eq!(careful.hazard("works_after_expiry")["reason"], "the work ends too soon");
-    assert_eq!((careful.code, &careful.hazard("no_ttl")["verdict"]), (0, &json!("not_checked")));
+    assert_eq!(careful.code, 0);
     Tested::new(&[], "deadline no_renewal deaf steps=15").assert("found", "works_after_pause");
 }
 
@@ -137,7 +137,8 @@ fn a_line_that_a_waiter_prints_too_is_no_work() {
     let tested = Tested::new(&[], "ticks steps=12");
     tested.assert("found", "");
     assert_eq!(tested.json["work"]["lines"], json!(["charging order #"]));
-    assert!(tested.json["notes"].to_string().contains("a waiting copy does it too: tick"));
+    let hint = tested.hazard("works_after_denial")["hint"].as_str().unwrap();
+    assert!(tested.code == 0 && hint.contains("|^tick$'"), "{hint}");
 }
 
 #[test]

@@ -226,7 +226,7 @@ fn work_that_is_careless_only_in_its_second_phase_or_changes_its_words_is_not_cl
     Tested::new(&[], "deaf_upload steps=60").assert("found", DEAF);
     let degraded = Tested::new(&[], "degrades");
     let reason = degraded.hazard("works_after_expiry")["reason"].as_str().unwrap();
-    assert!(reason.starts_with("lines like \"degraded charging order #\" go on"), "{reason}");
+    assert!(reason.starts_with("\"degraded charging order "), "{reason}");
     degraded.assert("not_checked", DEAF);
 }
 

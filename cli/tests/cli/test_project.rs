@@ -102,7 +102,7 @@ fn findings_come_in_the_order_of_their_triggers_and_a_plan_without_its_lock_fail
     let story = [
         "FAILED: 4 hazards found, 1 clean",
         "After an everyday event",
-        "seen with a dropped connection",
+        "[blocked_by_own_key]",
         "beyond the TTL",
         "[deleted_by_anothers_release]",
         "[renews_anothers_lock]",

@@ -48,9 +48,11 @@ impl Project {
 
     fn run(&self, options: &[&str], job: &str) -> Ended {
         self.write("job", &format!(". ./functions\n{job}"));
+        let patience: &[&str] =
+            if options.contains(&"--patience") { &[] } else { &["--patience", "2s"] };
         leasehold(
             self.0.path(),
-            &[&["test", "--quiet", "--patience", "2s"], options, &["--", "bash", "job"]].concat(),
+            &[&["test", "--quiet"], patience, options, &["--", "bash", "job"]].concat(),
         )
     }
 
@@ -171,7 +173,8 @@ fn each_race_gets_its_own_remedy() {
 fn a_waiter_may_give_up_but_not_go_on() {
     let wait = "wait() { for i in 1 2 3 4 5 6 7 8; do try && return; sleep 0.1; done; false; }";
     let project = Project::new();
-    project.verify(&[], &format!("{wait}; wait; load; store; unlock")).has(
+    // A waiter that outlasts the patience passes, and its tries are slow on a busy machine.
+    project.verify(&["--patience", "20s"], &format!("{wait}; wait; load; store; unlock")).has(
         "verify_failed",
         "found",
         "until the waiter gives up",

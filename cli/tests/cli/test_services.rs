@@ -78,7 +78,7 @@ fn what_every_instance_of_a_silent_leader_prints_and_writes_is_no_work() {
     for jobs in ["1", "3"] {
         let plan = ("works_after_denial", "steal acquire#1");
         let ended = test_script(&["--for", "2s", "--jobs", jobs], Some(plan), script);
-        assert!(ended.stdout.contains("not checked: no work was seen"), "{ended:?}");
+        assert!(ended.stdout.contains("not checked: \"polling\" is also printed"), "{ended:?}");
     }
 }
 

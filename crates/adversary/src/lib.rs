@@ -69,7 +69,6 @@ pub use inference::test_runner::{CommandWords, TestRunner};
 pub use log::{Deployment, End, Log, Micros, SECOND, Verified, rounded};
 pub use measure::traffic::Traffic;
 pub use measure::{KeptRun, RunLogs, Truth, logs};
-pub use oracles::requirements::ADD_CHECK;
 pub use plan::{Fault, Plan, PlanFile, Role, Step};
 pub use play::Play;
 pub use profile::{Lock, Profile};

@@ -70,6 +70,8 @@ pub struct Outcome {
     pub is_due_to_work_regex: bool,
     /// Whether it cannot be checked in such a command: its copies cannot meet, it never exits, or its key may be data.
     pub is_out_of_reach: bool,
+    /// Whether it was not checked although a run has shown something that may be it. The test has then not simply passed.
+    pub is_in_doubt: bool,
     /// If it was seen, also only once.
     pub finding: Option<Box<Finding>>,
 }
@@ -82,12 +84,17 @@ impl Outcome {
             hint: hint.to_owned(),
             is_due_to_work_regex: false,
             is_out_of_reach: false,
+            is_in_doubt: false,
             finding: None,
         }
     }
 
     pub(crate) fn not_checked(reason: impl Into<String>, hint: &str) -> Outcome {
         Outcome::new(Verdict::NotChecked, reason, hint)
+    }
+
+    pub(crate) fn doubt(reason: impl Into<String>, hint: &str) -> Outcome {
+        Outcome { is_in_doubt: true, ..Outcome::not_checked(reason, hint) }
     }
 
     pub(crate) fn without_copies(reason: &str) -> Outcome {
@@ -122,7 +129,14 @@ impl Outcome {
         let plan = self.finding.as_ref().map(|found| {
             (found.plan.trigger().0, found.plan.steps.len(), found.plan.schedule.is_none())
         });
-        (self.verdict, plan.is_none(), plan, self.is_out_of_reach, self.reason.is_empty())
+        (
+            self.verdict,
+            plan.is_none(),
+            plan,
+            self.is_out_of_reach,
+            !self.is_in_doubt,
+            self.reason.is_empty(),
+        )
     }
 }
 

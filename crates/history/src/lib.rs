@@ -62,7 +62,7 @@ pub use advice::{advice, remedy};
 pub use cause::{Cause, Clue, Severity};
 pub use caveats::{Caveat, CaveatInput, POSSIBLE_LOCK, SAVED_CAVEAT, collect_saved_caveat};
 pub use leasehold_failures::LockFailure;
-pub use names::Token;
+pub use names::{Token, says_lock};
 pub use note::Note;
 pub use recording::{RECORDING, RECORDING_VERSION, Recorder};
 pub use redact::Redactor;

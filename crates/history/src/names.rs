@@ -148,7 +148,7 @@ pub(crate) fn has_word(key: &[u8], wanted: &[&str]) -> bool {
 }
 
 /// Whether the key calls itself a lock, also as celery-singleton's `SINGLETONLOCK_…` does.
-pub(crate) fn says_lock(key: &[u8]) -> bool {
+pub fn says_lock(key: &[u8]) -> bool {
     words(key).any(|word| match word.split_last_chunk::<4>() {
         Some((_, b"Lock")) => true,
         // Not "block", "clock" or "unlock".

@@ -1,8 +1,6 @@
 //! Says why nothing was checked, and what to do.
 
-use leasehold_adversary::{
-    ADD_CHECK, Deployment, End, MAX_EVENTS, Refusal, SECOND, Verdict, shortened,
-};
+use leasehold_adversary::{Deployment, End, MAX_EVENTS, Refusal, SECOND, Verdict, shortened};
 use leasehold_history::words::list;
 
 use super::summary::Summary;
@@ -13,7 +11,14 @@ impl Summary<'_> {
         let single = "let the test connect to $REDIS_URL as to a single server without TLS, or to each of $REDIS_URLS";
         let keys = list(self.results.profile.skipped_keys.iter().cloned(), 3);
         let guess = if keys.is_empty() { keys } else { format!("; {keys} may be one") };
-        let name_it = "name the lock with --key, or say what must hold with --once or --verify";
+        let settings = &self.test.settings;
+        let add_check = self.results.profile.more_evidence();
+        let is_named = !settings.keys.is_empty();
+        let name_it = if is_named {
+            add_check
+        } else {
+            "name the lock with --key, or say what must hold with --once or --verify"
+        };
         let (reason, advice) = match self.results.refusal.as_ref()? {
             Refusal::Failed(End::Exited(code)) => {
                 let end = super::hooks::ending(*code);
@@ -42,7 +47,11 @@ impl Summary<'_> {
             }
             Refusal::Failed(_) => {
                 let limit = humantime::format_duration(self.test.settings.timeout());
-                let advice = "if it never exits, add --for 10s; otherwise raise --timeout";
+                let advice = if settings.service_time.is_some() {
+                    "raise --timeout"
+                } else {
+                    "if it never exits, add --for 10s; otherwise raise --timeout"
+                };
                 return Some((format!("the undisturbed run did not end within {limit}"), advice));
             }
             Refusal::Expects(Deployment::Cluster) => {
@@ -68,11 +77,15 @@ impl Summary<'_> {
                     "connect to $REDIS_URL, or name the program's port with --port; let the command send a web server its request",
                 ));
             }
+            Refusal::NoLock if is_named => (
+                "no lease of the named key could be followed, and no steps of work repeat",
+                add_check,
+            ),
             Refusal::NoLock => {
                 let reason = "no lock was seen, and no work that a second copy could wait for";
                 return Some((
                     format!("{reason}{guess}"),
-                    if guess.is_empty() { ADD_CHECK } else { name_it },
+                    if guess.is_empty() { add_check } else { name_it },
                 ));
             }
             Refusal::UnprovenLock => {
@@ -90,9 +103,17 @@ impl Summary<'_> {
                 let lines = shortened(lines);
                 return Some((
                     format!("no lock was seen: two copies printed \"{lines}\" at once{guess}"),
-                    "if a lock should prevent that, it has failed; name it with --key, or other lines with --work. \
-                     Give a queue a single job with a fixed ID, and a semaphore one place",
+                    if is_named || settings.work.is_some() {
+                        "if a lock should prevent that, it has failed, and --once or --verify will show how. \
+                     Give a queue a single job with a fixed ID, and a semaphore one place"
+                    } else {
+                        "if a lock should prevent that, it has failed; name it with --key, or other lines with --work. \
+                     Give a queue a single job with a fixed ID, and a semaphore one place"
+                    },
                 ));
+            }
+            Refusal::NoMatch if settings.setup.is_some() => {
+                ("--once matches no line of the output", "change the expression")
             }
             Refusal::NoMatch => (
                 "--once matches no line of the output",
@@ -101,7 +122,11 @@ impl Summary<'_> {
             Refusal::WorkDone(sign) => {
                 return Some((
                     format!("later runs find the work already done: they {sign}"),
-                    "reset all data before each run with --setup",
+                    if settings.setup.is_some() {
+                        "let your --setup reset that data too"
+                    } else {
+                        "reset all data before each run with --setup"
+                    },
                 ));
             }
             Refusal::NoSchedule(gap, advice) => {

@@ -3,9 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use leasehold_adversary::{
-    Hazard, Lock, Outcome, Results, Scope, Trigger, Verdict, rounded, shortened,
-};
+use leasehold_adversary::{Hazard, Lock, Outcome, Results, Scope, Trigger, Verdict, rounded};
 use leasehold_history::Severity;
 use leasehold_history::words::{duration, list};
 use leasehold_world::counted;
@@ -180,30 +178,30 @@ impl<'a> Summary<'a> {
         ExitStatus::of(!has_error && !self.has_checked_nothing(), is_open)
     }
 
-    /// Why a test without errors says nothing about some schedules, or about work that loses its lock, with what to add.
+    /// Why a test without errors has not simply passed, with what to add.
     pub(super) fn blind_spot(&self) -> Option<&Outcome> {
-        let is_about_loss = |entry: &&Entry<'_>| Hazard::WORK_AFTER_LOSS.contains(&entry.hazard);
-        let mut unchecked = self.with(Verdict::NotChecked);
-        if self.status() != ExitStatus::Success {
-            None
-        } else if self.results.coverage.is_some() {
-            unchecked.find(|entry| entry.hazard.is_users_check()).map(|entry| entry.outcome)
-        } else if !self.results.profile.has_work() {
-            unchecked.find(|entry| entry.hazard == Hazard::FailsOpen).map(|entry| entry.outcome)
-        } else if self.locks().any(|lock| lock.is_opaque) {
-            unchecked
-                .find(|entry| entry.hazard == Hazard::WorksAfterPause)
-                .map(|entry| entry.outcome)
-        } else if self
-            .with(Verdict::Clean)
-            .chain(self.with(Verdict::Found))
-            .any(|entry| is_about_loss(&entry))
-        {
-            None
-        } else {
-            let outcomes = unchecked.filter(is_about_loss).map(|entry| entry.outcome);
-            outcomes.min_by_key(|outcome| outcome.hint.is_empty())
-        }
+        let is_about_loss = |entry: &Entry<'_>| Hazard::WORK_AFTER_LOSS.contains(&entry.hazard);
+        let has_tested_loss =
+            self.with(Verdict::Clean).chain(self.with(Verdict::Found)).any(is_about_loss);
+        let is_mostly_blind =
+            !self.results.profile.has_work() || self.locks().any(|lock| lock.is_opaque);
+        let matters = |entry: &&Entry<'_>| {
+            if entry.outcome.is_in_doubt {
+                !entry.is_allowed
+            } else if self.results.coverage.is_some() {
+                entry.hazard.is_users_check()
+            } else if entry.hazard == Hazard::TwoHolders {
+                is_mostly_blind || !entry.outcome.is_out_of_reach
+            } else if is_about_loss(entry) {
+                is_mostly_blind || !has_tested_loss
+            } else {
+                matches!(entry.hazard, Hazard::WorksAfterDenial | Hazard::FailsOpen)
+            }
+        };
+        let gaps = self.with(Verdict::NotChecked).filter(matters).map(|entry| entry.outcome);
+        let option = self.results.profile.more_evidence();
+        gaps.min_by_key(|gap| (gap.hint.is_empty(), !gap.is_in_doubt, gap.hint != option))
+            .filter(|_| self.status() == ExitStatus::Success)
     }
 
     /// The verdict in a word or two.
@@ -285,7 +283,7 @@ impl<'a> Summary<'a> {
         lines.extend((more > 0).then(|| format!("and {}", counted(more, "more lock"))));
         let work = &self.results.profile.work;
         let regex = work.regex.iter().map(|regex| format!("lines that match {regex}"));
-        let examples = work.examples.values().filter(|_| work.regex.is_none());
+        let examples = work.examples().filter(|_| work.regex.is_none());
         let printed = examples.map(|line| format!("lines like {line}"));
         let signs = list(regex.chain(printed).chain(work.writes.iter().cloned()), 3);
         lines.extend((!signs.is_empty()).then(|| format!("work: {signs}")));
@@ -355,16 +353,6 @@ impl<'a> Summary<'a> {
             let minor = list(self.results.profile.minor_locks.iter().cloned(), 3);
             notes.extend((!minor.is_empty()).then(|| {
                 format!("not tested, because it is held only for a moment: {minor}; to test it, name it with --key")
-            }));
-        }
-        let profile = &self.results.profile;
-        for (kinds, reason) in [
-            (&profile.waiters_output, "a waiting copy does it too"),
-            (&profile.work.rare_lines, "it is rare"),
-        ] {
-            let kinds = list(kinds.iter().map(|kind| shortened(kind)), 3);
-            notes.extend((!kinds.is_empty()).then(|| {
-                format!("not taken for work, because {reason}: {kinds}; if it is work, name it with --work")
             }));
         }
         if self.results.runs_collide {

@@ -1,6 +1,6 @@
 //! The results on one screen.
 
-use leasehold_adversary::{MomentKind, Timeline, Verdict};
+use leasehold_adversary::{Hazard, MomentKind, Timeline, Verdict};
 use serde::Serialize;
 
 use super::summary::{Entry, Summary, share_fix, verdict_of};
@@ -36,7 +36,8 @@ pub(super) fn report(summary: &Summary<'_>, is_one_of_several: bool) -> Report<(
         }
     } else {
         if let Some(gap) = summary.blind_spot().filter(|gap| !gap.hint.is_empty()) {
-            report.text(format!("→ {}", gap.hint));
+            let reason = if gap.is_in_doubt { format!("{}; ", gap.reason) } else { String::new() };
+            report.text(shown(&format!("→ {reason}{}", gap.hint)));
         }
         let limit = if is_detailed { usize::MAX } else { LOCKS };
         summary.learned(limit).iter().for_each(|line| report.text(shown(line)));
@@ -130,6 +131,12 @@ pub(super) fn shown(text: &str) -> String {
 /// Findings that one change fixes.
 fn findings(report: &mut Report<()>, group: &[&Entry<'_>], is_detailed: bool) {
     for (number, entry) in (1..).zip(group) {
+        // Nearly every program gets these two.
+        let is_common = matches!(entry.hazard, Hazard::BlockedByOwnKey | Hazard::ReleaseFailsJob);
+        if is_common && !is_detailed {
+            report.finding(entry.level(), entry.title(), "");
+            continue;
+        }
         let lead = match entry.trigger() {
             _ if entry.outcome.verdict != Verdict::Found => "inconclusive,".to_owned(),
             Some((_, event)) if entry.plan().is_some_and(|plan| !plan.is_empty()) => {
@@ -186,7 +193,7 @@ fn unseen(report: &mut Report<()>, summary: &Summary<'_>, verdict: Verdict) {
         let text =
             format!("{required}{}: {} [{}]", verdict.words(), shown(&reason), names.join(", "));
         let is_said = summary.blind_spot().is_some_and(|gap| gap.hint == hint);
-        report.finding(level, text, if is_said { "" } else { &hint });
+        report.finding(level, text, if is_said { String::new() } else { shown(&hint) });
     }
 }
 

@@ -1,5 +1,7 @@
 //! What one copy has done: its leases, its requests on locks, and its steps of work.
 
+use std::collections::BTreeSet;
+
 use super::ledger::{Anomaly, Lease, Ledger};
 use super::unprotected::{Lapse, Tracker, Unprotected};
 use crate::Role;
@@ -50,6 +52,7 @@ impl<'a> Activity<'a> {
         let recogniser = Recogniser::new(&profile.work);
         let shutdown = log.time_of(|event| matches!(event, Event::Shutdown)).unwrap_or(NEVER);
         let mut tracker = Tracker::new(profile);
+        let mut words_under_lock = BTreeSet::new();
         let mut copy = Activity {
             log,
             ledger: Ledger::default(),
@@ -62,6 +65,12 @@ impl<'a> Activity<'a> {
                 let closest = copy.closest_lease(profile, at, &work);
                 let lease =
                     closest.filter(|index| at <= copy.ledger.leases[*index].until + OUTPUT_LAG);
+                let new_words = profile.work.new_words(&work.kind, event);
+                if lease.is_some() || !profile.knows_all_leases() {
+                    words_under_lock.extend(new_words);
+                } else if new_words.iter().any(|word| !words_under_lock.contains(word)) {
+                    continue;
+                }
                 let step = WorkDone { at, entry, event, work, lease };
                 tracker.step(&copy, &step, closest);
                 copy.steps.push(step);

@@ -59,18 +59,22 @@ impl<'a> Contention<'a> {
         let mut disturbed = BTreeSet::new();
         // Where the present hold has turned a copy away. Whoever replaces such a hold does not share it.
         let mut exclusive = BTreeSet::new();
+        let mut databases: BTreeMap<&str, u32> = BTreeMap::new();
         for &Entry { at, copy, ref event } in &log.entries {
             if let Event::Fault { fault, node, key, .. } = event {
                 disturbed.extend((fault.cuts_off() || fault.pauses()).then_some(copy));
                 wanted.extend(node.map(|node| (copy, node, key.as_str())));
             }
             self.has_wiped |= matches!(event, Event::Flushed { .. })
-                && holders.values().any(|holder| *holder != copy);
+                && holders.iter().any(|((node, key), holder)| {
+                    *holder != copy && event.flushes(*node, databases[key])
+                });
             let Event::Request(request) = event else { continue };
             let Some((lock, role)) = request.part.filter(|_| !request.is_on_other_field()) else {
                 continue;
             };
             let (place, effect) = ((request.node, request.key.as_str()), request.effect());
+            databases.insert(&request.key, request.database);
             let holder = holders.get(&place).copied();
             if let Some(holder) = holder.filter(|other| *other != copy && request.before.is_some())
             {

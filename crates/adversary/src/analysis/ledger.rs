@@ -110,7 +110,7 @@ impl Ledger {
         } else if usage.renews {
             Role::Renew
         } else if usage.releases {
-            if promise.is_owed { Role::Release } else { Role::Cleanup }
+            if promise.is_owed || usage.stores_result { Role::Release } else { Role::Cleanup }
         } else if usage.is_fixture {
             Role::Fixture
         } else if learned.is_some() && request.hint == Hint::None {
@@ -197,6 +197,14 @@ impl Ledger {
             || role == Role::Other && effect == Effect::Added && !request.is_conditional
         {
             self.apply_fixture(locks, at, request);
+            return None;
+        }
+        if request.after.is_some()
+            && effect != Effect::None
+            && lock.usages.get(&request.signature).is_some_and(|usage| usage.stores_result)
+        {
+            // It ends the lease as a deletion would. But it lets nobody in, even in place of a rival's marker.
+            self.apply(locks, at, &Request { after: None, token: None, ..request.clone() });
             return None;
         }
         let is_stray = role == Role::Renew && self.is_released(lock, request);

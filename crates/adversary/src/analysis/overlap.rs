@@ -1,11 +1,12 @@
 //! Finds the times in which two copies have worked at once under the same lock.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::activity::Activity;
 use super::contention::Contention;
 use super::ledger::Lease;
 use crate::Role;
+use crate::inference::template::{is_clock, words};
 use crate::inference::thresholds::{
     BATCHED_GAP, BREAK_IN_WORK, GAP_SPREAD, OUTPUT_LAG, SHORTEST_OVERLAP, SLOWEST_OVERLAP, STEPS,
 };
@@ -63,6 +64,7 @@ impl<'a> Overlaps<'a> {
         let (same, different): (Vec<Overlap<'a>>, _) = pairs
             .filter(|(one, other)| one.copy < other.copy && one.lock == other.lock)
             .filter_map(|(one, other)| overlap(work, one, other))
+            .filter(|overlap| !work.may_trail() || names_same_items(copies, overlap))
             .partition(|overlap| !play.target().is_opaque || is_same_job(work, overlap, &all));
         Overlaps {
             first: same.into_iter().min_by_key(|overlap| overlap.from),
@@ -92,6 +94,23 @@ fn overlap<'a>(work: &Work, one: &Stretch<'a>, other: &Stretch<'a>) -> Option<Ov
         .then(|| Overlap { stretches: [one.clone(), other.clone()], from, until })
 }
 
+/// Whether both copies have printed the same numbers or names. Workers that claim items under the lock, and process
+/// them afterwards, have not.
+fn names_same_items(copies: &[Activity<'_>], overlap: &Overlap<'_>) -> bool {
+    let [one, other] = overlap.stretches.each_ref().map(|stretch| {
+        let items = copies[stretch.copy].steps.iter().filter_map(|step| {
+            let mut words = words(step.event.line()?);
+            words.retain(|word| !is_clock(word));
+            let has_item =
+                words.iter().any(|word| step.work.kind.split(' ').all(|fixed| fixed != word));
+            has_item.then_some(words)
+        });
+        items.collect::<BTreeSet<_>>()
+    });
+    // A measured value may be equal by chance.
+    2 * one.intersection(&other).count() > one.len().min(other.len())
+}
+
 /// Compares the latest lines of one kind that both copies have printed.
 fn is_same_job(work: &Work, overlap: &Overlap<'_>, all: &[Stretch<'_>]) -> bool {
     let kind = &overlap.stretches[1].kind;
@@ -116,8 +135,6 @@ type Attempt<'a> = (Micros, usize, &'a Key);
 /// A step belongs to the latest lock of its copy. Those that cannot be attributed are left out.
 fn stretches<'a>(play: &Play, number: usize, copy: &Activity<'a>) -> Vec<Stretch<'a>> {
     let (profile, work) = (&play.profile, &play.profile.work);
-    let first_line = copy.steps.first().and_then(|step| step.event.line());
-    let is_usual_job = first_line.is_none_or(|line| work.is_usual_job(line));
     let longest_break = BREAK_IN_WORK.of(work.pace) + OUTPUT_LAG;
     let mut attempts = copy
         .log
@@ -137,9 +154,7 @@ fn stretches<'a>(play: &Play, number: usize, copy: &Activity<'a>) -> Vec<Stretch
             step.lease.or_else(|| ended_lease(&copy.ledger.leases, step.at, attempt, is_named));
         let lock = match (lease.map(|index| &copy.ledger.leases[index]), attempt) {
             _ if play.target().is_opaque => (play.lock, Key::new()),
-            (Some(lease), _) if lease.is_released && step.lease.is_none() && !is_usual_job => {
-                continue;
-            }
+
             (Some(lease), _) => (lease.lock, lease.key.clone()),
             (None, Some((_, lock, key))) => (lock, key.clone()),
             (None, None) => continue,

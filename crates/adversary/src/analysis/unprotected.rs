@@ -82,7 +82,7 @@ impl<'a> Tracker<'a> {
             // It is the next job.
             return self.starts(step, &lease.key, None);
         }
-        if lease.is_released && work.trails {
+        if work.trails && (lease.is_released || work.may_trail() && lease.let_go.is_some()) {
             // Only two copies can show that this is work.
             return;
         }

@@ -6,7 +6,9 @@ use super::Campaign;
 use super::choice::first;
 use super::runner::{Player, in_parallel};
 use super::together::plan;
-use crate::inference::exclusion::{NO_WAITING, WIPES, exclusion, has_passed_on, wipes};
+use crate::inference::exclusion::{
+    CLEARS, NO_WAITING, WIPES, clears_lock, exclusion, has_passed_on, wipes,
+};
 use crate::inference::opaque::{learn_blindly, printed_by_waiter};
 use crate::inference::service::{does_more_beside_a_copy, while_waiting};
 use crate::inference::thresholds::SLOW_START;
@@ -74,13 +76,16 @@ impl<P: Player> Campaign<'_, P> {
 
     /// Why copies cannot meet, if the undisturbed runs show that.
     pub(super) fn obstacle(&self, profile: &Profile, logs: &[Log]) -> Option<&'static str> {
+        if !profile.is_suite && logs.iter().any(|log| clears_lock(&with_roles(profile, log))) {
+            return Some(CLEARS);
+        }
         if self.options.harness.has_server {
             return Some("one web server works for both");
         }
         if !self.runner.has_copies() {
             return Some("the runs take turns");
         }
-        logs.iter().any(|log| wipes(&with_roles(profile, log))).then_some(WIPES)
+        logs.iter().any(|log| wipes(profile, log)).then_some(WIPES)
     }
 
     pub(super) fn exclusion(&self, profile: &Profile, lock: usize) -> (Exclusion, Waiter) {

@@ -9,6 +9,8 @@ use crate::{Fault, Plan, Role, Step};
 
 /// So many later leases of a lock are disturbed at most.
 const LATER_LEASES: usize = 3;
+/// So many later keys of a group are denied at most.
+const LATER_KEYS: usize = 7;
 
 impl Planner<'_> {
     pub(super) fn add_extra(&mut self, plan: Plan) {
@@ -19,6 +21,7 @@ impl Planner<'_> {
 
     pub(super) fn extras(&mut self) {
         let lock = self.lock;
+        self.at_later_keys();
         if self.program.shows_work().is_err() {
             return;
         }
@@ -58,6 +61,19 @@ impl Planner<'_> {
         self.add_extra(Plan::alone(choice.skip, &[late(Fault::Partition)]));
         self.add_extra(Plan::alone(choice.skip, &[choice.step(Fault::Outage, Role::Renew)]));
         self.at_later_leases(notice, Some(ttl + notice));
+    }
+
+    /// Of the keys that a job holds together, any may be the one that is denied.
+    fn at_later_keys(&mut self) {
+        let Some(run) = self.lock.samples.first().filter(|_| !self.profile.is_service()) else {
+            return;
+        };
+        for skip in (0..run.len())
+            .filter(|index| run[*index].is_nested && run[*index].is_released)
+            .take(LATER_KEYS)
+        {
+            self.add_extra(Plan::alone(skip, &[Step::first(Fault::Steal, Role::Acquire)]));
+        }
     }
 
     /// Later leases may come from other code. `renewed` is how long work must last to outlive a failed renewal.

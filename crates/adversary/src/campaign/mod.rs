@@ -8,6 +8,7 @@ mod progress;
 mod proof;
 mod refusal;
 mod replay;
+mod rivals;
 mod runner;
 mod scenarios;
 mod schedules;
@@ -26,10 +27,10 @@ use crate::log::Micros;
 use crate::oracles::hit::Hit;
 use crate::oracles::judgement::judge;
 use crate::play::Play;
-use crate::profile::Exclusion;
 use crate::verdict::{Outcome, Results, Scope, Verdict};
-use crate::{Allowance, Fault, Harness, Hazard, Plan, PlanFile, Profile};
+use crate::{Allowance, Harness, Hazard, PlanFile, Profile};
 use explore::explore;
+use rivals::{may_be_fenced, refute_rivals, rests_on_rival, stale_rival};
 pub use runner::{Player, Progress};
 use runner::{Runner, in_parallel};
 use scenarios::{Scenario, agenda};
@@ -162,6 +163,7 @@ impl<'a, P: Player> Campaign<'a, P> {
         Hints {
             keys: &self.options.keys,
             locks: None,
+            command: &self.options.command,
             allowed: &self.options.allowed,
             service_time: self.options.service_time,
             work: self.options.work.as_deref(),
@@ -223,6 +225,16 @@ impl<'a, P: Player> Campaign<'a, P> {
             )
         });
         let refuted = refute_rivals(profile, &scenarios, &mut tallies);
+        for &lock in &chosen {
+            results.profile.locks[lock].is_fenced = may_be_fenced(lock, &scenarios, &tallies);
+        }
+        std::thread::scope(|scope| {
+            for (scenario, tally) in scenarios.iter().zip(&mut tallies) {
+                if results.profile.locks[scenario.lock].is_fenced {
+                    scope.spawn(|| self.overrule_rivals(profile, tally));
+                }
+            }
+        });
         self.confirm_the_rest(profile, &undisturbed, &scenarios, &mut tallies);
         let outcomes = scenarios.iter().zip(&tallies).map(|(scenario, tally)| {
             self.outcomes(scenario, tally, refuted.contains(&scenario.lock))
@@ -302,33 +314,4 @@ impl<'a, P: Player> Campaign<'a, P> {
             }
         });
     }
-}
-
-/// A rival is the key from an earlier run. If its value has a deadline, that has passed, and the program rightly takes
-/// it over. Where a live copy keeps the program out but a rival does not, this drops what rivals have shown. Returns
-/// those locks.
-fn refute_rivals(profile: &Profile, scenarios: &[Scenario], tallies: &mut [Tally]) -> Vec<usize> {
-    let passed = scenarios.iter().zip(&*tallies).filter(|(_, tally)| tally.has_passed_rival);
-    let locks = passed.map(|(scenario, _)| scenario.lock);
-    let refuted: Vec<usize> =
-        locks.filter(|lock| profile.locks[*lock].exclusion == Exclusion::Excluded).collect();
-    for (scenario, tally) in
-        scenarios.iter().zip(tallies).filter(|(scenario, _)| refuted.contains(&scenario.lock))
-    {
-        tally.seen.retain(|hazard, _| !rests_on_rival(&scenario.plans[0], *hazard));
-    }
-    refuted
-}
-
-fn rests_on_rival(plan: &Plan, hazard: Hazard) -> bool {
-    let is_about_keys =
-        matches!(hazard, Hazard::DeletedByAnothersRelease | Hazard::RenewsAnothersLock);
-    plan.others == 0 && (plan.has(Fault::Steal) || plan.has(Fault::Busy) || is_about_keys)
-}
-
-fn stale_rival() -> Outcome {
-    Outcome::not_checked(
-        "a live copy keeps the program out, but its key from an earlier run does not",
-        "",
-    )
 }

@@ -3,12 +3,14 @@
 use std::collections::BTreeSet;
 use std::sync::Mutex;
 
+use super::rivals::rests_on_rival;
 use super::runner::{Player, Progress, locked};
 use super::scenarios::{Scenario, agenda};
 use super::tally::Tally;
-use super::{Campaign, Task, rests_on_rival};
+use super::{Campaign, Task};
 use crate::log::Micros;
-use crate::{Hazard, Profile};
+use crate::profile::Exclusion;
+use crate::{Fault, Hazard, Profile};
 
 impl<P: Player> Campaign<'_, P> {
     /// Roughly how long the faults will take: the longest run and its repetition, or all runs in their turns.
@@ -48,6 +50,8 @@ struct State {
     told: BTreeSet<Hazard>,
     /// The locks whose imitated rival is known to keep the program out.
     real_rivals: BTreeSet<usize>,
+    /// Whether a pause has shown that no successor will overrule findings of late work.
+    is_unfenced: bool,
     /// Each with its lock, if it rests on a rival.
     found: BTreeSet<(Hazard, Option<usize>)>,
 }
@@ -59,7 +63,12 @@ impl<'a, P: Player> News<'a, P> {
 
     /// A scenario has ended, or the undisturbed runs have.
     pub(super) fn tell(&self, scenario: Option<&Scenario>, tally: &Tally) {
-        let State { told, real_rivals, found } = &mut *locked(&self.state);
+        let State { told, real_rivals, is_unfenced, found } = &mut *locked(&self.state);
+        *is_unfenced |= scenario.filter(|it| it.plans[0].has(Fault::Pause)).is_some_and(|it| {
+            let is_seen = tally.seen.contains_key(&Hazard::WorksAfterPause);
+            is_seen == (it.plans[0].others > 0)
+                || self.profile.locks[it.lock].exclusion != Exclusion::Excluded
+        });
         let denied = scenario
             .filter(|it| it.aims_at(Hazard::RetriesWithoutPause) && !tally.has_passed_rival);
         real_rivals.extend(denied.map(|scenario| scenario.lock));
@@ -72,7 +81,11 @@ impl<'a, P: Player> News<'a, P> {
             }
         }
         for (hazard, rival) in &*found {
-            if rival.is_none_or(|lock| real_rivals.contains(&lock)) && told.insert(*hazard) {
+            let stands = *is_unfenced || !Hazard::WORK_AFTER_LOSS.contains(hazard);
+            if stands
+                && rival.is_none_or(|lock| real_rivals.contains(&lock))
+                && told.insert(*hazard)
+            {
                 self.player.show(Progress::Found(*hazard));
             }
         }

@@ -2,17 +2,18 @@
 
 use wildmatch::WildMatch;
 
+use super::Campaign;
+use super::rivals::{rests_on_rival, stale_rival};
 use super::runner::{Player, Progress, both, in_parallel};
 use super::scenarios::agenda;
 use super::tally::{ROUNDS, Tally};
-use super::{Campaign, rests_on_rival, stale_rival};
 use crate::log::Events;
 use crate::oracles::hit::Hit;
 use crate::oracles::judgement::judge;
 use crate::play::Play;
 use crate::profile::Exclusion;
 use crate::verdict::{Outcome, Results, Scope, Verdict};
-use crate::{Hazard, Log, PlanFile, Profile, Role};
+use crate::{Fault, Hazard, Log, PlanFile, Profile, Role};
 
 impl<P: Player> Campaign<'_, P> {
     pub(super) fn replay(&self, files: &[PlanFile], undisturbed: &Tally, results: &mut Results) {
@@ -86,11 +87,20 @@ impl<P: Player> Campaign<'_, P> {
         {
             self.repeat(play, 1, &mut tally);
         }
+        if play.plan.has(Fault::Pause) {
+            self.overrule_rivals(&play.profile, &mut tally);
+        }
+        let is_renamed = Hazard::WORK_AFTER_LOSS.contains(&hazard)
+            && tally.seen.contains_key(&Hazard::WorksAfterExpiry)
+            && !self.options.allowed.iter().any(|it| it.hazard == Hazard::WorksAfterExpiry);
         let is_stale = tally.has_passed_rival && play.target().exclusion == Exclusion::Excluded;
         match seen(&tally) {
             _ if is_stale && rests_on_rival(&play.plan, hazard) => stale_rival(),
             // It was seen when the plan was saved.
             Some((finding, count)) => Outcome::seen(finding, count + 1, tally.hits.len()),
+            None if is_renamed => {
+                Outcome::doubt("the plan shows works_after_expiry in its place", "fix that first")
+            }
             None => self.unseen(hazard, &self.when_unseen(play, hazard), &tally, needed),
         }
     }

@@ -4,8 +4,8 @@ use super::choice::{Choice, at_renewal, at_work, choose, first};
 use super::without_work::restrict;
 use crate::log::{Micros, SECOND};
 use crate::oracles::ORACLES;
-use crate::oracles::requirements::{Aim, Program, too_short};
-use crate::profile::{Lock, Profile, Sample};
+use crate::oracles::requirements::{Aim, Program};
+use crate::profile::{Exclusion, Lock, Profile, Sample};
 use crate::verdict::Outcome;
 use crate::{Fault, Hazard, Plan, Role, Step};
 
@@ -225,10 +225,14 @@ impl Planner<'_> {
             any_work.map_or((any_renewal.unwrap_or(first(lock)), false), |choice| (choice, true));
         let lasting = long.iter().map(|choice| (*choice, false));
         let lasting: Vec<_> = lasting.chain(stalled.iter().map(|choice| (*choice, true))).collect();
-        let outlasting =
-            |hazard| self.aim_unless(hazard, lasting.is_empty().then(|| too_short(needed)));
+        let outlasting = |hazard| {
+            self.aim_unless(hazard, lasting.is_empty().then(|| self.program.too_short(needed)))
+        };
         // After a stall, a renewer has no time for a second try.
-        let dies = self.aim_unless(Hazard::RenewerDies, long.is_empty().then(|| too_short(needed)));
+        let dies = self.aim_unless(
+            Hazard::RenewerDies,
+            long.is_empty().then(|| self.program.too_short(needed)),
+        );
         let refused = outlasting(Hazard::WorksAfterRefusedRenewal);
         let scenarios = [
             (Fault::Steal, &lasting[..], vec![self.aim(Hazard::RenewsAnothersLock), refused]),
@@ -263,8 +267,10 @@ impl Planner<'_> {
     fn at_work(&mut self) {
         let notice = self.profile.work.time_to_notice();
         let mut choices = at_work(self.lock, notice);
-        let aim =
-            self.aim_unless(Hazard::WorksAfterPause, choices.is_empty().then(|| too_short(notice)));
+        let aim = self.aim_unless(
+            Hazard::WorksAfterPause,
+            choices.is_empty().then(|| self.program.too_short(notice)),
+        );
         choices.extend(choices.is_empty().then(|| first(self.lock)));
         for choice in choices {
             self.add(vec![aim.clone()], choice, &[&[choice.step(Fault::Pause, Role::Work)]]);
@@ -273,7 +279,12 @@ impl Planner<'_> {
 
     fn at_acquisition(&mut self) {
         let at = |fault| Step::first(fault, Role::Acquire);
-        let working = choose(self.lock, |_| true, |lease| lease.steps > 0);
+        let has_work = self.lock.has_work();
+        let working = choose(
+            self.lock,
+            |_| true,
+            |lease| if has_work { lease.steps > 0 } else { lease.shows_section },
+        );
         let [late, denied, fails_open] =
             [Hazard::StartsAfterExpiry, Hazard::WorksAfterDenial, Hazard::FailsOpen].map(
                 |hazard| self.aim_unless(hazard, working.is_none().then(|| self.program.no_work())),
@@ -297,7 +308,12 @@ impl Planner<'_> {
             &[&[at(Fault::ReplyLoss)]],
         );
         self.add(vec![late], working, &[&[at(Fault::ReplyDelay)]]);
-        let aims = vec![denied, self.aim(Hazard::RetriesWithoutPause), self.aim(Hazard::KeyLeft)];
+        let mut aims =
+            vec![denied, self.aim(Hazard::RetriesWithoutPause), self.aim(Hazard::KeyLeft)];
+        // Where no overlap could show, a denial must.
+        let is_short = self.lock.exclusion == Exclusion::Excluded
+            && !self.lock.leases().any(|lease| lease.can_overlap);
+        aims.extend(is_short.then(|| self.aim(Hazard::TwoHolders)));
         self.add(aims, working, &[&[at(Fault::Steal)]]);
         self.also_at_majority(Fault::Steal);
         self.add(vec![fails_open.clone()], working, &[&[at(Fault::Down)]]);

@@ -5,6 +5,8 @@
 //! `cli/tests/cli/test_{hazards,copies,services}.rs`. `.ci/store-runs` records the runs again; `UPDATE_EXPECT=1`
 //! rewrites only the texts.
 
+mod wording;
+
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -15,9 +17,10 @@ use flate2::read::GzDecoder;
 use leasehold_history::words::duration;
 use serde::Deserialize;
 
+use super::Campaign;
+use super::rivals::rests_on_rival;
 use super::scenarios::{Agenda, agenda};
 use super::tally::Tally;
-use super::{Campaign, rests_on_rival};
 use crate::inference::with_roles;
 use crate::oracles::hit::Hit;
 use crate::oracles::judgement::{Judgement, judge};
@@ -53,6 +56,28 @@ struct StoredPlay {
     pattern: String,
     plan: Plan,
     wanted: Vec<Hazard>,
+}
+
+impl StoredTest {
+    fn options(&self) -> Options {
+        let value =
+            |option: &str| self.options.iter().skip_while(|word| *word != option).nth(1).cloned();
+        let time =
+            |option| Some(value(option)?.trim_end_matches('s').parse::<i64>().unwrap() * SECOND);
+        Options {
+            task: Task::Scenarios,
+            harness: Harness::default(),
+            keys: value("--key").into_iter().collect(),
+            work: value("--work"),
+            patience: time("--patience").unwrap(),
+            service_time: time("--for"),
+            servers: value("--nodes").map_or(1, |nodes| nodes.parse().unwrap()),
+            jobs: 3,
+            allowed: Vec::new(),
+            command: String::new(),
+            timeout: 300 * SECOND,
+        }
+    }
 }
 
 /// Hands out each run once.
@@ -121,23 +146,7 @@ impl Judged {
     fn new(path: &Path, json: &str) -> Judged {
         let stored: StoredTest =
             serde_json::from_str(json).expect("a new format; run .ci/store-runs");
-        let value =
-            |option: &str| stored.options.iter().skip_while(|word| *word != option).nth(1).cloned();
-        let time =
-            |option| Some(value(option)?.trim_end_matches('s').parse::<i64>().unwrap() * SECOND);
-        let options = Options {
-            task: Task::Scenarios,
-            harness: Harness::default(),
-            keys: value("--key").into_iter().collect(),
-            work: value("--work"),
-            patience: time("--patience").unwrap(),
-            service_time: time("--for"),
-            servers: value("--nodes").map_or(1, |nodes| nodes.parse().unwrap()),
-            jobs: 3,
-            allowed: Vec::new(),
-            command: String::new(),
-            timeout: 300 * SECOND,
-        };
+        let options = stored.options();
         let campaign = Campaign::new(&stored, &options);
         let mut results = Results::default();
         let (learned_from, _) = campaign.learn(&mut results);

@@ -39,7 +39,11 @@ impl Tally {
         self.has_passed_rival |= judgement.has_passed_rival;
         let reservations =
             if judgement.hit == Hit::Yes { &mut self.reservations } else { &mut self.obstacles };
-        reservations.extend(judgement.reservations);
+        for (hazard, outcome) in judgement.reservations {
+            if reservations.get(&hazard).is_none_or(|known| outcome.verdict <= known.verdict) {
+                reservations.insert(hazard, outcome);
+            }
+        }
         for (hazard, finding) in judgement.findings {
             let hazard =
                 self.seen.keys().copied().find(|known| known.is_like(hazard)).unwrap_or(hazard);
@@ -50,6 +54,12 @@ impl Tally {
             let (first, count) = self.seen.entry(hazard).or_insert((finding, 0));
             *count += usize::from(first.plan == *plan && first.is_allowed == is_allowed);
         }
+    }
+
+    /// Takes a finding back.
+    pub(crate) fn acquit(&mut self, hazard: Hazard, remark: &str) {
+        self.seen.remove(&hazard);
+        self.reservations.insert(hazard, Outcome::new(Verdict::Clean, remark, ""));
     }
 
     /// Whether the program, and not chance, has kept the faults from hitting.
@@ -126,8 +136,10 @@ impl<P: Player> Campaign<'_, P> {
     ) -> Outcome {
         let runs = tally.hits.len();
         if tally.count(Hit::Yes) >= needed {
-            let reservation =
-                tally.reservations.get(&hazard).filter(|_| usual.verdict == Verdict::Clean);
+            let reservation = tally
+                .reservations
+                .get(&hazard)
+                .filter(|outcome| usual.verdict == Verdict::Clean || outcome.is_in_doubt);
             reservation.unwrap_or(usual).clone()
         } else if self.runner.is_stopped() {
             interrupted()
@@ -144,7 +156,11 @@ impl<P: Player> Campaign<'_, P> {
             Outcome::new(
                 Verdict::Inconclusive,
                 reason,
-                "lower --jobs, or use a longer TTL in the test",
+                if self.runner.is_serial() {
+                    "use a longer TTL in the test"
+                } else {
+                    "lower --jobs, or use a longer TTL in the test"
+                },
             )
         } else {
             let reason = format!("the fault hit in {} of {runs} runs", tally.count(Hit::Yes));

@@ -28,7 +28,14 @@ impl Planner<'_> {
         let overlap = self.program.aim(Hazard::TwoHolders);
         self.aim_at(Hazard::KeyPerInstance, self.program.aim(Hazard::KeyPerInstance), pair.clone());
         self.aim_at(Hazard::TwoHolders, overlap.clone(), pair);
-        if overlap.is_ok() {
+        if self.lock.is_opaque && overlap.is_ok() {
+            self.aim_at(
+                Hazard::NoTtl,
+                open(),
+                Plan::together(&[Step::first(Fault::Kill, Role::Work)]),
+            );
+        }
+        if overlap.is_ok() && self.profile.work.pace > 0 {
             self.add_extra(scheduled(Turns::Lockstep));
             self.disturb_holder();
             self.disturb_waiters();
@@ -39,8 +46,10 @@ impl Planner<'_> {
         let Some(&choice) = at_work(self.lock, 3 * self.profile.work.pace).first() else { return };
         let at_work = |fault| plan(choice, &[choice.step(fault, Role::Work)]);
         if self.lock.is_opaque {
-            self.aim_at(Hazard::WorksAfterPause, open(), at_work(Fault::Pause));
-            self.aim_at(Hazard::WorksAfterExpiry, open(), at_work(Fault::Partition));
+            // Only an overlap shows these two.
+            let aim = self.program.aim(Hazard::TwoHolders);
+            self.aim_at(Hazard::WorksAfterPause, aim.clone(), at_work(Fault::Pause));
+            self.aim_at(Hazard::WorksAfterExpiry, aim, at_work(Fault::Partition));
         } else if self.program.expires_in_time().is_ok() {
             self.add_extra(at_work(Fault::Pause));
             self.add_extra(at_work(Fault::Blackout));
@@ -84,7 +93,7 @@ impl Planner<'_> {
                 && !self.agenda.scenarios.iter().any(|scenario| scenario.aims_at(**hazard))
                 && self.agenda.outcomes.iter().all(|(known, _)| known != *hazard)
         };
-        let unknown = Outcome::not_checked(ONLY_COPIES, "");
+        let unknown = Outcome::not_checked(ONLY_COPIES, self.profile.more_evidence());
         let rest: Vec<_> =
             Hazard::ALL.iter().filter(is_open).map(|hazard| (*hazard, unknown.clone())).collect();
         self.agenda.outcomes.extend(rest);

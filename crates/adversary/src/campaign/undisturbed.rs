@@ -49,8 +49,7 @@ impl<P: Player> Campaign<'_, P> {
             self.settle(&mut results.profile, logs)
         };
         match settled {
-            // For --lose-lock, --key may name a key that was not recognised.
-            Err(Refusal::NoChosenLock) if !self.options.harness.loses_lock => settled,
+            Err(Refusal::NoChosenLock) if !self.writes_named_key(logs) => settled,
             Err(_) if results.coverage.is_some() => {
                 results.profile = guesses;
                 results.profile.locks.iter_mut().for_each(|lock| lock.is_chosen = false);
@@ -63,6 +62,7 @@ impl<P: Player> Campaign<'_, P> {
     /// Replaces the guesses in `profile` with what further runs show.
     fn settle(&self, profile: &mut Profile, logs: &mut Vec<Log>) -> Result<(), Refusal> {
         if !self.options.keys.is_empty()
+            && !self.writes_named_key(logs)
             && profile.locks.iter().any(|lock| lock.lease_count() > 0)
             && profile.locks.iter().all(|lock| !lock.is_chosen)
         {
@@ -76,13 +76,15 @@ impl<P: Player> Campaign<'_, P> {
         let is_service = profile.is_service();
         let is_named =
             !self.options.keys.is_empty() && profile.locks.iter().any(|lock| lock.is_chosen);
-        if profile.locks.iter().all(Lock::is_brief) && !is_named {
+        // A named key whose leases cannot be followed is a lock all the same.
+        if (profile.locks.iter().all(Lock::is_brief) || self.writes_named_key(logs)) && !is_named {
             let beside = if is_service { &[] } else { &locks[..] };
             match self.meet_blindly(logs, Hints { locks: Some(beside), ..hints }) {
                 Ok(blind) => {
                     *profile = blind;
                     return Ok(());
                 }
+                Err(refusal) if self.writes_named_key(logs) => return Err(refusal),
                 Err(_) if !locks.is_empty() => {}
                 Err(refusal) if is_service || guesses.locks.is_empty() => return Err(refusal),
                 // A key that withstands all faults needs no proof.
@@ -94,6 +96,14 @@ impl<P: Player> Campaign<'_, P> {
         held.find(|lock| lock.is_chosen).ok_or(Refusal::NoChosenLock)?;
         *profile = self.refine(std::mem::take(profile), logs, hints);
         refusal::of_runs(logs).map_or(Ok(()), Err)
+    }
+
+    fn writes_named_key(&self, logs: &[Log]) -> bool {
+        let writes =
+            || logs.iter().flat_map(Events::requests).filter(|(_, request)| request.is_write);
+        let mut patterns =
+            self.options.keys.iter().map(|pattern| wildmatch::WildMatch::new(pattern));
+        patterns.any(|pattern| writes().any(|(_, request)| pattern.matches(&request.key)))
     }
 
     fn watch(&self) -> Log {
@@ -157,10 +167,21 @@ impl<P: Player> Campaign<'_, P> {
                     .unwrap_or_default()
             },
         );
-        let of_waiters = tests.iter().flat_map(|test| &test.waiter.background);
-        let waiters_output: BTreeSet<String> =
-            of_waiters.filter(|kind| !background.contains(*kind)).cloned().collect();
-        background.extend(waiters_output.clone());
+        let mut of_waiters: BTreeSet<String> = tests
+            .iter()
+            .flat_map(|test| test.waiter.background.difference(&background))
+            .cloned()
+            .collect();
+        if with_work.is_some_and(|lock| profile.locks[lock].is_kept()) {
+            // Its attempt was denied, and not only delayed.
+            of_waiters.extend(background.clone());
+        }
+        let lines_of_waiters = of_waiters
+            .iter()
+            .filter_map(|kind| profile.work.first_lines.get(kind))
+            .cloned()
+            .collect();
+        background.extend(of_waiters);
         let has_copies = tests.iter().any(|test| test.exclusion == Exclusion::Excluded);
         if !background.is_empty() || profile.work.trails && !has_copies {
             profile = learn(logs, Hints { has_copies, ..hints }, &background);
@@ -173,7 +194,9 @@ impl<P: Player> Campaign<'_, P> {
             profile = learn(logs, Hints { has_copies, ..hints }, &background);
         }
         tests.into_iter().for_each(|test| test.tell(&mut profile));
-        profile.waiters_output = waiters_output;
+        if profile.work.regex.is_none() {
+            profile.work.of_waiters = lines_of_waiters;
+        }
         let stalls = self.stalls(&profile);
         let ttl = stalls.iter().filter_map(|play| profile.locks[play.lock].ttl).max();
         // A replay has its stalls beside its plans.

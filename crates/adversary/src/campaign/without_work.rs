@@ -63,6 +63,7 @@ pub(super) fn restrict(agenda: &mut Agenda, harness: &Harness) {
     );
     for (hazard, outcome) in &mut agenda.outcomes {
         if outcome.verdict == Verdict::NotChecked
+            && !outcome.is_in_doubt
             && (!outcome.is_out_of_reach || harness.has_server || *hazard == Hazard::TwoHolders)
         {
             *outcome = Outcome { is_out_of_reach: outcome.is_out_of_reach, ..left_out.clone() };

@@ -5,13 +5,15 @@ use std::collections::BTreeSet;
 use super::service::first_job;
 use super::thresholds::LATE_START;
 use super::waiter::Waiter;
+use super::with_roles;
 use crate::Role;
 use crate::analysis::Run;
 use crate::log::{Event, Events, Hint, Log, Micros};
 use crate::play::Play;
-use crate::profile::Exclusion;
+use crate::profile::{Exclusion, Profile};
 
 pub(crate) const WIPES: &str = "one flushes or deletes the keys of the other";
+pub(crate) const CLEARS: &str = "the program deletes its lock at the start, whoever holds it";
 pub(crate) const NO_WAITING: &str = "neither waited for the other";
 const FAILS: &str = "one fails beside the other, and not because of the lock";
 pub(crate) const NO_ATTEMPT: &str = "the second never tried to get the lock";
@@ -66,17 +68,27 @@ pub(crate) fn has_passed_on(play: &Play, log: &Log) -> bool {
         && leases.any(|lease| run.first().tried_keys(play.lock).any(|key| *key == lease.key))
 }
 
-fn is_flush(event: &Event) -> bool {
-    matches!(event, Event::Flushed { .. })
+/// Whether the first thing that the program writes to a lock's key is a deletion without a token.
+pub(crate) fn clears_lock(log: &Log) -> bool {
+    let mut written = BTreeSet::new();
+    log.requests().filter(|(_, request)| request.is_write && request.error.is_none()).any(
+        |(_, request)| {
+            let is_blind = !request.is_conditional || request.role() == Some(Role::Fixture);
+            written.insert(&request.key) && request.hint == Hint::Deletes && is_blind
+        },
+    )
 }
 
-/// Whether the program flushes, plants keys, or deletes one before it has tried to get it.
-pub(crate) fn wipes(log: &Log) -> bool {
-    let mut tried = BTreeSet::new();
+/// Whether the program flushes the database of a lock, or plants or deletes keys as a fixture does.
+pub(crate) fn wipes(profile: &Profile, undisturbed: &Log) -> bool {
+    let log = with_roles(profile, undisturbed);
+    // Any key may be an opaque lock.
+    let of_locks = if profile.knows_all_leases() { &log } else { undisturbed };
+    let is_flush = |event: &Event| {
+        matches!(event, Event::Flushed { .. })
+            && of_locks.requests().any(|(_, request)| event.flushes(request.node, request.database))
+    };
     log.time_of(is_flush).is_some()
-        || log.requests().any(|(_, request)| {
-            tried.extend((request.role() == Some(Role::Acquire)).then_some(&request.key));
-            let deletes = request.hint == Hint::Deletes && !request.is_conditional;
-            request.role() == Some(Role::Fixture) || deletes && !tried.contains(&request.key)
-        })
+        || clears_lock(&log)
+        || log.requests().any(|(_, request)| request.role() == Some(Role::Fixture))
 }

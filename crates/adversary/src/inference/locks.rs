@@ -6,7 +6,7 @@ use wildmatch::WildMatch;
 
 use super::by_request;
 use super::template::mask;
-use super::words::LOCK_NAMES;
+use super::words::names_lock;
 use crate::log::{Effect, End, Hint, Log, NEVER, Request, Token, tokens};
 use crate::profile::{Lock, Source, Usage};
 
@@ -38,8 +38,12 @@ pub(super) fn find(logs: &[Log], chosen: &[String]) -> Vec<Lock> {
         }
     }
     join_random_names(&mut groups);
-    let mut locks: Vec<Lock> =
-        groups.iter().filter_map(|(pattern, group)| lock(pattern, group, logs)).collect();
+    let locks = |scripts: &[&String]| -> Vec<Lock> {
+        groups.iter().filter_map(|(pattern, group)| lock(pattern, group, logs, scripts)).collect()
+    };
+    let by_themselves = locks(&[]);
+    let known = by_themselves.iter().filter(|lock| lock.is_confirmed());
+    let mut locks = locks(&Vec::from_iter(known.flat_map(Lock::scripts_to_acquire)));
     locks.iter_mut().for_each(|lock| lock.is_chosen |= chosen.is_empty());
     locks.sort_by_key(|lock| !lock.is_chosen);
     locks
@@ -117,18 +121,31 @@ fn join_random_names(groups: &mut BTreeMap<String, Group<'_>>) {
     }
 }
 
-/// The lock that a group of keys is, unless they are only created.
-fn lock(pattern: &str, group: &Group<'_>, logs: &[Log]) -> Option<Lock> {
+/// The lock that a group of keys is, unless they are only created. `scripts` take known locks.
+fn lock(pattern: &str, group: &Group<'_>, logs: &[Log], scripts: &[&String]) -> Option<Lock> {
     let requests = || group.keys.iter().flat_map(|(_, uses)| uses.iter().copied());
-    let usages = usages(requests());
+    let mut usages = usages(requests());
+    if group.is_chosen || usages.values().any(|usage| usage.releases) {
+        for signature in result_signatures(group) {
+            let needs_cache = usages[signature].needs_cache;
+            usages.insert(
+                signature.to_owned(),
+                Usage { releases: true, stores_result: true, needs_cache, ..Usage::default() },
+            );
+        }
+    }
     let does = |wanted: fn(&Usage) -> bool| usages.values().any(wanted);
-    let is_named = LOCK_NAMES.are_in(pattern);
+    let is_named = names_lock(pattern);
     let is_released = does(|usage| usage.releases);
     let is_renewed = requests().any(|request| request.effect() == Effect::Renewed);
     let shows_token = does(|usage| usage.has_token && (usage.releases || usage.renews));
     let is_sure = (is_released || does(|usage| usage.renews))
         && group.keys.iter().any(|(run, uses)| logs[*run].sure_locks.contains(&uses[0].key));
-    let source = match (group.is_chosen, is_sure) {
+    let has_known_script = group
+        .keys
+        .iter()
+        .all(|(_, uses)| scripts.contains(&&uses[0].signature) && uses[0].position == 0);
+    let source = match (group.is_chosen, is_sure || has_known_script) {
         (true, _) => Source::Named,
         (false, true) => Source::Observed,
         (false, false) => Source::Guessed,
@@ -173,6 +190,24 @@ fn lock(pattern: &str, group: &Group<'_>, logs: &[Log]) -> Option<Lock> {
         usages,
         ..Lock::default()
     })
+}
+
+/// The requests that replace a marker with a result: each is the last to change its key, and no key is deleted.
+fn result_signatures<'a>(group: &Group<'a>) -> BTreeSet<&'a str> {
+    let (mut last, mut others) = (BTreeSet::new(), BTreeSet::new());
+    for (_, uses) in &group.keys {
+        let mut later_nodes = BTreeSet::new();
+        for request in uses.iter().rev().filter(|request| request.effect() != Effect::None) {
+            let Some(after) = &request.after else { return BTreeSet::new() };
+            // A large value has no token.
+            let replaces = request.effect() == Effect::Replaced
+                || request.effect() == Effect::Removed && after.tokens.is_empty();
+            // The result may get its TTL afterwards.
+            let is_last = request.effect() != Effect::Armed && later_nodes.insert(request.node);
+            if is_last && replaces { &mut last } else { &mut others }.insert(&*request.signature);
+        }
+    }
+    &last - &others
 }
 
 /// The releases that only shorten the TTL: each is the last request with its token at its server.
@@ -246,9 +281,7 @@ fn usages<'a>(requests: impl Iterator<Item = &'a Request> + Clone) -> BTreeMap<S
             usage.releases = false;
             usage.is_fixture = true;
         }
-        // That a request comes from a test's fixture is always a guess.
-        usage.source =
-            if has_effect && !usage.is_fixture { Source::Observed } else { Source::Guessed };
+
         (signature.to_owned(), usage)
     });
     completed.collect()

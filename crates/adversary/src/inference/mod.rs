@@ -5,6 +5,7 @@ mod early_reads;
 pub(crate) mod exclusion;
 mod locks;
 pub(crate) mod opaque;
+mod samples;
 pub(crate) mod service;
 pub(crate) mod template;
 pub(crate) mod test_runner;
@@ -17,13 +18,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::analysis::activity::Activity;
 use crate::analysis::ledger::{Lease, Ledger};
-use crate::analysis::unprotected::Lapse;
 use crate::inference::template::digest;
-use crate::log::{Effect, End, Event, Events, Log, Micros, NEVER, Request};
-use crate::profile::{Lock, Profile, Sample, Source};
+use crate::log::{Effect, End, Event, Events, Log, Micros, Request};
+use crate::profile::{Lock, Profile, Source};
 use crate::work::Work;
 use crate::{Allowance, Harness, Role};
-use thresholds::{GRACE, PROMPT_COMPLAINT, WAIT_IN_WORK};
+use samples::measure;
+use thresholds::PROMPT_COMPLAINT;
 
 /// What is known about the program, apart from its undisturbed runs.
 #[derive(Clone, Copy, Debug, Default)]
@@ -32,6 +33,8 @@ pub(crate) struct Hints<'a> {
     pub(crate) keys: &'a [String],
     /// The patterns of the keys that are known to be locks. `None`: all that may be count as such.
     pub(crate) locks: Option<&'a [String]>,
+    /// To tell its test runner.
+    pub(crate) command: &'a str,
     pub(crate) allowed: &'a [Allowance],
     /// The value of `--for`.
     pub(crate) service_time: Option<Micros>,
@@ -66,6 +69,8 @@ pub(crate) fn learn(logs: &[Log], hints: Hints<'_>, background: &BTreeSet<String
     let mut profile = Profile {
         ignores_work: harness.has_server || harness.has_check() && hints.work.is_none(),
         harness,
+        is_work_named: hints.work.is_some(),
+        is_suite: test_runner::is_suite(hints.command, logs),
         read_then_written: early_reads::read_then_written(logs),
         locks,
         skipped_keys: left_out(false),
@@ -218,91 +223,6 @@ fn usual_lines(runs: &[(&Log, &Activity<'_>)]) -> BTreeSet<u64> {
     lines
 }
 
-fn measure(index: usize, lock: &mut Lock, logs: &[Log], runs: &[Activity<'_>], work: &Work) {
-    let mut intervals = Vec::new();
-    for (log, run) in logs.iter().zip(runs) {
-        let own = run.ledger.leases.iter().enumerate().filter(|(_, lease)| lease.lock == index);
-        let mut samples = Vec::new();
-        let mut per_key: BTreeMap<&str, usize> = BTreeMap::new();
-        for (number, lease) in own {
-            let is_shared = lock.is_concurrent && !work.names_keys;
-            let steps =
-                run.steps_during(number).filter(|step| is_shared || step.lease == Some(number));
-            let times: Vec<Micros> = steps.clone().map(|step| step.at).collect();
-            let mut sample = sample(lease, &times, log.until);
-            sample.is_cut_off =
-                log.end == End::Stopped && !lease.is_released && lease.covers(log.until);
-            if samples.is_empty() {
-                lock.lead = lock.lead.max(lease.from);
-            }
-            for step in steps {
-                let kind = work.candidate(step.event).map(|found| found.kind);
-                let at = step.at - lease.from;
-                sample.phases.entry(kind.unwrap_or_default()).or_insert((at, at)).1 = at;
-            }
-            // Lines with random words are each a kind of their own.
-            sample.phases.retain(|_, (first, last)| *last - *first > GRACE);
-            let on_key = log.between(lease.from, lease.until).iter().filter_map(|entry| {
-                Some((entry.at, entry.event.request().filter(|request| request.key == lease.key)?))
-            });
-            let rests =
-                on_key.filter_map(|(at, request)| Some(request.after.as_ref()?.expires - at));
-            sample.longest_rest = rests.filter(|rest| *rest < NEVER / 2).max().unwrap_or(0);
-            let works_on = run.unprotected(Lapse::GoesOn).filter(|late| late.key == lease.key);
-            if works_on.is_some_and(|late| {
-                lease.has_expired(late.at) && lease.let_go.is_none_or(|end| end > late.at)
-            }) {
-                lock.overrun =
-                    Some(lock.overrun.map_or(sample.steps, |steps| steps.min(sample.steps)));
-            }
-            samples.push(sample);
-            let grants = std::iter::once(&lease.from).chain(&lease.renewals);
-            intervals.extend(grants.zip(&lease.renewals).map(|(before, at)| at - before));
-            *per_key.entry(&lease.key).or_default() += 1;
-        }
-        lock.samples.push(samples);
-        let denied = log.requests().filter(|(_, request)| request.is_denied());
-        let contended = denied.filter_map(|(_, request)| per_key.get(request.key.as_str()));
-        lock.contenders = contended.fold(lock.contenders, |most, leases| most.max(*leases).max(2));
-    }
-    let keys = runs.iter().map(|run| {
-        let own = run.ledger.leases.iter().filter(|lease| lease.lock == index);
-        own.map(|lease| &lease.key).collect::<BTreeSet<_>>()
-    });
-    lock.has_fresh_keys =
-        keys.collect::<Vec<_>>().windows(2).all(|runs| runs[0].is_disjoint(&runs[1]));
-    if logs.iter().any(|log| log.end == End::Stopped) {
-        service::keep_comparable_leases(lock);
-    }
-    lock.interval = median(intervals);
-    lock.ttl = lock
-        .leases()
-        .max_by_key(|lease| (lease.ttl.is_some(), lease.is_released, lease.length))
-        .and_then(|lease| lease.ttl);
-}
-
-fn sample(lease: &Lease, steps: &[Micros], end: Micros) -> Sample {
-    let until = lease.until.min(end);
-    let waits_after = |count: usize, until: Micros| {
-        steps[..count].iter().rposition(|at| until - at > WAIT_IN_WORK)
-    };
-    let last_wait = waits_after(steps.len(), until);
-    let late_step = last_wait.and_then(|last| waits_after(last, steps[last]));
-    Sample {
-        length: until - lease.from,
-        ttl: lease.ttl,
-        renewals: lease.renewals.len() as u32,
-        quiet: until - lease.last_grant(),
-        is_released: lease.let_go.is_some(),
-        has_expired: lease.has_expired(end),
-        steps: steps.len(),
-        first_step: steps.first().map_or(0, |at| at - lease.from),
-        last_step: steps.last().map_or(0, |at| at - lease.from),
-        late_step: late_step.map(|index| index as u32 + 1),
-        ..Sample::default()
-    }
-}
-
 fn median(mut times: Vec<Micros>) -> Option<Micros> {
     times.sort_unstable();
     times.get(times.len() / 2).copied()
@@ -326,9 +246,7 @@ pub(crate) fn add_renewals(lock: &mut Lock, index: usize, stalled: &Log) {
             || request.role() == Some(Role::Renew) && request.error.is_none();
         if is_renewal && request.part.is_some_and(|(lock, _)| lock == index) {
             let usage = lock.usages.entry(request.signature.clone()).or_default();
-            if request.effect() == Effect::Renewed {
-                usage.source = Source::Observed;
-            }
+
             usage.renews = true;
             usage.has_token |= request.token.is_some();
             usage.needs_cache |= request.needs_cache;

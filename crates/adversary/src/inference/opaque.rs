@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::service::first_job;
 use super::template::counted_lines;
-use super::thresholds::{EXIT_LAG, PACES_AT_WORK};
+use super::thresholds::{EXIT_LAG, GAP_SPREAD, PACES_AT_WORK};
 use super::work::repeated;
 use super::{Hints, connected, learn, with_roles};
 use crate::log::{End, Event, Events, Log, Micros};
 use crate::profile::{Lock, Profile, Sample, Source};
-use crate::work::Recogniser;
+use crate::work::{Recogniser, beats};
 
 /// For a program whose work has no lock that was recognised. Its repeated lines are work, if a second copy waits for them.
 pub(crate) fn learn_blindly(
@@ -38,6 +38,7 @@ pub(crate) fn learn_blindly(
             length,
             is_cut_off: log.end == End::Stopped && is_at_work,
             steps: steps.len(),
+            can_overlap: !profile.is_service() || repeats_within_job(&profile, &steps),
             first_step: first_step.max(0),
             last_step,
             ..Sample::default()
@@ -49,6 +50,7 @@ pub(crate) fn learn_blindly(
         is_chosen: true,
         source: Source::Observed,
         is_opaque: true,
+        is_given_back: logs.iter().all(|log| is_given_back(log, &recogniser)),
         samples,
         ..Lock::default()
     };
@@ -73,4 +75,21 @@ pub(crate) fn printed_by_waiter(profile: &Profile, log: &Log) -> BTreeSet<String
         *at < done.unwrap_or(exit - EXIT_LAG)
     });
     meanwhile.map(|(_, kind)| kind).collect()
+}
+
+/// Whether a key that is written before the first step gets another kind of write later.
+fn is_given_back(log: &Log, recogniser: &Recogniser) -> bool {
+    let began = log.time_of(|event| recogniser.step(event).is_some()).unwrap_or(0);
+    let mut claims = BTreeMap::new();
+    log.events().any(|(at, event)| {
+        let Event::Write { signature, key } = event else { return false };
+        claims.extend((at < began).then_some((key, signature)));
+        claims.get(key).is_some_and(|claim| *claim != signature)
+    })
+}
+
+/// If many other steps come between two of a kind, each kind may come only once in a job.
+fn repeats_within_job(profile: &Profile, steps: &[Micros]) -> bool {
+    let gaps = beats(steps.iter().copied()).windows(2).map(|pair| pair[1] - pair[0]).collect();
+    super::median(gaps).is_none_or(|gap| gap * GAP_SPREAD >= profile.work.pace)
 }

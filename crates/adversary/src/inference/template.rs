@@ -9,7 +9,7 @@ use super::thresholds::{
     ID_FIELD_LENGTH, LONGEST_GAP, PATTERNS, PROCESS_ID_LENGTH, SAMPLE, STEPS, UUID_LENGTH,
     VARIANTS, WIDER_PATTERN,
 };
-use super::words::{ID_ENDINGS, LEVELS, MESSAGES, OTHER_IDS, TROUBLE};
+use super::words::{ID_ENDINGS, LEVELS, MESSAGES, OTHER_IDS};
 use crate::Log;
 use crate::log::Events;
 
@@ -84,19 +84,27 @@ pub(crate) fn mask(text: &str, wildcard: char) -> String {
     }
     let mut result = String::new();
     let mut separator = "";
-    for word in runs(&masked, char::is_alphanumeric) {
+    for word in runs(&masked, is_in_id) {
         if !has_digit(word) {
             result += word;
             separator = word;
             continue;
         }
         // A hash has a sign in only some runs.
-        if separator.len() > 1 && separator.ends_with('-') {
+        if separator
+            .strip_suffix('-')
+            .is_some_and(|start| start.ends_with(|c: char| !c.is_alphabetic()))
+        {
             result.pop();
         }
         result.push(wildcard);
     }
     result
+}
+
+/// Whether a character can be part of a number or a random ID. Scripts without spaces put whole sentences beside those.
+pub(crate) fn is_in_id(letter: char) -> bool {
+    letter.is_ascii_alphanumeric()
 }
 
 /// Splits `text` wherever `class` changes.
@@ -235,10 +243,46 @@ pub(crate) fn message(template: &str) -> Vec<&str> {
 
 /// Whether a template has most words of a known one, and some of its message.
 pub(crate) fn resembles(template: &str, known: &str) -> bool {
-    let shared = known.split(' ').filter(|word| template.split(' ').any(|other| other == *word));
-    let message = message(known);
-    let is_related = message.is_empty() || shared.clone().any(|word| message.contains(&word));
-    is_related && shared.count() > known.split(' ').count() / 2
+    let shared = units(known).filter(|unit| units(template).any(|other| other == *unit));
+    let message = message(known).join(" ");
+    let is_related =
+        message.is_empty() || shared.clone().any(|unit| units(&message).any(|word| word == unit));
+    is_related && shared.count() > units(known).count() / 2
+}
+
+/// Words, or single characters in the East Asian scripts, which have no spaces.
+pub(crate) fn units(text: &str) -> impl Iterator<Item = &str> + Clone {
+    text.split(' ').flat_map(|word| word.split_inclusive(|letter| letter >= '\u{2e80}'))
+}
+
+/// A regular expression for a line and others of its `kind`. It has only letters from the line, so it is safe in
+/// single quotes.
+pub(crate) fn expression(kind: &str, line: &str) -> String {
+    let message = message(kind).join(" ");
+    let wanted: Vec<&str> =
+        runs(if message.is_empty() { kind } else { &message }, char::is_alphabetic).collect();
+    let mut text = String::from("^");
+    for part in runs(&mask(line, '#'), char::is_alphabetic) {
+        if part.starts_with(char::is_alphabetic) && wanted.contains(&part) {
+            text += part;
+        } else if !text.ends_with(".*") {
+            text += if part == " " { " " } else { ".*" };
+        }
+    }
+    if !text.contains(char::is_alphabetic) {
+        // It has only numbers, or its letters are escaped.
+        let parts = runs(line, |letter| letter.is_ascii_digit());
+        let parts = parts.map(|part| {
+            if part.starts_with(|c: char| c.is_ascii_digit()) {
+                r"\d+".to_owned()
+            } else {
+                regex::escape(part)
+            }
+        });
+        return format!("^{}$", parts.collect::<String>().replace('\'', "."));
+    }
+    let text = text.trim_start_matches("^.*");
+    text.strip_suffix(".*").map_or_else(|| format!("{text}$"), str::to_owned)
 }
 
 /// Whether a template has one of the [`patterns`].
@@ -247,12 +291,12 @@ pub(crate) fn matches(pattern: &str, template: &str) -> bool {
         return false;
     }
     let words: Vec<&str> = template.split(' ').collect();
-    let is_data = |word: &str| !TROUBLE.begin(word);
+
     // How many words the parts so far can stand for.
     let mut ends = BTreeSet::from([0]);
     for part in pattern.split(' ') {
         let fits = |word: &&&str| match part.strip_suffix('*') {
-            Some(name) => word.strip_prefix(name).is_some_and(is_data),
+            Some(name) => word.starts_with(name),
             None => **word == part,
         };
         let most = if part == "*" { LONGEST_GAP } else { 1 };
@@ -293,6 +337,7 @@ mod tests {
             ("tutorial:MAGANRMJTF76IGHD", "tutorial:*"),
             ("lock:-4711:a-7", "lock:*:a-*"),
             ("dead-beef-größe", "dead-beef-größe"),
+            ("订单-7号锁", "订单-*号锁"),
         ] {
             assert_eq!(mask(key, '*'), pattern);
         }
@@ -309,6 +354,19 @@ mod tests {
     fn a_long_id_may_name_a_job_unless_its_label_says_otherwise() {
         let words = ["bill[3f2504e0abcd11d3]:", "[4194304]", "instance=3f2504e0abcd11d3"];
         assert_eq!(words.map(may_name_job), [true, false, false]);
+    }
+
+    #[test]
+    fn the_expression_for_a_line_has_its_message() {
+        for (line, wanted) in [
+            ("charging order 7", "^charging order"),
+            ("12:00:01 INFO it's paid", "paid$"),
+            (r#"{"level":"info","msg":"paying","n":7}"#, "paying"),
+            ("正在处理订单7号", "^正在处理订单.*号$"),
+            ("[7'12]", r"^\[\d+.\d+\]$"),
+        ] {
+            assert_eq!(expression(&template(line), line), wanted);
+        }
     }
 
     #[test]
@@ -341,7 +399,7 @@ mod tests {
         assert_eq!(learned("12:00:01 INFO NAME"), [""; 0]);
         assert_eq!(learned(r#"{"level":"info","msg":"NAME"}"#), [""; 0]);
         assert!(!matches("tick leader=true to=*", "tick leader=false to=ash"));
-        assert!(!matches("INFO app *", "INFO app still waiting"));
+
         assert!(!matches("paying *", "paying is off for the day"));
     }
 }

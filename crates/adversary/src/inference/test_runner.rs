@@ -13,6 +13,7 @@ use crate::{Log, Profile};
 #[expect(missing_docs, reason = "the variants are names")]
 pub enum TestRunner {
     Pytest,
+    Unittest,
     Jest,
     Vitest,
     Go,
@@ -65,6 +66,11 @@ impl<'a> CommandWords<'a> {
         let is_go_binary = self.0.first().is_some_and(|program| program.ends_with(".test"));
         if is_go_binary && !has("test.v") {
             Some((TestRunner::Go, "add -test.v"))
+        } else if self
+            .after(&["unittest"])
+            .is_some_and(|words| words.contains(&"-b") || words.contains(&"--buffer"))
+        {
+            Some((TestRunner::Unittest, TestRunner::Unittest.flags()))
         } else if has("Dmaven.test.redirectTestOutputToFile=true") {
             Some((TestRunner::Maven, TestRunner::Maven.flags()))
         } else {
@@ -104,6 +110,7 @@ impl TestRunner {
     pub fn name(self) -> &'static str {
         match self {
             TestRunner::Pytest => "pytest",
+            TestRunner::Unittest => "unittest",
             TestRunner::Jest => "Jest",
             TestRunner::Vitest => "Vitest",
             TestRunner::Go => "go test",
@@ -120,11 +127,35 @@ impl TestRunner {
             TestRunner::Jest => {
                 "start Jest with npx or npm, and leave NODE_OPTIONS and console alone"
             }
+            TestRunner::Unittest => "leave out --buffer",
             TestRunner::Vitest => "add --disableConsoleIntercept --no-file-parallelism",
             TestRunner::Go => "give go test -v -count=1 and one package, or its binary -test.v",
             TestRunner::Maven => "turn off redirectTestOutputToFile",
         }
     }
+}
+
+/// The same for the runners that need no help with their output: unittest, cargo test, node:test, Mocha, RSpec and
+/// PHPUnit.
+static PLAIN_SUMMARY: LazyLock<Option<Regex>> = LazyLock::new(|| {
+    Regex::new(r"^(Ran \d+ tests? in [\d.]+s|test result: ok|[#ℹ] pass \d+$| +\d+ passing \(|\d+ examples?, 0 failures|OK \(\d+ tests?,)").ok()
+});
+
+fn capturing_runner(words: &CommandWords<'_>, logs: &[Log]) -> Option<TestRunner> {
+    let lines = || logs.iter().take(1).flat_map(Events::lines).map(|(_, line)| line);
+    let by_summary =
+        SUMMARIES.iter().find(|(_, summary)| lines().any(|line| summary.is_match(line)));
+    // With enough -q, these print no summary.
+    let by_command = words.of_pytest().map(|_| TestRunner::Pytest);
+    let by_command = by_command.or(words.after(&["mvn", "mvnw"]).map(|_| TestRunner::Maven));
+    by_summary.map(|(runner, _)| *runner).or(by_command)
+}
+
+/// Whether a test runner runs the program.
+pub(super) fn is_suite(command: &str, logs: &[Log]) -> bool {
+    let mut lines = logs.iter().take(1).flat_map(Events::lines);
+    PLAIN_SUMMARY.iter().any(|summary| lines.any(|(_, line)| summary.is_match(line)))
+        || capturing_runner(&CommandWords::new(command), logs).is_some()
 }
 
 /// The outcome of the hazards that show only in the output, unless that is known to arrive as it is printed.
@@ -137,12 +168,7 @@ pub(crate) fn hidden_output(command: &str, profile: &Profile, logs: &[Log]) -> O
         return Some(held_back(runner, advice));
     }
     let lines = || logs.iter().take(1).flat_map(Events::lines).map(|(_, line)| line);
-    let by_summary =
-        SUMMARIES.iter().find(|(_, summary)| lines().any(|line| summary.is_match(line)));
-    // With enough -q, these print no summary.
-    let by_command = words.of_pytest().map(|_| TestRunner::Pytest);
-    let by_command = by_command.or(words.after(&["mvn", "mvnw"]).map(|_| TestRunner::Maven));
-    let runner = by_summary.map(|(runner, _)| *runner).or(by_command)?;
+    let runner = capturing_runner(&words, logs)?;
     if !profile.work.has_live_lines() {
         let hint =
             format!("print a line for each step under the lock; if you do, {}", runner.flags());
@@ -157,7 +183,7 @@ pub(crate) fn hidden_output(command: &str, profile: &Profile, logs: &[Log]) -> O
                 || (names_tests && words.of_pytest().is_some())
         }
         TestRunner::Go => lines().any(|line| line.contains("=== RUN")),
-        TestRunner::Jest | TestRunner::Vitest | TestRunner::Maven => true,
+        TestRunner::Unittest | TestRunner::Jest | TestRunner::Vitest | TestRunner::Maven => true,
     };
     (!shows_logging).then(|| held_back(runner, runner.flags()))
 }

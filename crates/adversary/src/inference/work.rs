@@ -7,7 +7,7 @@ use super::thresholds::{
     BEAT, EMPTY_LEASE, ESCAPED_WORK, LINES_OF_A_PATTERN, NEAR_DENIAL, NEAR_RENEWAL, OUTPUT_LAG,
     PACES_AT_WORK, RARE, RARE_WITH_RENEWALS, STEPS, WRITES,
 };
-use super::words::OF_RENEWERS;
+use super::words::is_about_lease;
 use super::{Hints, median};
 use crate::Role;
 use crate::analysis::activity::Activity;
@@ -16,7 +16,7 @@ use crate::inference::template::{may_name_job, patterns};
 use crate::log::{End, Entry, Event, Events, Log, Micros};
 use crate::profile::Profile;
 use crate::secrets::masked;
-use crate::work::{Recogniser, Work, WorkStep, beats, constant_words, differences, quoted};
+use crate::work::{Recogniser, Work, WorkStep, beats, constant_words, differences, quoted_line};
 
 /// All occurrences of one kind of line or write.
 #[derive(Default)]
@@ -25,6 +25,8 @@ struct Kind {
     /// One that no lease covers.
     outside: Option<String>,
     count: usize,
+    /// How many runs have it under a lease.
+    runs: usize,
     most_in_a_lease: usize,
     /// Whether one came while no worker waited for a lock.
     is_apart_from_waiters: bool,
@@ -69,6 +71,11 @@ fn find_with(
     for (log, activity) in runs {
         count(&mut kinds, log, &activity.ledger.leases, recognise);
     }
+    let mut left_out: BTreeMap<String, bool> = kinds
+        .iter()
+        .filter(|(name, kind)| regex.is_none() && kind.is_locked() && !background.contains(*name))
+        .map(|(name, kind)| (name.clone(), kind.runs == runs.len() && kind.is_apart_from_renewals))
+        .collect();
     kinds.retain(|name, kind| {
         !work.patterns.contains(name) || kind.count >= LINES_OF_A_PATTERN * runs.len()
     });
@@ -81,22 +88,32 @@ fn find_with(
     }
     let trails = |name: &str, kind: &Kind| {
         let is_of_kind = |event| recognise(event).is_some_and(|step| step.kind == name);
-        hints.has_copies
-            && kind.is_line
+        kind.is_line
             && kind.outside.is_some()
             && kind.count >= STEPS * runs.len()
             && !background.contains(name)
-            && runs.iter().zip(data_times).all(|((log, activity), data)| {
-                has_escaped(log, &activity.ledger.leases, data, is_of_kind)
+            && runs.iter().all(|(log, activity)| {
+                repeats_after_release(log, &activity.ledger.leases, is_of_kind)
             })
     };
     let has_work = regex.is_none()
         && kinds.iter().any(|(name, kind)| !background.contains(name) && kind.may_be_work(name));
-    let escaped: Vec<String> = kinds
-        .iter()
-        .filter(|(name, kind)| !has_work && trails(name, kind))
-        .map(|(name, _)| name.clone())
-        .collect();
+    let trailing: Vec<&String> =
+        kinds.iter().filter(|(name, kind)| trails(name, kind)).map(|(name, _)| name).collect();
+    let has_escaped = |name: &&String| {
+        let is_of_kind = |event| recognise(event).is_some_and(|step| step.kind == **name);
+        // A unit test may rightly call the work without its lock.
+        let may_guess = !has_work && !profile.is_suite;
+        hints.has_copies
+            && (regex.is_some()
+                || may_guess
+                    && runs.iter().zip(data_times).all(|((log, activity), data)| {
+                        begins_with_lease(log, &activity.ledger.leases, data, is_of_kind)
+                    }))
+    };
+    let escaped: Vec<String> = trailing.iter().copied().filter(has_escaped).cloned().collect();
+    work.after_release =
+        trailing.first().and_then(|name| kinds[*name].outside.clone()).filter(|_| regex.is_none());
     work.trails = !escaped.is_empty();
     if regex.is_some() {
         let example = line_under_lock(runs);
@@ -107,7 +124,7 @@ fn find_with(
                 None => "--work matches no line of the output, and none arrived under the lock".to_owned(),
             }),
             Some(kind) => kind.outside.as_ref().map(|line| {
-                format!("--work matches a line that came while no lock was held: {line:?}. If that is work, it runs without the lock")
+                format!("--work matches a line that came while no lock was held: {}. If that is work, it runs without the lock", quoted_line(line))
             }),
         };
         if work.problem.is_some() && !work.trails {
@@ -122,6 +139,9 @@ fn find_with(
         let is_leader = profile.is_service()
             && leases.all(|lease| !lease.is_released && lease.let_go.is_none());
         drop_rare_lines(&mut kinds, &mut work, is_leader);
+        left_out.retain(|name, _| !kinds.contains_key(name));
+        work.left_out = left_out;
+        work.follows_renewals = kinds.values().all(|kind| !kind.is_apart_from_renewals);
         for (name, kind) in &kinds {
             if kind.is_line { &mut work.lines } else { &mut work.writes }.insert(name.clone());
         }
@@ -142,12 +162,10 @@ fn drop_rare_lines(kinds: &mut BTreeMap<String, Kind>, work: &mut Work, is_leade
     let is_leaders = |kind: &Kind| is_leader && kind.is_line && kind.is_apart_from_renewals;
     let of_leader = kinds.values().filter(|kind| is_leaders(kind));
     work.slowest_gap = of_leader.filter_map(|kind| median(kind.gaps.clone())).max().unwrap_or(0);
-    kinds.retain(|name, kind| {
+    kinds.retain(|_, kind| {
         let is_frequent =
             kind.count * if kind.is_apart_from_renewals { RARE } else { RARE_WITH_RENEWALS } > most;
-        let is_work = !kind.is_line || is_leaders(kind) || is_frequent;
-        work.rare_lines.extend((!is_work && kind.is_apart_from_renewals).then(|| name.clone()));
-        is_work
+        !kind.is_line || is_leaders(kind) || is_frequent
     });
 }
 
@@ -159,33 +177,42 @@ fn line_under_lock<'t>(runs: &[(&'t Log, &Activity<'_>)]) -> Option<&'t str> {
     lines.get(lines.len() / 2).map(|(_, line)| *line)
 }
 
-/// Whether a kind of line begins under a lease, or right after one that has protected nothing, and then goes on.
-fn has_escaped<'t>(
+/// Whether a kind of line never comes before the first lease, and has several beats between a release and the next lease.
+fn repeats_after_release<'t>(
+    log: &'t Log,
+    leases: &[Lease],
+    is_of_kind: impl Fn(&'t Event) -> bool,
+) -> bool {
+    let times = log.events().filter(|(_, event)| is_of_kind(event)).map(|(at, _)| at);
+    let outside = beats(
+        times.filter(|at| leases.iter().all(|lease| !(lease.from..=end(lease)).contains(at))),
+    );
+    let latest = |at: &Micros| leases.iter().rposition(|lease| lease.from <= *at);
+    let mut breaks = outside.chunk_by(|one, next| latest(one) == latest(next));
+    // A service may take a lock once, to set itself up, and then report for ever.
+    let is_endless = log.end == End::Stopped
+        && leases.len() == 1
+        && matches!(outside[..], [.., before, last] if log.until - last < PACES_AT_WORK * (last - before));
+    !is_endless
+        && outside.first().and_then(latest).is_some()
+        && breaks.any(|beats| {
+            beats.len() >= STEPS && latest(&beats[0]).is_some_and(|index| leases[index].is_released)
+        })
+}
+
+/// Whether a kind of line begins under a lease, or right after one that has protected nothing.
+fn begins_with_lease<'t>(
     log: &'t Log,
     leases: &[Lease],
     data_times: &[Micros],
     is_of_kind: impl Fn(&'t Event) -> bool,
 ) -> bool {
-    let times = log.events().filter(|(_, event)| is_of_kind(event)).map(|(at, _)| at);
-    let times: Vec<Micros> = times.collect();
-    let Some(lease) =
-        times.first().and_then(|first| leases.iter().rfind(|lease| lease.from <= *first))
-    else {
-        return false;
-    };
-    let uses_data = data_times.iter().any(|at| lease.covers(*at));
-    let is_empty = lease.until - lease.from < EMPTY_LEASE && !uses_data;
-    let is_outside =
-        |at: &&Micros| leases.iter().all(|lease| !(lease.from..=end(lease)).contains(*at));
-    let outside = beats(times.iter().filter(is_outside).copied());
-    // A service may take a lock once, to set itself up, and then report for ever.
-    let is_endless = log.end == End::Stopped
-        && leases.len() == 1
-        && matches!(outside[..], [.., before, last] if log.until - last < PACES_AT_WORK * (last - before));
-    lease.is_released
-        && !is_endless
-        && (lease.covers(times[0]) || is_empty && times[0] < lease.until + ESCAPED_WORK)
-        && outside.len() >= STEPS
+    let Some((first, _)) = log.events().find(|(_, event)| is_of_kind(event)) else { return false };
+    leases.iter().rfind(|lease| lease.from <= first).is_some_and(|lease| {
+        let uses_data = data_times.iter().any(|at| lease.covers(*at));
+        let is_empty = lease.until - lease.from < EMPTY_LEASE && !uses_data;
+        lease.covers(first) || is_empty && first < lease.until + ESCAPED_WORK
+    })
 }
 
 /// The lines that repeat in each run, whatever the locks.
@@ -219,15 +246,15 @@ pub(super) fn repeated(
 fn with_pace(mut work: Work, logs: &[&Log]) -> Work {
     let recogniser = Recogniser::new(&work);
     let mut gaps: BTreeMap<String, Vec<Micros>> = BTreeMap::new();
-    let mut openings: Vec<&str> = Vec::new();
+
     let mut lines: BTreeMap<String, [Vec<&str>; 2]> = BTreeMap::new();
     for (run, log) in logs.iter().enumerate() {
         let mut times: BTreeMap<String, Vec<Micros>> = BTreeMap::new();
         for Entry { at, event, .. } in &log.entries {
             let Some(step) = recogniser.step(event) else { continue };
             if let Event::Line(line) = event {
-                work.examples.entry(step.kind.clone()).or_insert_with(|| quoted(event));
-                openings.extend(times.is_empty().then_some(line.as_str()));
+                work.first_lines.entry(step.kind.clone()).or_insert_with(|| line.clone());
+                work.vocabulary.extend(work.new_words(&step.kind, event));
                 lines.entry(step.kind.clone()).or_default()[run.min(1)].push(line);
             }
             times.entry(step.kind).or_default().push(*at);
@@ -242,7 +269,7 @@ fn with_pace(mut work: Work, logs: &[&Log]) -> Work {
     if work.trails {
         work.gap = work.pace;
     }
-    work.opening = constant_words(&openings);
+
     for (kind, runs) in lines {
         // A service may have had time for only one of its jobs.
         let words = constant_words(&runs[0]);
@@ -256,15 +283,19 @@ fn with_pace(mut work: Work, logs: &[&Log]) -> Work {
 }
 
 impl Kind {
+    /// Whether only a holder of a lock was seen to do it.
+    fn is_locked(&self) -> bool {
+        self.outside.is_none() && self.is_before_release && self.is_apart_from_waiters
+    }
+
+    fn is_renewers(&self, name: &str) -> bool {
+        !self.is_apart_from_renewals && is_about_lease(name)
+    }
+
     fn may_be_work(&self, name: &str) -> bool {
-        let is_renewers = !self.is_apart_from_renewals && OF_RENEWERS.are_in(name);
         let is_frequent =
             if self.is_line { self.most_in_a_lease >= STEPS } else { self.count >= WRITES };
-        self.outside.is_none()
-            && self.is_before_release
-            && is_frequent
-            && self.is_apart_from_waiters
-            && !is_renewers
+        self.is_locked() && is_frequent && !self.is_renewers(name)
     }
 }
 
@@ -311,9 +342,7 @@ fn count<'t>(
         let named = held.iter().rfind(|(_, lease)| step.names(&lease.key));
         kind.is_anonymous |= named.is_none();
         let Some(&(index, lease)) = named.or(held.last()) else {
-            kind.outside.get_or_insert_with(|| {
-                line.map_or(String::new(), |line| masked(line).chars().take(60).collect())
-            });
+            kind.outside.get_or_insert_with(|| line.cloned().unwrap_or_default());
             continue;
         };
         let has_waiter = has_between(&denials, at - NEAR_DENIAL, at + NEAR_DENIAL)
@@ -331,5 +360,8 @@ fn count<'t>(
         }
         *last = *at;
         kind.most_in_a_lease = kind.most_in_a_lease.max(*count);
+    }
+    for name in BTreeSet::from_iter(in_lease.into_keys().map(|(name, _)| name)) {
+        kinds.entry(name).or_default().runs += 1;
     }
 }

@@ -15,6 +15,8 @@ struct Layout {
     sure_locks: Vec<Key>,
     scripts: Vec<Vec<u8>>,
     traffic: Option<Box<Traffic>>,
+    #[serde(default)]
+    are_keys_permanent: bool,
     others: Vec<Layout>,
 }
 
@@ -30,6 +32,7 @@ pub(crate) fn serialize<S: Serializer>(log: &Log, serializer: S) -> Result<S::Ok
         sure_locks: log.sure_locks.clone(),
         scripts: log.scripts.clone(),
         traffic: log.traffic.clone(),
+        are_keys_permanent: log.are_keys_permanent,
         others: (1..log.copy_count()).map(of_copy).collect(),
         ..of_copy(0)
     };
@@ -37,12 +40,31 @@ pub(crate) fn serialize<S: Serializer>(log: &Log, serializer: S) -> Result<S::Ok
 }
 
 pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Log, D::Error> {
-    let Layout { events, until, end, logged, sure_locks, scripts, traffic, others } =
-        Layout::deserialize(deserializer)?;
+    let Layout {
+        events,
+        until,
+        end,
+        logged,
+        sure_locks,
+        scripts,
+        traffic,
+        are_keys_permanent,
+        others,
+    } = Layout::deserialize(deserializer)?;
     let mut entries = Log::of(events).entries;
     for (copy, other) in (1..).zip(others) {
         entries.extend(other.events.into_iter().map(|(at, event)| Entry { at, copy, event }));
     }
     entries.sort_by_key(|entry| entry.at);
-    Ok(Log { entries, until, end, logged, sure_locks, scripts, traffic, ..Log::default() })
+    Ok(Log {
+        entries,
+        until,
+        end,
+        logged,
+        sure_locks,
+        scripts,
+        traffic,
+        are_keys_permanent,
+        ..Log::default()
+    })
 }

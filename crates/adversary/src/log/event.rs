@@ -109,6 +109,11 @@ impl Event {
         }
     }
 
+    /// Whether it empties this database of this server.
+    pub(crate) fn flushes(&self, server: usize, number: u32) -> bool {
+        matches!(self, Event::Flushed { node, database } if *node == server && database.is_none_or(|own| own == number))
+    }
+
     pub(crate) fn request(&self) -> Option<&Request> {
         if let Event::Request(request) = self { Some(request) } else { None }
     }

@@ -58,6 +58,8 @@ pub struct Log {
     pub passed_before: Option<bool>,
     /// Whether any key has expired at a server. Only in schedules.
     pub has_expired_keys: bool,
+    /// Whether keys are left, and none has a TTL or what may be a time. Only in runs of copies with a crash.
+    pub are_keys_permanent: bool,
 }
 
 /// An event, with its time and its copy.

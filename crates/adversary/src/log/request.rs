@@ -32,6 +32,9 @@ pub struct Request {
     pub fault: Option<Fault>,
     /// The token among its arguments, if that is known.
     pub token: Option<Token>,
+    /// Equal for requests with equal arguments. That tells waiters apart whose tokens were never stored.
+    #[serde(default)]
+    pub arguments: u64,
     /// The key before it ran.
     pub before: Option<Stored>,
     /// The key after it ran.
@@ -134,7 +137,12 @@ impl Request {
 
     /// Whether it is an attempt that has found the lock taken.
     pub(crate) fn is_denied(&self) -> bool {
-        self.role() == Some(Role::Acquire) && self.error.is_none() && self.effect() == Effect::None
+        // A grant leaves the further keys of its script alone, such as a signal with a similar name.
+        let may_be_lock = self.position == 0 || self.before.is_some();
+        may_be_lock
+            && self.role() == Some(Role::Acquire)
+            && self.error.is_none()
+            && self.effect() == Effect::None
     }
 }
 

@@ -2,6 +2,7 @@
 //!
 //! - **Violated** if a job of an undisturbed run has ended with a release that left its key, and no request of that
 //!   kind has ever had an effect. A test that releases another's lock on purpose has releases that work, too.
+//!   Also if the lock history has seen a refused release, as of the wrong key, and its lease was never released.
 //!
 //! Reports list this hazard only if it is found.
 
@@ -13,7 +14,7 @@ use super::{Oracle, Violation};
 use crate::analysis::Run;
 use crate::analysis::activity::LockRequest;
 use crate::inference::thresholds::OUTPUT_LAG;
-use crate::log::{Effect, Events};
+use crate::log::{Effect, Events, Logged};
 use crate::{Hazard, Role};
 
 pub(super) struct FutileRelease;
@@ -32,7 +33,7 @@ impl Oracle for FutileRelease {
         let mut releases = run.first().requests.iter().filter(|ran| ran.role == Role::Release);
         let futile =
             releases.find(|ran| !effective.contains(&*ran.request.signature) && ends_job(run, ran));
-        Vec::from_iter(futile.map(|ran| {
+        let futile = futile.map(|ran| {
             let hazard = Hazard::Logged(Cause::ReleaseRefused);
             let text = format!(
                 "its release left {} locked, and no release had any effect",
@@ -46,8 +47,33 @@ impl Oracle for FutileRelease {
                 severity: Severity::Error,
                 ..Violation::at_request(hazard, ran, text)
             }
-        }))
+        });
+        Vec::from_iter(
+            futile.or_else(|| run.log.logged.iter().find_map(|logged| misdirected(run, logged))),
+        )
     }
+}
+
+fn misdirected(
+    run: &Run<'_>,
+    Logged { hazard, key, at, remedy, .. }: &Logged,
+) -> Option<Violation> {
+    let leases = &run.first().ledger.leases;
+    let lease =
+        leases.iter().find(|lease| lease.key == *key && lease.covers(*at) && !lease.is_released)?;
+    let may_be_meant =
+        run.profile.is_suite && run.first().leases(lease.lock).any(|other| other.is_released);
+    (*hazard == Hazard::Logged(Cause::ReleaseRefused) && lease.last_grant() < *at && !may_be_meant)
+        .then(|| Violation {
+            remedy: remedy.clone(),
+            severity: Severity::Error,
+            ..Violation::new(
+                *hazard,
+                *at,
+                key,
+                format!("its release was refused, and left {key} locked"),
+            )
+        })
 }
 
 /// Whether a lease has outlived this release, without a further renewal or step.

@@ -8,7 +8,7 @@
 use leasehold_history::words::duration;
 
 use super::expired_lease::return_after_expiry;
-use super::requirements::{Aim, Program, open, too_short};
+use super::requirements::{Aim, Program, ends_too_soon, open};
 use super::{Oracle, Violation};
 use crate::analysis::Run;
 use crate::analysis::ledger::Lease;
@@ -27,7 +27,7 @@ impl Oracle for FutileRenewal {
         program.renews()?;
         let ttl = program.lock.ttl.unwrap_or(0);
         let has_tried = program.lock.leases().any(|lease| lease.renewals > 0 || lease.length > ttl);
-        if has_tried { open() } else { Err(too_short(ttl)) }
+        if has_tried { open() } else { Err(ends_too_soon(ttl)) }
     }
 
     fn violations(&self, run: &Run<'_>) -> Vec<Violation> {

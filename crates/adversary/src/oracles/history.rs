@@ -33,6 +33,15 @@ impl Oracle for History {
 
 fn is_explained(run: &Run<'_>, Logged { hazard, key, .. }: &Logged) -> bool {
     use Cause::{ExpiredNobodyHolds, NeverReleased, TakenAfterExpiry, WriteRefused};
+    // To the history, a result is the token of another holder.
+    if run
+        .first()
+        .ledger
+        .latest(key)
+        .is_some_and(|lease| run.profile.locks[lease.lock].stores_result())
+    {
+        return true;
+    }
     let Hazard::Logged(cause) = hazard else {
         return matches!(
             hazard,

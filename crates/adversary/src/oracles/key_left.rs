@@ -1,13 +1,14 @@
 //! A program releases its keys on paths of failure too.
 //!
-//! - **Violated** if it has ended with a key that it took before another was denied, or before its next job.
+//! - **Violated** if it has ended with a key that it got while another was denied, before its next job, or inside
+//!   a lock that the same script takes.
 //! - **Held** if a rival had the lock, and the program has left no such key.
 //! - **Unknown** for a service that holds several keys at once, because that never ends.
 
 use leasehold_history::words::duration;
 
 use super::requirements::{Aim, Program, open};
-use super::{Oracle, Violation};
+use super::{Basis, Oracle, Violation};
 use crate::analysis::Run;
 use crate::analysis::ledger::Lease;
 use crate::log::{End, Events, NEVER};
@@ -46,6 +47,7 @@ impl Oracle for KeyLeft {
             let text = format!("it ended without releasing {key}, which stays locked for {rest}");
             Violation {
                 remedy: RELEASE_ALL.to_owned(),
+                basis: if log.fired(0).is_some() { Basis::Requests } else { Basis::Plan },
                 ..Violation::new(Hazard::KeyLeft, log.until, key, text)
             }
         }))
@@ -60,12 +62,20 @@ fn is_release_owed(run: &Run<'_>, index: usize) -> bool {
     let leases = &run.first().ledger.leases;
     let lease = &leases[index];
     let Some((denied, key)) = run.log.fired(0) else {
-        return leases[index + 1..]
-            .iter()
-            .any(|later| later.lock == lease.lock && later.is_released);
+        let locks = &run.profile.locks;
+        let is_outer = |outer: &Lease| {
+            outer.is_released
+                && outer.covers(lease.from)
+                && locks[outer.lock]
+                    .scripts_to_acquire()
+                    .any(|script| locks[lease.lock].usages.contains_key(script))
+        };
+        return leases[..index].iter().any(is_outer)
+            || leases[index + 1..]
+                .iter()
+                .any(|later| later.lock == lease.lock && later.is_released);
     };
     lease.key != *key
-        && lease.from <= denied
         && run.profile.locks[lease.lock].leases().all(|usual| usual.is_released)
         && run.first().steps.iter().all(|step| step.at < denied)
 }

@@ -5,6 +5,7 @@
 
 pub(crate) mod hit;
 pub(crate) mod judgement;
+mod left_out;
 mod race_remedy;
 pub(crate) mod requirements;
 #[cfg(test)]

@@ -1,13 +1,19 @@
 //! A lock's key always has a TTL, so that a crash does not block it for ever.
 //!
 //! - **Violated** if a renewal removes the TTL, or if the program has ended and a key without one stays.
-//! - **Held** if the program was killed right after its grant, and the key had a TTL.
+//!   For an opaque lock: if another copy tries in vain after a crash, and nothing at the servers can expire.
+//! - **Held** if the program was killed right after its grant and the key had a TTL, or if another copy took over.
+//! - **Unknown** if none has, but something may still expire.
+
+use leasehold_history::Severity;
 
 use super::{Basis, Oracle, Violation};
 use crate::analysis::Run;
 use crate::analysis::activity::Activity;
-use crate::log::{Effect, End, NEVER};
-use crate::{Hazard, Role};
+use crate::inference::thresholds::STEPS;
+use crate::log::{Effect, End, Event, Events, NEVER};
+use crate::verdict::Outcome;
+use crate::{Fault, Hazard, Role};
 
 pub(super) struct NoTtl;
 
@@ -16,8 +22,14 @@ impl Oracle for NoTtl {
         &[Hazard::NoTtl]
     }
 
+    fn unknown(&self, _: Hazard, run: &Run<'_>) -> Option<Outcome> {
+        (run.alone().is_none() && run.takeover().is_none()).then(|| {
+            Outcome::not_checked("no other copy took over", "if one does later, raise --patience")
+        })
+    }
+
     fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
-        let Some(copy) = run.alone() else { return Vec::new() };
+        let Some(copy) = run.alone() else { return Vec::from_iter(blocked_for_ever(run)) };
         let found = removed_ttl(copy).or_else(|| {
             let key =
                 copy.ledger.key_without_ttl().filter(|_| matches!(run.log.end, End::Exited(_)))?;
@@ -25,6 +37,25 @@ impl Oracle for NoTtl {
         });
         Vec::from_iter(found.map(|violation| violation.on(Basis::Requests)))
     }
+}
+
+fn blocked_for_ever(run: &Run<'_>) -> Option<Violation> {
+    let (killed, ..) = run.log.faults().find(|(_, fault, _)| *fault == Fault::Kill)?;
+    let later = run.others()[0].log.events().filter(|(at, _)| *at > killed);
+    let tries = later.filter(|(_, event)| matches!(event, Event::Write { .. } | Event::Exited(_)));
+    let has_tried = tries.count() >= STEPS && run.log.end == End::CutOff;
+    (run.lock.is_opaque && run.log.are_keys_permanent && has_tried && run.takeover().is_none())
+        .then(|| Violation {
+            // A marker that stays after a finished job may be meant to let it run at most once.
+            severity: if run.lock.is_given_back { Severity::Error } else { Severity::Warning },
+            ..Violation::new(
+                Hazard::NoTtl,
+                run.log.until,
+                "",
+                "no other copy took over, and nothing in Redis is due to expire",
+            )
+            .on(Basis::Requests)
+        })
 }
 
 fn removed_ttl(copy: &Activity<'_>) -> Option<Violation> {

@@ -2,7 +2,7 @@
 //!
 //! - **Violated** if a request has changed the key of a rival, or that of a copy which no fault had disturbed.
 //! - **Held** if a rival had the key at a release or a renewal, and kept it unchanged.
-//! - **Unknown** if no release or renewal was seen.
+//! - **Unknown** if no release or renewal was seen, or if a result has replaced the rival's marker.
 
 use super::requirements::{Aim, Program};
 use super::{Basis, Oracle, Violation};
@@ -11,6 +11,7 @@ use crate::analysis::activity::LockRequest;
 use crate::analysis::contention::Intrusion;
 use crate::analysis::ledger::Anomaly;
 use crate::log::Effect;
+use crate::verdict::Outcome;
 use crate::{Fault, Hazard, Role, Step};
 
 pub(super) struct Ownership;
@@ -27,6 +28,16 @@ impl Oracle for Ownership {
     fn fault(&self, hazard: Hazard) -> Option<Step> {
         (hazard == Hazard::DeletedByAnothersRelease)
             .then(|| Step::first(Fault::Steal, Role::Release))
+    }
+
+    fn unknown(&self, _: Hazard, run: &Run<'_>) -> Option<Outcome> {
+        let mut releases = run
+            .first()
+            .requests
+            .iter()
+            .filter(|ran| ran.role == Role::Release && ran.follows_rival);
+        (run.lock.stores_result() && releases.any(|ran| ran.request.effect() != Effect::None))
+            .then(|| Outcome::out_of_reach("a late holder stores its result over the marker of the next, which may be harmless"))
     }
 
     fn violations(&self, run: &Run<'_>) -> Vec<Violation> {

@@ -4,17 +4,12 @@ use leasehold_history::words::duration;
 
 use super::oracle_of;
 use crate::Hazard;
-use crate::inference::thresholds::TTLS_IN_A_RUN;
+use crate::inference::thresholds::{STEPS, TTLS_IN_A_RUN};
 use crate::log::{Micros, SECOND};
 use crate::profile::{Lock, Profile};
 use crate::verdict::Outcome;
 
-/// What a program without visible work lacks.
-pub const ADD_CHECK: &str = "say what must hold: --once REGEX for a line that must not be printed twice, or \
-    --verify COMMAND to check the data; --work names steps that it already shows";
 pub(crate) const ONLY_COPIES: &str = "only copies can test this form of lock";
-pub(super) const SHOW_WORK: &str = "print a line such as \"work orders:42\" for each step, unbuffered and only \
-                         under the lock, and add --work '^work (\\S+)'";
 
 /// `Ok` if runs can look for a hazard, with its outcome if they hit and do not show it. Otherwise, its outcome.
 pub(crate) type Aim = Result<Outcome, Outcome>;
@@ -72,7 +67,7 @@ impl Program<'_> {
             return Err(Outcome::not_applicable("the lock is not renewed"));
         }
         let reason = "no renewal was seen, but the jobs may be too short for one";
-        Err(Outcome::not_checked(reason, &longer_job(ttl)))
+        Err(Outcome::not_checked(reason, &format!("if the lock is renewed, {}", longer_job(ttl))))
     }
 
     pub(crate) fn shows_work(&self) -> Aim {
@@ -97,10 +92,51 @@ impl Program<'_> {
             (Some(_), None) => {
                 "flush each line as it is printed, and let no pipe or test runner capture it"
             }
-            (None, None) => ADD_CHECK,
+            (None, None) => profile.more_evidence(),
         };
         let outcome = Outcome::not_checked(problem.unwrap_or("no work was seen"), hint);
         Outcome { is_due_to_work_regex: problem.is_some(), ..outcome }
+    }
+
+    /// Steps that come only with renewals, and not before the first of those is due, may be a renewer's lines beside
+    /// silent work. A loop that renews after each step looks the same, so `--require all` does not insist.
+    pub(super) fn may_show_only_renewer(&self) -> Option<Outcome> {
+        let work = &self.profile.work;
+        let begins_late = self.lock.leases().all(|lease| 2 * lease.first_step > work.pace);
+        let line =
+            work.first_lines.values().next().filter(|_| work.follows_renewals && begins_late)?;
+        Some(Outcome { is_out_of_reach: true, ..work.ask_about(line, "comes only with renewals") })
+    }
+
+    pub(super) fn unattributed_work(&self) -> Outcome {
+        let hint = match self.profile.work.regex {
+            Some(_) => {
+                "let the first group of your expression pick out a part of the key, as in 'order (\\d+)'"
+            }
+            None if self.profile.work.lines.is_empty() => self.profile.more_evidence(),
+            None => {
+                "if each step has one key, let a group pick out a part of it, as in --work 'order (\\d+)'"
+            }
+        };
+        Outcome::not_checked("several keys are held at once, and the work names none", hint)
+    }
+
+    /// For a hazard that needs steps which go on for this long.
+    pub(crate) fn too_short(&self, needed: Micros) -> Outcome {
+        let lock = self.lock;
+        let needed = needed.max(lock.longest(|lease| lease.length));
+        let would_overrun =
+            !lock.is_renewed() && lock.ttl.is_some_and(|ttl| whole_seconds(needed) * SECOND >= ttl);
+        let has_loop = lock.leases().any(|lease| lease.steps >= STEPS);
+        if has_loop && !would_overrun {
+            return ends_too_soon(needed);
+        }
+        let harness = &self.profile.harness;
+        let hint = match (harness.has_check(), harness.loses_lock || self.profile.is_service()) {
+            (true, false) => "if your data must survive a lost lock, add --lose-lock",
+            _ => self.profile.more_evidence(),
+        };
+        Outcome::not_checked("a job has too few steps to show whether it stops", hint)
     }
 
     /// For scenarios that wait until a lease has ended.
@@ -128,17 +164,34 @@ pub(crate) fn open() -> Aim {
     Ok(Outcome::clean())
 }
 
-pub(super) fn unattributed_work() -> Outcome {
-    Outcome::not_checked("several keys are held at once, and the work names none", SHOW_WORK)
+impl Profile {
+    /// The options that would show more of a program, without those that the user has given.
+    pub fn more_evidence(&self) -> &'static str {
+        match (self.harness.has_check(), self.is_work_named) {
+            (false, false) => {
+                "say what must hold: --once REGEX for a line that must not be printed twice, or \
+                 --verify COMMAND to check the data; --work names steps that it already shows"
+            }
+            (false, true) => {
+                "say what must hold: --once REGEX for a line that must not be printed twice, or \
+                 --verify COMMAND to check the data"
+            }
+            (true, _) => "",
+        }
+    }
 }
 
-pub(crate) fn too_short(needed: Micros) -> Outcome {
+pub(super) fn ends_too_soon(needed: Micros) -> Outcome {
     Outcome::not_checked("the work ends too soon", &longer_job(needed))
+}
+
+fn whole_seconds(time: Micros) -> i64 {
+    time / SECOND + 1
 }
 
 fn longer_job(needed: Micros) -> String {
     if needed > 60 * SECOND {
         return "use a TTL of a few seconds in the test".to_owned();
     }
-    format!("let a job work for {}s, or use a shorter TTL in the test", needed / SECOND + 1)
+    format!("let a job work for {}s, or use a shorter TTL in the test", whole_seconds(needed))
 }

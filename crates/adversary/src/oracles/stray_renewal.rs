@@ -2,19 +2,20 @@
 //!
 //! - **Violated** if a stray stores the key again, or if the program complains about its reply.
 //! - **Held** if a renewal was on its way when the work ended, and the release waited for it, or it had no effect.
-//! - **Unknown** if the program then ends without a release, or if a test runner may have hidden a complaint.
+//! - **Unknown** if the program then ends without a release, if a test runner may have hidden a complaint, or if
+//!   it later prints something new that may be one.
 
 use super::requirements::{Aim, Program};
 use super::{Oracle, Violation};
 use crate::analysis::Run;
 use crate::analysis::activity::{Activity, LockRequest};
 use crate::inference::thresholds::{OUTPUT_LAG, PROMPT_COMPLAINT};
-use crate::inference::words::{ABOUT_LOCKS, COMPLAINTS, TIMEOUTS};
+use crate::inference::words::{COMPLAINTS, TIMEOUTS, is_about_lease};
 use crate::log::{Effect, Entry, Events, Log, Micros, NEVER, Request};
 use crate::profile::Profile;
 use crate::secrets::masked;
 use crate::verdict::Outcome;
-use crate::work::Recogniser;
+use crate::work::{Recogniser, shortened};
 use crate::{Fault, Hazard, Role};
 
 pub(super) struct StrayRenewal;
@@ -39,7 +40,22 @@ impl Oracle for StrayRenewal {
             let reason = "the program ends without a release when a renewal is delayed";
             return Some(Outcome::not_checked(reason, "release the lock on that path too"));
         }
-        copy.strays().find(is_refused)?;
+        let stray = copy.strays().find(is_refused)?;
+        let is_news = |(at, line): &(Micros, &str)| {
+            *at > stray.at
+                && !run.profile.is_usual(line)
+                && copy.steps.binary_search_by_key(at, |step| step.at).is_err()
+        };
+        if let Some((_, line)) = run.log.lines().find(is_news) {
+            let reason = format!(
+                "a renewal ran after the release, and \"{}\" may be a complaint about that",
+                shortened(line)
+            );
+            return Some(Outcome::doubt(
+                reason,
+                "if it is, wait for the renewer before the release",
+            ));
+        }
         let hidden = run.profile.hidden_output.clone()?;
         Some(Outcome {
             reason: format!("a renewal ran after the release, but {}", hidden.reason),
@@ -89,7 +105,9 @@ fn prompt_harm(profile: &Profile, copy: &Activity<'_>) -> Option<Violation> {
         if at >= until || profile.is_usual(line) || recogniser.step(event).is_some() {
             continue;
         }
-        if !is_about_timeout(line, at - last_stray) {
+        let delay = at - last_stray;
+        let says_so = COMPLAINTS.are_in(line) || is_about_lease(line);
+        if delay <= OUTPUT_LAG || says_so && !is_about_timeout(line, delay) {
             return found(at, key, &complaint("then", line));
         }
         // Redisson gives up on its release without closing the connection.
@@ -124,7 +142,7 @@ fn late_complaint(Run { profile, log, .. }: &Run<'_>, copy: &Activity<'_>) -> Op
         return None;
     }
     let (at, line) = log.lines().filter(|(at, _)| *at > stray.at).find(|(at, line)| {
-        (at - stray.at < PROMPT_COMPLAINT || ABOUT_LOCKS.are_in(line))
+        (at - stray.at < PROMPT_COMPLAINT || is_about_lease(line))
             && COMPLAINTS.are_in(line)
             && !is_about_timeout(line, at - stray.at)
             && !profile.is_usual(line)
@@ -168,7 +186,11 @@ mod tests {
         case.violated(&format!("{race}, 1010 set sent=900"), "stored the key again");
         case.violated(&format!("{refused}, 1015 print already taken"), "then it printed");
         case.violated(&format!("{refused}, 1500 print lock error"), "later it printed");
-        case.held(&format!("{refused}, 1200 print release timed out"));
+        case.held(&refused);
+        for news in ["1200 print release timed out", "1200 print 释放超时", "1500 print 锁错误"]
+        {
+            case.unknown(&format!("{refused}, {news}"), "may be a complaint");
+        }
         case.profile.hidden_output = Some(Outcome::not_checked("output is hidden", ""));
         case.unknown(&refused, "but output is hidden");
     }

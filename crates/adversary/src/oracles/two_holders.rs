@@ -13,21 +13,22 @@
 //!
 //!   An overlap is reported under the name of its [`cause`], such as `works_after_pause`. It is `two_holders` only if
 //!   a copy works on after its own release, or if no cause shows.
-//! - **Held** if the second copy has tried to get the lock, and there was no overlap with that name.
+//! - **Held** if the second copy has tried to get the lock, and there was no overlap with that name. If the steps are
+//!   too few to overlap, they must come before the release, and a denied copy must show nothing of its locked section.
 //! - **Unknown** if an overlap could not have been seen: in this program (see `requires`), or in this run (see
 //!   [`reach`]).
 
 use leasehold_history::words::duration;
 
 use super::race_remedy::one_request;
-use super::requirements::{Aim, Program, SHOW_WORK, open, unattributed_work};
+use super::requirements::{Aim, Program, open};
 use super::{Basis, Oracle, Violation};
 use crate::analysis::Run;
 use crate::analysis::interleaving::Interleaving;
 use crate::analysis::overlap::{Overlap, Overlaps, Stretch};
-use crate::inference::exclusion::NO_ATTEMPT;
+use crate::inference::exclusion::{CLEARS, NO_ATTEMPT};
 use crate::log::{Events, Micros};
-use crate::profile::{Exclusion, Sample, Source};
+use crate::profile::{Exclusion, Sample};
 use crate::schedule::Turns;
 use crate::verdict::Outcome;
 use crate::work::quoted;
@@ -40,25 +41,50 @@ impl Oracle for TwoHolders {
         &[Hazard::TwoHolders]
     }
 
-    /// Each error makes the hazard "not checked" without a run. With `open()`, runs decide.
+    /// Each error makes the hazard "not checked" without a run. Otherwise, runs can find it.
     fn requires(&self, _: Hazard, program: Program<'_>) -> Aim {
         let Program { profile, lock, .. } = program;
-        if let Exclusion::Apart(reason) = &lock.exclusion {
+        let work = &profile.work;
+        // Lines after a job are normal in a suite or a service, so `--require all` does not insist there.
+        let after_release = work.after_release.as_ref().map(|line| {
+            let doubt = work.ask_about(line, "repeats after the release");
+            let hint = if profile.is_suite {
+                format!("run only the tests that take the lock; {}", doubt.hint)
+            } else {
+                doubt.hint
+            };
+            Outcome { hint, is_out_of_reach: profile.is_suite || profile.is_service(), ..doubt }
+        });
+        match &lock.exclusion {
+            Exclusion::Apart(reason) if reason == CLEARS => Err(Outcome::doubt(reason, KEEP_KEY)),
             // Two copies never compete: for example, the lock is a shared one, or they flush each other's keys.
-            Err(Outcome::without_copies(reason))
-        } else if lock.exclusion == Exclusion::OwnKeys {
-            Err(Outcome::without_copies("each has keys of its own"))
-        } else if !lock.has_work() && !profile.work.trails {
-            // No step was seen under the lock, nor right after its release.
-            Err(program.no_work())
-        } else if !profile.can_attribute(lock) {
-            Err(unattributed_work())
-        } else if profile.work.pace == 0 {
-            // All steps come at once.
-            Err(Outcome::not_checked("the work ends too soon", SHOW_WORK))
-        } else {
-            open()
+            Exclusion::Apart(reason) => Err(Outcome {
+                is_out_of_reach: true,
+                ..after_release.unwrap_or(Outcome::without_copies(reason))
+            }),
+            Exclusion::OwnKeys => Err(Outcome::without_copies("each has keys of its own")),
+            _ if !lock.has_work() && !work.trails => {
+                Err(after_release.unwrap_or(program.no_work()))
+            }
+            _ if !profile.can_attribute(lock) => {
+                Err(after_release.unwrap_or(program.unattributed_work()))
+            }
+            _ if work.problem.is_some() => Ok(program.no_work()),
+            Exclusion::Untried | Exclusion::Excluded => after_release
+                .or_else(|| hidden_overlap(program))
+                .or_else(|| program.may_show_only_renewer())
+                .map_or_else(open, Ok),
         }
+    }
+
+    /// For the run in which a single copy is denied.
+    fn unknown(&self, _: Hazard, run: &Run<'_>) -> Option<Outcome> {
+        let copy = run.alone()?;
+        let works = copy
+            .unprotected
+            .first()
+            .map(|_| Outcome::not_checked("a denied copy works", "fix that first"));
+        works.or_else(|| super::left_out::begins(run, copy))
     }
 
     fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
@@ -79,6 +105,28 @@ impl Oracle for TwoHolders {
     }
 }
 
+/// Why two holders could work at once without showing an overlap.
+fn hidden_overlap(Program { profile, lock, .. }: Program<'_>) -> Option<Outcome> {
+    let doubt = |reason| Outcome::doubt(reason, profile.more_evidence());
+    let can_overlap = lock.leases().any(|lease| lease.can_overlap);
+    if lock.is_opaque && !can_overlap {
+        return Some(doubt(
+            "each of its lines may come only once in a job, which shows no overlap",
+        ));
+    }
+    if lock.has_late_output && !can_overlap {
+        return Some(doubt(
+            "it prints or writes after the release, and its steps are too few to overlap",
+        ));
+    }
+    // Most re-entries are nested calls, so `--require all` does not insist.
+    lock.is_reentered.then(|| Outcome {
+        is_out_of_reach: true,
+        ..doubt("the lock is re-entered, and Redis cannot tell whether by the same task")
+    })
+}
+
+const KEEP_KEY: &str = "remove that deletion, and let the TTL free the lock after a crash";
 const RELEASE_LAST: &str = "Release only when the work has ended: await it, also in a signal handler, and \
                             let only the outermost holder release.";
 const NAME_WORK: &str = " If these lines need no lock, name those that do with --work.";
@@ -101,8 +149,7 @@ fn violation(run: &Run<'_>, overlap: &Overlap<'_>) -> Violation {
     match (first_cause, run.contention.intrusion) {
         (Some((copy, Reason::Released)), _) => {
             let work = &run.profile.work;
-            let doubt =
-                if work.trails && work.source() == Source::Guessed { NAME_WORK } else { "" };
+            let doubt = if work.may_trail() { NAME_WORK } else { "" };
             Violation {
                 text: format!("{}; copy {} had released the lock", describe(overlap), copy + 1),
                 remedy: format!("{RELEASE_LAST}{doubt}"),
@@ -217,5 +264,19 @@ mod tests {
             "no other copy took over",
         );
         Case::silent(Hazard::TwoHolders).unknown("0 acquire, 10 b acquire", "no work was seen");
+    }
+
+    #[test]
+    fn short_work_after_the_release_is_not_clean() {
+        let late = "0 acquire, 1 work, 2 release, 3 work, 4 work, 5 work, 100 exit 0";
+        Case::learned(Hazard::TwoHolders, 1, late)
+            .unknown("0 acquire, 1 b acquire", "too few to overlap");
+    }
+
+    #[test]
+    fn a_second_phase_after_the_release_is_quoted() {
+        let phases = "0 acquire, 100..500 work, 550 release, 700..1200 print shipping 7";
+        Case::learned(Hazard::TwoHolders, 1, phases)
+            .unknown("0 acquire, 1 b acquire", "\"shipping 7\" repeats");
     }
 }

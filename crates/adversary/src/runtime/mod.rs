@@ -6,6 +6,7 @@ mod handle;
 mod history;
 mod link;
 mod node;
+mod permanence;
 mod proxy;
 mod request;
 mod tap;
@@ -24,7 +25,8 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex, mpsc, watch};
 use tokio::task::{JoinHandle, spawn_local};
 
-use crate::log::{End, Log, Micros};
+use crate::Fault;
+use crate::log::{End, Event, Log, Micros};
 use crate::profile::Profile;
 use crate::scheduler::{Idle, Order, RunState};
 pub use backend::Backend;
@@ -209,6 +211,11 @@ impl Runtime {
         }
         let scripts = proxy.seen.borrow().scripts.values().cloned().collect();
         let history = proxy.monitor.take().map(|monitor| monitor.finish(until));
+        let has_crash = entries
+            .iter()
+            .any(|entry| matches!(entry.event, Event::Fault { fault: Fault::Kill, .. }));
+        let are_keys_permanent =
+            has_crash && self.proxies.len() > 1 && self.are_keys_permanent().await;
         let has_expired_keys = proxy.logs_calls.get() && self.has_expired_keys().await;
         Log {
             entries,
@@ -217,6 +224,7 @@ impl Runtime {
             scripts,
             traffic,
             has_expired_keys,
+            are_keys_permanent,
             ..history.unwrap_or_default()
         }
     }

@@ -242,7 +242,11 @@ impl<'a, P: Player> Search<'a, P> {
         if self.coverage.lost_keys == 0 {
             self.gaps.push((
                 "--lose-lock found no key to remove".to_owned(),
-                "name the lock with --key",
+                if patterns.is_empty() {
+                    "name the lock with --key"
+                } else {
+                    "check the pattern of --key"
+                },
             ));
         }
     }

@@ -1,5 +1,6 @@
 //! Which keys a request concerns, and whether one of them may be a lock.
 
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io;
 
 use leasehold_history::words::key_name;
@@ -86,6 +87,8 @@ impl Link {
             }
             if let Some((profile, lock)) = profile.zip(lock) {
                 seen.locks.insert(request.key.clone(), lock);
+                request.arguments =
+                    BuildHasherDefault::<DefaultHasher>::default().hash_one(&received.commands);
                 request.token = seen.tokens.presented(&request.key, received.arguments(), &[]);
                 request.part =
                     Some((lock, self.proxy.copy().ledger.role(&profile.locks[lock], &request)));

@@ -15,6 +15,8 @@ pub(super) struct Cursor {
     pub(super) target: Option<Key>,
     /// With leases to skip, the keys that are acquired after them.
     eligible: BTreeSet<Key>,
+    /// The keys that were asked for before. Their grants may still be on the way.
+    skipped: BTreeSet<Key>,
     nodes: [Position; MAX_NODES],
     /// The steps of work since the last fault, by the key and the start of their lease.
     work: BTreeMap<(Key, Micros), u32>,
@@ -67,10 +69,12 @@ impl Cursor {
         if role == Role::Acquire
             && play.plan.skip > 0
             && ledger.latest(key).is_none_or(|lease| !lease.covers(now))
-            && ledger.leases.iter().filter(|lease| lease.lock == play.lock).count()
-                >= play.plan.skip
         {
-            self.eligible.insert(key.clone());
+            let is_later_key = play.target().is_concurrent
+                && self.skipped.len() >= play.plan.skip
+                && !self.skipped.contains(key);
+            let is_due = is_later_key || ledger.leases_of(play.lock).count() >= play.plan.skip;
+            if is_due { &mut self.eligible } else { &mut self.skipped }.insert(key.clone());
         }
         self.may_disturb(play, key).then_some(())?;
         let (index, step) = self.next(play, self.nodes[request.node].next)?;
