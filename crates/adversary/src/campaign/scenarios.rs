@@ -311,8 +311,7 @@ impl Planner<'_> {
         let mut aims =
             vec![denied, self.aim(Hazard::RetriesWithoutPause), self.aim(Hazard::KeyLeft)];
         // Where no overlap could show, a denial must.
-        let is_short = self.lock.exclusion == Exclusion::Excluded
-            && !self.lock.leases().any(|lease| lease.can_overlap);
+        let is_short = self.lock.exclusion == Exclusion::Excluded && !self.lock.can_overlap();
         aims.extend(is_short.then(|| self.aim(Hazard::TwoHolders)));
         self.add(aims, working, &[&[at(Fault::Steal)]]);
         self.also_at_majority(Fault::Steal);

@@ -61,8 +61,9 @@ impl<P: Player> Campaign<'_, P> {
 
     /// Replaces the guesses in `profile` with what further runs show.
     fn settle(&self, profile: &mut Profile, logs: &mut Vec<Log>) -> Result<(), Refusal> {
+        let writes_named_key = self.writes_named_key(logs);
         if !self.options.keys.is_empty()
-            && !self.writes_named_key(logs)
+            && !writes_named_key
             && profile.locks.iter().any(|lock| lock.lease_count() > 0)
             && profile.locks.iter().all(|lock| !lock.is_chosen)
         {
@@ -77,14 +78,14 @@ impl<P: Player> Campaign<'_, P> {
         let is_named =
             !self.options.keys.is_empty() && profile.locks.iter().any(|lock| lock.is_chosen);
         // A named key whose leases cannot be followed is a lock all the same.
-        if (profile.locks.iter().all(Lock::is_brief) || self.writes_named_key(logs)) && !is_named {
+        if (profile.locks.iter().all(Lock::is_brief) || writes_named_key) && !is_named {
             let beside = if is_service { &[] } else { &locks[..] };
             match self.meet_blindly(logs, Hints { locks: Some(beside), ..hints }) {
                 Ok(blind) => {
                     *profile = blind;
                     return Ok(());
                 }
-                Err(refusal) if self.writes_named_key(logs) => return Err(refusal),
+                Err(refusal) if writes_named_key => return Err(refusal),
                 Err(_) if !locks.is_empty() => {}
                 Err(refusal) if is_service || guesses.locks.is_empty() => return Err(refusal),
                 // A key that withstands all faults needs no proof.

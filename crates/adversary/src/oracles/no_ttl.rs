@@ -7,6 +7,7 @@
 
 use leasehold_history::Severity;
 
+use super::requirements::no_takeover;
 use super::{Basis, Oracle, Violation};
 use crate::analysis::Run;
 use crate::analysis::activity::Activity;
@@ -23,9 +24,7 @@ impl Oracle for NoTtl {
     }
 
     fn unknown(&self, _: Hazard, run: &Run<'_>) -> Option<Outcome> {
-        (run.alone().is_none() && run.takeover().is_none()).then(|| {
-            Outcome::not_checked("no other copy took over", "if one does later, raise --patience")
-        })
+        (run.alone().is_none() && run.takeover().is_none()).then(no_takeover)
     }
 
     fn violations(&self, run: &Run<'_>) -> Vec<Violation> {

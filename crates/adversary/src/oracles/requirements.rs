@@ -181,6 +181,10 @@ impl Profile {
     }
 }
 
+pub(super) fn no_takeover() -> Outcome {
+    Outcome::not_checked("no other copy took over", "if one does later, raise --patience")
+}
+
 pub(super) fn ends_too_soon(needed: Micros) -> Outcome {
     Outcome::not_checked("the work ends too soon", &longer_job(needed))
 }

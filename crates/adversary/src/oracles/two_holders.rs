@@ -21,7 +21,7 @@
 use leasehold_history::words::duration;
 
 use super::race_remedy::one_request;
-use super::requirements::{Aim, Program, open};
+use super::requirements::{Aim, Program, no_takeover, open};
 use super::{Basis, Oracle, Violation};
 use crate::analysis::Run;
 use crate::analysis::interleaving::Interleaving;
@@ -108,7 +108,7 @@ impl Oracle for TwoHolders {
 /// Why two holders could work at once without showing an overlap.
 fn hidden_overlap(Program { profile, lock, .. }: Program<'_>) -> Option<Outcome> {
     let doubt = |reason| Outcome::doubt(reason, profile.more_evidence());
-    let can_overlap = lock.leases().any(|lease| lease.can_overlap);
+    let can_overlap = lock.can_overlap();
     if lock.is_opaque && !can_overlap {
         return Some(doubt(
             "each of its lines may come only once in a job, which shows no overlap",
@@ -205,7 +205,7 @@ pub(super) fn reach(run: &Run<'_>) -> Result<bool, Outcome> {
         let hint = "offer a single job, with the same ID in every instance";
         Err(Outcome::not_checked(format!("{}; {doubt}", describe(overlap)), hint))
     } else if (is_paused || is_cut_off) && run.takeover().is_none() {
-        Err(Outcome::not_checked("no other copy took over", "if one does later, raise --patience"))
+        Err(no_takeover())
     } else if is_paused && run.first().resumption().is_none() {
         Ok(false)
     } else if is_cut_off && has_finished_in_time(run) {
