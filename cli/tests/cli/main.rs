@@ -68,6 +68,8 @@ mod test_copies;
 #[cfg(all(feature = "servers", target_os = "linux"))]
 mod test_hazards;
 #[cfg(all(feature = "servers", target_os = "linux"))]
+mod test_keys;
+#[cfg(all(feature = "servers", target_os = "linux"))]
 mod test_logs;
 #[cfg(all(feature = "servers", target_os = "linux"))]
 mod test_project;

@@ -10,6 +10,8 @@ use leasehold_tests::{binary, is_installed};
 use serde_json::Value;
 use tempfile::TempDir;
 
+pub(crate) const CLIENT: &str = include_str!("test_hazards/client.sh");
+
 /// The path of `tests/src/bin/homemade_lock.rs`, built.
 pub(crate) fn homemade() -> String {
     binary().with_file_name("homemade_lock").to_str().unwrap().to_owned()
@@ -43,6 +45,20 @@ impl Tested {
             store.save(&options, arguments, &json);
         }
         Tested { code, json, folder }
+    }
+
+    /// Tests a script for bash, which has the functions of [`CLIENT`].
+    pub(crate) fn script(options: &[&str], script: &str) -> Tested {
+        let folder = tempfile::tempdir().unwrap();
+        std::fs::write(folder.path().join("job"), format!("{CLIENT}{script}")).unwrap();
+        let words =
+            [&["test", "--quiet", "--json", "--patience", "3s"], options, &["--", "bash", "job"]];
+        let (code, json) = leasehold(folder.path(), &words.concat()).quiet();
+        Tested { code, json: serde_json::from_str(&json).unwrap(), folder }
+    }
+
+    pub(crate) fn summary(&self) -> &str {
+        self.json["summary"].as_str().unwrap()
     }
 
     pub(crate) fn hazard(&self, name: &str) -> &Value {

@@ -124,6 +124,16 @@ impl Outcome {
         Outcome { finding: Some(Box::new(finding)), ..outcome }
     }
 
+    /// The one that says more. If the other is a gap too, it must still fail a test that requires the hazard.
+    fn join(self, other: Outcome) -> Outcome {
+        let (mut kept, dropped) =
+            if other.rank() < self.rank() { (other, self) } else { (self, other) };
+        if kept.verdict == dropped.verdict {
+            kept.is_out_of_reach &= dropped.is_out_of_reach;
+        }
+        kept
+    }
+
     /// Of two equal verdicts, that with the likelier or shorter plan, or with a remark, says more.
     fn rank(&self) -> impl Ord + use<> {
         let plan = self.finding.as_ref().map(|found| {
@@ -133,8 +143,8 @@ impl Outcome {
             self.verdict,
             plan.is_none(),
             plan,
-            self.is_out_of_reach,
             !self.is_in_doubt,
+            self.is_out_of_reach,
             self.reason.is_empty(),
         )
     }
@@ -270,8 +280,27 @@ impl Results {
     fn keep(&mut self, hazard: Hazard, outcome: Outcome, is_allowed: bool) {
         let is_allowed = outcome.finding.as_ref().map_or(is_allowed, |found| found.is_allowed);
         let key = (hazard, if is_allowed { Scope::AllowedLocks } else { Scope::Program });
-        if self.outcomes.get(&key).is_none_or(|known| outcome.rank() < known.rank()) {
-            self.outcomes.insert(key, outcome);
+        let joined = match self.outcomes.remove(&key) {
+            Some(known) => known.join(outcome),
+            None => outcome,
+        };
+        self.outcomes.insert(key, joined);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_doubt_is_shown_beside_the_gap_of_another_lock_which_stays_required() {
+        let doubt = Outcome { is_out_of_reach: true, ..Outcome::doubt("doubt", "") };
+        let gap = Outcome::not_checked("gap", "");
+        for joined in [doubt.clone().join(gap.clone()), gap.join(doubt)] {
+            assert_eq!(
+                (&*joined.reason, joined.is_in_doubt, joined.is_out_of_reach),
+                ("doubt", true, false)
+            );
         }
     }
 }

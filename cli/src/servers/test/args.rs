@@ -48,7 +48,7 @@ pub(super) struct Settings {
     pub(super) verify: Option<String>,
 
     /// No text that matches may be printed twice in a run, such as 'charged order \d+'
-    #[arg(long, value_name = "REGEX", value_parser = parse_work, help_heading = RACES)]
+    #[arg(long, value_name = "REGEX", value_parser = parse_once, help_heading = RACES)]
     pub(super) once: Option<String>,
 
     /// A shell command that resets the data before each run
@@ -278,4 +278,14 @@ fn parse_command(text: &str) -> Result<String, &'static str> {
 
 fn parse_work(text: &str) -> Result<String, String> {
     check_work_regex(text).map(|()| text.to_owned())
+}
+
+fn parse_once(text: &str) -> Result<String, String> {
+    if text.is_empty() {
+        return Err(
+            r"it is empty; write the text that must not come twice, such as 'charged order \d+'"
+                .to_owned(),
+        );
+    }
+    parse_work(text)
 }

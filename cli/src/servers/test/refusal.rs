@@ -32,8 +32,12 @@ impl Summary<'_> {
                     ));
                 }
                 if self.test.settings.harness().has_check() {
-                    let advice = "let it succeed in every run, on the empty servers in $REDIS_URL; \
-                         --setup can reset its data";
+                    let advice = if settings.setup.is_some() {
+                        "let it succeed in every run, on the data of your --setup"
+                    } else {
+                        "let it succeed in every run, on the empty servers in $REDIS_URL; \
+                         --setup can reset its data"
+                    };
                     return Some((format!("a copy that ran alone ended with {end}"), advice));
                 }
                 let advice = "let it succeed on the empty servers in $REDIS_URL or $REDIS_URLS, which have no \

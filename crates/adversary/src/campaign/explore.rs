@@ -85,7 +85,7 @@ pub(crate) fn explore<P: Player>(
             let mut tally = Tally::default();
             tally.add(&play.plan, judgement);
             campaign.confirm(profile, &mut tally, |_| true);
-            if results.profile.locks[play.lock].is_fenced {
+            if results.profile.locks[play.lock].may_be_fenced {
                 campaign.overrule_rivals(profile, &mut tally);
             }
             results.add(tally.findings());

@@ -5,7 +5,7 @@ use super::scenarios::{Planner, Scenario};
 use crate::log::Micros;
 use crate::plan::SLOW_PERCENT;
 use crate::profile::Sample;
-use crate::{Fault, Plan, Role, Step};
+use crate::{Fault, Hazard, Outcome, Plan, Role, Step};
 
 /// So many later leases of a lock are disturbed at most.
 const LATER_LEASES: usize = 3;
@@ -68,11 +68,17 @@ impl Planner<'_> {
         let Some(run) = self.lock.samples.first().filter(|_| !self.profile.is_service()) else {
             return;
         };
-        for skip in (0..run.len())
-            .filter(|index| run[*index].is_nested && run[*index].is_released)
-            .take(LATER_KEYS)
-        {
+        let mut later =
+            (0..run.len()).filter(|index| run[*index].is_nested && run[*index].is_released);
+        for skip in later.by_ref().take(LATER_KEYS) {
             self.add_extra(Plan::alone(skip, &[Step::first(Fault::Steal, Role::Acquire)]));
+        }
+        if later.next().is_some() {
+            let reason = format!(
+                "only the first {} of the keys that it holds together were denied",
+                LATER_KEYS + 1
+            );
+            self.agenda.outcomes.push((Hazard::KeyLeft, Outcome::out_of_reach(reason)));
         }
     }
 

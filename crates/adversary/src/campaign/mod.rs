@@ -226,11 +226,11 @@ impl<'a, P: Player> Campaign<'a, P> {
         });
         let refuted = refute_rivals(profile, &scenarios, &mut tallies);
         for &lock in &chosen {
-            results.profile.locks[lock].is_fenced = may_be_fenced(lock, &scenarios, &tallies);
+            results.profile.locks[lock].may_be_fenced = may_be_fenced(lock, &scenarios, &tallies);
         }
         std::thread::scope(|scope| {
             for (scenario, tally) in scenarios.iter().zip(&mut tallies) {
-                if results.profile.locks[scenario.lock].is_fenced {
+                if results.profile.locks[scenario.lock].may_be_fenced {
                     scope.spawn(|| self.overrule_rivals(profile, tally));
                 }
             }

@@ -16,7 +16,7 @@ use crate::inference::{Hints, learn};
 use crate::play::Play;
 use crate::profile::Source;
 use crate::verdict::{Outcome, Refusal, Results};
-use crate::{Allowance, Fault, Lock, Log, Profile, Role, Step};
+use crate::{Allowance, Fault, Hazard, Lock, Log, Profile, Role, Step};
 
 impl<P: Player> Campaign<'_, P> {
     /// The patterns of the locks among the `guesses`.
@@ -82,6 +82,17 @@ impl<P: Player> Campaign<'_, P> {
             waiter.is_idle && (has_worked || works())
         }
     }
+}
+
+/// A job has left a key behind that looks like a lock, but is not tested. Only the user knows whether it is one.
+pub(super) fn unreleased_guess(guesses: &Profile, settled: &Profile) -> Option<(Hazard, Outcome)> {
+    let mut skipped =
+        guesses.locks.iter().filter(|lock| settled.skipped_keys.contains(&lock.pattern));
+    let left = skipped
+        .find(|lock| !settled.is_service() && lock.leases().any(|lease| !lease.is_released))?;
+    let reason = format!("{} may be a lock, and is not released", left.name());
+    let doubt = Outcome::doubt(reason, "name each of your locks with --key");
+    Some((Hazard::KeyLeft, Outcome { is_out_of_reach: true, ..doubt }))
 }
 
 /// Takes back what was found at keys that are only guessed to be locks. If that was an error, nothing passes either.

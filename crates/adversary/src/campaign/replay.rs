@@ -87,8 +87,13 @@ impl<P: Player> Campaign<'_, P> {
         {
             self.repeat(play, 1, &mut tally);
         }
-        if play.plan.has(Fault::Pause) {
-            self.overrule_rivals(&play.profile, &mut tally);
+        let mut overruled = tally.clone();
+        self.overrule_rivals(&play.profile, &mut overruled);
+        // After other faults, a holder may just happen to stop when its successor begins.
+        if overruled.seen.len() < tally.seen.len()
+            && (play.plan.has(Fault::Pause) || self.is_fenced_after_pause(play))
+        {
+            tally = overruled;
         }
         let is_renamed = Hazard::WORK_AFTER_LOSS.contains(&hazard)
             && tally.seen.contains_key(&Hazard::WorksAfterExpiry)

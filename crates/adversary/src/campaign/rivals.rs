@@ -12,7 +12,7 @@ use crate::play::Play;
 use crate::profile::{Exclusion, Profile};
 use crate::verdict::{Finding, Outcome};
 use crate::work::beats;
-use crate::{Fault, Hazard, Plan};
+use crate::{Fault, Hazard, Plan, Role, Step};
 
 impl<P: Player> Campaign<'_, P> {
     /// Drops the findings of work after a lost lease that a real successor prevents, as with fencing tokens.
@@ -32,6 +32,15 @@ impl<P: Player> Campaign<'_, P> {
                 "the work went on after its lease, but stopped once another copy had taken over",
             );
         }
+    }
+
+    /// What [`may_be_fenced`] reads from the scenarios, for a replay, which has none.
+    pub(super) fn is_fenced_after_pause(&self, play: &Play) -> bool {
+        let plan = Plan::alone(play.plan.skip, &[Step::first(Fault::Pause, Role::Work)]);
+        let mut tally = Tally::default();
+        self.repeat(&Play::new(&play.profile, play.lock, plan), 1, &mut tally);
+        let late_work = tally.seen.get(&Hazard::WorksAfterPause);
+        late_work.is_some_and(|(finding, _)| self.is_stopped_by_successor(&play.profile, finding))
     }
 
     /// Plays the plan of a finding beside a real copy. An acquittal must recur, as the finding has.

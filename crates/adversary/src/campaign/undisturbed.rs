@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::proof::unreleased_guess;
 use super::refusal::{self, telling_output};
 use super::runner::{Player, Progress, both, in_parallel};
 use super::scenarios::provocations;
@@ -48,6 +49,12 @@ impl<P: Player> Campaign<'_, P> {
         } else {
             self.settle(&mut results.profile, logs)
         };
+        if settled.is_ok()
+            && self.options.keys.is_empty()
+            && !matches!(self.options.task, Task::Replay(_))
+        {
+            results.add(unreleased_guess(&guesses, &results.profile));
+        }
         match settled {
             Err(Refusal::NoChosenLock) if !self.writes_named_key(logs) => settled,
             Err(_) if results.coverage.is_some() => {

@@ -1,7 +1,7 @@
 //! A program releases its keys on paths of failure too.
 //!
 //! - **Violated** if it has ended with a key that it got while another was denied, before its next job, or inside
-//!   a lock that the same script takes.
+//!   another lock that it has released.
 //! - **Held** if a rival had the lock, and the program has left no such key.
 //! - **Unknown** for a service that holds several keys at once, because that never ends.
 
@@ -62,15 +62,9 @@ fn is_release_owed(run: &Run<'_>, index: usize) -> bool {
     let leases = &run.first().ledger.leases;
     let lease = &leases[index];
     let Some((denied, key)) = run.log.fired(0) else {
-        let locks = &run.profile.locks;
-        let is_outer = |outer: &Lease| {
-            outer.is_released
-                && outer.covers(lease.from)
-                && locks[outer.lock]
-                    .scripts_to_acquire()
-                    .any(|script| locks[lease.lock].usages.contains_key(script))
-        };
-        return leases[..index].iter().any(is_outer)
+        let is_outer = |outer: &Lease| outer.is_released && outer.covers(lease.from);
+        return run.profile.locks[lease.lock].is_confirmed()
+            && leases[..index].iter().any(is_outer)
             || leases[index + 1..]
                 .iter()
                 .any(|later| later.lock == lease.lock && later.is_released);

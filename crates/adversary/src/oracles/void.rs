@@ -31,7 +31,7 @@ impl Void {
     pub(crate) fn hint(self) -> &'static str {
         match self {
             Void::NotReached | Void::NoMatch => {
-                "let each run do the same work; --setup can reset the data"
+                "let each run do the same work; --setup must reset all its data"
             }
             Void::FollowerFailed => {
                 "let two copies run side by side, each on its own $LEASEHOLD_PORT"
