@@ -86,6 +86,9 @@ def judge(expected: Expected, output: str) -> tuple[Grade, list[str]]:
     missed += [name for name in expected.clean if verdict(name) != "clean"]
 
     reasons = [f"{name} is {verdict(name, 'missing')}" for name in wrong or missed]
+    # At a terminal, each of these would be a question. Variables come from this machine.
+    if others := [it["address"] for it in report["other_servers"] if not it["variable"]]:
+        return "wrong", [f"said to use {address}" for address in others]
     if report["interrupted"]:
         reasons.append("interrupted")
     if report["refusal"] and not expected.no_lock:

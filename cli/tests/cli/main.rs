@@ -62,6 +62,8 @@ mod status;
 #[cfg(all(feature = "servers", target_os = "linux"))]
 mod terminal;
 #[cfg(all(feature = "servers", target_os = "linux"))]
+mod test_clients;
+#[cfg(all(feature = "servers", target_os = "linux"))]
 mod test_command;
 #[cfg(all(feature = "servers", target_os = "linux"))]
 mod test_copies;
@@ -71,6 +73,8 @@ mod test_hazards;
 mod test_keys;
 #[cfg(all(feature = "servers", target_os = "linux"))]
 mod test_logs;
+#[cfg(all(feature = "servers", target_os = "linux"))]
+mod test_other_servers;
 #[cfg(all(feature = "servers", target_os = "linux"))]
 mod test_project;
 #[cfg(all(feature = "servers", target_os = "linux"))]

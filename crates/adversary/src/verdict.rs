@@ -236,6 +236,10 @@ pub struct Results {
     pub output: Vec<String>,
     /// Whether runs took turns, because two at a time disturbed each other.
     pub runs_collide: bool,
+    /// What the servers have pretended to be.
+    pub posed_as: Option<Deployment>,
+    /// Whether they have confirmed a `WAIT`, although they have no replicas.
+    pub has_waited_for_replicas: bool,
     /// With `--explore`.
     pub explored: Option<Explored>,
     /// With `--verify` or `--once`.

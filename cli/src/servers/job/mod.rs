@@ -3,6 +3,7 @@
 pub(super) mod child;
 mod fault_signals;
 pub(super) mod signals;
+pub(super) mod sockets;
 pub(super) mod tree;
 
 use std::collections::BTreeMap;

@@ -15,7 +15,7 @@ pub(crate) struct Entry {
     pub(super) group: Option<Pid>,
     /// Its CPU time, and that of the children that it has waited for.
     pub(super) cpu_ticks: u64,
-    parent: Option<Pid>,
+    pub(crate) parent: Option<Pid>,
     name: String,
 }
 
@@ -71,7 +71,7 @@ pub(super) fn adopt_orphans() -> bool {
 }
 
 /// The selected children of this process and all their descendants, parents first.
-pub(super) fn descendants(select_child: impl Fn(&Entry) -> bool) -> Vec<Entry> {
+pub(crate) fn descendants(select_child: impl Fn(&Entry) -> bool) -> Vec<Entry> {
     if !is_readable() {
         return Vec::new();
     }

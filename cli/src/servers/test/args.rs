@@ -72,6 +72,12 @@ pub(super) struct Settings {
     #[arg(long, help_heading = RACES)]
     pub(super) lose_lock: bool,
 
+    /// Let the command use this other server without a question: HOST:PORT, HOST, or a variable that has its address. Repeat for each
+    #[arg(long, value_name = "ADDRESS|VARIABLE", value_parser = super::other_servers::parse_allowed, help_heading = "Runs")]
+    pub(super) allow_server: Vec<String>,
+    /// The name of the primary, for a Sentinel client that does not find it otherwise
+    #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new(), help_heading = "Runs")]
+    pub(super) master_name: Option<String>,
     /// The most copies of the command at a time; 1 if they share files or other services
     /// [default: 24]
     #[arg(long, value_name = "N", help_heading = "Runs")]
@@ -198,6 +204,8 @@ impl Settings {
             serve: self.serve.or(file.serve),
             via: or(self.via, file.via),
             lose_lock: self.lose_lock || file.lose_lock,
+            allow_server: [self.allow_server, file.allow_server].concat(),
+            master_name: self.master_name.or(file.master_name),
             jobs: self.jobs.or(file.jobs),
             port: self.port.or(file.port),
             patience: self.patience.or(file.patience),

@@ -5,11 +5,12 @@ use std::fs::{self, File};
 use std::io;
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 
 use leasehold_adversary::{Endpoints, Harness};
 use tempfile::TempDir;
 
+use super::variables::{SPRING, expand};
 use super::via::Address;
 use crate::servers::command;
 use crate::servers::job::Job;
@@ -23,6 +24,8 @@ pub(super) struct Environment {
     /// A program that is killed cannot remove its temporary files, so they are in here too.
     folder: TempDir,
     harness: Harness,
+    /// The names in the project file's `env`. This process has their values.
+    variables: Vec<String>,
     /// That of the web server. Without one, each command gets a port of its own.
     pub(super) port: Option<u16>,
 }
@@ -47,11 +50,12 @@ fn free_port() -> io::Result<u16> {
 }
 
 impl Environment {
-    pub(super) fn new(harness: &Harness) -> io::Result<Environment> {
+    pub(super) fn new(harness: &Harness, variables: &[String]) -> io::Result<Environment> {
         let folder = tempfile::Builder::new().prefix("leasehold-").tempdir()?;
         Ok(Environment {
             folder,
             harness: harness.clone(),
+            variables: variables.to_vec(),
             port: harness.has_server.then(free_port).transpose()?,
         })
     }
@@ -76,6 +80,30 @@ impl Environment {
         File::create(self.path("logs").join("server.log"))
     }
 
+    /// Sets the variables that repeat what `command` has been given so far.
+    fn derive_variables(&self, command: &mut Command) {
+        let value_in = |command: &Command, name: &str| match command
+            .get_envs()
+            .find(|(own, _)| *own == name)
+        {
+            Some((_, value)) => Some(value?.to_string_lossy().into_owned()),
+            // `--setup` and `--verify` reach these servers directly.
+            None => std::env::var(self.harness.via.iter().find(|own| *own == name)?).ok(),
+        };
+        for (name, source) in SPRING {
+            command.envs(value_in(command, source).map(|value| (name, value)));
+        }
+        let is_spring = |name: &str| SPRING.iter().any(|(own, _)| *own == name);
+        let own = self
+            .variables
+            .iter()
+            .filter(|name| is_spring(name) || value_in(command, name).is_none());
+        let expanded = own.filter_map(|name| {
+            Some((name, expand(&std::env::var(name).ok()?, |other| value_in(command, other))))
+        });
+        command.envs(Vec::from_iter(expanded));
+    }
+
     pub(super) fn start(&self, launch: &Launch<'_>) -> io::Result<Job> {
         let Launch { name, endpoints, output, .. } = launch;
         let port = self.port.map_or_else(free_port, Ok)?;
@@ -96,6 +124,7 @@ impl Environment {
                     Address::find(&value).map(|address| (variable, address.redirected(*port))),
                 );
             }
+            self.derive_variables(command);
             command.env("NO_COLOR", "1").env("TERM", "dumb").stdin(Stdio::null());
             command.stdout(output.try_clone()?).stderr(output.try_clone()?);
             Ok(())

@@ -26,6 +26,8 @@ pub(super) struct Commands {
     pub(super) serve: Option<String>,
     /// How long the first two may take, and the start of the last.
     pub(super) limit: Duration,
+    /// The names in the project file's `env`.
+    pub(super) variables: Vec<String>,
 }
 
 pub(super) struct Hooks<'a> {

@@ -11,10 +11,11 @@ use std::time::Duration;
 use leasehold_adversary::{Control, CopyHandle};
 use rustix::process::Signal;
 use tokio::sync::mpsc::Sender;
-use tokio::time::{Instant, MissedTickBehavior, interval_at};
+use tokio::time::{Instant, MissedTickBehavior, interval, interval_at};
 
 use super::environment::{COPIES, Environment, Launch};
 use super::terminal::Terminal;
+use super::termination::Termination;
 use super::worker::system;
 use crate::exit::Failure;
 use crate::servers::command;
@@ -22,6 +23,8 @@ use crate::servers::job::Job;
 
 /// A program that uses no CPU for this long has started, even if it takes its lock later.
 const IDLE: Duration = Duration::from_millis(200);
+/// How often the processes behind a launcher are looked at, after SIGTERM has ended that.
+const POLL: Duration = Duration::from_millis(20);
 
 pub(super) struct Instance {
     /// Once it has been started.
@@ -94,17 +97,26 @@ impl Instance {
         let mut idle = interval_at(Instant::from_std(leasehold_rig::now() + IDLE), IDLE);
         idle.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut cpu_ticks = 0;
-        let mut is_terminated = false;
+        let mut termination: Option<Termination> = None;
+        let mut poll = interval(POLL);
+        poll.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
                 Ok(bytes) = self.terminal.read() => self.output(&mut handle, &bytes),
                 Some(status) = async { Some(self.job.as_mut()?.command_ended().await) }, if self.status.is_none() => {
                     self.status = Some(status);
-                    if is_terminated {
-                        self.send(Signal::KILL);
+                    if termination.is_none() {
+                        self.drain(&mut handle);
+                        handle.exited(status.code(), self.job.as_mut().is_some_and(Job::is_running));
                     }
-                    self.drain(&mut handle);
-                    handle.exited(status.code(), !is_terminated && self.job.as_mut().is_some_and(Job::is_running));
+                }
+                _ = poll.tick(), if termination.is_some() && self.status.is_some() => {
+                    let job = self.job.as_mut();
+                    if termination.take_if(|it| job.is_none_or(|job| it.pass_on(job))).is_some() {
+                        self.send(Signal::KILL);
+                        self.drain(&mut handle);
+                        handle.exited(self.status.and_then(|status| status.code()), false);
+                    }
                 }
                 _ = idle.tick(), if may_idle && starting.is_some() => {
                     let before = std::mem::replace(&mut cpu_ticks, self.job.as_ref().map_or(0, Job::cpu_ticks));
@@ -116,13 +128,16 @@ impl Instance {
                     Control::Continue => self.send(Signal::CONT),
                     Control::Kill => self.send(Signal::KILL),
                     Control::Term => {
-                        is_terminated = true;
-                        self.job.iter().for_each(|job| job.send_to_command(Signal::TERM));
+                        let job = self.job.as_ref().filter(|_| self.status.is_none());
+                        let servers = &handle.endpoints().redis;
+                        termination = job.map(|job| Termination::begin(job, servers)).or(termination);
                     }
                     Control::Restart => {
                         self.send(Signal::KILL);
                         // If that fails, no other copy works, and the run proves nothing.
-                        is_terminated &= self.start(&handle).is_err();
+                        if self.start(&handle).is_ok() {
+                            termination = None;
+                        }
                     }
                     Control::End => break,
                 },

@@ -4,6 +4,7 @@ use leasehold_adversary::{Coverage, Explored, Hazard, MomentKind, Trigger, Verdi
 use leasehold_history::Severity;
 use serde::Serialize;
 
+use super::other_servers::OtherServer;
 use super::summary::{Entry, Summary, status_of, verdict_of};
 use crate::exit::ExitStatus;
 
@@ -22,6 +23,7 @@ pub(super) struct Json<'a> {
     work: Work<'a>,
     hazards: Vec<HazardResult<'a>>,
     notes: Vec<String>,
+    other_servers: &'a [OtherServer],
     explored: Option<Explored>,
     schedules: Option<&'a Coverage>,
     runs: usize,
@@ -131,7 +133,8 @@ pub(super) fn of<'a>(summary: &Summary<'a>) -> Json<'a> {
             writes: work.writes.iter().map(String::as_str).collect(),
         },
         hazards: summary.entries.iter().map(|entry| hazard(summary, entry)).collect(),
-        notes: summary.notes(),
+        notes: summary.all_notes(),
+        other_servers: summary.other_servers,
         explored: results.explored,
         schedules: results.coverage.as_ref(),
         runs: results.runs,

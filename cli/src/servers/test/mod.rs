@@ -7,6 +7,8 @@ mod instance;
 mod json;
 mod live_output;
 mod logs;
+mod notes;
+mod other_servers;
 mod page;
 mod plans;
 mod player;
@@ -19,7 +21,9 @@ mod server;
 mod session;
 mod summary;
 mod terminal;
+mod termination;
 mod text;
+mod variables;
 mod via;
 mod web_server;
 mod worker;
@@ -39,6 +43,7 @@ use crate::servers::command;
 pub(crate) use args::TestArgs;
 use logs::Keeper;
 pub(crate) use logs::{LogsArgs, write_logs_again};
+use other_servers::{Consent, OtherServers};
 use player::Workers;
 use project::Project;
 pub(crate) use project::junit_of_project;
@@ -66,11 +71,18 @@ pub(crate) fn run(args: &TestArgs) -> Result<ExitStatus, Failure> {
         ])?;
         let servers: Vec<Servers> = tests.iter().map(Test::servers).collect::<Result<_, _>>()?;
         let stop = stop_on_signal();
+        let mut consent = Consent::new(args.json, stop.clone());
+        let others: Vec<OtherServers> = tests
+            .iter()
+            .zip(&servers)
+            .map(|(test, own)| OtherServers::configured(test, own))
+            .collect();
+        others.iter().try_for_each(|others| consent.obtain(&others.found))?;
         let mut ended = Vec::new();
-        for (test, servers) in tests.iter().zip(&servers) {
-            let results = play(args, test, servers, &stop)?;
+        for ((test, servers), mut others) in tests.iter().zip(&servers).zip(others) {
+            let results = play(args, test, servers, &stop, (&mut consent, &mut others))?;
             let plans = plans::save(test, save.as_deref(), &results)?;
-            let summary = Summary::new(args, test, &results, &plans);
+            let summary = Summary::new(args, test, &results, &plans, &others.found);
             cases.extend(summary.test_cases());
             if !args.json {
                 text::report(&summary, tests.len() > 1).print(false)?;
@@ -78,10 +90,11 @@ pub(crate) fn run(args: &TestArgs) -> Result<ExitStatus, Failure> {
                     print_unchanged("");
                 }
             }
-            ended.push((test, results, plans));
+            ended.push((test, results, plans, others.found));
         }
-        let summaries =
-            ended.iter().map(|(test, results, plans)| Summary::new(args, test, results, plans));
+        let summaries = ended
+            .iter()
+            .map(|(test, results, plans, others)| Summary::new(args, test, results, plans, others));
         let summaries: Vec<Summary<'_>> = summaries.collect();
         match &summaries[..] {
             [only] if args.json => Report::new(json::of(only)).print(true)?,
@@ -100,10 +113,11 @@ fn play(
     test: &Test,
     servers: &Servers,
     stop: &AtomicBool,
+    others: (&mut Consent, &mut OtherServers),
 ) -> Result<Results, Failure> {
     let keeper =
         args.keep_logs.as_deref().map(|folder| Keeper::new(&test.folder_in(folder))).transpose()?;
-    let workers = Workers::new(test, servers, keeper.as_ref(), stop, args.quiet)?;
+    let workers = Workers::new(test, servers, keeper.as_ref(), stop, others, args.quiet)?;
     let results = leasehold_adversary::test(&workers, &test.options());
     drop(workers);
     let mut results = results?;

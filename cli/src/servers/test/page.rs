@@ -64,7 +64,7 @@ fn test(summary: &Summary<'_>, prefix: &str) -> String {
     let index = if links.is_empty() { links } else { format!("<nav><ol>{links}</ol></nav>\n") };
     let findings: String =
         found.filter_map(|(number, entry)| finding(summary, prefix, number, entry)).collect();
-    let notes: String = summary.notes().iter().map(|note| element("p", note)).collect();
+    let notes: String = summary.all_notes().iter().map(|note| element("p", note)).collect();
     format!(
         "<header class=\"{}\">{}{}{learned}{advice}</header>\n{index}<main>{findings}{}</main>\n\
          <footer>{notes}{}<p>Written by leasehold {} for {}.</p></footer>",

@@ -122,7 +122,8 @@ pub(super) fn save(
     for (&(hazard, scope), outcome) in &results.outcomes {
         let Some(finding) = &outcome.finding else { continue };
         let lock = results.lock_of(hazard, finding).map_or("", |lock| &lock.pattern);
-        let plan = PlanFile::new(hazard, test.nodes(), lock, work.as_deref(), &finding.plan);
+        let plan = PlanFile::new(hazard, test.nodes(), lock, work.as_deref(), &finding.plan)
+            .for_service(test.settings.service_time.filter(|_| results.profile.is_service()));
         let suffix = if scope == Scope::AllowedLocks { "-allowed" } else { "" };
         let file = folder.join(format!("{hazard}{suffix}.toml"));
         match write(&file, &plan.to_string()) {

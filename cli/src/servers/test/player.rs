@@ -7,11 +7,13 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use leasehold_adversary::{End, KeptRun, Log, Order, Player, Progress, Servers};
+use leasehold_adversary::{End, KeptRun, Log, Order, Player, Pose, Progress, Servers};
 use leasehold_rig::RigError;
+use rustix::process::Pid;
 
 use super::live_output::LiveOutput;
 use super::logs::Keeper;
+use super::other_servers::{Consent, OtherServers, Watch};
 use super::progress::Display;
 use super::selection::Test;
 use super::worker::{self, Message};
@@ -20,6 +22,10 @@ use crate::secrets::program::masked_line;
 use crate::servers::job::child::this_program;
 
 const POLL: Duration = Duration::from_millis(50);
+/// The pause between two looks at the connections of a run. It is also at least as long as the last look.
+const WATCH: Duration = Duration::from_millis(3);
+/// A question may cut a run short, so its repetition is watched too. But a service may have new addresses for ever.
+const WATCHED_RUNS: usize = 3;
 
 pub(super) struct Workers<'a> {
     test: &'a Test,
@@ -27,6 +33,9 @@ pub(super) struct Workers<'a> {
     servers: &'a Servers,
     keeper: Option<&'a Keeper>,
     stop: &'a AtomicBool,
+    others: Mutex<(&'a mut Consent, &'a mut OtherServers)>,
+    /// The first checked run is the first with `--other` and `--verify`, so it is watched too.
+    has_checked: AtomicBool,
     progress: Display,
     /// The one with the web server, between two runs.
     idle: Mutex<Option<Worker>>,
@@ -35,6 +44,8 @@ pub(super) struct Workers<'a> {
 struct Worker {
     child: Child,
     lines: Receiver<String>,
+    /// That of its servers, which cannot change.
+    pose: Option<Pose>,
 }
 
 impl Drop for Worker {
@@ -50,6 +61,7 @@ impl<'a> Workers<'a> {
         servers: &'a Servers,
         keeper: Option<&'a Keeper>,
         stop: &'a AtomicBool,
+        others: (&'a mut Consent, &'a mut OtherServers),
         is_quiet: bool,
     ) -> Result<Self, Failure> {
         let live_output =
@@ -60,12 +72,14 @@ impl<'a> Workers<'a> {
             servers,
             keeper,
             stop,
+            others: Mutex::new(others),
+            has_checked: AtomicBool::new(false),
             progress: Display::new(test, is_quiet),
             idle: Mutex::default(),
         })
     }
 
-    fn start(&self) -> io::Result<Worker> {
+    fn start(&self, order: &Order) -> io::Result<Worker> {
         let mut command = this_program()?;
         command.args([worker::NAME, "--"]).args(&self.test.command);
         command.current_dir(self.test.directory());
@@ -76,42 +90,62 @@ impl<'a> Workers<'a> {
         std::thread::spawn(move || {
             output.lines().map_while(Result::ok).try_for_each(|line| sender.send(line))
         });
-        Ok(Worker { child, lines })
+        Ok(Worker { child, lines, pose: order.pose.clone() })
     }
 
-    /// The last message of a worker.
+    /// Returns whether the run was stopped for a question.
+    fn look_for_other_servers(&self, watch: &mut Watch) -> Result<bool, Failure> {
+        let (consent, others) = &mut *self.others.lock().unwrap_or_else(PoisonError::into_inner);
+        let new = consent.look(watch, others);
+        Ok(!new.is_empty() && self.progress.hidden(|| consent.obtain_during(watch, &new))?)
+    }
+
+    /// Gives a worker its order, and returns its last message. After a question, the run is repeated.
     fn follow(
         &self,
-        Worker { child, lines }: &mut Worker,
-        request: &str,
-        is_undisturbed: bool,
+        worker: &mut Worker,
+        order: &Order,
+        watched_runs: usize,
         started: &mut dyn FnMut(),
-    ) -> Option<Message> {
-        let input = &mut child.stdin;
-        writeln!(input.as_mut()?, "{request}").ok()?;
-        let began = leasehold_rig::now();
-        let mut has_started = false;
-        loop {
-            match lines.recv_timeout(POLL) {
-                Ok(line) => match serde_json::from_str(&line).ok()? {
-                    Message::Started => {
-                        has_started = true;
-                        started();
-                    }
-                    last @ (Message::Ended(_) | Message::Failed(_) | Message::Invalid(_)) => {
-                        return Some(last);
-                    }
-                },
-                Err(RecvTimeoutError::Timeout) if self.stop.load(Ordering::Relaxed) => {
-                    drop(input.take())
-                }
-                Err(RecvTimeoutError::Timeout) if is_undisturbed => {
-                    self.progress.still_running(began.elapsed(), has_started)
-                }
-                Err(RecvTimeoutError::Timeout) => {}
-                Err(RecvTimeoutError::Disconnected) => return None,
-            }
+    ) -> Result<Option<Message>, Failure> {
+        let request = serde_json::to_string(&(self.servers, self.test.commands(), order))
+            .map_err(Failure::Json)?;
+        if worker.child.stdin.as_mut().is_none_or(|input| writeln!(input, "{request}").is_err()) {
+            return Ok(None);
         }
+        let began = leasehold_rig::now();
+        let mut watch = (watched_runs > 0).then(|| Watch::new(Pid::from_child(&worker.child)));
+        let mut has_started = false;
+        let mut was_stopped = false;
+        let last = loop {
+            let mut pause = POLL;
+            if let Some(watch) = &mut watch {
+                let before = leasehold_rig::now();
+                was_stopped |= self.look_for_other_servers(watch)?;
+                pause = before.elapsed().clamp(WATCH, POLL);
+            }
+            match worker.lines.recv_timeout(pause).map(|line| serde_json::from_str(&line).ok()) {
+                Ok(Some(Message::Started)) => {
+                    has_started = true;
+                    started();
+                }
+                Ok(last) => break last,
+                Err(RecvTimeoutError::Disconnected) => break None,
+                Err(RecvTimeoutError::Timeout) if self.stop.load(Ordering::Relaxed) => {
+                    drop(worker.child.stdin.take())
+                }
+                Err(RecvTimeoutError::Timeout) => {
+                    if order.play.is_none() && !order.harness.has_server && !was_stopped {
+                        self.progress.still_running(began.elapsed(), has_started);
+                    }
+                }
+            }
+        };
+        if !was_stopped || self.stop.load(Ordering::Relaxed) {
+            return Ok(last);
+        }
+        *worker = self.start(order).map_err(worker::system("starting a run"))?;
+        self.follow(worker, order, watched_runs - 1, started)
     }
 }
 
@@ -127,17 +161,13 @@ impl Player for Workers<'_> {
         let keeper =
             self.keeper.filter(|_| order.schedule().is_none() && !order.harness.takes_turns());
         let order = Order { keeps_traffic: keeper.is_some(), ..order.clone() };
-        let request = serde_json::to_string(&(self.servers, self.test.commands(), &order))
-            .map_err(Failure::Json)?;
         let idle = || self.idle.lock().unwrap_or_else(PoisonError::into_inner);
-        let kept = idle().take();
-        let mut worker = kept.map_or_else(|| self.start(), Ok).map_err(system)?;
-        let last = self.follow(
-            &mut worker,
-            &request,
-            order.play.is_none() && !order.harness.has_server,
-            started,
-        );
+        let kept = idle().take().filter(|worker| worker.pose == order.pose);
+        let mut worker = kept.map_or_else(|| self.start(&order), Ok).map_err(system)?;
+        let is_watched =
+            order.is_first || order.is_checked() && !self.has_checked.swap(true, Ordering::Relaxed);
+        let last =
+            self.follow(&mut worker, &order, usize::from(is_watched) * WATCHED_RUNS, started)?;
         match last {
             _ if self.stop.load(Ordering::Relaxed) => interrupted(),
             Some(Message::Ended(log)) => {

@@ -92,11 +92,16 @@ impl Display {
                 "the command is still running; if it never exits, press Ctrl-C and add --for 10s"
             }
             Some(length) if time > length + LONG && !has_requests => {
-                "the command has not used $REDIS_URL yet; a web server may need a request first"
+                "the command has not used $REDIS_URL yet; it may have another address, or wait for a request"
             }
             Some(_) | None => return,
         };
         self.suggestion.call_once(|| self.say(text));
+    }
+
+    /// Takes the bar off the screen while `talk` runs.
+    pub(super) fn hidden<T>(&self, talk: impl FnOnce() -> T) -> T {
+        self.bar.suspend(talk)
     }
 
     fn expect(&self, seconds: u64) {

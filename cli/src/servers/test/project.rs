@@ -10,6 +10,7 @@ use toml::de::{DeTable, DeValue};
 
 use super::args::{Settings, TestArgs};
 use super::selection::Test;
+use super::variables::{RESERVED, expand};
 use crate::exit::Failure;
 use crate::input::read_text;
 use crate::secrets;
@@ -20,17 +21,6 @@ const TOP_FIELDS: [&str; 5] = ["version", "test", "save", "junit", "html"];
 /// The fields of a test, beside its options.
 const OWN_FIELDS: [&str; 3] = ["command", "directory", "env"];
 const EXAMPLE: &str = "a table such as [test.jobs], with command = \"python3 job.py\"";
-/// The stage sets these for each run.
-pub(super) const RESERVED: [&str; 7] = [
-    "REDIS_URL",
-    "REDIS_URLS",
-    "REDIS_HOST",
-    "REDIS_PORT",
-    "LEASEHOLD_PORT",
-    "LEASEHOLD_STATE",
-    "TMPDIR",
-];
-
 #[derive(Debug, Default)]
 pub(super) struct Project {
     /// At least one, in the order of the file.
@@ -287,7 +277,6 @@ fn command(field: &Field<'_>) -> Result<Vec<String>, Invalid> {
         shlex::split(&field.text()?).ok_or_else(|| field.invalid("has an open quote; close it"))?;
     let needs_shell =
         has_shell_syntax(line.trim()) || words.first().is_some_and(|word| word.contains('='));
-    // A shell that stayed would take the SIGTERM of a service, so there is none unless it is needed.
     Ok(if needs_shell { vec!["sh".to_owned(), "-c".to_owned(), line.to_owned()] } else { words })
 }
 
@@ -312,6 +301,7 @@ fn has_shell_syntax(line: &str) -> bool {
 
 fn variable(field: &Field<'_>) -> Result<(String, String), Invalid> {
     let value = field.text()?;
+    let rest = expand(&value, |name| RESERVED.contains(&name).then(String::new));
     if field.name.is_empty() || field.name.contains(['=', '\0']) {
         Err((
             field.at,
@@ -319,9 +309,11 @@ fn variable(field: &Field<'_>) -> Result<(String, String), Invalid> {
         ))
     } else if RESERVED.contains(&field.name) {
         Err(field.invalid("is set by `test` for each run; remove it"))
-    } else if RESERVED.iter().any(|name| value.replace("${", "$").contains(&format!("${name}"))) {
+    } else if RESERVED.iter().any(|name| rest.replace("${", "$").contains(&format!("${name}"))) {
         // The program would not get the address of the test's server.
-        Err(field.invalid("is not expanded in `env`; write command = 'NAME=$REDIS_URL exec ./job'"))
+        Err(field.invalid(
+            "is not expanded in this form; write only the name between braces, as in ${REDIS_URL}",
+        ))
     } else {
         Ok((field.name.to_owned(), value))
     }
@@ -442,7 +434,7 @@ replay = "plans"
             ("'^charging \\d+'", "\"\\d\"", 8, "single quotes"),
             ("js'", "js", 5, "open quote"),
             ("LOCK_TTL", "REDIS_URL", 11, "is set by `test`"),
-            ("= 2", "= '${REDIS_URL}/1'", 11, "is not expanded"),
+            ("= 2", "= '$REDIS_URL/1'", 11, "is not expanded"),
             ("test.again", "test.'../a'", 13, "is no name for a test"),
             ("[\"./job\", \"$1\"]", "[]", 13, "has no command"),
             ("replay", "explore = 1\nreplay", 13, "make two tests"),

@@ -1,11 +1,18 @@
 //! Says why nothing was checked, and what to do.
 
-use leasehold_adversary::{Deployment, End, MAX_EVENTS, Refusal, SECOND, Verdict, shortened};
+use leasehold_adversary::{
+    CommandWords, Deployment, End, MAX_EVENTS, Refusal, SECOND, Verdict, shortened,
+};
 use leasehold_history::words::list;
 
 use super::summary::Summary;
 
 impl Summary<'_> {
+    fn has_failed_in_pytest(&self) -> bool {
+        CommandWords::new(&self.test.command_line()).of_pytest().is_some()
+            || self.results.output.iter().any(|line| line.contains("= short test summary info ="))
+    }
+
     /// Why no scenario was played, and what to do.
     pub(super) fn refusal(&self) -> Option<(String, &'static str)> {
         let single = "let the test connect to $REDIS_URL as to a single server without TLS, or to each of $REDIS_URLS";
@@ -40,8 +47,13 @@ impl Summary<'_> {
                     };
                     return Some((format!("a copy that ran alone ended with {end}"), advice));
                 }
-                let advice = "let it succeed on the empty servers in $REDIS_URL or $REDIS_URLS, which have no \
-                              password; --nodes sets their number, and --port a fixed address";
+                let advice = if self.has_failed_in_pytest() {
+                    "let it pass on the empty servers in $REDIS_URL. PYTEST_ADDOPTS has turned capturing off, and \
+                     logging on from the level INFO; if a test asserts on caplog, add --log-cli-level=WARNING"
+                } else {
+                    "let it succeed on the empty servers in $REDIS_URL or $REDIS_URLS; --nodes sets their \
+                     number, and --port a fixed address"
+                };
                 return Some((format!("the undisturbed run ended with {end}"), advice));
             }
             Refusal::Failed(End::TooLong) => {
@@ -58,12 +70,18 @@ impl Summary<'_> {
                 };
                 return Some((format!("the undisturbed run did not end within {limit}"), advice));
             }
-            Refusal::Expects(Deployment::Cluster) => {
-                ("the client expects a cluster, which `test` cannot start", single)
-            }
-            Refusal::Expects(Deployment::Sentinel) => {
-                ("the client expects Sentinels, which `test` cannot start", single)
-            }
+            Refusal::Expects(Deployment::Cluster) => (
+                "the client expects a cluster, and used no key although a server posed as one",
+                single,
+            ),
+            Refusal::Expects(Deployment::Sentinel) => (
+                "the client expects Sentinels, and used no key although a server posed as one",
+                if settings.master_name.is_some() {
+                    single
+                } else {
+                    "give the name of its primary with --master-name"
+                },
+            ),
             Refusal::Expects(Deployment::Tls) => {
                 ("the client expects TLS, which `test` does not offer", single)
             }

@@ -5,14 +5,15 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use leasehold_adversary::{Backend, Micros, Options, Servers, Task};
+use leasehold_adversary::{Backend, Micros, Options, Pose, Servers, Task};
 use leasehold_world::counted;
 
 use super::args::{Settings, TestArgs};
 use super::hooks::Commands;
 use super::plans::{self, SavedPlan};
-use super::project::{Project, RESERVED, suggestion};
+use super::project::{Project, suggestion};
 use super::server;
+use super::variables::RESERVED;
 use super::via::Address;
 use crate::exit::Failure;
 
@@ -114,7 +115,14 @@ impl Test {
 
     pub(super) fn commands(&self) -> Commands {
         let Settings { setup, verify, other, serve, timeout, .. } = self.settings.clone();
-        Commands { setup, verify, other, serve, limit: timeout.unwrap_or(HOOK_LIMIT) }
+        Commands {
+            setup,
+            verify,
+            other,
+            serve,
+            variables: self.variables.keys().cloned().collect(),
+            limit: timeout.unwrap_or(HOOK_LIMIT),
+        }
     }
 
     pub(super) fn options(&self) -> Options {
@@ -126,6 +134,7 @@ impl Test {
         let are_all_known = locks.clone().all(|pattern| !pattern.is_empty());
         Options {
             harness: settings.harness(),
+            pose: settings.master_name.as_deref().map(Pose::sentinel),
             keys: locks.filter(|_| are_all_known).chain(settings.keys.clone()).collect(),
             command: self.command_line(),
             work: settings.work.clone(),
@@ -150,8 +159,10 @@ impl Test {
             plan.check_fits(&self.settings)?;
             let nodes = Some(plan.file.nodes as u16);
             let work = self.settings.work.clone().or(plan.file.work.clone());
-            let test = tests.entry((nodes, work.clone())).or_insert_with(|| Test {
-                settings: Settings { nodes, work, ..self.settings.clone() },
+            let saved_time = plan.file.service_time.filter(|_| self.settings.serve.is_none());
+            let service_time = self.settings.service_time.or(saved_time);
+            let test = tests.entry((nodes, work.clone(), service_time)).or_insert_with(|| Test {
+                settings: Settings { nodes, work, service_time, ..self.settings.clone() },
                 ..self.clone()
             });
             test.plans.push(plan);

@@ -47,8 +47,8 @@ impl Session {
         order: &Order,
         interruption: watch::Receiver<()>,
     ) -> Result<Session, Failure> {
-        let environment =
-            Environment::new(&order.harness).map_err(system("creating a temporary directory"))?;
+        let environment = Environment::new(&order.harness, &commands.variables)
+            .map_err(system("creating a temporary directory"))?;
         Ok(Session {
             command: command.to_vec(),
             commands,
@@ -69,7 +69,12 @@ impl Session {
         let mut interruption = self.interruption.clone();
         let interrupted = Log { end: End::Interrupted, ..Log::default() };
         let passed_before = tokio::select! {
-            passed = self.prepare(runtime, order) => passed?,
+            passed = self.prepare(runtime, order) => match passed {
+                Ok(passed) => passed,
+                Err(failure) => {
+                    return runtime.failed_without_pose(order, &failure.to_string()).ok_or(failure);
+                }
+            },
             _ = interruption.changed() => return Ok(interrupted),
         };
         self.run_copies(runtime, order).await?;
@@ -179,7 +184,10 @@ impl Session {
         }
         if let Some(server) = &mut self.server {
             server.report_to(None);
-            if order.play.is_none() || order.is_checked() {
+            // One that needs a pose is started again, and judged then.
+            let may_need_pose =
+                order.may_need_pose() && !log.has_succeeded() && log.expects().is_some();
+            if order.play.is_none() && !may_need_pose || order.is_checked() {
                 server.check_running().await?;
             }
         }

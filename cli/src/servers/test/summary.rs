@@ -1,6 +1,5 @@
 //! What the results mean, given the user's options. Text, JSON, JUnit and the page all show this.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use leasehold_adversary::{Hazard, Lock, Outcome, Results, Scope, Trigger, Verdict, rounded};
@@ -9,6 +8,7 @@ use leasehold_history::words::{duration, list};
 use leasehold_world::counted;
 
 use super::args::{Required, TestArgs};
+use super::other_servers::OtherServer;
 use super::plans::PlanFiles;
 use super::selection::Test;
 use crate::ci::{TestCase, TestResult};
@@ -28,6 +28,7 @@ pub(super) struct Summary<'a> {
     pub(super) args: &'a TestArgs,
     pub(super) test: &'a Test,
     pub(super) results: &'a Results,
+    pub(super) other_servers: &'a [OtherServer],
     /// Findings come first, the likeliest before the others, and those with the same fix together.
     pub(super) entries: Vec<Entry<'a>>,
 }
@@ -126,6 +127,7 @@ impl<'a> Summary<'a> {
         test: &'a Test,
         results: &'a Results,
         plans: &'a PlanFiles,
+        other_servers: &'a [OtherServer],
     ) -> Self {
         let settings = &test.settings;
         // Whoever gives --work expects the work to be checked, and so it is with each of several plans.
@@ -150,7 +152,7 @@ impl<'a> Summary<'a> {
                     > 1,
             }
         });
-        Summary { args, test, results, entries: in_order(entries.collect()) }
+        Summary { args, test, results, other_servers, entries: in_order(entries.collect()) }
     }
 
     pub(super) fn with(&self, verdict: Verdict) -> impl Iterator<Item = &Entry<'a>> + Clone {
@@ -290,92 +292,6 @@ impl<'a> Summary<'a> {
         lines
     }
 
-    /// What a check that has not failed rests on.
-    fn notes_on_schedules(&self) -> Vec<String> {
-        let is_unseen = |entry: &Entry<'_>| {
-            entry.hazard.is_users_check()
-                && matches!(entry.outcome.verdict, Verdict::Clean | Verdict::NotChecked)
-        };
-        let Some(coverage) =
-            self.results.coverage.as_ref().filter(|_| self.entries.iter().any(is_unseen))
-        else {
-            return Vec::new();
-        };
-        let settings = &self.test.settings;
-        let mut held = format!(
-            "the schedules held messages of {}",
-            list(coverage.servers.iter().cloned(), usize::MAX)
-        );
-        held.extend(settings.via.is_empty().then_some(" only (--via adds a database)"));
-        held.extend(
-            (coverage.lost_keys > 0).then(|| format!("; {} had a lost key", coverage.lost_keys)),
-        );
-        held.extend((coverage.unreached > 0).then(|| {
-            format!(
-                "; {} more were not reached, since they do not arise in every run",
-                coverage.unreached
-            )
-        }));
-        let unreset = (settings.setup.is_none() && settings.once.is_none()).then(|| {
-            "only Redis and $LEASEHOLD_STATE were reset between runs; other data needs --setup"
-                .to_owned()
-        });
-        [held].into_iter().chain(unreset).chain(coverage.notes.iter().cloned()).collect()
-    }
-
-    /// What else the user should know.
-    pub(super) fn notes(&self) -> Vec<String> {
-        let mut remarks: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-        for entry in self.with(Verdict::Clean).filter(|entry| !entry.outcome.reason.is_empty()) {
-            remarks.entry(&entry.outcome.reason).or_default().push(entry.hazard.name());
-        }
-        let remarks =
-            remarks.iter().map(|(remark, names)| format!("{remark} [{}]", names.join(", ")));
-        let mut notes: Vec<String> = self.notes_on_schedules().into_iter().chain(remarks).collect();
-        if self.test.settings.keys.is_empty() && !self.test.is_replay() {
-            let limited = self.test.settings.allow.iter().filter(|it| it.lock.is_some());
-            let unused =
-                limited.filter(|allowance| !self.locks().any(|lock| allowance.names(lock)));
-            notes.extend(unused.map(|allowance| {
-                let locks = list(self.locks().map(|lock| lock.name().to_owned()), 3);
-                format!("--allow {allowance} covers no lock; the program has {locks}")
-            }));
-            notes.extend(self.locks().filter(|lock| !lock.is_confirmed()).take(3).map(|lock| {
-                format!(
-                    "{} was taken for a lock, although a cache entry could look the same",
-                    lock.name()
-                )
-            }));
-            let skipped = list(self.results.profile.skipped_keys.iter().cloned(), 3);
-            notes.extend((!skipped.is_empty()).then(|| {
-                format!("not tested, because it may be data or a lock: {skipped}; if it is a lock, name it with --key")
-            }));
-            let minor = list(self.results.profile.minor_locks.iter().cloned(), 3);
-            notes.extend((!minor.is_empty()).then(|| {
-                format!("not tested, because it is held only for a moment: {minor}; to test it, name it with --key")
-            }));
-        }
-        if self.results.runs_collide {
-            notes
-                .push("two runs at a time disturbed each other, so the runs took turns".to_owned());
-        }
-        if let Some(explored) = self.results.explored {
-            let mut note = format!(
-                "{} explored, to depth {}",
-                counted(explored.plans, "plan"),
-                explored.depth
-            );
-            for (count, what) in [
-                (explored.missed, "the last fault never happened"),
-                (explored.stalled, "the machine stalled"),
-            ] {
-                note.extend((count > 0).then(|| format!("; in {count}, {what}")));
-            }
-            notes.push(note);
-        }
-        notes
-    }
-
     /// The command line that replays a finding. It leaves out what the plan and the project file have.
     pub(super) fn replay(&self, entry: &Entry<'_>) -> Option<String> {
         entry.outcome.finding.as_ref()?;
@@ -395,11 +311,15 @@ impl<'a> Summary<'a> {
             ("port", settings.port.map(|port| port.to_string())),
             ("jobs", settings.jobs.filter(|jobs| *jobs == 1).map(|jobs| jobs.to_string())),
             ("server", settings.server.as_deref().map(shell_word)),
+            ("master-name", settings.master_name.as_ref().map(shell_argument)),
             ("patience", settings.patience.map(time)),
             ("timeout", settings.timeout.map(time)),
         ];
         words.extend(
             options.into_iter().filter_map(|(name, value)| Some(format!("--{name} {}", value?))),
+        );
+        words.extend(
+            settings.allow_server.iter().map(|it| format!("--allow-server {}", shell_argument(it))),
         );
         words.extend(settings.race_options().map(|(name, value)| {
             format!(

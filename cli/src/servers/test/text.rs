@@ -42,6 +42,9 @@ pub(super) fn report(summary: &Summary<'_>, is_one_of_several: bool) -> Report<(
         let limit = if is_detailed { usize::MAX } else { LOCKS };
         summary.learned(limit).iter().for_each(|line| report.text(shown(line)));
     }
+    if let Some((text, advice)) = super::other_servers::warning(summary.other_servers) {
+        report.finding(Level::Warning, text, advice);
+    }
     let seen: Vec<_> =
         summary.entries.iter().filter(|entry| entry.outcome.finding.is_some()).collect();
     for section in seen.chunk_by(|one, other| heading(one) == heading(other)) {

@@ -44,6 +44,9 @@ pub(super) enum Message {
 pub(crate) fn play_one_run(args: &RunArgs) -> ExitCode {
     // Without a terminal, Ctrl-C reaches only `test`, and the command gets a process group of its own.
     let _ = rustix::process::setsid();
+    // `test` stops this process while it asks a question, and may be killed meanwhile.
+    #[cfg(target_os = "linux")]
+    let _ = rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::CONT));
     let result = read_request().and_then(|request| {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         runtime.map_err(system("creating a tokio runtime"))?.block_on(play(args, request))

@@ -4,6 +4,7 @@ mod choice;
 mod exclusion;
 mod explore;
 mod extras;
+mod first_run;
 mod progress;
 mod proof;
 mod refusal;
@@ -64,6 +65,8 @@ pub struct Options {
     pub timeout: Micros,
     /// What the user has put around the command.
     pub harness: Harness,
+    /// If the user has said that the client needs one.
+    pub pose: Option<crate::Pose>,
 }
 
 /// What to play after the undisturbed runs.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::log::{End, Event, Events, Log};
+use crate::log::{End, Events, Log};
 use crate::verdict::Refusal;
 
 const LAST_LINES: usize = 10;
@@ -14,8 +14,7 @@ pub(super) fn of_runs(logs: &[Log]) -> Option<Refusal> {
     // Some clients only ask whether the server is a cluster, and then use it as it is.
     let has_requests = logs.iter().any(|log| log.requests().next().is_some());
     let expected = logs.iter().find_map(Log::expects).filter(|_| !has_requests);
-    let connects = |log: &Log| log.time_of(|event| matches!(event, Event::Connected)).is_some();
-    let has_connected = has_requests || logs.iter().any(connects);
+    let has_connected = logs.iter().any(Log::has_connected);
     match (expected, logs.iter().find(|log| !log.has_succeeded()).map(|log| log.end)) {
         (Some(deployment), _) => Some(Refusal::Expects(deployment)),
         (None, Some(End::TimedOut)) if !has_connected => Some(Refusal::NeverConnects),
@@ -53,6 +52,7 @@ pub(super) fn telling_output(logs: &[Log]) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::log::Event;
 
     #[test]
     fn the_reason_of_a_failed_start_is_shown_above_a_long_stack_trace() {

@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 
+use crate::Pose;
 use crate::log::{End, Log, Micros};
 use crate::play::Play;
 use crate::scheduler::Order;
@@ -43,6 +44,7 @@ pub(crate) struct Runner<'a, P: Player> {
     harness: Harness,
     /// See [`Order::length`].
     length: Mutex<Option<Micros>>,
+    pose: Mutex<Option<Pose>>,
     running: Semaphore,
     /// Start-ups cost most of the CPU time; the rest of a run is mostly sleep.
     starting: Semaphore,
@@ -63,6 +65,7 @@ impl<'a, P: Player> Runner<'a, P> {
             player,
             timeout,
             length: Mutex::new(service_time),
+            pose: Mutex::new(None),
             running: Semaphore::new(at_a_time),
             // The first run may have to build or install the program.
             starting: Semaphore::new(1),
@@ -106,17 +109,36 @@ impl<'a, P: Player> Runner<'a, P> {
         self.is_stopped.load(Ordering::Relaxed)
     }
 
+    /// For all runs from now on.
+    pub(crate) fn set_pose(&self, pose: Option<Pose>) {
+        *locked(&self.pose) = pose;
+    }
+
+    /// See [`Order::is_first`].
+    pub(crate) fn run_first(&self) -> Log {
+        self.carry_out(&Order { is_first: true, ..self.order(None) })
+    }
+
     pub(crate) fn run(&self, play: Option<&Play>) -> Log {
+        self.carry_out(&self.order(play))
+    }
+
+    fn order(&self, play: Option<&Play>) -> Order {
         let length = *locked(&self.length);
         let ttl = play.and_then(|play| play.target().ttl).unwrap_or(0);
         let timeout = self.timeout + length.map_or(0, |length| length + 4 * ttl.min(self.timeout));
-        let order = Order {
+        Order {
             play: play.cloned(),
             length,
             timeout,
             keeps_traffic: false,
             harness: self.harness.clone(),
-        };
+            is_first: false,
+            pose: locked(&self.pose).clone(),
+        }
+    }
+
+    fn carry_out(&self, order: &Order) -> Log {
         let _running = self.running.acquire(order.copies());
         let mut starting = Some(self.starting.acquire(order.copies()));
         let interrupted = Log { end: End::Interrupted, ..Log::default() };
@@ -124,7 +146,7 @@ impl<'a, P: Player> Runner<'a, P> {
             return interrupted;
         }
         self.runs.fetch_add(order.copies(), Ordering::Relaxed);
-        let log = self.player.play(&order, &mut || starting = None).unwrap_or_else(|error| {
+        let log = self.player.play(order, &mut || starting = None).unwrap_or_else(|error| {
             locked(&self.error).get_or_insert(error);
             interrupted
         });

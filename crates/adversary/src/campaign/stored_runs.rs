@@ -66,6 +66,7 @@ impl StoredTest {
             |option| Some(value(option)?.trim_end_matches('s').parse::<i64>().unwrap() * SECOND);
         Options {
             task: Task::Scenarios,
+            pose: None,
             harness: Harness::default(),
             keys: value("--key").into_iter().collect(),
             work: value("--work"),

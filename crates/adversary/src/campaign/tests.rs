@@ -93,6 +93,7 @@ impl Player for Scripted {
 fn options() -> Options {
     Options {
         task: Task::Scenarios,
+        pose: None,
         harness: Harness::default(),
         keys: Vec::new(),
         work: None,

@@ -12,7 +12,7 @@ use crate::analysis::activity::Activity;
 use crate::inference::service::time_to_watch;
 use crate::inference::test_runner::hidden_output;
 use crate::inference::{Hints, add_renewals, background, learn, with_roles};
-use crate::log::{End, Events, Log, SECOND};
+use crate::log::{Events, Log, SECOND};
 use crate::oracles::expired_lease::expired_leases;
 use crate::oracles::hit::escaped_pause;
 use crate::play::Play;
@@ -120,37 +120,36 @@ impl<P: Player> Campaign<'_, P> {
         log
     }
 
-    /// Two runs, at the same time if they can be.
+    pub(super) fn has_lock(&self, log: &Log) -> bool {
+        !learn(std::slice::from_ref(log), self.hints(), &BTreeSet::new()).locks.is_empty()
+    }
+
+    /// Returns two runs, unless the first fails. The second has a twin, to see whether runs disturb each other.
     fn undisturbed(&self, results: &mut Results) -> Vec<Log> {
-        let has_lock = |log: &Log| {
-            !learn(std::slice::from_ref(log), self.hints(), &BTreeSet::new()).locks.is_empty()
-        };
-        let mut logs = Vec::new();
-        if !self.runner.is_serial() {
-            logs = in_parallel(&[(); 2], 2, |()| self.watch());
-            // Which thread gets which run is chance.
-            logs.sort_by_key(|log| log.until);
-            let is_hopeless = |log: &Log| {
-                matches!(log.end, End::TimedOut | End::TooLong) || log.expects().is_some()
-            };
-            let are_alike =
-                logs.iter().all(Log::has_succeeded) && has_lock(&logs[0]) == has_lock(&logs[1]);
-            if are_alike
-                || logs.iter().all(|log| !log.has_succeeded() && self.has_overrun(log))
-                || logs.iter().all(|log| !log.has_succeeded() && is_hopeless(log))
-            {
+        let (first, pose) = self.first_run();
+        self.runner.player.show(Progress::Done);
+        results.posed_as = pose.map(|pose| pose.deployment);
+        results.has_waited_for_replicas = first.has_waited_for_replicas;
+        if !first.has_succeeded() && !self.has_overrun(&first) {
+            return vec![first];
+        }
+        if !self.runner.is_serial() && first.has_succeeded() {
+            let (second, twin) = both(|| self.runner.run(None), || self.watch());
+            let is_alike =
+                |log: &Log| log.has_succeeded() && self.has_lock(log) == self.has_lock(&first);
+            if is_alike(&second) && is_alike(&twin) {
+                // Which thread gets which run is chance.
+                let mut logs = vec![first, second, twin];
+                logs.sort_by_key(|log| log.until);
+                logs.remove(1);
                 return logs;
             }
-            logs.retain(|log| log.has_succeeded() && has_lock(log));
             self.runner.take_turns();
             results.runs_collide = true;
         }
-        while logs.len() < 2 && logs.iter().all(|log| log.has_succeeded() || self.has_overrun(log))
-        {
-            logs.push(self.watch());
-        }
-        results.runs_collide &= logs.iter().all(Log::has_succeeded);
-        logs
+        let second = self.watch();
+        results.runs_collide &= second.has_succeeded();
+        vec![first, second]
     }
 
     /// Whether a lease has expired before its holder came back. If the command then fails, that is a finding.

@@ -43,7 +43,8 @@ impl<'a> CommandWords<'a> {
         self.after(&["go"]).is_some_and(|rest| rest.contains(&"test"))
     }
 
-    fn of_pytest(&self) -> Option<&[&'a str]> {
+    /// The words after pytest.
+    pub fn of_pytest(&self) -> Option<&[&'a str]> {
         self.after(&["pytest", "py.test", "pytest-3"])
     }
 

@@ -60,6 +60,8 @@ pub struct Log {
     pub has_expired_keys: bool,
     /// Whether keys are left, and none has a TTL or what may be a time. Only in runs of copies with a crash.
     pub are_keys_permanent: bool,
+    /// Whether the proxy has confirmed a `WAIT`.
+    pub has_waited_for_replicas: bool,
 }
 
 /// An event, with its time and its copy.
@@ -141,7 +143,7 @@ impl Log {
     }
 
     /// Whether a job has exited with 0, or a service has run until its time was up.
-    pub(crate) fn has_succeeded(&self) -> bool {
+    pub fn has_succeeded(&self) -> bool {
         matches!(self.end, End::Exited(Some(0)) | End::Stopped)
     }
 
@@ -163,8 +165,12 @@ impl Log {
         })
     }
 
+    pub(crate) fn has_connected(&self) -> bool {
+        self.time_of(|event| matches!(event, Event::Connected | Event::Request(_))).is_some()
+    }
+
     /// What a client has expected in place of a single server.
-    pub(crate) fn expects(&self) -> Option<Deployment> {
+    pub fn expects(&self) -> Option<Deployment> {
         self.events().find_map(|(_, event)| {
             if let Event::Expects(deployment) = event { Some(*deployment) } else { None }
         })

@@ -1,7 +1,7 @@
 //! Calls the scheduler of a run, and carries out what it asks for.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
@@ -19,8 +19,8 @@ pub(super) const TICK: Micros = 20 * MS;
 const ANALYSIS_INTERVAL: Micros = 100 * MS;
 /// The interval is also at least this multiple of the last analysis, which blocks all messages.
 const ANALYSIS_SHARE: Micros = 20;
-/// How long a client that expects other servers gets to use these all the same.
-const WRONG_SERVERS: Micros = 5 * SECOND;
+/// A client insists on other servers if it asks for them in so many different seconds, and uses no key meanwhile.
+const INSISTING_SECONDS: usize = 4;
 
 /// What all copies of a run share.
 pub(super) struct Driver {
@@ -79,7 +79,7 @@ impl Driver {
     }
 
     /// Measures stalls, and ends the run when the scheduler says so or it exceeds a limit.
-    pub(super) async fn tick(self: Rc<Self>, timeout: Micros) {
+    pub(super) async fn tick(self: Rc<Self>, timeout: Micros, may_need_pose: bool) {
         let mut next_analysis = 0;
         while self.run.borrow().log.end == End::Running {
             let due = self.now() + TICK;
@@ -89,6 +89,9 @@ impl Driver {
             self.update(|scheduler, run| {
                 if now - due > 2 * TICK {
                     run.record(0, Event::Stalled(now - due));
+                }
+                if may_need_pose && may_analyse && insists_on_other_servers(run) {
+                    run.end(End::TimedOut);
                 }
                 if run.log.end == End::Running
                     && let Some(reason) =
@@ -105,19 +108,14 @@ impl Driver {
 }
 
 fn exceeded_limit(run: &RunState, timeout: Micros) -> Option<End> {
-    if run.now() > timeout || (0..run.copies.len()).any(|copy| insists_on_other_servers(run, copy))
-    {
+    if run.now() > timeout {
         return Some(End::TimedOut);
     }
     run.copies.iter().any(|copy| copy.entries > MAX_EVENTS).then_some(End::TooLong)
 }
 
-fn insists_on_other_servers(run: &RunState, copy: usize) -> bool {
-    if run.copies[copy].has_started || run.now() <= WRONG_SERVERS {
-        return false;
-    }
-    let mut expected =
-        run.log.of_copy(copy).events().filter(|(_, event)| matches!(event, Event::Expects(_)));
-    expected.nth(1).is_some_and(|(at, _)| run.now() - at > WRONG_SERVERS)
-        && expected.next().is_some()
+fn insists_on_other_servers(run: &RunState) -> bool {
+    let recent = run.log.events().rev().take_while(|(_, event)| event.request().is_none());
+    let questions = recent.filter(|(_, event)| matches!(event, Event::Expects(_)));
+    BTreeSet::from_iter(questions.map(|(at, _)| at / SECOND)).len() >= INSISTING_SECONDS
 }

@@ -42,6 +42,7 @@ struct Link {
     outages: watch::Receiver<Option<Outage>>,
     /// When the latest request was sent, if it may block.
     blocked_since: Option<Micros>,
+    has_quit: bool,
 }
 
 /// The keys of a request.
@@ -65,10 +66,12 @@ pub(super) async fn serve(proxy: Rc<Proxy>, node: usize, id: u32, client: TcpStr
     let reading = spawn_local(inbox::read(Rc::clone(&proxy), Rc::clone(&inbox), reader));
     let wire = Wire::start(Rc::clone(&proxy), node, id, upstream, writer);
     let outages = proxy.watch_outages(node);
-    let mut link = Link { proxy, node, id, inbox, wire, outages, blocked_since: None };
+    let mut link =
+        Link { proxy, node, id, inbox, wire, outages, blocked_since: None, has_quit: false };
     // An error is the end of the connection, which is all that the client learns.
     let _ = link.serve().await;
     link.proxy.update(|scheduler, _, copy| scheduler.disconnected(copy, id));
+    link.hold_close().await;
     link.wire.close().await;
     reading.abort();
 }
@@ -79,6 +82,7 @@ impl Link {
             self.check_connection()?;
             let next = self.inbox.queue.borrow_mut().pop_front();
             if let Some(received) = next {
+                self.has_quit |= received.verb == "QUIT";
                 self.handle(received).await?;
                 coop::consume_budget().await;
             } else if self.inbox.is_closed.get() {
@@ -91,6 +95,17 @@ impl Link {
 
     fn outage(&self) -> Option<Outage> {
         self.proxy.outage(self.node)
+    }
+
+    /// In a partition, neither side learns that the other has ended the connection.
+    async fn hold_close(&mut self) {
+        // A silent server still answers what concerns no lock, such as `QUIT`.
+        let was_killed = self.wire.has_ended() && !self.has_quit;
+        let is_held = |outage| {
+            outage == Outage::Isolated || was_killed && matches!(outage, Outage::Silent { .. })
+        };
+        // An error is the end of the run.
+        let _ = self.outages.wait_for(|outage| !outage.is_some_and(is_held)).await;
     }
 
     fn check_connection(&self) -> io::Result<()> {

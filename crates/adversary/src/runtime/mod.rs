@@ -9,6 +9,7 @@ mod node;
 mod permanence;
 mod proxy;
 mod request;
+mod stand_in;
 mod tap;
 #[cfg(test)]
 mod tests;
@@ -106,12 +107,13 @@ impl Runtime {
                 epoch: Cell::new(0),
                 monitor: RefCell::new(None),
                 tap: tap.for_copy(id),
+                stand_in: stand_in::StandIn::default(),
             });
             if id > 0 && order.harness.shares_proxy() {
                 proxies.push((proxy, proxies[0].1.clone()));
                 continue;
             }
-            let redis = listen(&proxy, servers.port, order.play.is_none()).await?;
+            let redis = listen(&proxy, servers.port, order).await?;
             let mut backends = Vec::new();
             for backend in &servers.backends {
                 backends.push(backend::listen(&proxy, backend).await.map_err(system)?);
@@ -158,7 +160,11 @@ impl Runtime {
         let locks = profile.map(|profile| profile.locks.clone()).unwrap_or_default();
         let (controls, receivers): (_, Vec<_>) =
             (0..order.copies()).map(|_| mpsc::unbounded_channel()).unzip();
-        driver.run.replace(RunState::new(order.copies(), locks));
+        let before = driver.run.replace(RunState::new(order.copies(), locks));
+        // A web server may have asked at its start.
+        if let Some(deployment) = before.log.expects().filter(|_| order.is_first) {
+            driver.run.borrow_mut().record(0, Event::Expects(deployment));
+        }
         driver.scheduler.replace(order.scheduler());
         driver.controls.replace(controls);
         driver.began.set(leasehold_rig::now());
@@ -184,8 +190,17 @@ impl Runtime {
                 partial_line: Vec::new(),
             });
         }
-        self.ticker = Some(spawn_local(Rc::clone(driver).tick(order.timeout)));
+        self.ticker =
+            Some(spawn_local(Rc::clone(driver).tick(order.timeout, order.may_need_pose())));
         Ok(handles)
+    }
+
+    /// A command around the run has failed with this text. If a [`Pose`](crate::Pose) may help, this is the log that says so.
+    pub fn failed_without_pose(&self, order: &Order, text: &str) -> Option<Log> {
+        let expected =
+            self.driver.run.borrow().log.expects().filter(|it| *it != crate::Deployment::Tls)?;
+        let events = [(0, Event::Expects(expected)), (0, Event::Line(text.to_owned()))];
+        order.may_need_pose().then(|| Log { end: End::Exited(None), ..Log::of(events) })
     }
 
     /// Ends the run, unless it has ended.
@@ -225,6 +240,7 @@ impl Runtime {
             traffic,
             has_expired_keys,
             are_keys_permanent,
+            has_waited_for_replicas: proxy.stand_in.has_confirmed.get(),
             ..history.unwrap_or_default()
         }
     }

@@ -15,15 +15,19 @@ use tokio::task::spawn_local;
 use super::driver::{Driver, TICK};
 use super::history::{Monitor, follow};
 use super::node::{Node, Probed, Upstream, Verb};
+use super::stand_in::{StandIn, Topology};
 use super::tap::Tap;
 use super::tokens::Tokens;
 use super::{link, system};
+use crate::Order;
 use crate::inference::thresholds::DEADLINE_SECONDS;
 use crate::log::{Event, Key, MS, Micros, NEVER, Request, Stored};
 use crate::profile::Profile;
 use crate::scheduler::{CopyState, Outage, RunState, Scheduler};
 
 const BACKLOG: u32 = 1_024;
+/// The connections to its port count from here, so that they differ from the others of their server.
+const SECOND_SENTINEL: u32 = 1 << 27;
 
 pub(super) struct Proxy {
     pub(super) driver: Rc<Driver>,
@@ -41,6 +45,7 @@ pub(super) struct Proxy {
     /// Only while the program is learned.
     pub(super) monitor: RefCell<Option<Monitor>>,
     pub(super) tap: Tap,
+    pub(super) stand_in: StandIn,
 }
 
 /// What a proxy remembers in order to understand later requests.
@@ -124,30 +129,63 @@ impl Proxy {
 pub(super) async fn listen(
     proxy: &Rc<Proxy>,
     first_port: u16,
-    is_learning: bool,
+    order: &Order,
 ) -> Result<Vec<SocketAddr>, RigError> {
     let mut addresses = Vec::new();
     for (node, server) in proxy.nodes.iter().map(|node| &node.server).enumerate() {
         let port = if first_port == 0 { 0 } else { first_port + node as u16 };
-        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-        let listener = TcpListener::bind(address)
-            .await
-            .map_err(|error| RigError::Listen { address, error })?;
+        let listener = bind(port).await?;
         addresses.push(listener.local_addr().map_err(system)?);
-        if is_learning || proxy.tap.needs_monitor() {
+        if order.play.is_none() || proxy.tap.needs_monitor() {
             let mut upstream = Upstream::open(&server.socket()).await.map_err(system)?;
             upstream.ask(&[b"MONITOR"]).await.map_err(system)?;
             spawn_local(follow(Rc::clone(proxy), node, upstream));
         }
-        spawn_local(accept(Rc::clone(proxy), node, listener));
+        spawn_local(accept(Rc::clone(proxy), node, listener, 0));
+    }
+    if let Some(pose) = order.pose.clone() {
+        let listener = bind(0).await?;
+        let second_sentinel_port = listener.local_addr().map_err(system)?.port();
+        proxy.stand_in.topology.get_or_init(|| Topology {
+            pose,
+            primary_port: addresses[0].port(),
+            second_sentinel_port,
+        });
+        spawn_local(accept(Rc::clone(proxy), 0, listener, SECOND_SENTINEL));
     }
     Ok(addresses)
 }
 
-async fn accept(proxy: Rc<Proxy>, node: usize, mut listener: TcpListener) -> io::Result<()> {
+async fn bind(port: u16) -> Result<TcpListener, RigError> {
+    let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
+    let failed = |error| RigError::Listen { address, error };
+    // macOS would bind beside a server that listens on all addresses, and take its clients.
+    if port != 0 && !cfg!(target_os = "linux") {
+        let sockets = [
+            (TcpSocket::new_v4(), SocketAddr::from(([0; 4], port))),
+            (TcpSocket::new_v6(), SocketAddr::from(([0; 8], port))),
+        ];
+        for (socket, any) in sockets {
+            let bound = socket.and_then(|socket| socket.set_reuseaddr(true).and(socket.bind(any)));
+            if let Err(error) = bound
+                && error.kind() == io::ErrorKind::AddrInUse
+            {
+                return Err(failed(error));
+            }
+        }
+    }
+    TcpListener::bind(address).await.map_err(failed)
+}
+
+async fn accept(
+    proxy: Rc<Proxy>,
+    node: usize,
+    mut listener: TcpListener,
+    first_number: u32,
+) -> io::Result<()> {
     let mut outages = proxy.watch_outages(node);
     let refuses = |outage: &Option<Outage>| *outage == Some(Outage::Refuses);
-    for number in 0.. {
+    for number in first_number.. {
         let accepted = tokio::select! {
             biased;
             _ = outages.wait_for(refuses) => None,

@@ -58,6 +58,8 @@ async fn lines_with_hold_at(point: Point) -> Vec<String> {
         length: None,
         timeout: NEVER,
         keeps_traffic: false,
+        is_first: false,
+        pose: None,
         harness: Harness::default(),
     };
     let scheduler = Box::new(HoldFirst { point, is_holding: false });

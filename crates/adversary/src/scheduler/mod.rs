@@ -67,6 +67,10 @@ pub struct Order {
     pub keeps_traffic: bool,
     /// What the user has put around the command.
     pub harness: Harness,
+    /// Whether nothing is known about the program yet. Such a run has no other beside it.
+    pub is_first: bool,
+    /// `None`: the servers are plain ones.
+    pub pose: Option<crate::Pose>,
 }
 
 impl Order {
@@ -95,6 +99,11 @@ impl Order {
     /// Whether `--verify` is to run before the copy. Without `--setup`, that shows if an earlier run has done the work.
     pub fn verifies_first(&self) -> bool {
         self.play.is_none() && !self.harness.has_setup
+    }
+
+    /// Whether it is repeated with a pose, if the client turns out to need one.
+    pub fn may_need_pose(&self) -> bool {
+        self.is_first && self.pose.is_none()
     }
 
     pub(crate) fn logs_calls(&self) -> bool {

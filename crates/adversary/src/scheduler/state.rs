@@ -19,7 +19,7 @@ pub enum Control {
     Continue,
     /// Send SIGKILL.
     Kill,
-    /// Send SIGTERM to the command alone. When that has ended, kill the rest, as the end of a container does.
+    /// Send SIGTERM to the program. When that has ended, kill the rest, as the end of a container does.
     Term,
     /// Kill what is left, and start the command again, or for the first time.
     Restart,

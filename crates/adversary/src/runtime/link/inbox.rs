@@ -33,7 +33,8 @@ pub(super) async fn read(proxy: Rc<Proxy>, inbox: Rc<Inbox>, mut client: OwnedRe
             if let Some(deployment) = expected {
                 proxy.record(Event::Expects(deployment));
             }
-            let Ok(received) = next else { break 'connection };
+            let Ok(mut received) = next else { break 'connection };
+            proxy.stand_in.adapt(&mut received);
             inbox.queue.borrow_mut().push_back(received);
         }
         inbox.changed.notify_one();

@@ -1,0 +1,118 @@
+//! What a result rests on, beside its verdicts.
+
+use std::collections::BTreeMap;
+
+use leasehold_adversary::{Deployment, Verdict};
+use leasehold_history::words::list;
+use leasehold_world::counted;
+
+use super::other_servers;
+use super::summary::{Entry, Summary};
+
+impl Summary<'_> {
+    /// What a check that has not failed rests on.
+    fn notes_on_schedules(&self) -> Vec<String> {
+        let is_unseen = |entry: &Entry<'_>| {
+            entry.hazard.is_users_check()
+                && matches!(entry.outcome.verdict, Verdict::Clean | Verdict::NotChecked)
+        };
+        let Some(coverage) =
+            self.results.coverage.as_ref().filter(|_| self.entries.iter().any(is_unseen))
+        else {
+            return Vec::new();
+        };
+        let settings = &self.test.settings;
+        let mut held = format!(
+            "the schedules held messages of {}",
+            list(coverage.servers.iter().cloned(), usize::MAX)
+        );
+        held.extend(settings.via.is_empty().then_some(" only (--via adds a database)"));
+        held.extend(
+            (coverage.lost_keys > 0).then(|| format!("; {} had a lost key", coverage.lost_keys)),
+        );
+        held.extend((coverage.unreached > 0).then(|| {
+            format!(
+                "; {} more were not reached, since they do not arise in every run",
+                coverage.unreached
+            )
+        }));
+        let unreset = (settings.setup.is_none() && settings.once.is_none()).then(|| {
+            "only Redis and $LEASEHOLD_STATE were reset between runs; other data needs --setup"
+                .to_owned()
+        });
+        [held].into_iter().chain(unreset).chain(coverage.notes.iter().cloned()).collect()
+    }
+
+    /// What else the user should know.
+    pub(super) fn notes(&self) -> Vec<String> {
+        let mut remarks: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        for entry in self.with(Verdict::Clean).filter(|entry| !entry.outcome.reason.is_empty()) {
+            remarks.entry(&entry.outcome.reason).or_default().push(entry.hazard.name());
+        }
+        let remarks =
+            remarks.iter().map(|(remark, names)| format!("{remark} [{}]", names.join(", ")));
+        let mut notes: Vec<String> = self.notes_on_schedules().into_iter().chain(remarks).collect();
+        if self.test.settings.keys.is_empty() && !self.test.is_replay() {
+            let limited = self.test.settings.allow.iter().filter(|it| it.lock.is_some());
+            let unused =
+                limited.filter(|allowance| !self.locks().any(|lock| allowance.names(lock)));
+            notes.extend(unused.map(|allowance| {
+                let locks = list(self.locks().map(|lock| lock.name().to_owned()), 3);
+                format!("--allow {allowance} covers no lock; the program has {locks}")
+            }));
+            notes.extend(self.locks().filter(|lock| !lock.is_confirmed()).take(3).map(|lock| {
+                format!(
+                    "{} was taken for a lock, although a cache entry could look the same",
+                    lock.name()
+                )
+            }));
+            let skipped = list(self.results.profile.skipped_keys.iter().cloned(), 3);
+            notes.extend((!skipped.is_empty()).then(|| {
+                format!("not tested, because it may be data or a lock: {skipped}; if it is a lock, name it with --key")
+            }));
+            let minor = list(self.results.profile.minor_locks.iter().cloned(), 3);
+            notes.extend((!minor.is_empty()).then(|| {
+                format!("not tested, because it is held only for a moment: {minor}; to test it, name it with --key")
+            }));
+        }
+        notes.extend(self.note_on_failovers());
+        if self.results.runs_collide {
+            notes
+                .push("two runs at a time disturbed each other, so the runs took turns".to_owned());
+        }
+        if let Some(explored) = self.results.explored {
+            let mut note = format!(
+                "{} explored, to depth {}",
+                counted(explored.plans, "plan"),
+                explored.depth
+            );
+            for (count, what) in [
+                (explored.missed, "the last fault never happened"),
+                (explored.stalled, "the machine stalled"),
+            ] {
+                note.extend((count > 0).then(|| format!("; in {count}, {what}")));
+            }
+            notes.push(note);
+        }
+        notes
+    }
+
+    /// The same after the other servers, for a report that has no place of their own for them.
+    pub(super) fn all_notes(&self) -> Vec<String> {
+        let servers = other_servers::warning(self.other_servers)
+            .map(|(text, advice)| format!("{text}; {advice}"));
+        servers.into_iter().chain(self.notes()).collect()
+    }
+
+    fn note_on_failovers(&self) -> Option<String> {
+        let pretence = match self.results.posed_as {
+            Some(Deployment::Cluster) => "one server posed as a cluster",
+            Some(Deployment::Sentinel) => "one server posed as Sentinels and their primary",
+            Some(Deployment::Tls) | None => self
+                .results
+                .has_waited_for_replicas
+                .then_some("WAIT was confirmed without a replica")?,
+        };
+        Some(format!("{pretence}, so failovers were not tested"))
+    }
+}

@@ -1,0 +1,183 @@
+//! Names the servers that a command may use beside those of the test, and asks before it goes on there.
+//!
+//! They are found in its variables before it starts, and among its connections in the first run. None is contacted.
+
+mod address;
+mod configured;
+mod question;
+mod watch;
+
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use leasehold_adversary::Servers;
+use leasehold_history::words::list;
+use serde::Serialize;
+
+use super::selection::Test;
+use crate::exit::{Failure, print_notice, print_warning};
+use crate::layout::shell_argument;
+use address::{Address, Wanted};
+pub(super) use watch::Watch;
+
+/// So many servers are named in a sentence. The JSON has all.
+const SHOWN: usize = 20;
+
+/// A server that `test` has not started, and that no option allows.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(super) struct OtherServer {
+    #[serde(serialize_with = "text_or_null")]
+    address: Address,
+    /// `None` if it was seen as a connection.
+    variable: Option<String>,
+    /// The `.env` that has the variable.
+    file: Option<String>,
+}
+
+fn text_or_null<S: serde::Serializer>(address: &Address, out: S) -> Result<S::Ok, S::Error> {
+    (!address.host.is_empty()).then(|| address.to_string()).serialize(out)
+}
+
+impl fmt::Display for OtherServer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (&self.variable, &self.file) {
+            (Some(variable), Some(file)) => write!(f, "{} ({variable} in {file})", self.address),
+            (Some(variable), None) => write!(f, "{} ({variable})", self.address),
+            (None, _) => write!(f, "{} (connected)", self.address),
+        }
+    }
+}
+
+/// A sentence that names them, and what to do.
+pub(super) fn warning(servers: &[OtherServer]) -> Option<(String, String)> {
+    servers.first()?;
+    let verb = if servers.iter().all(|it| it.variable.is_none()) { "uses" } else { "may use" };
+    let names = list(servers.iter().map(ToString::to_string), SHOWN);
+    let values =
+        servers.iter().take(SHOWN).map(|it| it.variable.clone().unwrap_or(it.address.to_string()));
+    let mut options: Vec<String> =
+        values.map(|value| format!("--allow-server {}", shell_argument(value))).collect();
+    options.dedup();
+    let text = format!("the command {verb} servers that are not the test's own: {names}");
+    let advice = format!(
+        "point it at $REDIS_URL or at throwaway servers; if their data may be lost, add {}",
+        options.join(" ")
+    );
+    Some((super::text::shown(&text), super::text::shown(&advice)))
+}
+
+/// A value of `--allow-server`. The name of a variable has the form of a host.
+pub(super) fn parse_allowed(text: &str) -> Result<String, &'static str> {
+    let rule = "write one address, such as localhost:5432, or the name of a variable without a $";
+    Address::parse(text).map(|_| text.to_owned()).ok_or(rule)
+}
+
+/// The other servers of one test.
+pub(super) struct OtherServers {
+    pub(super) found: Vec<OtherServer>,
+    allowed: Vec<Address>,
+}
+
+impl OtherServers {
+    /// Those in the variables of its command.
+    pub(super) fn configured(test: &Test, servers: &Servers) -> OtherServers {
+        let settings = &test.settings;
+        let sources = configured::sources(test);
+        let (variables, addresses): (Vec<&String>, Vec<_>) = settings
+            .allow_server
+            .iter()
+            .partition(|value| sources.iter().any(|source| source.has(value)));
+        let named =
+            variables.iter().flat_map(|name| sources.iter().map(move |source| (source, *name)));
+        let mut allowed: Vec<Address> = named
+            .flat_map(|(source, name)| source.servers_in(name, Wanted::Any))
+            .map(|it| it.address)
+            .collect();
+        allowed.extend(addresses.iter().filter_map(|text| Address::parse(text)));
+        allowed.extend(
+            servers.backends.iter().flat_map(|via| &via.addresses).copied().map(Address::from),
+        );
+        let fixed = settings.port.into_iter().flat_map(|first| (first..).take(test.nodes()));
+        let own: Vec<Address> =
+            fixed.map(|port| Address { host: "localhost".to_owned(), port: Some(port) }).collect();
+        let found = sources.iter().flat_map(|source| source.servers()).filter(|server| {
+            // A file may have another address under the name that `--via` replaces.
+            let is_via = |name| server.file.is_none() && settings.via.contains(name);
+            !server.variable.iter().any(|name| variables.contains(&name) || is_via(name))
+                && !allowed.iter().chain(&own).any(|address| address.covers(&server.address))
+        });
+        OtherServers { found: found.collect(), allowed }
+    }
+}
+
+/// Tells the user of each server once, in all tests of a call.
+pub(super) struct Consent {
+    can_ask: bool,
+    stop: Arc<AtomicBool>,
+    told: Vec<OtherServer>,
+}
+
+impl Consent {
+    pub(super) fn new(is_json: bool, stop: Arc<AtomicBool>) -> Self {
+        Consent { can_ask: !is_json && question::can_ask(), stop, told: Vec::new() }
+    }
+
+    /// Fails if the user does not agree.
+    pub(super) fn obtain(&mut self, servers: &[OtherServer]) -> Result<(), Failure> {
+        let new: Vec<OtherServer> =
+            servers.iter().filter(|it| !self.told.contains(it)).cloned().collect();
+        let Some((text, advice)) = warning(&new) else { return Ok(()) };
+        print_warning(&text);
+        if self.can_ask {
+            print_notice(
+                "It will run many times, and be paused and killed. Data and jobs on those servers can be lost.",
+            );
+            if !question::agrees(&self.stop) {
+                return Err(Failure::Argument(format!("the command was not tested; {advice}")));
+            }
+        }
+        self.told.extend(new);
+        Ok(())
+    }
+
+    /// Looks at the connections of a run, and returns the servers that the user has not yet heard of.
+    pub(super) fn look(&self, watch: &mut Watch, others: &mut OtherServers) -> Vec<OtherServer> {
+        let mut new = Vec::new();
+        for peer in watch.new_peers() {
+            let address = Address::from(peer);
+            let is_among = |known: &[&Address]| {
+                known.iter().any(|it| it.covers(&address))
+                    || known.iter().any(|it| it.resolves_to(&address))
+            };
+            // To agree to a host without a port is not to agree to all its servers.
+            let agreed = self
+                .told
+                .iter()
+                .map(|it| &it.address)
+                .filter(|it| self.can_ask && it.port.is_some());
+            let server = OtherServer { address: address.clone(), variable: None, file: None };
+            if !others.found.contains(&server) && !is_among(&Vec::from_iter(&others.allowed)) {
+                new.extend((!is_among(&Vec::from_iter(agreed))).then(|| server.clone()));
+                others.found.push(server);
+            }
+        }
+        new
+    }
+
+    /// [`obtain`](Self::obtain) during a run. Returns whether that was stopped for a question, which spoils its times.
+    pub(super) fn obtain_during(
+        &mut self,
+        watch: &Watch,
+        servers: &[OtherServer],
+    ) -> Result<bool, Failure> {
+        if !self.can_ask {
+            return self.obtain(servers).map(|()| false);
+        }
+        watch.stop();
+        print_notice("leasehold test: the command is stopped until you answer");
+        self.obtain(servers).inspect_err(|_| watch.kill())?;
+        watch.resume();
+        Ok(true)
+    }
+}

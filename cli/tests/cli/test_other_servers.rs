@@ -1,0 +1,184 @@
+//! `leasehold test` names the servers that are not its own, and asks at a terminal.
+
+use std::fs::{self, File};
+use std::io::{Read, Write};
+use std::net::TcpListener;
+use std::process::{Child, Command};
+
+use leasehold_tests::command::{Ended, command};
+use leasehold_tests::{eventually, signal};
+use rustix::pty::{self, OpenptFlags};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+const QUESTION: &str = "[y/N]";
+
+/// A folder, and a port that stands for the user's own server.
+struct Project {
+    folder: TempDir,
+    server: TcpListener,
+    address: String,
+}
+
+impl Project {
+    fn new() -> Project {
+        let server = TcpListener::bind("127.0.0.1:0").unwrap();
+        server.set_nonblocking(true).unwrap();
+        let address = server.local_addr().unwrap().to_string();
+        Project { folder: tempfile::tempdir().unwrap(), server, address }
+    }
+
+    /// Each run adds its process ID to a file, and fails after the script.
+    fn test(&self, options: &[&str], script: &str) -> Command {
+        let script = format!("echo $$ >>runs; {script}; exit 1");
+        let words = [&["test", "--quiet"], options, &["--", "bash", "-c", &script]];
+        let mut test = command(self.folder.path(), &words.concat());
+        test.env_clear().env("PATH", std::env::var_os("PATH").unwrap());
+        test
+    }
+
+    fn connect(&self) -> String {
+        format!("exec 4<>/dev/tcp/{}", self.address.replace(':', "/"))
+    }
+
+    fn url(&self) -> String {
+        format!("redis://app:hunter2@{}/0", self.address)
+    }
+
+    fn runs(&self) -> Vec<String> {
+        let text = fs::read_to_string(self.folder.path().join("runs")).unwrap_or_default();
+        text.lines().map(str::to_owned).collect()
+    }
+
+    /// That of the first run's process, if it exists.
+    fn state(&self) -> Option<String> {
+        let stat = fs::read_to_string(format!("/proc/{}/stat", self.runs()[0])).ok()?;
+        stat.split(' ').nth(2).map(str::to_owned)
+    }
+}
+
+struct Terminal {
+    screen: File,
+    child: Child,
+}
+
+impl Terminal {
+    fn start(mut test: Command) -> Terminal {
+        let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
+        let screen = pty::openpt(flags).unwrap();
+        pty::unlockpt(&screen).unwrap();
+        let end = || pty::ioctl_tiocgptpeer(&screen, flags).unwrap();
+        let child = test.stdin(end()).stdout(end()).stderr(end()).spawn().unwrap();
+        Terminal { screen: screen.into(), child }
+    }
+
+    /// Up to the next question or the end.
+    fn read(&mut self) -> String {
+        let (mut bytes, mut byte) = (Vec::new(), [0]);
+        while !bytes.ends_with(QUESTION.as_bytes()) && self.screen.read_exact(&mut byte).is_ok() {
+            bytes.extend(byte);
+        }
+        String::from_utf8(bytes).unwrap()
+    }
+
+    /// Returns the exit code. No further question may come.
+    fn finish(mut self, answer: &str) -> Option<i32> {
+        self.screen.write_all(answer.as_bytes()).unwrap();
+        let rest = self.read();
+        assert!(!rest.contains(QUESTION) && !rest.contains("hunter2"), "{rest}");
+        self.child.wait().unwrap().code()
+    }
+}
+
+#[test]
+fn a_configured_server_is_asked_about_before_anything_runs() {
+    for (answer, code, runs) in [("\n", 2, 0), ("\u{4}", 2, 0), ("Yes\n", 1, 1)] {
+        let project = Project::new();
+        let mut test = project.test(&[], &format!("{}; sleep 1", project.connect()));
+        test.env("JOBS", project.url());
+        let mut terminal = Terminal::start(test);
+        let question = terminal.read();
+        assert!(
+            question.contains(&project.address)
+                && question.contains("JOBS")
+                && !question.contains("hunter2"),
+            "{question}"
+        );
+        assert_eq!((terminal.finish(answer), project.runs().len()), (Some(code), runs));
+        assert_eq!(project.server.incoming().map_while(Result::ok).count(), runs);
+    }
+}
+
+#[test]
+fn a_program_is_stopped_while_its_connection_is_asked_about() {
+    for (answer, code, runs) in
+        [("\n", Some(2), 1), ("y\n", Some(1), 2), ("INT", Some(2), 1), ("KILL", None, 1)]
+    {
+        let project = Project::new();
+        let mut terminal =
+            Terminal::start(project.test(&[], &format!("{}; read -t 3 <&4", project.connect())));
+        assert!(terminal.read().contains(&project.address));
+        assert!(eventually(|| project.state().unwrap() == "T"), "the program is stopped");
+        if !answer.ends_with('\n') {
+            signal(terminal.child.id(), answer);
+        }
+        assert_eq!((terminal.finish(answer), project.runs().len()), (code, runs), "{answer}");
+        assert!(eventually(|| project.state().is_none()), "the program has ended");
+    }
+}
+
+#[test]
+fn ci_and_json_get_no_question() {
+    for (options, variable) in [(&["--json"][..], "OTHER"), (&[], "CI")] {
+        let project = Project::new();
+        let mut test = project.test(options, "true");
+        test.env("JOBS", project.url()).env(variable, "true");
+        assert_eq!((Terminal::start(test).finish(""), project.runs().len()), (Some(1), 1));
+    }
+}
+
+#[test]
+fn without_a_terminal_servers_are_named_at_once_and_in_the_result_unless_they_are_allowed() {
+    let project = Project::new();
+    let Project { address, .. } = &project;
+    fs::write(
+        project.folder.path().join(".env"),
+        format!("\u{feff}REDIS_URL={}\r\n", project.url()),
+    )
+    .unwrap();
+    let script = format!(
+        "cat .env; exec 3<>/dev/tcp/$REDIS_HOST/$REDIS_PORT; echo INCR a >&3; {}; sleep 2",
+        project.connect()
+    );
+    let named = |options: &[&str]| {
+        let mut test = project.test(&[&["--json"], options].concat(), &script);
+        let Ended { stdout, stderr, .. } = test
+            .env("REDIS_HOST", "replaced.invalid")
+            .env("MOCK", address)
+            .output()
+            .unwrap()
+            .into();
+        assert!(!stdout.contains("hunter2") && !stderr.contains("hunter2"));
+        (
+            serde_json::from_str::<Value>(&stdout).unwrap()["other_servers"].take(),
+            stderr.matches(address).count(),
+        )
+    };
+    let both = json!([
+        {"address": address, "variable": "REDIS_URL", "file": ".env"},
+        {"address": address, "variable": null, "file": null},
+    ]);
+    assert_eq!(named(&["--allow-server", "localhost:1"]), (both, 2));
+    for value in [address, "localhost", "REDIS_URL", "MOCK"] {
+        assert_eq!(named(&["--allow-server", value]), (json!([]), 0), "{value}");
+    }
+    assert_eq!(named(&["--via", "MOCK"]), (json!([]), 0));
+}
+
+#[test]
+fn a_port_that_the_program_listens_on_is_its_own() {
+    let script = "redis-server --bind 127.0.0.1 --port $LEASEHOLD_PORT --save '' &
+        until exec 4<>/dev/tcp/127.0.0.1/$LEASEHOLD_PORT; do sleep 0.05; done; sleep 1";
+    let project = Project::new();
+    assert_eq!(Terminal::start(project.test(&[], script)).finish(""), Some(1));
+}

@@ -1,0 +1,34 @@
+//! What the private servers pretend to be, for a client that does not work with a plain server.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use crate::log::{Deployment, Events, Log};
+
+/// The name of the primary in Redis's example configuration.
+const USUAL_NAME: &str = "mymaster";
+
+/// The first server answers as a cluster of one shard, and as a Sentinel that names it as the primary.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Pose {
+    /// What the client has asked for.
+    pub deployment: Deployment,
+    /// The primaries that a Sentinel lists. A client that asks for a name gets any.
+    pub(crate) names: BTreeSet<String>,
+}
+
+impl Pose {
+    /// Sentinels that list this primary.
+    pub fn sentinel(name: &str) -> Pose {
+        Pose { deployment: Deployment::Sentinel, names: BTreeSet::from([name.to_owned()]) }
+    }
+
+    /// For the client of this run. redis-py sends no name, but has it in its error.
+    pub(crate) fn after(log: &Log, deployment: Deployment) -> Pose {
+        let missed = log.lines().filter_map(|(_, line)| {
+            Some(line.split_once("No master found for '")?.1.split_once('\'')?.0)
+        });
+        Pose { deployment, names: missed.chain([USUAL_NAME]).map(str::to_owned).collect() }
+    }
+}
