@@ -49,6 +49,12 @@ final class Work {
         checkedWork(() -> {});
     }
 
+    static void workFor(int steps) throws InterruptedException {
+        for (int order = 1; order <= steps; order++) {
+            step(order);
+        }
+    }
+
     static void checkedWork(Runnable check) throws InterruptedException {
         for (int order = 1; order <= STEPS; order++) {
             check.run();

@@ -12,7 +12,7 @@ const STEPS = 40;
 const STEP_TIME = 120;
 const MARGIN = 200;
 const TRIES = 30;
-const BACKOFF = 100;
+export const BACKOFF = 100;
 
 /**
  * Runs the mode that the first argument names, with one ioredis client for each server.
@@ -42,9 +42,10 @@ export async function main(readme, careful, more = {}) {
 /**
  * Takes steps while `isHeld` says so.
  * @param {() => boolean | Promise<boolean>} isHeld
+ * @param {number} steps
  */
-export async function work(isHeld) {
-  for (let order = 1; order <= STEPS; order++) {
+export async function work(isHeld, steps = STEPS) {
+  for (let order = 1; order <= steps; order++) {
     if (!(await isHeld())) throw new Error("the lock is lost");
     console.log(`charging order ${order}`);
     await sleep(STEP_TIME);
