@@ -80,15 +80,20 @@ fn only_the_variables_of_the_test_are_expanded_and_spring_gets_its_own() {
 }
 
 #[test]
-fn sigterm_reaches_a_job_behind_two_launchers() {
+fn sigterm_reaches_a_job_once_behind_launchers() {
     let plan = "hazard = 'two_holders'\nlock = 'lock:a'\ncopies = 2\nfaults = ['term work#1']";
-    for (then, verdict) in [(":", "found"), ("exit", "clean")] {
+    let dying = "sh -c 'JOB; true' | cat";
+    let forwarding = r#"JOB & trap "kill $!; sleep 0.3; exit" TERM; wait"#;
+    for (launchers, then, verdict) in
+        [(dying, ":", "found"), (dying, "exit", "clean"), (forwarding, "trap - TERM", "found")]
+    {
         let job = tempfile::NamedTempFile::new().unwrap();
         let script = format!(
             "trap 'release lock:a; {then}' TERM; until ask SET lock:a $token NX PX 5000; do sleep 0.05; done; work; work; release lock:a"
         );
         fs::write(&job, format!("{CLIENT}{script}")).unwrap();
-        let launchers = format!("exec 3>&-; sh -c 'bash {}; true' | cat", job.path().display());
+        let launchers = format!("exec 3>&-; {launchers}")
+            .replace("JOB", &format!("bash {}", job.path().display()));
         replayed(plan, &["--work", "importing"], &launchers).assert(verdict, "two_holders");
     }
 }

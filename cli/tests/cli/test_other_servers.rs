@@ -155,6 +155,7 @@ fn without_a_terminal_servers_are_named_at_once_and_in_the_result_unless_they_ar
         let Ended { stdout, stderr, .. } = test
             .env("REDIS_HOST", "replaced.invalid")
             .env("MOCK", address)
+            .env("MOCK_HOST", "localhost")
             .output()
             .unwrap()
             .into();
@@ -168,7 +169,7 @@ fn without_a_terminal_servers_are_named_at_once_and_in_the_result_unless_they_ar
         {"address": address, "variable": "REDIS_URL", "file": ".env"},
         {"address": address, "variable": null, "file": null},
     ]);
-    assert_eq!(named(&["--allow-server", "localhost:1"]), (both, 2));
+    assert_eq!(named(&["--allow-server", "localhost:1", "--allow-server", "MOCK_HOST"]), (both, 2));
     for value in [address, "localhost", "REDIS_URL", "MOCK"] {
         assert_eq!(named(&["--allow-server", value]), (json!([]), 0), "{value}");
     }
@@ -181,4 +182,14 @@ fn a_port_that_the_program_listens_on_is_its_own() {
         until exec 4<>/dev/tcp/127.0.0.1/$LEASEHOLD_PORT; do sleep 0.05; done; sleep 1";
     let project = Project::new();
     assert_eq!(Terminal::start(project.test(&[], script)).finish(""), Some(1));
+}
+
+#[test]
+fn a_service_on_another_redis_is_ended_when_its_time_is_up() {
+    let project = Project::new();
+    let script = format!("{}; sleep 30; echo late >>runs", project.connect());
+    let mut test = project.test(&["--for", "1s", "--patience", "1s"], &script);
+    let Ended { stdout, .. } = test.env("JOBS", project.url()).output().unwrap().into();
+    assert!(stdout.starts_with("Nothing checked: the service used another Redis"), "{stdout}");
+    assert_eq!(project.runs().len(), 1);
 }

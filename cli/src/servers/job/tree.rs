@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::{fmt, fs, iter};
 
-use rustix::process::{Pid, getpid, test_kill_process};
+use rustix::process::{Pid, Signal, getpid, kill_process, test_kill_process};
 
 /// A row of the process table.
 pub(crate) struct Entry {
@@ -98,4 +98,20 @@ pub(crate) fn may_descend_from(id: Pid) -> bool {
     }
     let line = iter::successors(Some(getpid()), |id| Entry::read(*id)?.parent);
     line.skip(1).any(|ancestor| ancestor == id)
+}
+
+/// Whether a process has been sent this signal, and has not handled it yet.
+pub(crate) fn is_pending(id: Pid, signal: Signal) -> bool {
+    let status = fs::read_to_string(format!("/proc/{id}/status")).unwrap_or_default();
+    let mask = status
+        .lines()
+        .find_map(|line| u64::from_str_radix(line.strip_prefix("ShdPnd:")?.trim(), 16).ok());
+    mask.is_some_and(|mask| mask >> (signal.as_raw() - 1) & 1 == 1)
+}
+
+/// Sends a signal to each of them that still exists.
+pub(crate) fn send(processes: &[Pid], signal: Signal) {
+    for id in processes {
+        let _ = kill_process(*id, signal);
+    }
 }

@@ -23,7 +23,7 @@ use crate::servers::job::Job;
 
 /// A program that uses no CPU for this long has started, even if it takes its lock later.
 const IDLE: Duration = Duration::from_millis(200);
-/// How often the processes behind a launcher are looked at, after SIGTERM has ended that.
+/// How often the processes behind a launcher are looked at after SIGTERM.
 const POLL: Duration = Duration::from_millis(20);
 
 pub(super) struct Instance {
@@ -110,9 +110,10 @@ impl Instance {
                         handle.exited(status.code(), self.job.as_mut().is_some_and(Job::is_running));
                     }
                 }
-                _ = poll.tick(), if termination.is_some() && self.status.is_some() => {
-                    let job = self.job.as_mut();
-                    if termination.take_if(|it| job.is_none_or(|job| it.pass_on(job))).is_some() {
+                _ = poll.tick(), if termination.is_some() => {
+                    termination.iter_mut().for_each(Termination::wake_clients);
+                    let job = self.job.as_mut().filter(|_| self.status.is_some());
+                    if termination.take_if(|it| job.is_some_and(|job| it.pass_on(job))).is_some() {
                         self.send(Signal::KILL);
                         self.drain(&mut handle);
                         handle.exited(self.status.and_then(|status| status.code()), false);
@@ -128,9 +129,13 @@ impl Instance {
                     Control::Continue => self.send(Signal::CONT),
                     Control::Kill => self.send(Signal::KILL),
                     Control::Term => {
-                        let job = self.job.as_ref().filter(|_| self.status.is_none());
-                        let servers = &handle.endpoints().redis;
-                        termination = job.map(|job| Termination::begin(job, servers)).or(termination);
+                        match &self.job {
+                            Some(job) if termination.is_some() => job.send_to_command(Signal::TERM),
+                            Some(job) if self.status.is_none() => {
+                                termination = Some(Termination::begin(job, &handle.endpoints().redis).await);
+                            }
+                            Some(_) | None => {}
+                        }
                     }
                     Control::Restart => {
                         self.send(Signal::KILL);

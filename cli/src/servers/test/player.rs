@@ -13,7 +13,7 @@ use rustix::process::Pid;
 
 use super::live_output::LiveOutput;
 use super::logs::Keeper;
-use super::other_servers::{Consent, OtherServers, Watch};
+use super::other_servers::{Consent, OtherServers, Watch, has_used_redis};
 use super::progress::Display;
 use super::selection::Test;
 use super::worker::{self, Message};
@@ -100,6 +100,14 @@ impl<'a> Workers<'a> {
         Ok(!new.is_empty() && self.progress.hidden(|| consent.obtain_during(watch, &new))?)
     }
 
+    /// How long a service gets to use the servers of the test, once it is known to use another Redis.
+    fn time_on_other_redis(&self) -> Option<Duration> {
+        let settings = &self.test.settings;
+        let uses_redis =
+            has_used_redis(&self.others.lock().unwrap_or_else(PoisonError::into_inner).1.found);
+        Some(settings.service_time.filter(|_| uses_redis)? + settings.patience())
+    }
+
     /// Gives a worker its order, and returns its last message. After a question, the run is repeated.
     fn follow(
         &self,
@@ -117,17 +125,27 @@ impl<'a> Workers<'a> {
         let mut watch = (watched_runs > 0).then(|| Watch::new(Pid::from_child(&worker.child)));
         let mut has_started = false;
         let mut was_stopped = false;
+        let mut deadline = None;
         let last = loop {
             let mut pause = POLL;
             if let Some(watch) = &mut watch {
                 let before = leasehold_rig::now();
                 was_stopped |= self.look_for_other_servers(watch)?;
                 pause = before.elapsed().clamp(WATCH, POLL);
+                deadline = deadline.or_else(|| Some(began.elapsed() + self.time_on_other_redis()?));
+                if !has_started && deadline.is_some_and(|deadline| began.elapsed() > deadline) {
+                    worker.child.stdin = None;
+                }
             }
             match worker.lines.recv_timeout(pause).map(|line| serde_json::from_str(&line).ok()) {
                 Ok(Some(Message::Started)) => {
                     has_started = true;
                     started();
+                }
+                Ok(Some(Message::Ended(log)))
+                    if log.end == End::Interrupted && worker.child.stdin.is_none() =>
+                {
+                    break Some(Message::Ended(Log { end: End::TimedOut, ..log }));
                 }
                 Ok(last) => break last,
                 Err(RecvTimeoutError::Disconnected) => break None,

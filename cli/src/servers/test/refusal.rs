@@ -61,6 +61,15 @@ impl Summary<'_> {
                     format!("the undisturbed run has more than {MAX_EVENTS} requests and lines");
                 return Some((reason, "run only the tests that take locks"));
             }
+            Refusal::Failed(_) | Refusal::NeverConnects
+                if settings.service_time.is_some()
+                    && super::other_servers::has_used_redis(self.other_servers) =>
+            {
+                (
+                    "the service used another Redis server, and no key on those of the test",
+                    "connect to $REDIS_URL; if it only starts slowly, raise --patience",
+                )
+            }
             Refusal::Failed(_) => {
                 let limit = humantime::format_duration(self.test.settings.timeout());
                 let advice = if settings.service_time.is_some() {

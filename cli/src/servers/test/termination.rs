@@ -2,17 +2,26 @@
 //!
 //! The command gets the signal first, because a supervisor has its own way to end its workers. If it ends while the
 //! clients of Redis live on, the signal goes one level down.
+//!
+//! A launcher may also forward the signal before it ends, and a second one makes many programs skip their shutdown.
+//! So the clients are stopped for a moment: a stopped process shows that a signal has come.
 
 use std::collections::BTreeSet;
 use std::iter;
 use std::net::SocketAddr;
+use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal};
 
-use crate::servers::job::tree::Entry;
+use crate::servers::job::tree::{Entry, is_pending, send};
 use crate::servers::job::{Job, sockets};
 
+/// A supervisor may never signal its workers, so they go on after this time at the latest.
+const FORWARDING: Duration = Duration::from_millis(150);
+
 pub(super) struct Termination {
+    began: Instant,
+    stopped: Vec<Pid>,
     /// The processes that were connected to Redis, without those that descend from such a process.
     clients: Vec<Pid>,
     /// Those that have got the signal after the command.
@@ -21,7 +30,7 @@ pub(super) struct Termination {
 }
 
 impl Termination {
-    pub(super) fn begin(job: &Job, servers: &[SocketAddr]) -> Termination {
+    pub(super) async fn begin(job: &Job, servers: &[SocketAddr]) -> Termination {
         let to_redis = sockets::all()
             .into_iter()
             .filter(|it| it.peer.is_some_and(|peer| servers.contains(&peer)));
@@ -35,8 +44,28 @@ impl Termination {
                 clients.push(id);
             }
         }
+        let began = leasehold_rig::now();
+        let mut stopped = clients.clone();
+        stopped.retain(|id| lineage(&processes, *id).count() > 1);
+        send(&stopped, Signal::STOP);
+        // It would handle SIGTERM first, if both were pending.
+        while stopped.iter().any(|id| is_pending(*id, Signal::STOP)) && began.elapsed() < FORWARDING
+        {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
         job.send_to_command(Signal::TERM);
-        Termination { clients, signalled: Vec::new(), has_signalled_group: false }
+        Termination { began, stopped, clients, signalled: Vec::new(), has_signalled_group: false }
+    }
+
+    /// Call this repeatedly. Lets the clients go on that have got the signal, or have waited long enough.
+    pub(super) fn wake_clients(&mut self) {
+        let reached =
+            Vec::from_iter(self.stopped.extract_if(.., |id| is_pending(*id, Signal::TERM)));
+        send(&reached, Signal::CONT);
+        self.signalled.extend(reached);
+        if self.began.elapsed() > FORWARDING {
+            send(&std::mem::take(&mut self.stopped), Signal::CONT);
+        }
     }
 
     /// Call this repeatedly once the command has ended. Returns whether the program has ended too.
@@ -55,15 +84,16 @@ impl Termination {
         // A program that connects for each request may be any of them.
         let meant =
             processes.iter().filter(|it| self.clients.is_empty() || self.clients.contains(&it.id));
-        let orphans: Vec<Pid> = meant.filter_map(|it| lineage(&processes, it.id).last()).collect();
-        for &id in &orphans {
-            if !self.signalled.contains(&id) {
-                self.signalled.push(id);
-                // It may just have ended.
-                let _ = kill_process(id, Signal::TERM);
+        for process in meant.clone() {
+            let line = Vec::from_iter(lineage(&processes, process.id));
+            if let Some(&orphan) = line.last()
+                && line.iter().all(|id| !self.signalled.contains(id))
+            {
+                self.signalled.push(orphan);
+                send(&[orphan], Signal::TERM);
             }
         }
-        orphans.is_empty()
+        meant.count() == 0
     }
 }
 

@@ -6,7 +6,7 @@ use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 /// How URLs and the names of variables call the servers that have data to lose, and their usual port.
 const KINDS: [(&str, Option<u16>); 15] = [
     ("sentinel sentinels", Some(26379)),
-    ("redis rediss valkey valkeys", Some(6379)),
+    ("redis rediss redishost valkey valkeys", Some(6379)),
     ("postgres postgresql postgis pgsql psql pg pghost", Some(5432)),
     ("mysql mysql2 mariadb", Some(3306)),
     ("mongo mongodb", Some(27017)),
@@ -24,9 +24,12 @@ const KINDS: [(&str, Option<u16>); 15] = [
         None,
     ),
 ];
+const FILES: &str = "sqlite sqlite3 file filesystem memory";
 /// The last words of the names of variables that have an address.
-const ADDRESS_WORDS: &str = "host hosts hostname pghost addr addrs address addresses server servers \
-    nodes brokers sentinels endpoint url urls uri dsn";
+const ADDRESS_WORDS: &str = "host hosts hostname pghost redishost addr addrs address addresses server servers \
+    nodes brokers sentinels endpoint url urls uri dsn string";
+/// A variable such as `DB_HOST` may mean any of these.
+const DATABASE_PORTS: [u16; 5] = [1433, 1521, 3306, 5432, 27017];
 
 /// A Unix socket, or an address that cannot be read, has an empty host.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -59,6 +62,12 @@ impl Address {
         let is_same_host = self.host.eq_ignore_ascii_case(&other.host)
             || is_local(&self.host) && is_local(&other.host);
         !self.host.is_empty() && is_same_host && self.covers_port_of(other)
+    }
+
+    /// What a variable stands for. It never means every server of its host.
+    pub(super) fn with_ports(&self) -> Vec<Address> {
+        let ports = self.port.map_or(DATABASE_PORTS.to_vec(), |port| vec![port]);
+        ports.into_iter().map(|port| Address { port: Some(port), ..self.clone() }).collect()
     }
 
     fn covers_port_of(&self, other: &Address) -> bool {
@@ -124,8 +133,10 @@ pub(super) fn in_variable(
     port: Option<u16>,
     wanted: Wanted,
 ) -> Vec<Address> {
-    let named = kind_of(name)
-        .filter(|_| words(name).next_back().is_some_and(|last| is_among(ADDRESS_WORDS, last)));
+    let last = words(name).next_back().unwrap_or_default();
+    let has_word = |list| words(name).any(|word| is_among(list, word));
+    let is_address = is_among(ADDRESS_WORDS, last) || has_word("connectionstrings");
+    let named = kind_of(name).filter(|_| is_address && !has_word("password secret"));
     let is_meant = named.is_some() || wanted == Wanted::Any;
     let port = port.or(named.flatten());
     // A password may have `://` too, so a further URL needs a known scheme.
@@ -147,19 +158,29 @@ pub(super) fn in_variable(
     if let Some((_, rest)) = value.rsplit_once("@tcp(") {
         return hosts(rest.split(')').next().unwrap_or_default(), Some(3306));
     }
-    if let Some(host) = field(value, "host server")
+    if let Some(host) = field(value, "host server source")
         && (is_meant || field(value, "dbname database catalog").is_some())
     {
         // SQL Server writes `tcp:host,1433`.
         let port = field(value, "port").and_then(|port| port.parse().ok()).or(port);
-        return vec![hosts(&host.replace(',', ":"), port).pop().unwrap_or_default()];
+        return hosts(&host.replace(',', ":"), port);
     }
-    if is_meant { hosts(after_login(value).unwrap_or_default(), port) } else { Vec::new() }
+    let is_file = value.starts_with(['/', '.', ':'])
+        || words(value).any(|word| is_among(FILES, word))
+        || value.ends_with(".db");
+    let needs_port = is_among("url urls uri dsn", last);
+    if !is_meant || value.is_empty() || is_file && (needs_port || value.contains('/')) {
+        return Vec::new();
+    }
+    // A single word in place of a URL may be an encoded one, with its password.
+    let list = after_login(value)
+        .filter(|list| !needs_port || list.contains([':', '.']) || *list == "localhost");
+    hosts(list.unwrap_or_default(), port)
 }
 
 fn in_url(scheme: &str, rest: &str, is_meant: bool, port: Option<u16>) -> Vec<Address> {
     let port = match (scheme, kind_of(scheme)) {
-        _ if words(scheme).any(|word| is_among("sqlite sqlite3 file filesystem memory", word)) => {
+        _ if words(scheme).any(|word| is_among(FILES, word)) => {
             return Vec::new();
         }
         (_, Some(usual)) => usual,
@@ -168,8 +189,7 @@ fn in_url(scheme: &str, rest: &str, is_meant: bool, port: Option<u16>) -> Vec<Ad
         ("https", _) => Some(443),
         _ => port,
     };
-    let found = hosts(after_login(rest).unwrap_or_default(), port);
-    if found.is_empty() { vec![Address::default()] } else { found }
+    hosts(after_login(rest).unwrap_or_default(), port)
 }
 
 /// The hosts of a URL without its scheme. `None` if they cannot be told from a password that is not escaped.
@@ -185,10 +205,12 @@ fn after_login(url: &str) -> Option<&str> {
     (!options.contains('@')).then(|| rest.split(['/', '?', '#', ';', '"', '\'']).next())?
 }
 
-/// `port` is for those that have none.
+/// At least one address. `port` is for those that have none.
 fn hosts(list: &str, port: Option<u16>) -> Vec<Address> {
     let found = list.split(',').map_while(|item| Address::parse(item.split_whitespace().next()?));
-    found.map(|address| Address { port: address.port.or(port), ..address }).collect()
+    let found =
+        Vec::from_iter(found.map(|address| Address { port: address.port.or(port), ..address }));
+    if found.is_empty() { vec![Address::default()] } else { found }
 }
 
 /// The value of one of these names in a connection string, such as `host=db port=5432`.
@@ -225,6 +247,10 @@ mod tests {
             ("X=app:pw@tcp(db:3307)/shop", "db:3307"),
             ("X=mysql:host=db;port=3307;dbname=shop", "db:3307"),
             ("X=Server=tcp:db,1434;Database=shop;Password=pw", "db:1434"),
+            ("ConnectionStrings__Redis=cache:1,password=pw", "cache:1"),
+            ("X=Data Source=db,1434;Initial Catalog=shop", "db:1434"),
+            ("DB_HOST=${HOST:-db}", "a server"),
+            ("DATABASE_URL=cG9zdGdyZXM6Ly8", "a server"),
             ("PGHOST=db", "db:5432"),
             ("DB_HOST=db", "db"),
             ("REDIS_ADDR=cache:6380,password=pw", "cache:6380"),
@@ -248,6 +274,8 @@ mod tests {
             "REDIS_SERVER=/usr/bin/redis-server",
             "DB_PASSWORD=horse:7",
             "DB_HOST=",
+            "DATABASE_URL=data/dev.db",
+            "DB_PASSWORD_SERVER=horse",
         ] {
             assert_eq!(shown(line), "", "{line}");
         }

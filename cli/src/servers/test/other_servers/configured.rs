@@ -94,10 +94,9 @@ impl Source {
     fn value(&self, name: &str) -> Option<String> {
         let value = expand(self.variables.get(name)?, |other| {
             let own = self.variables.get(other).filter(|_| self.file.is_some() && other != name);
-            own.cloned().or_else(|| {
-                (is_replaced(other) && (other.contains("REDIS") || other.ends_with("PORT")))
-                    .then(|| OURS.to_owned())
-            })
+            // With another port, the host of the test is that of the user's own server.
+            let ours = if other.ends_with("HOST") { "127.0.0.1" } else { OURS };
+            own.cloned().or_else(|| is_replaced(other).then(|| ours.to_owned()))
         });
         (!value.contains(OURS)).then_some(value)
     }
@@ -114,9 +113,14 @@ impl Source {
         let port = beside.map_or(Some(String::new()), |name| self.value(&name));
         let Some((value, port)) = self.value(name).zip(port) else { return Vec::new() };
         let addresses = address::in_variable(name, &value, port.trim().parse().ok(), wanted);
+        let is_redis = name.contains("REDIS") || value.starts_with("redis");
         let file = self.file.as_ref().map(|file| file.display().to_string());
-        let server =
-            |address| OtherServer { address, variable: Some(name.to_owned()), file: file.clone() };
+        let server = |address| OtherServer {
+            address,
+            variable: Some(name.to_owned()),
+            file: file.clone(),
+            is_redis,
+        };
         addresses.into_iter().map(server).collect()
     }
 
@@ -133,9 +137,9 @@ mod tests {
     fn a_file_is_read_in_any_dialect_and_references_to_the_test_are_no_servers() {
         let text = "# OLD=redis://old\r\nexport A = \"redis://a\" # main\nnot a line\nB: 'amqp://b'\n\
                     DB_HOST=c # shop\nDB_PORT=3307\nE=mysql://${DB_HOST}/shop\nF=redis://${REDIS_HOST}:${REDIS_PORT}\n\
-                    QUEUE_HOST=localhost\nQUEUE_PORT=${REDIS_PORT}";
+                    G=redis://${REDIS_HOST}:1\nQUEUE_HOST=localhost\nQUEUE_PORT=${REDIS_PORT}";
         let source = Source { file: Some(".env".into()), variables: parse(text) };
         let found = Vec::from_iter(source.servers().map(|server| server.address.to_string()));
-        assert_eq!(found, ["a:6379", "b:5672", "c:3307", "c:3306"]);
+        assert_eq!(found, ["a:6379", "b:5672", "c:3307", "c:3306", "127.0.0.1:1"]);
     }
 }

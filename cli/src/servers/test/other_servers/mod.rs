@@ -33,6 +33,8 @@ pub(super) struct OtherServer {
     variable: Option<String>,
     /// The `.env` that has the variable.
     file: Option<String>,
+    #[serde(skip)]
+    is_redis: bool,
 }
 
 fn text_or_null<S: serde::Serializer>(address: &Address, out: S) -> Result<S::Ok, S::Error> {
@@ -52,7 +54,14 @@ impl fmt::Display for OtherServer {
 /// A sentence that names them, and what to do.
 pub(super) fn warning(servers: &[OtherServer]) -> Option<(String, String)> {
     servers.first()?;
-    let verb = if servers.iter().all(|it| it.variable.is_none()) { "uses" } else { "may use" };
+    let verb = if servers.iter().any(|it| it.variable.is_none()) { "uses" } else { "may use" };
+    let configured = Vec::from_iter(
+        servers.iter().filter(|it| it.variable.is_some()).flat_map(|it| it.address.with_ports()),
+    );
+    let is_repeated = |it: &OtherServer| {
+        it.variable.is_none() && configured.iter().any(|own| own.covers(&it.address))
+    };
+    let servers = Vec::from_iter(servers.iter().filter(|it| !is_repeated(it)));
     let names = list(servers.iter().map(ToString::to_string), SHOWN);
     let values =
         servers.iter().take(SHOWN).map(|it| it.variable.clone().unwrap_or(it.address.to_string()));
@@ -65,6 +74,11 @@ pub(super) fn warning(servers: &[OtherServer]) -> Option<(String, String)> {
         options.join(" ")
     );
     Some((super::text::shown(&text), super::text::shown(&advice)))
+}
+
+/// Whether the program has connected to one that is known to be Redis.
+pub(super) fn has_used_redis(servers: &[OtherServer]) -> bool {
+    servers.iter().any(|server| server.is_redis && server.variable.is_none())
 }
 
 /// A value of `--allow-server`. The name of a variable has the form of a host.
@@ -92,7 +106,7 @@ impl OtherServers {
             variables.iter().flat_map(|name| sources.iter().map(move |source| (source, *name)));
         let mut allowed: Vec<Address> = named
             .flat_map(|(source, name)| source.servers_in(name, Wanted::Any))
-            .map(|it| it.address)
+            .flat_map(|it| it.address.with_ports())
             .collect();
         allowed.extend(addresses.iter().filter_map(|text| Address::parse(text)));
         allowed.extend(
@@ -146,19 +160,17 @@ impl Consent {
         let mut new = Vec::new();
         for peer in watch.new_peers() {
             let address = Address::from(peer);
-            let is_among = |known: &[&Address]| {
+            let is_among = |known: &[Address]| {
                 known.iter().any(|it| it.covers(&address))
                     || known.iter().any(|it| it.resolves_to(&address))
             };
-            // To agree to a host without a port is not to agree to all its servers.
-            let agreed = self
-                .told
-                .iter()
-                .map(|it| &it.address)
-                .filter(|it| self.can_ask && it.port.is_some());
-            let server = OtherServer { address: address.clone(), variable: None, file: None };
-            if !others.found.contains(&server) && !is_among(&Vec::from_iter(&others.allowed)) {
-                new.extend((!is_among(&Vec::from_iter(agreed))).then(|| server.clone()));
+            let is_redis = peer.port() == 6379
+                || others.found.iter().any(|it| it.is_redis && it.address.covers(&address));
+            let server =
+                OtherServer { address: address.clone(), variable: None, file: None, is_redis };
+            if !others.found.contains(&server) && !is_among(&others.allowed) {
+                let told = Vec::from_iter(self.told.iter().flat_map(|it| it.address.with_ports()));
+                new.extend((!self.can_ask || !is_among(&told)).then(|| server.clone()));
                 others.found.push(server);
             }
         }

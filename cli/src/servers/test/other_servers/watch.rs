@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal};
 
 use crate::servers::job::sockets::{self, Socket};
-use crate::servers::job::tree;
+use crate::servers::job::tree::{self, send};
 
 /// A worker has the proxies, and all other processes of its run descend from it.
 pub(in crate::servers::test) struct Watch {
@@ -88,12 +88,5 @@ impl Watch {
     pub(super) fn kill(&self) {
         send(self.processes().get(1..).unwrap_or_default(), Signal::KILL);
         self.resume();
-    }
-}
-
-fn send(processes: &[Pid], signal: Signal) {
-    for id in processes {
-        // It may just have ended.
-        let _ = kill_process(*id, signal);
     }
 }
