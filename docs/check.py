@@ -53,12 +53,13 @@ def broken_playground_links() -> Iterator[str]:
 
 
 def untested_dependencies() -> Iterator[str]:
-    """Building the README's example in an empty directory is left to the nightly `.ci/packages`."""
-    shown = [block for language, block in BLOCK.findall(read(README)) if language == "toml"]
+    """Building the manual's example in an empty directory is left to the nightly `.ci/packages`."""
+    start = read(ROOT / "docs/library.md").split("\n## ")[0]
+    shown = [block for language, block in BLOCK.findall(start) if language == "toml"]
     script = read(ROOT / ".ci/packages")
     built = re.findall(r"<<'DEPENDENCIES'\n(.*?)^DEPENDENCIES$", script, re.DOTALL | re.MULTILINE)
     if not built or shown != built:
-        yield "README.md has other dependencies than .ci/packages builds; change both, and run it"
+        yield "docs/library.md has other dependencies than .ci/packages; change both, and run it"
 
 
 def outdated_bench_rows() -> Iterator[str]:
@@ -68,8 +69,11 @@ def outdated_bench_rows() -> Iterator[str]:
         yield "reports/bench.md has no summary"
     for row in rows:
         figures = "|".join(row.split("|")[3:6])
-        if f"|{figures}|" not in measured:
+        spread = re.search(rf"\|{re.escape(figures)}\| ([\d.]+)\.\.([\d.]+) ", measured)
+        if not spread:
             yield f"reports/bench.md: no measured row has the figures of {row}"
+        elif float(spread[1]) <= 1 <= float(spread[2]) and not row.endswith("| a tie |"):
+            yield f"reports/bench.md: a row is a tie if its range includes 1: {row}"
 
 
 @functools.cache

@@ -117,11 +117,6 @@ pub use status::{KeyAtNode, KeyState, KeyStatus};
 pub use ticket::{ParseTicketError, Ticket};
 pub use votes::{Shortfall, Vote, Votes};
 
-/// The README's example, compiled.
-#[cfg(doctest)]
-#[doc = include_str!("../README.md")]
-pub struct Readme;
-
 /// The examples of the guide, compiled.
 #[cfg(all(doctest, feature = "testing"))]
 #[doc = include_str!("../docs/library.md")]

@@ -101,7 +101,7 @@ fn every_diagram_is_up_to_date() {
     }
 }
 
-/// The README's picture is drawn by hand. Each of its parts names the step that it stands for.
+/// The tutorial's picture is drawn by hand. Each of its parts names the step that it stands for.
 #[test]
 fn the_picture_in_the_readme_follows_the_shrunk_trace() {
     let trace = "counterexamples/hazards-detached-touch-fifo-no-stray-message.trace";
