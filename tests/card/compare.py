@@ -11,7 +11,7 @@ import threading
 import tomllib
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -22,12 +22,14 @@ USAGES = ROOT / "model/lifecycles/usages.toml"
 RUNS = BUILD / "compare"
 RECIPE = "the recipe"
 RECIPES_PAGE = ROOT / "docs/recipes.md"
-RECIPE_FILES = {
-    "go-redsync": "go/recipe/recipe.go",
-    "redis-py": "python/recipe.py",
-    "node-redlock": "node/recipe.js",
-    "redisson": "java/Recipe.java",
-}
+RECIPE_FILES = [
+    "go/recipe/recipe.go",
+    "python/recipe.py",
+    "python/recipe_asyncio.py",
+    "python/transaction.py",
+    "node/recipe.js",
+    "java/Recipe.java",
+]
 # What makes homemade_lock the lock that `library = "custom"` describes.
 HOMEMADE = ["stops", "no_cleanup", "no_timeout"]
 
@@ -59,9 +61,14 @@ class Row:
     mode: str | None = None
     quick: bool = False
     race: bool = False
+    twin: str | None = None
+    driver: str = ""
+
+    def __post_init__(self) -> None:
+        self.driver = self.driver or self.library
 
     def __str__(self) -> str:
-        return f"{self.library}, {self.name}"
+        return f"{self.driver}, {self.name}"
 
     def description(self, ttl: str) -> dict[str, Any]:
         return {"library": self.library, "ttl": ttl, **tomllib.loads(self.fields)}
@@ -81,6 +88,7 @@ def load() -> tuple[list[Row], list[Rule]]:
             problems.append(f"{library} needs exactly one quick row")
     if problems:
         raise CardError("\n".join(f"compare.toml: {problem}" for problem in problems))
+    rows += [replace(row, driver=row.twin) for row in rows if row.twin]
     return rows, [Rule(**rule) for rule in table["hazard"]]
 
 
@@ -90,13 +98,11 @@ def outdated_recipes(rows: list[Row]) -> Iterator[str]:
         r"^```(\w*)\n(.*?)^```$", RECIPES_PAGE.read_text(), re.DOTALL | re.MULTILINE
     )
     descriptions = [tomllib.loads(text) for language, text in blocks if language == "toml"]
-    for row in rows:
-        if row.name != RECIPE:
-            continue
-        file = CARD / RECIPE_FILES[row.library]
+    for file in (CARD / name for name in RECIPE_FILES):
         if file.read_text() not in (text for _, text in blocks):
             yield f"docs/recipes.md does not show {file.relative_to(ROOT)} as it is"
-        if row.description("8s") not in descriptions:
+    for row in rows:
+        if row.name == RECIPE and row.description("8s") not in descriptions:
             yield f"docs/recipes.md does not show the description of {row}"
 
 
@@ -141,8 +147,8 @@ def test(program: Path, row: Row, saved: Path) -> dict[str, Any]:
             raise CardError(f"{homemade} is missing; it is a program of leasehold-tests")
         command, nodes = [str(homemade), *HOMEMADE, *str(row.mode).split()], 1
     else:
-        subprocess.run([*NICE, RUN, row.library, "--build"], cwd=ROOT, env=environment, check=True)
-        command = [RUN, row.library, str(row.mode)]
+        subprocess.run([*NICE, RUN, row.driver, "--build"], cwd=ROOT, env=environment, check=True)
+        command = [RUN, row.driver, str(row.mode)]
         nodes = next(library.nodes for library in load_libraries() if library.name == row.library)
     arguments = ["--nodes", str(nodes), "--work", "^charging order", "--require", "all"]
     try:
@@ -181,16 +187,29 @@ def disagreements(
                 yield f"the recipe does not pass `{command}`"
 
 
+def fails_if_stopped(program: Path, row: Row, saved: Path) -> Iterator[str]:
+    """A recipe continues after an error, but stops after a refusal. A description says only one."""
+    stopping = replace(row, fields=row.fields.replace('"continue"', '"stop"'))
+    if stopping != row:
+        saved.mkdir()
+        if not check(program, stopping, saved)["passed"]:
+            yield 'the recipe does not pass `check` with on_failure = "stop"'
+
+
 def compare(program: Path, row: Row, rules: list[Rule]) -> list[str]:
-    saved = RUNS / row.library / re.sub(r"\W+", "-", row.name)
+    saved = RUNS / row.driver / re.sub(r"\W+", "-", row.name)
     shutil.rmtree(saved, ignore_errors=True)
     saved.mkdir(parents=True)
     try:
         with ThreadPoolExecutor() as beside:
             checked = beside.submit(check, program, row, saved)
             tested = test(program, row, saved)
-        broken = recipes.broken_promises(row.library, saved) if row.name == RECIPE else []
-        return [*disagreements(row, rules, checked.result(), tested), *broken]
+        problems = list(disagreements(row, rules, checked.result(), tested))
+        if row.name == RECIPE:
+            problems += fails_if_stopped(program, row, saved / "stop")
+            with TESTS:
+                problems += recipes.broken_promises(row.driver, saved)
+        return problems
     except (CardError, subprocess.SubprocessError) as error:
         return [str(error)]
 

@@ -3,6 +3,7 @@ import java.util.Map;
 import java.util.concurrent.ThreadLocalRandom;
 import org.redisson.Redisson;
 import org.redisson.api.RLock;
+import org.redisson.api.RedissonClient;
 import org.redisson.config.Config;
 
 /** The report card's program for the RLock of Redisson. */
@@ -12,7 +13,7 @@ final class UseRedisson {
     public static void main(String[] arguments) {
         Work.run(arguments[0], Map.of(
                 "readme", UseRedisson::readme, "careful", UseRedisson::careful, "recipe", UseRedisson::recipe,
-                "once", UseRedisson::failOnce));
+                "once", UseRedisson::failOnce, "nested", UseRedisson::nested));
     }
 
     private static Config config() {
@@ -40,6 +41,17 @@ final class UseRedisson {
 
     private static void recipe() throws Exception {
         Recipe.withLock(Redisson.create(config()), Work.KEY, Duration.ofSeconds(10), Work::checkedWork);
+    }
+
+    /** The work goes on after an inner call, which must neither wait nor release. */
+    private static void nested() throws Exception {
+        RedissonClient client = Redisson.create(config());
+        // A call that has ended must not count as an outer one.
+        Recipe.withLock(client, Work.KEY, Duration.ZERO, Runnable::run);
+        Recipe.withLock(client, Work.KEY, Duration.ZERO, check -> {
+            Recipe.withLock(client, Work.KEY, Duration.ZERO, Runnable::run);
+            Work.checkedWork(check);
+        });
     }
 
     private static void careful() throws InterruptedException {

@@ -61,6 +61,12 @@ await main(
     once: (clients) =>
       withLock(new Redlock(clients), KEY, TTL, () => Promise.reject(new Error("the work has failed")), 0),
     blocking: (clients) => withLock(new Redlock(clients), KEY, TTL, blockEventLoop),
+    combined: (clients) => withLock(new Redlock(clients), KEY, TTL, blockEventLoop, 0, new AbortController().signal),
+    cancelled: (clients) => {
+      const caller = new AbortController();
+      setTimeout(() => caller.abort(), TTL / 2);
+      return withLock(new Redlock(clients), KEY, TTL, (signal) => work(() => !signal.aborted), 0, caller.signal);
+    },
     short: (clients) => withLock(new Redlock(clients), KEY, TTL, async () => console.log("charging order 1")),
     recipe: (clients) => withLock(new Redlock(clients), KEY, TTL, (signal) => work(() => !signal.aborted)),
   },

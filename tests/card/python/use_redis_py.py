@@ -1,11 +1,17 @@
 """The report card's program for the Lock of redis-py."""
 
+import os
+import sqlite3
 import threading
+import time
 import uuid
+from typing import cast
 
-from redis import RedisError
+import redis.asyncio
+from redis import Redis, RedisError
 
 import recipe
+import transaction
 import work
 
 
@@ -60,6 +66,22 @@ def use_recipe() -> None:
         work.work(work.STEPS, check)
 
 
+def use_wrong_client() -> None:
+    host, port = work.addresses()[0]
+    client = cast(Redis, redis.asyncio.Redis(host=host, port=port))
+    with recipe.locked(client, work.KEY, work.TTL):
+        work.announce(1)
+
+
+def pay_orders() -> None:
+    db = sqlite3.connect(os.environ["DATABASE"])
+    # With slow statements, two instances would meet if the lock let them.
+    db.set_trace_callback(lambda _: time.sleep(work.STEP_TIME))
+    for order in (1, 2, 3):
+        if transaction.pay(work.default_clients()[0], db, account=1, order=order, price=10):
+            work.announce(order)
+
+
 work.main(
     readme,
     careful,
@@ -67,4 +89,6 @@ work.main(
     joined=lambda: renewed(joins=True),
     recipe=use_recipe,
     once=fail_once,
+    wrong_client=use_wrong_client,
+    transaction=pay_orders,
 )

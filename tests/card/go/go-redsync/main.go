@@ -4,6 +4,8 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
+	"runtime"
 	"time"
 
 	"github.com/go-redsync/redsync/v4"
@@ -25,6 +27,7 @@ func main() {
 		"joined-setnx":   renewed(card.Joined, redsync.WithSetNXOnExtend()),
 		"watchful":       renewed(card.Watchful),
 		"recipe":         useRecipe,
+		"derived":        useDerivedContext,
 		"once":           failOnce,
 	})
 }
@@ -81,6 +84,26 @@ func renewed(lifecycle card.Lifecycle, options ...redsync.Option) func() error {
 func failOnce() error {
 	return recipe.WithLockWithin(context.Background(), connect(card.DefaultClient), card.Key, card.TTL, 0,
 		func(context.Context) error { return errors.New("the work has failed") })
+}
+
+// useDerivedContext has a second step that ends just after the first deadline. On one processor,
+// the goroutine of the latest timer runs first, so after a pause the work is ahead of the recipe.
+func useDerivedContext() error {
+	runtime.GOMAXPROCS(1)
+	return recipe.WithLock(context.Background(), connect(card.DefaultClient), card.Key, card.TTL, func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, time.Minute)
+		defer cancel()
+		for order := 1; order <= card.Steps; order++ {
+			if err := recipe.Check(ctx); err != nil {
+				return err
+			}
+			fmt.Println("charging order", order)
+			if order > 1 {
+				time.Sleep(card.TTL * 19 / 20)
+			}
+		}
+		return nil
+	})
 }
 
 func useRecipe() error {

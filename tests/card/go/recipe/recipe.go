@@ -2,6 +2,7 @@
 package recipe
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -24,8 +25,25 @@ type checked struct {
 	check func()
 }
 
-func (c checked) Err() error            { c.check(); return c.Context.Err() }
-func (c checked) Done() <-chan struct{} { c.check(); return c.Context.Done() }
+type readClock struct{}
+
+func (c checked) Err() error            { c.Value(readClock{}); return c.Context.Err() }
+func (c checked) Done() <-chan struct{} { c.Value(readClock{}); return c.Context.Done() }
+
+// Value is the one method that a derived context always passes on to its parent.
+func (c checked) Value(key any) any {
+	if key == (readClock{}) {
+		c.check()
+	}
+	return c.Context.Value(key)
+}
+
+// Check returns an error if the work must stop. Call it before each step. Unlike Err and Done, it
+// also reads the clock for a derived context, such as one from context.WithTimeout or errgroup.
+func Check(ctx context.Context) error {
+	ctx.Value(readClock{})
+	return context.Cause(ctx)
+}
 
 // WithLock is like WithLockWithin, but waits until ctx ends.
 func WithLock(ctx context.Context, locks *redsync.Redsync, name string, ttl time.Duration,
@@ -34,7 +52,8 @@ func WithLock(ctx context.Context, locks *redsync.Redsync, name string, ttl time
 }
 
 // WithLockWithin waits up to wait for the lock, and runs work under it. The context of work is
-// cancelled when a renewal fails, and at the latest a tenth of the TTL before the lease ends.
+// cancelled once the key is no longer ours, or less than a tenth of the TTL is left. Until then, a
+// failed renewal is retried.
 //
 // It is safe with the defaults of go-redis. Set ContextTimeoutEnabled, or one server that does not
 // answer can keep you from getting and renewing the lock.
@@ -67,9 +86,11 @@ func WithLockWithin(ctx context.Context, locks *redsync.Redsync, name string, tt
 	var until atomic.Value // mutex.Until would race with a renewal.
 	until.Store(mutex.Until())
 	left := func() time.Duration { return time.Until(until.Load().(time.Time)) - ttl/10 }
+	var failure atomic.Pointer[error] // That of the last renewal.
+	failure.Store(new(error))
 	check := func() {
 		if left() <= 0 {
-			cancel(ErrLost)
+			cancel(cmp.Or(*failure.Load(), ErrLost))
 		}
 	}
 	expiry := time.AfterFunc(left(), check)
@@ -78,18 +99,28 @@ func WithLockWithin(ctx context.Context, locks *redsync.Redsync, name string, tt
 	stop, stopped := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(stopped)
-		for {
+		for pause := ttl / 4; ; {
 			select {
 			case <-stop:
 				return
-			case <-time.After(ttl / 4):
+			case <-time.After(pause):
 			}
-			if err := call(mutex.ExtendContext); err != nil {
-				cancel(err)
+			if left() <= 0 {
 				return
 			}
-			until.Store(mutex.Until())
-			expiry.Reset(left())
+			err := call(mutex.ExtendContext)
+			failure.Store(&err)
+			switch {
+			case err == nil:
+				until.Store(mutex.Until())
+				expiry.Reset(left())
+				pause = ttl / 4
+			case errors.As(err, new(*redsync.ErrTaken)):
+				cancel(err)
+				return
+			default:
+				pause = ttl / 20
+			}
 		}
 	}()
 	defer func() {
@@ -100,5 +131,8 @@ func WithLockWithin(ctx context.Context, locks *redsync.Redsync, name string, tt
 	}()
 	err := work(checked{ctx, check})
 	check()
-	return errors.Join(err, context.Cause(ctx))
+	if cause := context.Cause(ctx); !errors.Is(err, cause) {
+		return errors.Join(err, cause)
+	}
+	return err
 }
