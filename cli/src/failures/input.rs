@@ -15,7 +15,8 @@ pub(crate) fn mark_words(mut arguments: Vec<OsString>) -> Vec<OsString> {
         return arguments;
     }
     let given = arguments[2..].iter().map(|word| word.to_string_lossy().into_owned());
-    let (json, words): (Vec<_>, Vec<_>) = given.partition(|word| word == "--json");
+    let (flags, words): (Vec<_>, Vec<_>) =
+        given.partition(|word| word == "--json" || word == "--code");
     let is_option = |word: &String| {
         let name = word.strip_prefix("--").or(word.strip_prefix('-'));
         word == "--"
@@ -25,7 +26,7 @@ pub(crate) fn mark_words(mut arguments: Vec<OsString>) -> Vec<OsString> {
     if !wants_help && !words.first().is_some_and(is_option) {
         arguments.truncate(2);
         arguments
-            .extend(json.into_iter().chain(["--".to_owned()]).chain(words).map(OsString::from));
+            .extend(flags.into_iter().chain(["--".to_owned()]).chain(words).map(OsString::from));
     }
     arguments
 }

@@ -5,6 +5,8 @@ mod fixes;
 mod input;
 mod message;
 mod recipes;
+mod symptoms;
+mod wording;
 
 use leasehold_failures::log::{Message, failures_in};
 use leasehold_failures::{LockFailure, is_same_name, letters};
@@ -12,12 +14,14 @@ use leasehold_model::description::{Caution, Library};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::exit::{ExitStatus, Failure};
+use crate::exit::{ExitStatus, Failure, print_unchanged};
 use crate::layout::wrapped;
 use crate::report::Report;
 use articles::{Article, article};
 pub(crate) use input::mark_words;
 use recipes::Recipe;
+use symptoms::{SYMPTOMS, Symptom};
+use wording::symptom_in;
 
 /// So many similar names are suggested.
 const SUGGESTIONS: usize = 4;
@@ -32,10 +36,13 @@ const INTERNALS: &str = "Internals: defects that our own checks look for";
 /// Options of `leasehold explain`.
 #[derive(clap::Args, Debug)]
 pub(crate) struct ExplainArgs {
-    /// A line from your log, a failure as any command prints it, or a library for its recipe. - is
-    /// standard input. Without it, all failures are listed
+    /// A symptom in your own words, a line from your log, a failure as any command prints it, or a
+    /// library for its recipe. - is standard input. Without it, all symptoms and failures are listed
     #[arg(value_name = "TEXT")]
     words: Vec<String>,
+    /// Print only the code of a library's recipe, or of a failure's fix
+    #[arg(long, conflicts_with = "json")]
+    code: bool,
     /// Print JSON instead of text
     #[arg(long)]
     json: bool,
@@ -96,46 +103,79 @@ impl Entry {
 
 /// Runs the command.
 pub(crate) fn run(args: &ExplainArgs) -> Result<ExitStatus, Failure> {
-    let report = if args.words.is_empty() {
-        let mut all = LockFailure::ALL.to_vec();
-        all.sort_by_key(|failure| {
-            let kind = article(*failure).fix.map(|fix| fix.kind);
-            (kind.is_none(), kind)
-        });
-        report_on(&all, list)
-    } else {
-        answer(&input::text(&args.words)?)?
-    };
+    let text = input::text(&args.words)?;
+    if args.code {
+        print_unchanged(code(&text)?.trim_end());
+        return Ok(ExitStatus::Success);
+    }
+    let report = if args.words.is_empty() { list() } else { answer(&text)? };
     report.print(args.json)?;
     Ok(ExitStatus::Success)
 }
 
+/// The code of the recipe or the one failure with this name.
+fn code(name: &str) -> Result<&'static str, Failure> {
+    if let Some(recipe) = Recipe::named(name) {
+        return Ok(recipe.code);
+    }
+    let named: Vec<Entry> = LockFailure::all_named(name).map(Entry::of).collect();
+    let problem = match named.as_slice() {
+        [Entry { code: Some(code), .. }] => return Ok(code),
+        [entry] => format!("there is no code for {}", entry.failure),
+        [] if name.parse::<Library>().is_ok() => return Err(unknown(name)),
+        [] => "--code needs the name of a library or of a failure".to_owned(),
+        several => {
+            let names: Vec<&str> = several.iter().map(|entry| entry.failure).collect();
+            format!("--code needs one failure, but this name stands for {}", names.join(", "))
+        }
+    };
+    Err(Failure::Argument(format!("{problem}. {}", recipes::pointer())))
+}
+
 /// Never repeats `text`, in which a password can have any form.
 fn answer(text: &str) -> Result<Report<Value>, Failure> {
-    if let Some(recipe) = text.parse().ok().and_then(Recipe::of) {
+    if let Some(recipe) = Recipe::named(text) {
         let mut report = Report::new(json!({ "version": 1, "recipe": recipe }));
         recipe.add_to(&mut report);
         return Ok(report);
     }
     let named: Vec<LockFailure> = LockFailure::all_named(text).collect();
     if !named.is_empty() {
-        return Ok(report_on(&named, |report, all| all.iter().for_each(|it| it.add_to(report))));
+        // A name such as "deadlock" is also an everyday word for a symptom with other causes.
+        return Ok(report_on(&named, symptom_in(text), |report, entries| {
+            entries.iter().for_each(|entry| entry.add_to(report));
+        }));
     }
     // Our own lines come first, because they quote the messages of libraries.
     let named = failures_in(text);
     if !named.is_empty() {
-        return Ok(report_on(&named, |report, entries| match entries {
+        return Ok(report_on(&named, None, |report, entries| match entries {
             [entry] => entry.add_to(report),
             _ => add_briefly(report, "Failures in this text", entries),
         }));
     }
-    caution(text).or_else(|| Message::find(text).map(message::report)).ok_or_else(|| unknown(text))
+    caution(text)
+        .or_else(|| Message::find(text).map(message::report))
+        .or_else(|| symptom_in(text).map(|it| report_on(&it.failures(), Some(it), |_, _| {})))
+        .ok_or_else(|| unknown(text))
 }
 
-fn report_on(failures: &[LockFailure], add: fn(&mut Report<Value>, &[Entry])) -> Report<Value> {
+/// What `add` says about the failures, followed by the symptom.
+fn report_on(
+    failures: &[LockFailure],
+    symptom: Option<&Symptom>,
+    add: fn(&mut Report<Value>, &[Entry]),
+) -> Report<Value> {
     let entries: Vec<Entry> = failures.iter().copied().map(Entry::of).collect();
-    let mut report = Report::new(json!({ "version": 1, "failures": entries }));
+    let mut data = json!({ "version": 1, "failures": entries });
+    if let Some(symptom) = symptom {
+        data["symptom"] = symptom.json();
+    }
+    let mut report = Report::new(data);
     add(&mut report, &entries);
+    if let Some(symptom) = symptom {
+        symptom.add_to(&mut report);
+    }
     report
 }
 
@@ -160,7 +200,16 @@ fn caution(text: &str) -> Option<Report<Value>> {
     Some(report)
 }
 
-fn list(report: &mut Report<impl Serialize>, entries: &[Entry]) {
+fn list() -> Report<Value> {
+    let mut all = LockFailure::ALL.to_vec();
+    all.sort_by_key(|failure| {
+        let kind = article(*failure).fix.map(|fix| fix.kind);
+        (kind.is_none(), kind)
+    });
+    let entries: Vec<Entry> = all.into_iter().map(Entry::of).collect();
+    let symptoms = SYMPTOMS.map(Symptom::json);
+    let mut report =
+        Report::new(json!({ "version": 1, "failures": entries, "symptoms": symptoms }));
     for group in entries.chunk_by(|one, next| one.group == next.group) {
         report.heading(1, group[0].group);
         if group[0].group == INTERNALS {
@@ -172,9 +221,16 @@ fn list(report: &mut Report<impl Serialize>, entries: &[Entry]) {
             report.code(entry.sentence);
         }
     }
+    // The end of a long list is what stays on the screen.
+    report.heading(1, "Symptoms");
+    for symptom in SYMPTOMS {
+        report.text(wrapped(&symptom.summary(), 2));
+    }
     report.heading(1, "More");
+    report.text("`leasehold explain SYMPTOM` shows its causes, and how to tell them apart.");
     report.text("`leasehold explain NAME` shows how a failure happens, and the fix.");
     report.text(recipes::pointer());
+    report
 }
 
 fn unknown(name: &str) -> Failure {
@@ -186,11 +242,13 @@ fn unknown(name: &str) -> Failure {
     }
     let similar = if name.len() <= LONGEST_NAME { similar(name) } else { Vec::new() };
     Failure::Argument(if similar.is_empty() {
-        "this is no known failure, library or error of a Redis lock. To find a cause without a \
-         message, watch your locks with `leasehold diagnose --node URL`, or check the server with \
-         `leasehold doctor --node URL`. `leasehold explain - < FILE` reads a whole traceback, and \
-         `leasehold explain` lists all failures"
-            .to_owned()
+        format!(
+            "this is no known symptom, failure, library or error of a Redis lock. The symptoms are \
+             \"{}\". To find a cause without a message, watch your locks with `leasehold diagnose \
+             --node URL`, or check the server with `leasehold doctor --node URL`. `leasehold \
+             explain - < FILE` reads a whole traceback, and `leasehold explain` lists all failures",
+            SYMPTOMS.map(|symptom| symptom.name).join("\", \"")
+        )
     } else {
         format!(
             "no failure has this name. Did you mean {}? `leasehold explain` lists all",

@@ -1,6 +1,7 @@
 //! The whole programs of `docs/recipes.md`, for users who have only this program. A package cannot
 //! include files outside its folder, so a test keeps these copies equal.
 
+use leasehold_failures::is_same_name;
 use leasehold_model::description::Library;
 use serde::Serialize;
 
@@ -10,7 +11,7 @@ use crate::report::Report;
 #[derive(Clone, Copy, Serialize)]
 pub(super) struct Recipe {
     pub(super) library: &'static str,
-    code: &'static str,
+    pub(super) code: &'static str,
     usage: &'static str,
 }
 
@@ -24,12 +25,19 @@ macro_rules! recipes {
     };
 }
 
-pub(super) const RECIPES: [Recipe; 4] =
-    recipes!["go-redsync", "redis-py", "node-redlock", "redisson"];
+pub(super) const RECIPES: [Recipe; 5] =
+    recipes!["go-redsync", "redis-py", "redis-py-asyncio", "node-redlock", "redisson"];
 
 impl Recipe {
-    pub(super) fn of(library: Library) -> Option<Recipe> {
-        RECIPES.into_iter().find(|recipe| recipe.library == library.name())
+    /// The recipe for the library with this name, in any spelling.
+    pub(super) fn named(name: &str) -> Option<Recipe> {
+        let is_asyncio = ["asyncio", "redis.asyncio"].iter().any(|it| is_same_name(it, name));
+        let name = match name.parse::<Library>() {
+            Ok(library) => library.name(),
+            Err(_) if is_asyncio => "redis-py-asyncio",
+            Err(_) => name,
+        };
+        RECIPES.into_iter().find(|recipe| is_same_name(recipe.library, name))
     }
 
     pub(super) fn add_to(&self, report: &mut Report<impl Serialize>) {
@@ -41,6 +49,13 @@ impl Recipe {
         report.verbatim(self.code);
         report.heading(2, "How to use it");
         report.verbatim(self.usage);
+        report.text(
+            "Keep the key that your lock has today, or old and new instances will not exclude each \
+             other. A lock alone does not make a job run once: under the lock, check whether the \
+             work is done, and record that it is.",
+        );
+        report.heading(2, "To save the code");
+        report.verbatim(format!("leasehold explain {} --code > FILE", self.library));
     }
 }
 

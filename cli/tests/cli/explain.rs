@@ -1,4 +1,4 @@
-//! One name per failure: `leasehold explain`, and the page that is generated from it.
+//! One name per failure: `leasehold explain`, and the pages that are generated from it.
 
 use std::fs;
 use std::path::Path;
@@ -28,6 +28,26 @@ struct Entry {
     aliases: Vec<String>,
 }
 
+#[derive(Deserialize)]
+struct Symptom {
+    name: String,
+    wordings: Vec<String>,
+    causes: Vec<LikelyCause>,
+    next_steps: Vec<NextStep>,
+}
+
+#[derive(Deserialize)]
+struct LikelyCause {
+    failure: String,
+    text: String,
+}
+
+#[derive(Deserialize)]
+struct NextStep {
+    text: String,
+    command: String,
+}
+
 fn root() -> &'static Path {
     Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))
 }
@@ -40,6 +60,11 @@ fn entries(words: &str) -> Vec<Entry> {
     let (_, output) = run(root(), format!("explain --json {words}").trim_end()).quiet();
     serde_json::from_value(serde_json::from_str::<Value>(&output).unwrap()["failures"].take())
         .unwrap()
+}
+
+fn symptoms() -> Vec<Symptom> {
+    let mut list: Value = run(root(), "explain --json").stdout.parse().unwrap();
+    serde_json::from_value(list["symptoms"].take()).unwrap()
 }
 
 fn in_one_line(text: &str) -> String {
@@ -226,6 +251,89 @@ fn the_errors_of_our_own_library_are_explained() {
     }
 }
 
+fn explained(text: &str) -> Value {
+    let ended = leasehold(root(), &["explain", "--json", text]);
+    ended.stdout.parse().unwrap_or_default()
+}
+
+#[test]
+fn a_symptom_is_recognized_in_everyday_words() {
+    let wordings = [
+        "Cron job executed multiple times|customers were double-charged|task fires on every pod|\
+         same job picked up by two workers",
+        "lost updates|the counter is wrong despite the lock|writes overwrite each other",
+        "two pods hold the same lock|it runs twice at the same time|mutex obtained by 2 goroutines|\
+         lock does not work, two clients acquire it|lock expired while the job was running",
+        "Lock isn't released after a crash|key never expires|stale lock|stays locked forever",
+        "can’t get a lock|tryLock always returns false|both workers wait forever for the lock|\
+         not able to acquire the lock after a release",
+    ];
+    let (symptoms, list) = (symptoms(), run(root(), "explain").stdout);
+    assert_eq!(symptoms.len(), wordings.len());
+    for (symptom, more) in symptoms.iter().zip(wordings) {
+        assert!(list.contains(&symptom.name));
+        let shown = symptom.wordings.iter().chain([&symptom.name]).map(String::as_str);
+        for words in shown.chain(more.split('|')) {
+            assert_eq!(explained(words)["symptom"]["name"], symptom.name, "{words}");
+        }
+        let (code, text) = leasehold(root(), &["explain", &symptom.name, "swordfish"]).quiet();
+        assert!(code == 0 && text.lines().count() < 24 && !text.contains("swordfish"), "{text}");
+        assert!(symptom.causes.iter().all(|cause| text.contains(&cause.failure)), "{text}");
+        assert!(symptom.next_steps.iter().all(|step| text.contains(&step.command)), "{text}");
+    }
+}
+
+#[test]
+fn a_symptom_replaces_no_other_answer() {
+    for (name, failure) in [("deadlock", "stop_deadlocks"), ("ran twice", "ran_twice")] {
+        assert!(matches!(&entries(name)[..], [entry] if entry.failure == failure));
+        let plain = run(root(), &format!("explain {failure}")).stdout;
+        let text = run(root(), &format!("explain {name}")).stdout;
+        assert!(text.strip_prefix(&plain).unwrap().contains("Likely causes if"), "{text}");
+    }
+    assert!(explained("job ran twice: LockNotOwnedError")["message"].is_object());
+    let log = format!("job started\n{}duplicate header", "GET /health 200\n".repeat(20));
+    for text in [
+        "never_releasd",
+        "duplicate symbol",
+        "cannot get the clock",
+        "job: java.util.concurrent.Oops",
+        &log,
+    ] {
+        assert_eq!(leasehold(root(), &["explain", text]).code, 2, "{text}");
+    }
+}
+
+#[test]
+fn only_the_code_is_printed_on_request() {
+    for (name, file) in [
+        ("redsync", "go/recipe/recipe.go"),
+        ("redis-py", "python/recipe.py"),
+        ("redis-py-asyncio", "python/recipe_asyncio.py"),
+        ("redis.asyncio", "python/recipe_asyncio.py"),
+        ("node-redlock", "node/recipe.js"),
+        ("Redisson", "java/Recipe.java"),
+    ] {
+        let code = fs::read_to_string(root().join("tests/card").join(file)).unwrap();
+        assert_eq!(run(root(), &format!("explain {name} --code")).quiet(), (0, code));
+    }
+    let fix = entries("no_ttl").remove(0).code.unwrap();
+    assert_eq!(run(root(), "explain --code no_ttl").stdout, fix + "\n");
+    for (words, error) in [
+        ("--code", "needs the name of a library"),
+        ("--code AUTH swordfish", "needs the name of a library"),
+        ("--code rslock", "no recipe for"),
+        ("--code model_too_small", "no code for model_too_small"),
+        ("--code residue", "no_ttl"),
+        ("--code redis-py --json", "cannot be used with"),
+    ] {
+        let ended = run(root(), &format!("explain {words}"));
+        assert!(ended.code == 2 && ended.stdout.is_empty(), "{ended:?}");
+        let said = in_one_line(&ended.stderr);
+        assert!(said.contains(error) && !said.contains("swordfish"), "{said}");
+    }
+}
+
 /// Compares a file with what it must contain, or rewrites it.
 fn assert_generated(path: &str, text: &str) {
     let file = root().join(path);
@@ -239,7 +347,7 @@ fn assert_generated(path: &str, text: &str) {
 #[test]
 fn the_generated_page_of_recipes_in_the_program_is_up_to_date() {
     let page = fs::read_to_string(root().join("docs/recipes.md")).unwrap().replace("\r\n", "\n");
-    for library in ["go-redsync", "redis-py", "node-redlock", "Redisson"] {
+    for library in ["go-redsync", "redis-py", "redis-py-asyncio", "node-redlock", "Redisson"] {
         let (_, section) = page.split_once(&format!("\n## {library}\n")).unwrap();
         let blocks = section.split("```").skip(1).step_by(2);
         for (block, suffix) in blocks.zip(["", "-use"]) {
@@ -247,6 +355,47 @@ fn the_generated_page_of_recipes_in_the_program_is_up_to_date() {
             assert_generated(&path, block.split_once('\n').unwrap().1);
         }
     }
+}
+
+const SYMPTOMS: &str = "\
+# Start from a symptom
+
+<!-- Generated from `leasehold explain --json` by cli/tests/cli/explain.rs. Do not edit. -->
+
+A lock often fails without an error. Find what you have noticed in the table, or describe it in a few words:
+
+```sh
+leasehold explain 'job runs twice'
+```
+
+Then run the command beside it, and follow the link of the cause that it names. `COMMAND` starts your program, `HOST` is your Redis
+server, and `KEY` is the key of the lock. [`test`](test.md) runs your program many times on a Redis server of its own, so give it only
+test data. [`diagnose`](capture.md) watches a real server, so the symptom must occur while it runs.
+
+| symptom | likely causes | to tell them apart |
+|---|---|---|
+";
+
+const AFTER_SYMPTOMS: &str = "
+[Find races in short transactions](races.md) explains `--once` and `--verify`, and the [recipes](recipes.md) are safe locks to copy.
+If you do have an error message, [start from that](diagnose.md#start-from-an-error-message).
+";
+
+#[test]
+fn the_generated_page_of_symptoms_is_up_to_date() {
+    let mut page = SYMPTOMS.to_owned();
+    for Symptom { name, wordings, causes, next_steps } in symptoms() {
+        let causes =
+            causes.iter().map(|it| format!("[`{0}`](causes.md#{0}): {1}", it.failure, it.text));
+        let steps = next_steps.iter().map(|step| format!("{} `{}`", step.text, step.command));
+        page += &format!(
+            "| **{name}**<br>\"{}\" | {} | {} |\n",
+            wordings.join("\"<br>\""),
+            causes.collect::<Vec<_>>().join("<br>"),
+            steps.collect::<Vec<_>>().join("<br>")
+        );
+    }
+    assert_generated("docs/symptoms.md", &(page + AFTER_SYMPTOMS));
 }
 
 const INTRODUCTION: &str = "\
