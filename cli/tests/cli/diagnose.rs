@@ -273,6 +273,8 @@ fn wrong_files_are_refused_with_a_remedy() {
         ("1.log", "bzip2 -dc"),
         ("- -", "named twice"),
         ("0.log 2.log", "leave this one out"),
+        ("0.log 2.log", "explain"),
+        ("2.log", "explain"),
         ("3.log", "3.log: no record"),
         ("4.log", "may run MONITOR"),
         ("-", "stdin: no record"),

@@ -74,7 +74,7 @@ fn logs_among<'a>(
         }
     }
     if files.is_empty() {
-        let reason = "it is no log; name the output of `redis-cli monitor`".to_owned();
+        let reason = format!("it is no log; name the output of `redis-cli monitor`. {EXPLAIN}");
         return Err(ReadError::refusal(skipped.first().map_or("", String::as_str), reason));
     }
     if !skipped.is_empty() {
@@ -93,16 +93,23 @@ fn logs_among<'a>(
     Ok(files)
 }
 
+/// For a text that is not from `MONITOR`.
+const EXPLAIN: &str =
+    "If this is your application's log, `leasehold explain - < FILE` explains its lock error";
+
 fn no_command(file: &File<'_>, lines: u64, is_alone: bool) -> ReadError {
+    let hint = if lines > 0 { format!(". {EXPLAIN}") } else { String::new() };
     let remedy = match file.sample.refusal {
         Some(refusal) => {
             format!("the server said {refusal}: capture as a user who may run MONITOR")
         }
-        None if !is_alone => "it would count as a server, so leave this one out".to_owned(),
+        None if !is_alone => format!("it would count as a server, so leave this one out{hint}"),
         None if file.sample.records > 0 => {
             "its records are cut off, or only calls of scripts".to_owned()
         }
-        None => "run `redis-cli monitor > node0.log` while your program uses its locks".to_owned(),
+        None => {
+            format!("run `redis-cli monitor > node0.log` while your program uses its locks{hint}")
+        }
     };
     let record = r#"1700000000.123456 [0 10.0.0.1:5000] "GET" "k""#;
     ReadError::refusal(
