@@ -147,15 +147,44 @@ pub(crate) fn has_word(key: &[u8], wanted: &[&str]) -> bool {
     words(key).any(|word| is_any(word, wanted))
 }
 
-/// Whether the key calls itself a lock, also as celery-singleton's `SINGLETONLOCK_…` does.
+/// Whether the key calls itself a lock: in a word of its own, in camel case, or in a compound such as `joblock`.
 pub fn says_lock(key: &[u8]) -> bool {
-    words(key).any(|word| match word.split_last_chunk::<4>() {
-        Some((_, b"Lock")) => true,
-        // Not "block", "clock" or "unlock".
-        Some((start, end)) if end.eq_ignore_ascii_case(b"lock") => {
-            !matches!(start, [.., b'b' | b'B' | b'c' | b'C'])
-                && !is_any(start, &["un", "f", "dead"])
-        }
-        _ => is_any(word, &["locks", "mutex", "lease"]),
+    words(key).any(|word| {
+        let mut before: &[u8] = b"";
+        let mut parts = word.chunk_by(|a, b| a.is_ascii_uppercase() || b.is_ascii_lowercase());
+        parts.any(|part| {
+            !is_any(std::mem::replace(&mut before, part), &["un"]) && is_lock_word(part)
+        })
+    })
+}
+
+/// These may follow "lock" in one word.
+const AFTER_LOCK: [&str; 5] = ["s", "key", "name", "id", "token"];
+/// With "lock", these make a word that means something else.
+const OTHER_WORDS: [&str; 7] = ["f", "dead", "grid", "sher", "war", "hem", "wed"];
+/// A compound that ends like "block", "clock" or "unlock" is a lock only if one of these precedes "lock".
+const LOCKED_THINGS: [&str; 14] = [
+    "job", "web", "tab", "blob", "pub", "mongodb", "sync", "proc", "exec", "doc", "rpc", "svc",
+    "topic", "run",
+];
+
+fn is_lock_word(word: &[u8]) -> bool {
+    let stem = without_ending(word, &AFTER_LOCK).unwrap_or(word);
+    let Some(start) = without_ending(stem, &["lock"]) else {
+        return is_any(word, &["lease"]) || without_ending(stem, &["mutex"]).is_some();
+    };
+    if without_ending(start, &["b", "c", "un"]).is_none() {
+        return !is_any(start, &OTHER_WORDS);
+    }
+    // "db" must stand alone, because of "adblock" and "roadblock".
+    stem.ends_with(b"Lock")
+        || is_any(start, &["db"])
+        || without_ending(start, &LOCKED_THINGS).is_some()
+}
+
+fn without_ending<'a>(word: &'a [u8], endings: &[&str]) -> Option<&'a [u8]> {
+    endings.iter().find_map(|ending| {
+        let (start, end) = word.split_at(word.len().checked_sub(ending.len())?);
+        end.eq_ignore_ascii_case(ending.as_bytes()).then_some(start)
     })
 }
