@@ -60,7 +60,9 @@ fn hint(clue: &Clue) -> &'static str {
         }
         Clue::EmptyToken => "The token was empty.",
         Clue::AfterDenial => "The sender had been denied the lock: release only after a grant.",
-        Clue::SharedToken => "Several leases have the same token, so comparing it protects none.",
+        Clue::SharedToken => {
+            "Several holders use the same token, as when tasks share one lock object, so comparing it protects none."
+        }
         Clue::StoredDeadline => {
             "The value is a deadline on a client's clock: let the server expire the key instead."
         }

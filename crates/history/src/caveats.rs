@@ -266,11 +266,19 @@ impl Caveats<'_> {
         let text = "renewals and releases with an unknown outcome may hide a lost key";
         self.add_keys((Note, "unknown_outcomes", text), |it| it.unknown_outcomes);
         let text = "releases followed a denial at once and changed nothing; many libraries clean up like that";
-        self.add_keys(
-            (Note, "clean_ups", text),
-            |key| if key.is_redlock { 0 } else { key.clean_ups },
-        );
-        let text = "a release was sent twice, as after a lost reply; the first had worked, so an error of the second is harmless";
+        let clean_ups = |key: &KeyStats, is_in_loop: bool| {
+            if !key.is_redlock && key.has_retry_after_clean_up == is_in_loop {
+                key.clean_ups
+            } else {
+                0
+            }
+        };
+        self.add_keys((Note, "clean_ups", text), |key| clean_ups(key, true));
+        let text = "a client that was denied the lock released it all the same. Some libraries clean up like that; \
+                    if yours reports a failed release, release only after a grant";
+        self.add_keys((Warning, "clean_ups", text), |key| clean_ups(key, false));
+        let text = "a release was sent twice, as after a lost reply; the first had worked, so an error of the second is harmless, \
+                    unless two tasks share one lock object";
         self.add_keys((Note, "repeated_releases", text), |it| it.repeated_releases);
         let names = |is_listed: &dyn Fn(&KeyStats) -> bool| {
             let keys = input.keys.iter().filter(|key| is_listed(key));

@@ -283,6 +283,8 @@ pub struct KeyStats {
     pub is_kept: bool,
     /// Whether a lease has ended with a release, and without a finding.
     pub(crate) has_ordinary_hold: bool,
+    /// Whether a retry loop releases after each denial, so that `clean_ups` are those of a library.
+    pub(crate) has_retry_after_clean_up: bool,
     /// Why this kind of lock can fail without a trace in the log, if it can.
     pub blind_spot: Option<BlindSpot>,
 }

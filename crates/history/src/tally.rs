@@ -173,7 +173,9 @@ impl Tally {
         self.unexplained.retain(|(row, reason, _), _| {
             let KeyStats { key, database, .. } = &self.rows[*row];
             let has = |cause| self.findings.contains_key(&(cause, *database, key.clone()));
-            *reason != Reason::PlainWrite || !(has(Cause::Overwritten) || has(Cause::KeyHoldsData))
+            let is_data = matches!(reason, Reason::PlainWrite | Reason::UnknownEffect)
+                && has(Cause::KeyHoldsData);
+            !(is_data || (*reason == Reason::PlainWrite && has(Cause::Overwritten)))
         });
         // Waiters give up because of any other finding on their key, or only seem to.
         let others = self.findings.keys().filter(|id| id.0 < Cause::LongHold);
@@ -239,6 +241,7 @@ fn add(findings: &mut Findings, id: (Cause, u32, String), incident: &Incident) {
 fn add_stats(stats: &mut KeyStats, judge: &Judge<'_>, incidents: &[Incident]) {
     let lease = judge.lease;
     stats.nodes = stats.nodes.max(judge.key.slots.len());
+    stats.has_retry_after_clean_up |= judge.is_retry_after_clean_up();
     stats.is_redlock |= judge.quorum > 1;
     let Some(copy) =
         lease.stored().max_by_key(|copy| copy.renewals.count).filter(|_| judge.is_held)

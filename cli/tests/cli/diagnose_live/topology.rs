@@ -195,6 +195,15 @@ fn a_member_that_does_not_name_the_shards_is_captured_alone() {
 }
 
 #[test]
+fn a_lock_that_is_only_polled_is_asked_about() {
+    let server = Server::start();
+    run(&server, "SET prices~lock 1");
+    let capture = Capture::start(&[&server.url()], &[&server]);
+    deny_until_asked(&server, |_| assert!(server.query::<bool>(&["EXISTS", "prices~lock"])));
+    capture.interrupt().assert(3, &["no_ttl"], "prices~lock");
+}
+
+#[test]
 fn a_key_that_is_only_denied_is_asked_about_in_its_database() {
     for (rules, causes, text) in
         [("+pttl ~*", &["no_ttl"][..], "lock:report"), ("-pttl", &[], "refused PTTL with NOPERM")]

@@ -219,9 +219,7 @@ fn field_accesses<'a>(
 
 /// Whether the first argument of a command that is no [`Verb`] is a key. Of others, it may be a password.
 pub(crate) fn begins_with_key(name: &[u8]) -> bool {
-    const WRITES: [&str; 21] = [
-        "LPUSH",
-        "RPUSH",
+    const WRITES: [&str; 17] = [
         "LPOP",
         "RPOP",
         "BLPOP",
@@ -232,17 +230,29 @@ pub(crate) fn begins_with_key(name: &[u8]) -> bool {
         "RPOPLPUSH",
         "BRPOPLPUSH",
         "SPOP",
-        "ZINCRBY",
         "ZPOPMIN",
         "BZPOPMIN",
-        "XADD",
         "APPEND",
         "SETRANGE",
         "SETBIT",
         "GETEX",
         "RENAME",
     ];
-    Verb::of(name) != Verb::Other || name.is_empty() || is_any(name, &WRITES)
+    Verb::of(name) != Verb::Other || name.is_empty() || is_any(name, &WRITES) || adds_element(name)
+}
+
+/// Whether a command that is no [`Verb`] leaves a collection in its key.
+pub(crate) fn adds_element(name: &[u8]) -> bool {
+    is_any(name, &["LPUSH", "RPUSH", "XADD", "ZINCRBY", "GEOADD", "PFADD"])
+}
+
+/// Whether such a command is known to leave a collection in place. Any other may remove its last element.
+pub(crate) fn keeps_elements(name: &[u8]) -> bool {
+    const NAMES: [&str; 12] = [
+        "LLEN", "LRANGE", "LINDEX", "LPOS", "LSET", "XLEN", "XRANGE", "XACK", "XTRIM", "HSCAN",
+        "SSCAN", "ZSCAN",
+    ];
+    is_any(name, &NAMES)
 }
 
 pub(crate) fn is_any(word: &[u8], names: &[&str]) -> bool {

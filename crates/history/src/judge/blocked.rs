@@ -16,6 +16,8 @@ const MIN_STUCK: i64 = 1_000_000;
 /// A silent holder counts as crashed after this multiple of the longest hold, but not before [`MIN_ABANDONED`].
 const OVERDUE: i64 = 20;
 const MIN_ABANDONED: i64 = 30_000_000;
+/// Tries that are further apart are separate calls.
+const MAX_RETRY_PAUSE: i64 = 1_000_000;
 
 impl Judge<'_> {
     /// For a lease that was held.
@@ -47,8 +49,8 @@ impl Judge<'_> {
         let denial = copy
             .blocked
             .as_ref()
-            .filter(|blocked| blocked.count > 0)
-            .map(|blocked| (blocked.last, Meaning::Denied));
+            .filter(|blocked| blocked.waits() > 0)
+            .map(|blocked| (blocked.last_wait(), Meaning::Denied));
         self.incident(cause, copy, &lines.iter().copied().chain(denial).collect::<Vec<_>>())
     }
 
@@ -67,12 +69,12 @@ impl Judge<'_> {
 
     /// The holder has been silent for far longer than any other has needed, and its TTL keeps the others out.
     fn abandoned(&self, copy: &NodeLease) -> Option<Incident> {
-        let blocked = copy.blocked.as_ref().filter(|blocked| blocked.count >= MIN_DENIALS)?;
+        let blocked = copy.blocked.as_ref().filter(|blocked| blocked.waits() >= MIN_DENIALS)?;
         let usual = Some(self.key.longest_hold).filter(|hold| *hold > 0)?;
         let is_silent =
             copy.is_stored() && copy.renewals_sent == 0 && copy.problems().gap.is_none();
         let is_overdue =
-            blocked.last.at - copy.last_write.at > (OVERDUE * usual).max(MIN_ABANDONED);
+            blocked.last_wait().at - copy.last_write.at > (OVERDUE * usual).max(MIN_ABANDONED);
         (is_silent && is_overdue && !self.lease.is_released())
             .then(|| self.blocking(Cause::CrashBlocksLock, copy, &[]))
     }
@@ -82,7 +84,7 @@ impl Judge<'_> {
             .blocked
             .as_ref()
             .filter(|_| copy.expires >= NEVER && copy.problems().gap.is_none())?;
-        let age = blocked.last.at - copy.last_write.at;
+        let age = blocked.last_wait().at - copy.last_write.at;
         // Clients take over a key whose value is a deadline.
         let stated =
             deadline(self.lease.token.reveal(), copy.first.at).map(|at| at - copy.first.at);
@@ -95,7 +97,7 @@ impl Judge<'_> {
             }
             None => {
                 copy.is_stored()
-                    && blocked.count >= MIN_DENIALS
+                    && blocked.waits() >= MIN_DENIALS
                     && age > MIN_STUCK.max(LONG_HOLD * self.key.longest_hold)
             }
         };
@@ -120,7 +122,8 @@ impl Judge<'_> {
         // With a renewer, it looks like a long job that has locked again inside.
         let has_outlasted =
             copy.renewals_sent == 0 && copy.last_write.at - copy.first.at > copy.ttl;
-        (has_expired || has_outlasted && copy.blocked.is_some() && copy.is_stored())
+        let has_denied = copy.blocked.as_ref().is_some_and(|blocked| blocked.count > 0);
+        (has_expired || has_outlasted && has_denied && copy.is_stored())
             .then(|| self.blocking(Cause::UnbalancedReentry, copy, &[(last, Meaning::CountedDown)]))
     }
 
@@ -183,6 +186,16 @@ impl Judge<'_> {
                 )
             },
         )
+    }
+
+    /// Whether this try closely follows denied ones with its token, each of which was released. That is the retry
+    /// loop of a library, which expects those releases to fail.
+    pub(crate) fn is_retry_after_clean_up(&self) -> bool {
+        let (earlier, since) = self.lease.denials;
+        earlier > 0
+            && self.lease.copies.iter().any(|copy| {
+                copy.open_tries == 0 && copy.first.at - since < i64::from(earlier) * MAX_RETRY_PAUSE
+            })
     }
 
     /// This was the last of several tries, and the next is overdue.

@@ -33,6 +33,9 @@ impl Place<'_> {
             copy.ttl = claim.ttl.unwrap_or(NEVER);
             self.count_tries(id, granted.is_some());
         }
+        if self.slot().tries > 0 && !self.leases.all[id].reuses_token() {
+            self.key.signs.note_new_token(self.leases.all[id].token.reveal());
+        }
         self.note_retry(source.client);
         self.note_rivalry(source.client);
         match granted {

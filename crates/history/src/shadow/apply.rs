@@ -6,10 +6,12 @@ use super::slot::{Place, Source};
 use super::state::{Attempt, LeaseId, Occupant, Trust};
 use crate::NEVER;
 use crate::cause::Cause;
+use crate::classify::access::{adds_element, keeps_elements};
 use crate::classify::roles::Role;
 use crate::classify::{Claim, Operation, Outcome};
 use crate::names::{says_lock, text};
 use crate::report::{Meaning, Reason};
+use crate::verb::Verb;
 
 impl Place<'_> {
     /// Returns a refused renewal or release that fits no lease of this key, and the lease that stands for it.
@@ -56,7 +58,7 @@ impl Place<'_> {
                 self.key.signs.is_counter = true;
                 self.unknown(b"");
             }
-            Operation::Unknown(name) => self.unknown(name),
+            Operation::Unknown(name) => self.other_command(name),
         }
         None
     }
@@ -80,6 +82,47 @@ impl Place<'_> {
         if self.key.signs.is_chosen || self.key.signs.is_proved() || says_lock(&self.key.name) {
             self.key.cannot_explain(Reason::PlainWrite, self.mark.command(), self.mark);
         }
+    }
+
+    /// A command that is no step of a lock. It may show that the key is a collection.
+    fn other_command(&mut self, name: &[u8]) {
+        let verb = self.mark.verbs[0];
+        let adds = match verb {
+            Some(Verb::Other) => adds_element(name),
+            // Some locks are hashes or sets themselves.
+            Some(Verb::HSet | Verb::HMSet | Verb::SAdd) if self.slot().tries == 0 => true,
+            Some(Verb::HSet | Verb::HMSet | Verb::SAdd | Verb::ZAdd | Verb::HIncrBy) => {
+                self.is_locked_as_string()
+            }
+            _ => false,
+        };
+        if adds {
+            self.fill();
+        }
+        let is_collection = |occupant: &Occupant| {
+            occupant.shown_by.1 == Meaning::DataStored
+                && matches!(
+                    occupant.shown_by.0.verbs[0],
+                    Some(Verb::Other | Verb::SAdd | Verb::ZAdd)
+                )
+        };
+        let occupant = self.slot().occupant.as_deref().copied();
+        self.unknown(name);
+        match occupant {
+            // Its denials go on counting.
+            Some(occupant) if adds || keeps_elements(name) => self.occupy(occupant),
+            Some(occupant) if is_collection(&occupant) => self.vacate(),
+            Some(_) | None => {}
+        }
+    }
+
+    /// Whether the last attempt has tried to store a string.
+    fn is_locked_as_string(&self) -> bool {
+        let last = self.key.slots[self.slot].last_try;
+        let copy = last.and_then(|last| self.leases.all.get(last.lease)?.at(self.mark.node));
+        copy.is_some_and(|copy| {
+            copy.first.verbs.iter().any(|verb| matches!(verb, Some(Verb::Set | Verb::SetNx)))
+        })
     }
 
     /// It may have done anything to the key.

@@ -96,6 +96,25 @@ impl Place<'_> {
         };
     }
 
+    /// A command has added to a collection in the key. It fails if a holder has the key, so it counts only if
+    /// none is known to. An attempt that only seemed to be granted was then denied by the collection.
+    pub(super) fn fill(&mut self) {
+        let mark = self.mark;
+        let was_there = self.may_have_older_key();
+        if mark.at < self.slot().occupied_until() || !(was_there || self.slot().holders.is_empty())
+        {
+            return;
+        }
+        self.slot().holders.clone().into_iter().for_each(|id| self.doubt(id));
+        self.occupy(Occupant::new((mark, Meaning::DataStored), NEVER));
+        if was_there {
+            self.slot()
+                .occupant
+                .iter_mut()
+                .for_each(|occupant| occupant.denied_all_until = mark.at);
+        }
+    }
+
     /// The key has no value but that of its holders.
     pub(super) fn vacate(&mut self) {
         if let Some(occupant) = &mut self.slot().occupant {
@@ -193,11 +212,14 @@ impl Place<'_> {
     /// Whether a live capture should ask for the TTL: no attempt is known to have got the lock.
     pub(super) fn is_in_question(&self) -> bool {
         let slot = &self.key.slots[self.slot];
-        slot.tries > 1
-            && slot.tries.is_power_of_two()
-            && !self.key.has_had_holder
+        slot.tries > 1 && slot.tries.is_power_of_two() && self.may_have_older_key()
+    }
+
+    /// Whether a value from before the log may have been in the key all along.
+    pub(super) fn may_have_older_key(&self) -> bool {
+        !self.key.has_had_holder
             && !self.holders().any(|copy| copy.trust == Trust::Proved)
-            && self.mark.at >= slot.occupied_until()
+            && self.mark.at >= self.key.slots[self.slot].occupied_until()
     }
 
     /// The key has this TTL. If no attempt has set it, all were denied.
@@ -207,15 +229,20 @@ impl Place<'_> {
         let is_explained = self.holders().any(|copy| {
             copy.trust == Trust::Proved || until <= copy.expires + INSPECTION_TOLERANCE
         });
-        let Some(last) = self.slot().last_try.filter(|_| !is_explained) else { return };
-        if self.key.has_had_holder || !self.leases.all.contains_key(last.lease) {
+        if is_explained || self.key.has_had_holder {
             return;
         }
+        let last = self.slot().last_try.map(|last| last.lease);
+        let last = last.filter(|id| self.leases.all.contains_key(*id));
+        // A poll does not tell which TTL is usual, so only a missing one is wrong.
+        let Some(last) = last.or_else(|| (ttl == NEVER).then(|| self.attempt_of_poll())?) else {
+            return;
+        };
         self.slot().holders.clone().into_iter().for_each(|id| self.doubt(id));
         self.occupy(Occupant::new((mark, Meaning::Inspected), until));
         self.slot().occupant.iter_mut().for_each(|occupant| occupant.denied_all_until = mark.at);
-        let ttl = self.copy(last.lease).ttl;
-        self.note_denial_by_occupant(last.lease, Some(ttl));
+        let ttl = self.copy(last).ttl;
+        self.note_denial_by_occupant(last, Some(ttl));
     }
 }
 

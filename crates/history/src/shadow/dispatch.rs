@@ -6,11 +6,11 @@ use super::History;
 use super::data::DataKeys;
 use super::fields::{FieldId, WHOLE_KEY};
 use super::node::{Gap, Loss, NodeEvent};
-use super::outcome::{has_effect, settle};
+use super::outcome::{has_effect, has_found_key, settle};
 use super::slot::{Place, Source};
 use super::state::Occupant;
 use crate::cause::Cause;
-use crate::classify::access::{Access, accesses, begins_with_key};
+use crate::classify::access::{Access, accesses, adds_element, begins_with_key};
 use crate::classify::answered::ttl_argument;
 use crate::classify::roles::{PLAIN, Roles};
 use crate::classify::script::{Run, weight};
@@ -108,8 +108,31 @@ impl History {
                 });
             });
         }
+        if matches!(command.verb, Verb::Exists | Verb::Get | Verb::Ttl | Verb::PTtl)
+            && reply.is_none_or(|reply| has_found_key(command, reply))
+        {
+            for key in command.words_from(1) {
+                concerns_lock |= self.poll((command.database, key), mark, source);
+            }
+        }
         self.retire_old_leases();
         concerns_lock
+    }
+
+    /// A client reads a key that may exist. Returns whether it may be waiting for a lock.
+    fn poll(&mut self, name: (u32, &[u8]), mark: Mark, source: Source<'_>) -> bool {
+        let place = self.place(name, WHOLE_KEY, mark, false).0;
+        let Some(mut place) = place.filter(|place| place.is_poll(source)) else { return false };
+        if place.poll(source) {
+            self.ask_for_ttl(name, mark);
+        }
+        true
+    }
+
+    fn ask_for_ttl(&mut self, (database, key): (u32, &[u8]), mark: Mark) {
+        if self.questions.len() < MAX_QUESTIONS {
+            self.questions.push((mark.node.into(), database, key.to_vec()));
+        }
     }
 
     fn note(&mut self, note: &Note, mark: Mark) {
@@ -326,7 +349,13 @@ impl History {
                 let stored = if let Operation::Overwrite { ttl, always: true } = operation {
                     Some(ttl)
                 } else {
-                    matches!(mark.verbs[0], Some(Verb::HSet | Verb::HMSet)).then_some(None)
+                    let is_data = match mark.verbs[0] {
+                        Some(Verb::Other) => {
+                            matches!(operation, Operation::Unknown(name) if adds_element(name))
+                        }
+                        verb => matches!(verb, Some(Verb::HSet | Verb::HMSet)),
+                    };
+                    is_data.then_some(None)
                 };
                 if let Some(ttl) = stored.filter(|_| !begins && !is_elsewhere()) {
                     self.data.insert(id, mark, (mark.at + ttl.unwrap_or(NEVER)).min(NEVER));
@@ -378,10 +407,9 @@ impl History {
             matches!(operation, Operation::Acquire(_) | Operation::AcquireAndExpire(_));
         if is_attempt
             && place.is_in_question()
-            && (is_named || is_lock || says_lock(name.1))
-            && self.questions.len() < MAX_QUESTIONS
+            && (is_named || is_lock || place.key.signs.is_contested() || says_lock(name.1))
         {
-            self.questions.push((mark.node.into(), name.0, name.1.to_vec()));
+            self.ask_for_ttl(name, mark);
         }
         self.nodes[usize::from(mark.node)].has_keys = true;
         self.has_found_holder |= !is_attempt

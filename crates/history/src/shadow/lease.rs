@@ -133,6 +133,20 @@ pub(crate) struct Blocked {
     pub(crate) renewals: u32,
     /// One whose client has tried to renew all the same.
     pub(crate) renewer: Option<LeaseId>,
+    /// How often a waiter has read the key instead of making an attempt.
+    pub(crate) polls: u32,
+    pub(crate) last_poll: Mark,
+}
+
+impl Blocked {
+    /// How often a client has found the lock taken, by an attempt or by a poll.
+    pub(crate) fn waits(&self) -> u32 {
+        self.count.saturating_add(self.polls)
+    }
+
+    pub(crate) fn last_wait(&self) -> Mark {
+        if self.count == 0 || self.last_poll.at > self.last.at { self.last_poll } else { self.last }
+    }
 }
 
 /// A renewal, a release, or a question for the token.

@@ -13,6 +13,7 @@ mod lease;
 mod near_miss;
 pub(crate) mod node;
 mod outcome;
+mod poll;
 mod present;
 mod read;
 mod retire;

@@ -30,6 +30,13 @@ pub(super) fn has_effect(command: Command<'_>, reply: &Reply) -> Option<bool> {
     }
 }
 
+/// Whether the reply to `EXISTS`, `GET`, `TTL` or `PTTL` leaves it possible that the key exists.
+pub(super) fn has_found_key(command: Command<'_>, reply: &Reply) -> bool {
+    let is_missing =
+        *reply == Reply::Nil || (command.verb == Verb::Exists && *reply == Reply::Zero);
+    !is_missing && !matches!(reply, Reply::Error(_))
+}
+
 /// Decides the outcome by the reply or by the keys that have changed. Returns false if nothing has happened.
 pub(super) fn settle(
     operation: &mut Operation<'_>,

@@ -80,6 +80,11 @@ impl Place<'_> {
         self.key.clients.checks_token = true;
         self.key.clients.has_release_script |=
             claim.outcome == Outcome::Done && source.script != PLAIN;
+        let known = (claim.outcome != Outcome::Done).then(|| self.current(claim.token)).flatten();
+        let owed = known.and_then(|id| self.owed_release(id, source));
+        if let Some((id, owed)) = known.zip(owed) {
+            self.judge_second_release(id, owed, source);
+        }
         let (id, attempt) = self.present(Claim { ttl: None, ..claim }, Role::Release, source);
         if attempt.has_succeeded {
             self.note_hold(id);
@@ -91,7 +96,7 @@ impl Place<'_> {
             // Each earlier try with this token may have a clean-up of its own.
             let is_repeated =
                 first.has_succeeded && !attempt.has_succeeded && first.script == attempt.script;
-            if is_repeated && copy.open_tries == 0 {
+            if is_repeated && copy.open_tries == 0 && owed.is_none() {
                 copy.problems_mut().is_released_twice = true;
             }
             copy.open_tries = copy.open_tries.saturating_sub(1);

@@ -10,6 +10,8 @@ use crate::{Cause, Incident, Severity, fingerprint};
 
 /// Without a name that says so, a key with a longer TTL is not taken for a lock.
 const MAX_LEASE: i64 = 300_000_000;
+/// So many attempts, each with a new random token, are more than the duplicates of one message.
+const MANY_TOKENS: u32 = 5;
 const MAX_PATTERNS: usize = 100_000;
 
 /// A key with such a word may be a one-time code, which is compared and deleted just as a lock is.
@@ -56,6 +58,8 @@ pub(crate) struct Signs {
     pub(crate) own_deletions: u32,
     /// Whether several connections have tried to acquire it.
     pub(crate) has_rivals: bool,
+    /// How many attempts after the first had a new random token, up to [`MANY_TOKENS`].
+    new_tokens: u32,
     /// Whether a token has got it after several denials.
     pub(crate) has_had_waiter: bool,
 }
@@ -64,6 +68,15 @@ impl Signs {
     /// Whether one [`Sign`] has sufficed.
     pub(super) fn is_proved(&self) -> bool {
         self.is_proved
+    }
+
+    pub(super) fn note_new_token(&mut self, token: &[u8]) {
+        self.new_tokens += u32::from(self.new_tokens < MANY_TOKENS && looks_random(token));
+    }
+
+    /// Whether client after client tries to store a random token, and nobody needs the value.
+    pub(super) fn is_contested(&self) -> bool {
+        self.new_tokens == MANY_TOKENS && self.lookups == 0 && !self.is_data
     }
 
     /// Other keys are read, or mostly left to expire.
@@ -198,8 +211,10 @@ impl Key {
         let is_usually_freed = own_deletions > u32::from(incident.cause == Cause::CrashBlocksLock);
         let is_failure = incident.cause.severity() == Severity::Error
             || (incident.cause.is_stuck() && is_usually_freed);
-        is_failure
-            && (has_compared || (is_released && lookups == 0))
+        // A lock that is stuck from the start has no release to show.
+        let is_stuck = matches!(incident.cause, Cause::NoTtl | Cause::KeyHoldsData)
+            && (self.signs.is_contested() || (lookups == 0 && says_lock(&self.name)));
+        (is_stuck || (is_failure && (has_compared || (is_released && lookups == 0))))
             && !self.is_one_time_code(token)
     }
 

@@ -5,6 +5,7 @@ use smallvec::SmallVec;
 
 pub(crate) use super::key::Key;
 pub(crate) use super::lease::{Attempt, Failure, Lease, Leases, NodeLease, Sender, Suspect};
+use super::poll::Polling;
 use crate::client::Client;
 use crate::report::{Mark, Meaning};
 
@@ -52,6 +53,7 @@ pub(crate) struct Slot {
     pub(crate) last: Option<LeaseId>,
     /// When and from which connection the last `GET` came, unless a write has followed.
     pub(crate) last_read: Option<(i64, Client)>,
+    pub(crate) polling: Option<Box<Polling>>,
     pub(crate) known_events: usize,
     pub(crate) waiters: Vec<Waiter>,
 }

@@ -17,6 +17,7 @@ mod replies;
 mod several_nodes;
 mod simulated;
 mod styles;
+mod symptoms;
 mod tokenless;
 
 use leasehold_history::monitor::Logs;
