@@ -65,7 +65,7 @@ def rows() -> Iterator[list[str]]:
         for hazard in sorted(it for it in verdicts if verdicts[it] == "found"):
             plan = STORED / name / f"{hazard}.toml"
             seen.append(f"[{hazard}]({plan.relative_to(REPORTS)})" if plan.exists() else hazard)
-        seen = seen or ["nothing"]
+        seen = seen or ["no failure" if "clean" in verdicts.values() else "nothing was checked"]
         for verdict in ("not_checked", "inconclusive"):
             if count := list(verdicts.values()).count(verdict):
                 seen.append(f"({count} {verdict.replace('_', ' ')})")
