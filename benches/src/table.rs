@@ -83,7 +83,8 @@ impl Row {
 }
 
 /// The column headers.
-pub const HEADERS: [&str; 7] = ["ratio", "measured", "compared with", "median", "least..most", "target", ""];
+pub const HEADERS: [&str; 7] =
+    ["ratio", "measured", "compared with", "median", "least..most", "target", ""];
 
 /// The header line of the printed table.
 pub fn header() -> String {
