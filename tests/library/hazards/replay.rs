@@ -40,8 +40,9 @@ impl Plan {
             plan += "work = '^work$'\n";
         }
         fs::write(folder.path().join("plan.toml"), plan).unwrap();
+        // Otherwise a finding is followed by a run with two copies, which overwrites the log.
         let child = Command::new(binary())
-            .args(["test", "--quiet", "--json", "--replay", "plan.toml", "--"])
+            .args(["test", "--quiet", "--json", "--jobs", "1", "--replay", "plan.toml", "--"])
             .args(command)
             .current_dir(folder.path())
             .stdout(File::create(folder.path().join("report.json")).unwrap())
