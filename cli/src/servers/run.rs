@@ -365,7 +365,11 @@ async fn run_holding(
     }
     let must_stop = match &outcome {
         Ok(ended) => {
-            supervisor.has_leftovers().await && (ended.was_interrupted || args.stop_leftovers)
+            // Ctrl-C can end the command before this process has seen the signal.
+            supervisor.has_leftovers().await
+                && (ended.was_interrupted
+                    || args.stop_leftovers
+                    || supervisor.signals.has_pending_ending())
         }
         Err(_) => true,
     };

@@ -134,6 +134,14 @@ impl Signals {
         self.pending.retain(|received| !received.is_suspending());
     }
 
+    /// Whether a request to end has come that [`next`](Self::next) has not returned yet.
+    pub(crate) fn has_pending_ending(&mut self) -> bool {
+        self.collect();
+        self.pending
+            .iter()
+            .any(|it| matches!(it, Received::ForJob { signal, .. } if ENDING.contains(signal)))
+    }
+
     fn collect(&mut self) {
         self.pending.extend(self.delivery.pending().map(|info| {
             let mut for_job = ENDING.into_iter().chain(SUSPENDING).chain(USER_DEFINED);
