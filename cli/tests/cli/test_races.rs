@@ -38,6 +38,29 @@ impl Project {
         project
     }
 
+    /// Its test `job` reaches a server through `PAY`, which answers each line.
+    fn with_mock(answer: fn(&str) -> &'static [u8]) -> Project {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let project = Project::new();
+        let address = listener.local_addr().unwrap();
+        project.write(
+            "leasehold.toml",
+            &format!(
+                "version = 1\n[test.job]\ncommand = 'false'\nvia = 'PAY'\nenv.PAY = '{address}'"
+            ),
+        );
+        std::thread::spawn(move || {
+            for client in listener.incoming().flatten() {
+                std::thread::spawn(move || {
+                    BufReader::new(&client)
+                        .lines()
+                        .try_for_each(|line| (&client).write_all(answer(&line?)))
+                });
+            }
+        });
+        project
+    }
+
     fn write(&self, name: &str, text: &str) {
         fs::write(self.0.path().join(name), text).unwrap();
     }
@@ -279,22 +302,7 @@ verify = 'echo $LEASEHOLD_EXITS $(cat $LEASEHOLD_LOGS/*.out) end; false'
 
 #[test]
 fn requests_to_a_mock_are_held_and_shown_without_their_secrets() {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let project = Project::new();
-    let address = listener.local_addr().unwrap();
-    project.write(
-        "leasehold.toml",
-        &format!("version = 1\n[test.job]\ncommand = 'false'\nvia = 'PAY'\nenv.PAY = '{address}'"),
-    );
-    std::thread::spawn(move || {
-        for mut client in listener.incoming().flatten() {
-            std::thread::spawn(move || {
-                BufReader::new(&client)
-                    .read_line(&mut String::new())
-                    .and_then(|_| client.write_all(b"OK\n"))
-            });
-        }
-    });
+    let project = Project::with_mock(|_| b"OK\n");
     let job = r"r get a; n=$(cat $LEASEHOLD_STATE/n); exec 3<>/dev/tcp/${PAY/://}
         printf 'POST /charges/Xy?card=hunter HTTP/1.1\r\n' >&3; read <&3; echo $((n + 1)) >$LEASEHOLD_STATE/n";
     let report = project.test(&["job", "--verify", "grep 2 $LEASEHOLD_STATE/n"], job);
@@ -304,6 +312,18 @@ fn requests_to_a_mock_are_held_and_shown_without_their_secrets() {
         plan.contains("server = \"PAY\"") && !format!("{plan}{}", report.json).contains("hunter"),
         "{plan}"
     );
+}
+
+#[test]
+fn it_does_not_matter_which_side_ends_a_tls_connection_first() {
+    let project = Project::with_mock(|line| {
+        if line.ends_with("soon") { b"\x17\x03\x03\0\x13close_notify______\n" } else { b"" }
+    });
+    // Only in the first run does the server's alert come before the client has left.
+    let job = r"load; lock; store; unlock; exec 3<>/dev/tcp/${PAY/://}
+        if mkdir first 2>&-; then printf '\27\3\3\0\5soon\n' >&3; read <&3; else printf '\27\3\3\0\5late\n' >&3; fi
+        printf '\27\3\3\0\23close_notify______\n' >&3";
+    project.verify(&["job"], job).has("verify_failed", "found", "count is 1");
 }
 
 #[test]

@@ -46,12 +46,12 @@ pub(crate) fn is_readable(label: &str) -> bool {
 /// Whether a server has answered a request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Answer {
-    /// It has, or the connection has ended.
+    /// It has, or a connection without TLS has ended.
     #[default]
     Given,
     /// Not yet.
     Pending,
-    /// It was encrypted, and the client has left without waiting: a goodbye.
+    /// It was encrypted, and the connection has ended without an answer: a goodbye.
     Unwanted,
 }
 

@@ -6,7 +6,7 @@ use crate::Harness;
 use crate::analysis::marks::Marks;
 use crate::inference::baseline::{calls, solo};
 use crate::inference::template::template;
-use crate::log::{Entry, Log, Operation, REDIS};
+use crate::log::{Answer, Entry, Log, Operation, REDIS};
 use crate::oracles::once::once_matches;
 
 /// What the first run has done, and later ones have not. `later` are two runs of the same command.
@@ -35,7 +35,14 @@ pub(super) fn work_already_done(
         return None;
     }
     let [before, second, third] = [first, later[0], later[1]].map(|log| {
-        let mut marks = Marks::of(since_redis(log));
+        // A run can end before the proxy has seen that its last request was a goodbye.
+        let is_settled = |entry: &&Entry| {
+            entry
+                .event
+                .call()
+                .is_none_or(|call| call.is_readable() || call.answer != Answer::Pending)
+        };
+        let mut marks = Marks::of(since_redis(log).iter().filter(is_settled));
         marks.calls.retain(|kind, _| !kind.starts_with(REDIS));
         marks
     });

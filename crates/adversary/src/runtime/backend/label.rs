@@ -34,7 +34,8 @@ impl Labeller {
         let readable = match bytes {
             [20..=23, 3, 1..=4, ..] => {
                 self.is_encrypted = true;
-                return has_tls_data(bytes).then(|| "(encrypted)".to_owned());
+                let is_request = has_tls_data(bytes) && !is_tls_alert(bytes);
+                return is_request.then(|| "(encrypted)".to_owned());
             }
             [b'p' | b'X' | 0, ..] if self.is_postgres => return None,
             _ if self.is_postgres => self.postgres(bytes),
@@ -93,6 +94,17 @@ fn is_postgres_start(bytes: &[u8]) -> bool {
 fn is_mysql_start(bytes: &[u8]) -> bool {
     let [low, high, 0, 1, rest @ ..] = bytes else { return false };
     usize::from(u16::from_le_bytes([*low, *high])) <= rest.len()
+}
+
+/// Whether this is just the alert with which either side ends TLS. Version 1.3 hides the type of a record, but not
+/// its length: two bytes, the type, and a tag of 16 (RFC 8446, sections 5.2 and 6).
+pub(super) fn is_tls_alert(bytes: &[u8]) -> bool {
+    match bytes {
+        [21, 3, 1..=3, 0, length, rest @ ..] | [23, 3, 3, 0, length @ 19, rest @ ..] => {
+            rest.len() == usize::from(*length)
+        }
+        _ => false,
+    }
 }
 
 /// Whether TLS records have more than a handshake. The record after a change of cipher ends that.

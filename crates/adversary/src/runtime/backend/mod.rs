@@ -18,7 +18,7 @@ use super::driver::TICK;
 use super::proxy::Proxy;
 use crate::log::{Answer, Call, Entry, Event};
 use crate::scheduler::{Decision, Message, Point};
-use label::Labeller;
+use label::{Labeller, is_tls_alert};
 
 const CHUNK: usize = 64 << 10;
 
@@ -66,11 +66,13 @@ impl Connection {
         client.set_nodelay(true)?;
         server.set_nodelay(true)?;
         let ((from_client, to_client), (from_server, to_server)) = (client.split(), server.split());
+        let mut labeller = Labeller::default();
         let result = tokio::try_join!(
-            self.requests(from_client, to_server),
+            self.requests(from_client, to_server, &mut labeller),
             self.replies(from_server, to_client)
         );
-        self.settle(Answer::Given);
+        // A client that leaves the server's alert unread resets its connection.
+        self.settle(if labeller.is_encrypted { Answer::Unwanted } else { Answer::Given });
         result.map(drop)
     }
 
@@ -78,8 +80,8 @@ impl Connection {
         &self,
         mut client: ReadHalf<'_>,
         mut server: WriteHalf<'_>,
+        labeller: &mut Labeller,
     ) -> io::Result<()> {
-        let mut labeller = Labeller::default();
         let mut bytes = Vec::with_capacity(CHUNK);
         while client.read_buf(&mut bytes).await? > 0 {
             // The labeller must also see the statements that are prepared between runs.
@@ -136,7 +138,10 @@ impl Connection {
     async fn replies(&self, mut server: ReadHalf<'_>, mut client: WriteHalf<'_>) -> io::Result<()> {
         let mut bytes = Vec::with_capacity(CHUNK);
         while server.read_buf(&mut bytes).await? > 0 {
-            self.settle(Answer::Given);
+            // Whether an alert comes before the client has left is chance, and must not make a goodbye a request.
+            if !is_tls_alert(&bytes) {
+                self.settle(Answer::Given);
+            }
             client.write_all(&bytes).await?;
             bytes.clear();
         }
