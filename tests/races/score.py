@@ -71,6 +71,7 @@ class Outcome:
     code: int | None
     verdict: str
     plan: Path | None = None
+    explanation: str = ""
 
 
 def run(command: list[str], env: dict[str, str], folder: Path) -> Outcome:
@@ -87,12 +88,13 @@ def run(command: list[str], env: dict[str, str], folder: Path) -> Outcome:
     finally:
         stores.stop(process, signal.SIGINT)
     try:
-        hazards = json.loads(report.read_text())["hazards"]
-        hazard = {each["name"]: each for each in hazards}["verify_failed"]
+        result = json.loads(report.read_text())
+        hazard = {each["name"]: each for each in result["hazards"]}["verify_failed"]
     except (ValueError, KeyError):
         return Outcome(code, "no verdict")
     plan = hazard.get("plan_file")
-    return Outcome(code, hazard["verdict"], folder / plan if plan else None)
+    explanation = f"{result['summary']}\nverify_failed: {hazard.get('reason')}"
+    return Outcome(code, hazard["verdict"], folder / plan if plan else None, explanation)
 
 
 def score(program: Path, pair: Pair, env: dict[str, str]) -> list[bool]:
@@ -122,6 +124,7 @@ def score(program: Path, pair: Pair, env: dict[str, str]) -> list[bool]:
             line += "; no plan to replay"
         print(f"{'right' if is_right else 'WRONG'} {pair.name:8} {variant} {line}", flush=True)
         if not is_right:
+            print(outcome.explanation, file=sys.stderr)
             for log in folder.rglob("stderr"):
                 sys.stderr.write(log.read_text(errors="replace"))
         grades.append(is_right)
