@@ -72,11 +72,11 @@ fn only_the_variables_of_the_test_are_expanded_and_spring_gets_its_own() {
     let folder = tempfile::tempdir().unwrap();
     let project = "version = 1\n[test.job]\ncommand = 'bash job'\n\
                    env = { CELERY_BROKER_URL = '${REDIS_URL}/1', KEPT = '${HOME}${', SPRING_REDIS_PORT = 7 }";
-    let job = r#"echo "<$CELERY_BROKER_URL $KEPT $SPRING_DATA_REDIS_URL $SPRING_REDIS_PORT>" | sed "s|$REDIS_URL|ours|g""#;
+    let job = r#"echo "<$CELERY_BROKER_URL $KEPT $SPRING_DATA_REDIS_URL $SPRING_REDIS_PORT ${SPRING_REDIS_URL-unset}>" | sed "s|$REDIS_URL|ours|g""#;
     fs::write(folder.path().join("leasehold.toml"), project).unwrap();
     fs::write(folder.path().join("job"), job).unwrap();
     let (_, text) = leasehold(folder.path(), &["test", "--quiet"]).quiet();
-    assert!(text.contains("<ours/1 ${HOME}${ ours 7>"), "{text}");
+    assert!(text.contains("<ours/1 ${HOME}${ ours 7 unset>"), "{text}");
 }
 
 #[test]

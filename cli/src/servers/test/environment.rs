@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 use leasehold_adversary::{Endpoints, Harness};
 use tempfile::TempDir;
 
-use super::variables::{SPRING, expand};
+use super::variables::{SPRING, expand, is_spring};
 use super::via::Address;
 use crate::servers::command;
 use crate::servers::job::Job;
@@ -93,7 +93,12 @@ impl Environment {
         for (name, source) in SPRING {
             command.envs(value_in(command, source).map(|value| (name, value)));
         }
-        let is_spring = |name: &str| SPRING.iter().any(|(own, _)| *own == name);
+        // Spring prefers a URL, so ours would hide a host or port that the project sets.
+        for name in self.variables.iter().filter(|name| is_spring(name)) {
+            if let Some((prefix, "HOST" | "PORT")) = name.rsplit_once('_') {
+                command.env_remove(format!("{prefix}_URL"));
+            }
+        }
         let own = self
             .variables
             .iter()

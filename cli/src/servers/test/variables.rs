@@ -23,7 +23,11 @@ pub(super) const SPRING: [(&str, &str); 6] = [
 
 /// Whether the command never sees an inherited value of this variable.
 pub(super) fn is_replaced(name: &str) -> bool {
-    RESERVED.contains(&name) || SPRING.iter().any(|(own, _)| *own == name)
+    RESERVED.contains(&name) || is_spring(name)
+}
+
+pub(super) fn is_spring(name: &str) -> bool {
+    SPRING.iter().any(|(own, _)| *own == name)
 }
 
 /// Replaces each `${NAME}` that has a value, and leaves all other text as it is.
