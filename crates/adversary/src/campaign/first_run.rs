@@ -2,7 +2,6 @@
 
 use super::Campaign;
 use super::runner::Player;
-use crate::log::Events;
 use crate::{Deployment, End, Log, Pose};
 
 impl<P: Player> Campaign<'_, P> {
@@ -18,10 +17,10 @@ impl<P: Player> Campaign<'_, P> {
         let pose = Some(Pose::after(&first, deployment));
         self.runner.set_pose(pose.clone());
         let posed = self.runner.run_first();
-        let progress = |log: &Log| (has_requests(log), self.has_lock(log), log.has_succeeded());
+        let progress = |log: &Log| (log.has_requests(), self.has_lock(log), log.has_succeeded());
         // If neither has got anywhere, the second has the more telling error.
         if posed.expects().is_some()
-            && (progress(&posed) > progress(&first) || !has_requests(&first))
+            && (progress(&posed) > progress(&first) || !first.has_requests())
         {
             return (posed, pose);
         }
@@ -35,14 +34,10 @@ impl<P: Player> Campaign<'_, P> {
             Some(asked) => (!log.has_succeeded() || !self.has_lock(log)).then_some(asked),
             // Older clients for a cluster give up when they have read `INFO`.
             None => (log.has_connected()
-                && !has_requests(log)
+                && !log.has_requests()
                 && !log.has_succeeded()
                 && matches!(log.end, End::Exited(_)))
             .then_some(Deployment::Cluster),
         }
     }
-}
-
-fn has_requests(log: &Log) -> bool {
-    log.requests().next().is_some()
 }

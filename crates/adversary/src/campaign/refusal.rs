@@ -12,7 +12,7 @@ const FAILURE_WORDS: [&str; 9] =
 /// What keeps any lock from being looked for.
 pub(super) fn of_runs(logs: &[Log]) -> Option<Refusal> {
     // Some clients only ask whether the server is a cluster, and then use it as it is.
-    let has_requests = logs.iter().any(|log| log.requests().next().is_some());
+    let has_requests = logs.iter().any(Log::has_requests);
     let expected = logs.iter().find_map(Log::expects).filter(|_| !has_requests);
     let has_connected = logs.iter().any(Log::has_connected);
     match (expected, logs.iter().find(|log| !log.has_succeeded()).map(|log| log.end)) {

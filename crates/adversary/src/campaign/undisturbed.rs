@@ -135,8 +135,8 @@ impl<P: Player> Campaign<'_, P> {
         }
         if !self.runner.is_serial() && first.has_succeeded() {
             let (second, twin) = both(|| self.runner.run(None), || self.watch());
-            let is_alike =
-                |log: &Log| log.has_succeeded() && self.has_lock(log) == self.has_lock(&first);
+            let has_lock = self.has_lock(&first);
+            let is_alike = |log: &Log| log.has_succeeded() && self.has_lock(log) == has_lock;
             if is_alike(&second) && is_alike(&twin) {
                 // Which thread gets which run is chance.
                 let mut logs = vec![first, second, twin];

@@ -169,6 +169,10 @@ impl Log {
         self.time_of(|event| matches!(event, Event::Connected | Event::Request(_))).is_some()
     }
 
+    pub(crate) fn has_requests(&self) -> bool {
+        self.requests().next().is_some()
+    }
+
     /// What a client has expected in place of a single server.
     pub fn expects(&self) -> Option<Deployment> {
         self.events().find_map(|(_, event)| {

@@ -36,11 +36,12 @@ impl Watch {
     /// The servers outside the run to which it is connected now, each of them once.
     pub(super) fn new_peers(&mut self) -> Vec<SocketAddr> {
         let own = self.sockets();
-        let mut outward: Vec<&Socket> = own.iter().filter(|it| self.is_news(it, &own)).collect();
+        let mut outward: Vec<&Socket> =
+            own.iter().filter(|it| self.has_new_peer(it, &own)).collect();
         if !outward.is_empty() {
             // The tables are no snapshot, so the other end may have been missed.
             let again = self.sockets();
-            outward.retain(|socket| self.is_news(socket, &again));
+            outward.retain(|socket| self.has_new_peer(socket, &again));
         }
         outward.iter().filter_map(|it| it.peer).filter(|peer| self.reported.insert(*peer)).collect()
     }
@@ -53,7 +54,7 @@ impl Watch {
         own
     }
 
-    fn is_news(&self, socket: &Socket, own: &[Socket]) -> bool {
+    fn has_new_peer(&self, socket: &Socket, own: &[Socket]) -> bool {
         let Some(peer) = socket.peer else { return false };
         let is_listened_on = |address: SocketAddr| {
             let is_here = address.ip().is_loopback() || address.ip() == socket.local.ip();
