@@ -41,12 +41,12 @@ impl Oracle for StrayRenewal {
             return Some(Outcome::not_checked(reason, "release the lock on that path too"));
         }
         let stray = copy.strays().find(is_refused)?;
-        let is_news = |(at, line): &(Micros, &str)| {
+        let is_unusual = |(at, line): &(Micros, &str)| {
             *at > stray.at
                 && !run.profile.is_usual(line)
                 && copy.steps.binary_search_by_key(at, |step| step.at).is_err()
         };
-        if let Some((_, line)) = run.log.lines().find(is_news) {
+        if let Some((_, line)) = run.log.lines().find(is_unusual) {
             let reason = format!(
                 "a renewal ran after the release, and \"{}\" may be a complaint about that",
                 shortened(line)
@@ -138,6 +138,7 @@ fn late_complaint(Run { profile, log, .. }: &Run<'_>, copy: &Activity<'_>) -> Op
     };
     if copy.ledger.leases.iter().any(|lease| lease.has_expired(log.until))
         || log.requests().any(|(_, request)| has_failed(request))
+        || has_given_up(profile, copy, stray)
     {
         return None;
     }
@@ -153,6 +154,20 @@ fn late_complaint(Run { profile, log, .. }: &Run<'_>, copy: &Activity<'_>) -> Op
         &stray.request.key,
         complaint("later", line),
     ))
+}
+
+/// Whether the job of a stray has left out steps that it always has. It has then failed before its release, as at a
+/// timeout of the delayed renewal, and may print that error afterwards.
+fn has_given_up(profile: &Profile, copy: &Activity<'_>, stray: &LockRequest<'_>) -> bool {
+    let whole = profile.locks[stray.lock].leases().filter(|lease| !lease.is_cut_off);
+    let mut counts = whole.map(|lease| lease.steps);
+    let usual = counts.next().filter(|first| counts.all(|count| count == *first));
+    let job = copy
+        .ledger
+        .leases
+        .iter()
+        .rposition(|lease| lease.key == stray.request.key && lease.until <= stray.at);
+    job.zip(usual).is_some_and(|(job, usual)| copy.steps_during(job).count() < usual)
 }
 
 fn complaint(when: &str, line: &str) -> String {
@@ -181,7 +196,7 @@ mod tests {
     #[test]
     fn a_stray_must_neither_store_the_key_nor_cause_a_complaint() {
         let mut case = Case::new(Hazard::RenewalAfterOwnRelease);
-        let race = "0 acquire, 900 hold renew#1, 1000 release replied=1300";
+        let race = "0 acquire, 100..900 work, 900 hold renew#1, 1000 release replied=1300";
         let refused = format!("{race}, 1010 renew sent=900");
         case.violated(&format!("{race}, 1010 set sent=900"), "stored the key again");
         case.violated(&format!("{refused}, 1015 print already taken"), "then it printed");
@@ -193,6 +208,15 @@ mod tests {
         }
         case.profile.hidden_output = Some(Outcome::not_checked("output is hidden", ""));
         case.unknown(&refused, "but output is hidden");
+    }
+
+    #[test]
+    fn the_error_of_a_job_that_gave_up_before_its_release_proves_nothing() {
+        let case = Case::new(Hazard::RenewalAfterOwnRelease);
+        let race = "0 acquire, 100..500 work, 550 hold renew#1, 1000 release replied=1012, 1010 renew sent=550";
+        for error in ["1015 print Error: Unavailable", "1350 print the lock is lost"] {
+            case.unknown(&format!("{race}, {error}"), "may be a complaint");
+        }
     }
 
     #[test]
