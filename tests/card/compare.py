@@ -62,6 +62,7 @@ class Row:
     quick: bool = False
     race: bool = False
     twin: str | None = None
+    undecided: str | None = None
     driver: str = ""
 
     def __post_init__(self) -> None:
@@ -177,6 +178,8 @@ def disagreements(
             if not rule.outside and violated.isdisjoint(properties):
                 denied = ", ".join(properties)
                 yield f"test finds {name} ({reason}), but the model violates none of: {denied}"
+        elif (name, verdict) == (row.undecided, "not_checked"):
+            continue
         elif verdict not in ("clean", "not_applicable"):
             yield f"{name} is {verdict.replace('_', ' ')}: {reason}"
     if sorted(row.confirmed) != sorted(confirmed):
