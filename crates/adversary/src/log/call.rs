@@ -7,6 +7,8 @@ use crate::Role;
 
 /// The name of all private servers.
 pub(crate) const REDIS: &str = "Redis";
+/// The label of every request over TLS.
+pub(crate) const ENCRYPTED: &str = "(encrypted)";
 
 /// A request to Redis or to a server of `--via`, without its values. Logins and the like are none.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

@@ -10,7 +10,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Hazard, Traffic};
 pub use call::Verified;
-pub(crate) use call::{Answer, Call, KeyUse, Operation, REDIS, Release, Scheduling, is_readable};
+pub(crate) use call::{
+    Answer, Call, ENCRYPTED, KeyUse, Operation, REDIS, Release, Scheduling, is_readable,
+};
 pub use event::Deployment;
 pub(crate) use event::{Event, Resource};
 pub(crate) use query::{CopyLog, Events};

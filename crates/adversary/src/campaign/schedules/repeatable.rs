@@ -6,7 +6,7 @@ use crate::Harness;
 use crate::analysis::marks::Marks;
 use crate::inference::baseline::{calls, solo};
 use crate::inference::template::template;
-use crate::log::{Answer, Entry, Log, Operation, REDIS};
+use crate::log::{Answer, ENCRYPTED, Entry, Log, Operation, REDIS};
 use crate::oracles::once::once_matches;
 
 /// What the first run has done, and later ones have not. `later` are two runs of the same command.
@@ -35,12 +35,12 @@ pub(super) fn work_already_done(
         return None;
     }
     let [before, second, third] = [first, later[0], later[1]].map(|log| {
-        // A run can end before the proxy has seen that its last request was a goodbye.
+        // A run can end before the proxy has seen that its last encrypted request was a goodbye.
         let is_settled = |entry: &&Entry| {
             entry
                 .event
                 .call()
-                .is_none_or(|call| call.is_readable() || call.answer != Answer::Pending)
+                .is_none_or(|call| call.label != ENCRYPTED || call.answer != Answer::Pending)
         };
         let mut marks = Marks::of(since_redis(log).iter().filter(is_settled));
         marks.calls.retain(|kind, _| !kind.starts_with(REDIS));
@@ -97,14 +97,15 @@ fn writes(log: &Log) -> BTreeSet<(&str, String)> {
 #[cfg(test)]
 mod tests {
     use crate::Harness;
-    use crate::log::{Call, Event, Log, REDIS};
+    use crate::log::{Answer, Call, Event, Log, REDIS};
 
-    /// Each item is a request to a database, or a line after `>`.
+    /// Each item is a request to a database, or a line after `>`. A request with `?` has no answer yet.
     fn is_done(first: &str, later: &str) -> bool {
         let call = |server: &str, label: &str| {
             Event::Call(Box::new(Call {
                 server: server.to_owned(),
-                label: label.to_owned(),
+                label: label.trim_end_matches('?').to_owned(),
+                answer: if label.ends_with('?') { Answer::Pending } else { Answer::Given },
                 ..Call::default()
             }))
         };
@@ -120,6 +121,13 @@ mod tests {
             }))
         });
         super::work_already_done(&Harness::default(), &first, [&later, &later]).is_some()
+    }
+
+    #[test]
+    fn a_request_without_an_answer_counts_unless_it_is_encrypted() {
+        assert!(!is_done("lock, (encrypted)?", "lock"));
+        assert!(is_done("lock, (binary)?", "lock"));
+        assert!(!is_done("lock, (binary)", "lock, (binary)?"));
     }
 
     #[test]

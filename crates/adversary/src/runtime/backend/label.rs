@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use super::sql::outline;
+use crate::log::ENCRYPTED;
 
 const METHODS: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"];
 /// A longer part of a path may be a token.
@@ -35,7 +36,7 @@ impl Labeller {
             [20..=23, 3, 1..=4, ..] => {
                 self.is_encrypted = true;
                 let is_request = has_tls_data(bytes) && !is_tls_alert(bytes);
-                return is_request.then(|| "(encrypted)".to_owned());
+                return is_request.then(|| ENCRYPTED.to_owned());
             }
             [b'p' | b'X' | 0, ..] if self.is_postgres => return None,
             _ if self.is_postgres => self.postgres(bytes),
