@@ -228,7 +228,9 @@ impl Place<'_> {
         else {
             return;
         };
-        let has_denied_own = copy.has_denied_own_token();
+        // A second client asks every node. An attempt that only a minority has got twice was sent again.
+        let denials = lease.copies.iter().filter(|copy| copy.has_denied_own_token()).count();
+        let has_denied_own = copy.has_denied_own_token() && denials >= self.quorum;
         if !lease.reuses_token() && !has_denied_own {
             return;
         }
@@ -338,8 +340,9 @@ impl Place<'_> {
         let mark = self.mark;
         let of_former = self.copy(former).clients;
         let [acquirer, releaser] = self.copy(id).clients;
-        let is_one_process =
-            [acquirer, releaser, source.client].iter().any(|client| of_former.contains(client));
+        // All connections to a Unix socket have the same name.
+        let is_one_process = !source.address.starts_with(b"unix:")
+            && [acquirer, releaser, source.client].iter().any(|client| of_former.contains(client));
         // Code that unlocks twice does so at once. After a lost reply, a client takes a new connection.
         let may_be_repeated = if source.client == releaser {
             mark.at - first.at < CLEAN_UP_WITHIN

@@ -119,3 +119,24 @@ fn the_late_release_of_a_first_try_makes_no_renewal_late() {
     let report = read(&logs, Options::default());
     assert_eq!((found(&report), report.keys[0].late_renewals_at_minority), (vec![], 0));
 }
+
+/// After a broken connection, a client such as ioredis sends its unanswered requests again.
+#[test]
+fn an_attempt_that_one_node_gets_twice_is_no_second_client() {
+    let steps = |steps: &str| {
+        log(&format!("{HEALTHY}; 100 p:1 take; {steps}")
+            .replace("take", "SET k random-token NX PX 1000")
+            .replace("free", "EVALSHA u 1 k random-token | GET k | DEL k")
+            .replace("extend!", "EVALSHA r 1 k random-token 1000 | GET k"))
+    };
+    let twice = steps("250 p:2 take; 300 p:2 free; 400 b lock; 700 p:1 extend!; 800 b unlock");
+    let once = steps("300 p:1 free; 400 b lock; 800 b unlock");
+    let is_accused = |logs: [&String; 3]| {
+        let report = read(&logs.map(String::clone), Options::default());
+        report.findings.iter().any(|finding| finding.cause == DeletedByAnothersRelease)
+    };
+    assert!(!is_accused([&twice, &once, &once]));
+    // A second client with the same token would ask every node.
+    assert!(is_accused([&twice, &twice, &twice]));
+    assert!(is_accused([&twice, &twice, &once]));
+}

@@ -79,6 +79,14 @@ fn a_second_release_is_harmless_only_if_no_holder_of_its_machine_is_missing() {
 }
 
 #[test]
+fn a_unix_socket_does_not_show_which_process_has_released_twice() {
+    let steps = after_overrun("1200 p:1 take; 1400 p:1 free; 2000 p:1 free!");
+    let report = report(&steps.replace("p:1", "unix:/run/redis.sock"));
+    assert_eq!(causes(&report)[0], [NeverReleased]);
+    assert_eq!(report.unexplained.len(), 1);
+}
+
+#[test]
 fn a_client_that_polls_a_lock_waits_for_it() {
     for poll in ["b EXISTS k", "a EXISTS k", "b EXISTS other k", "b PTTL k", "b GET k"] {
         let polls = repeated(poll);
