@@ -33,7 +33,8 @@ fn changed_key(change: &Change) -> ChangedKey {
 
 impl Observer {
     pub(crate) fn new(nodes: usize, started_us: i64, keys: Vec<String>) -> Observer {
-        let options = Options { keys, assume_locks: true, leases: usize::MAX };
+        let options =
+            Options { keys, assume_locks: true, leases: usize::MAX, ..Options::default() };
         let mut history = History::new(nodes, options);
         for node in 0..nodes {
             // These servers never stall, so a silence is that of the clients.

@@ -160,6 +160,11 @@ impl Place<'_> {
         let Some(id) = self.current(claim.token) else {
             return self.new_lease(claim.token);
         };
+        if self.leases.tokens_are_fresh {
+            let copy = self.copy(id);
+            copy.is_acquired_late |= is_granted && copy.release.is_some();
+            return id;
+        }
         let lease = &self.leases.all[id];
         let Some(copy) = lease.at(self.mark.node) else {
             let is_recent = lease.copies.iter().any(|it| {

@@ -231,7 +231,7 @@ impl Place<'_> {
         // A second client asks every node. An attempt that only a minority has got twice was sent again.
         let denials = lease.copies.iter().filter(|copy| copy.has_denied_own_token()).count();
         let has_denied_own = copy.has_denied_own_token() && denials >= self.quorum;
-        if !lease.reuses_token() && !has_denied_own {
+        if self.leases.tokens_are_fresh || !lease.reuses_token() && !has_denied_own {
             return;
         }
         let is_holder = copy.clients.contains(&source.client);

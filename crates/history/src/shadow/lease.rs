@@ -350,6 +350,8 @@ pub(crate) struct Leases {
     pub(crate) by_token: Map<u64, LeaseId>,
     /// Oldest first.
     pub(crate) recent: std::collections::VecDeque<LeaseId>,
+    /// See [`Options::tokens_are_fresh`](crate::Options::tokens_are_fresh).
+    pub(crate) tokens_are_fresh: bool,
 }
 
 impl Leases {

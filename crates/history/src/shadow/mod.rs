@@ -56,6 +56,9 @@ pub struct Options {
     pub keys: Vec<String>,
     /// Whether a key that is acquired is a lock, unless it is used as a counter or overwritten.
     pub assume_locks: bool,
+    /// Whether each attempt is known to have a token of its own. One that is seen again at a node was then sent
+    /// twice, and begins no lease.
+    pub tokens_are_fresh: bool,
     /// See [`Report::leases`](crate::Report::leases).
     pub leases: usize,
 }
@@ -112,7 +115,7 @@ impl History {
             nodes: vec![Node::default(); nodes],
             keys: SlotMap::default(),
             key_ids: Map::default(),
-            leases: Leases::default(),
+            leases: Leases { tokens_are_fresh: options.tokens_are_fresh, ..Leases::default() },
             open: VecDeque::new(),
             roles: Roles::default(),
             lock_patterns: Map::default(),

@@ -15,7 +15,7 @@ const SURELY_EXPIRED: i64 = 50_000;
 
 impl Place<'_> {
     pub(super) fn renew(&mut self, claim: Claim<'_>, source: Source<'_>) -> LeaseId {
-        if claim.outcome != Outcome::Refused {
+        if claim.outcome != Outcome::Refused && !self.leases.tokens_are_fresh {
             self.credit_retry(claim.token);
         }
         // A proxy cannot tell the order of requests that are on their way together. This one ran first.

@@ -8,7 +8,9 @@ use super::Counts;
 /// Evaluates up to `leases` leases on the keys that start with `prefix`. Each node has one log for each of
 /// its processes. Also returns the [blind spots](super::Trial::blind_spots).
 pub(super) fn count(nodes: &[Vec<Vec<u8>>], prefix: &str, leases: usize) -> (Counts, Vec<String>) {
-    let options = Options { keys: vec![format!("{prefix}*")], leases, ..Options::default() };
+    let keys = vec![format!("{prefix}*")];
+    // In the workloads no library retries by itself, so each attempt draws a token.
+    let options = Options { keys, leases, tokens_are_fresh: true, ..Options::default() };
     let mut history = History::new(nodes.len(), options);
     let mut restarted = vec![i64::MIN; nodes.len()];
     let (steps, unreadable) = steps(nodes);
@@ -152,6 +154,29 @@ mod tests {
         assert_eq!(counts(&[&[SET]]), unreleased);
         let others = ["SET other token-one PX 200 NX", "SET lock:1 token-one"];
         assert_eq!(counts(&[&others]), Counts::default());
+    }
+
+    /// As ioredis does after a broken connection.
+    #[test]
+    fn an_acquisition_that_is_sent_again_begins_no_lease() {
+        let of_three = |again: &[&[&str]]| {
+            let node = |rest: &[&[&str]]| vec![log(1, &[&[SET], &DELETE, &rest.concat()])];
+            count(&[node(again), node(&[]), node(&[])], "lock", 10)
+        };
+        let stray = Counts { renewals: 1, strays: 1, unreleased: 1, ..Counts::default() };
+        assert_eq!(of_three(&[&[OTHER, SET], &TOUCH_MISSING]), (stray, vec![]));
+        let orphan = Counts { orphans: 1, ..Counts::default() };
+        assert_eq!(of_three(&[&[SET]]), (orphan, vec![]));
+        let renewed = Counts { renewals: 1, strays: 1, ..orphan };
+        assert_eq!(of_three(&[&[SET], &TOUCH, &DELETE]), (renewed, vec![]));
+    }
+
+    #[test]
+    fn an_acquisition_that_its_own_key_denies_hides_no_stray() {
+        let late = log(2, &[&TOUCH_MISSING]);
+        let log = [log(1, &[&[SET], &TOUCH, &[SET], &DELETE]), late].concat();
+        let stray = Counts { renewals: 2, strays: 1, ..Counts::default() };
+        assert_eq!(count(&[vec![log]], "lock", 10), (stray, vec![]));
     }
 
     #[test]
