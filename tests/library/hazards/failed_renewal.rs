@@ -25,10 +25,11 @@ pub(super) fn deletes_a_valid_lock(library: Library) {
     let working = plan.play(&library, &steps("work-until-joined"));
     let control = plan.play(&library, &steps("join"));
 
-    // The job has not asked for this release, and has seen no error.
+    // The job works only until `join` answers, so it has not asked for this release, and has seen no error.
+    // That answer may be in the log all the same: on a busy machine, a run outlasts its finding.
     let finding = working.found();
     finding.assert_timeline(&["it releases the lock", "it works without the lock"]);
-    finding.assert_succeeded_until("renew");
+    assert_eq!(finding.last_answer("renew"), "ok");
 
     let control = control.clean();
     control.assert_failed("join", library.renewal_error);
