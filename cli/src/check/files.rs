@@ -71,7 +71,8 @@ pub(super) fn run(
         let passed = results.iter().filter(|it| it.outcome.passed).count();
         report.heading(1, format!("Files that pass: {passed} of {}", results.len()));
     }
-    Outcome::add_hint(results.iter().map(|checked| &checked.outcome), &mut report);
+    let outcomes: Vec<&Outcome> = results.iter().map(|checked| &checked.outcome).collect();
+    Outcome::add_ending(&outcomes, &mut report);
     report.print(args.json)?;
     saved?;
     Ok(results.iter().map(|it| it.outcome.status()).fold(ExitStatus::Success, ExitStatus::and))
@@ -98,7 +99,21 @@ pub(super) fn check(
 
     outcome.scope.insert(0, scope_text(&found.searches));
     outcome.scope.extend([verdict::ticks(&mapping), verdict::premises(description)]);
+    outcome.short_scope.insert(0, short_scope(&found.searches));
+    // After an error, the checker leaves out or reduces its remaining searches.
+    let planned = description.searches().into_iter().map(|search| search.settings);
+    outcome.is_cut_short = !planned.eq(found.searches.iter().map(|it| it.settings.clone()));
     Ok(Checked { outcome, searches: found.searches, ticks: Some(mapping) })
+}
+
+/// The verdict of `check` without options, for a command that has its own flag for Ctrl-C.
+#[cfg(servers)]
+pub(crate) fn verdict_until(
+    description: &Description,
+    stop: &std::sync::Arc<std::sync::atomic::AtomicBool>,
+    quiet: bool,
+) -> Result<verdict::Verdict, Failure> {
+    verdict::check(description, &LimitedSearcher::new(&Limits::until(stop.clone()), quiet))
 }
 
 /// Checks a description that this program has written.
@@ -115,21 +130,27 @@ fn check_settings(file: &SettingsFile, limits: &Limits, quiet: bool) -> Result<C
     let mut outcome = Outcome::new(&found, &Policy::default(), None);
     outcome.lock = format!("{}; {}", settings.lifecycle, constants_of(settings));
     outcome.scope.push(scope_text(&found.searches));
+    outcome.short_scope.insert(0, short_scope(&found.searches));
     outcome.scope.extend(mapping.iter().map(verdict::ticks));
     outcome.scope.extend(super::mismatches::idle_roles(settings));
     Ok(Checked { outcome, searches: found.searches, ticks: mapping.clone() })
 }
 
 /// Searches on all cores, within the limits of the options and with a progress bar.
-struct LimitedSearcher<'a> {
+pub(crate) struct LimitedSearcher<'a> {
     limits: &'a Limits,
     bar: ProgressBar,
 }
 
 impl<'a> LimitedSearcher<'a> {
-    fn new(limits: &'a Limits, quiet: bool) -> Self {
+    pub(crate) fn new(limits: &'a Limits, quiet: bool) -> Self {
         let bar = bar(0, "{elapsed}  {human_pos} states  {msg}", quiet);
         LimitedSearcher { limits, bar: bar.with_finish(ProgressFinish::AndClear) }
+    }
+
+    /// Makes room for another progress bar.
+    pub(crate) fn clear_progress(&self) {
+        self.bar.finish_and_clear();
     }
 
     fn on_progress(&self) -> impl Fn(usize) + Sync {
@@ -169,7 +190,12 @@ impl Searcher for LimitedSearcher<'_> {
     }
 }
 
-fn scope_text(searches: &[Searched]) -> String {
+fn short_scope(searches: &[Searched]) -> String {
+    let states: usize = searches.iter().map(|search| search.states).sum();
+    format!("Searched {}; --verbose says how.", counted(HumanCount(states as u64), "state"))
+}
+
+pub(crate) fn scope_text(searches: &[Searched]) -> String {
     let texts = searches.iter().map(|Searched { name, states, truncated, .. }| {
         format!(
             "{name} ({}{})",

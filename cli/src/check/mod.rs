@@ -32,8 +32,12 @@ mod results;
 mod search;
 mod tables;
 
+#[cfg(servers)]
+pub(crate) use files::verdict_until;
+pub(crate) use files::{LimitedSearcher, scope_text};
 pub(crate) use reports::{trace_name, write_trace};
 pub(crate) use results::merge;
+pub(crate) use search::Limits;
 
 /// The options that choose among the built-in searches.
 const BUILT_IN: [&str; 12] = [

@@ -18,7 +18,7 @@ const GRACE: Duration = Duration::from_secs(15);
 
 /// The limits of searches: Ctrl-C, time and memory.
 #[derive(Clone)]
-pub(super) struct Limits {
+pub(crate) struct Limits {
     stop: Arc<AtomicBool>,
     deadline: Option<Instant>,
     case_timeout: Option<Duration>,
@@ -28,20 +28,30 @@ pub(super) struct Limits {
 }
 
 impl Limits {
-    pub(super) fn new(args: &CheckArgs) -> Self {
+    /// Those of `check` without options. `stop` ends a search.
+    pub(crate) fn until(stop: Arc<AtomicBool>) -> Self {
         Limits {
-            stop: stop_on_signal(),
-            deadline: args.timeout.map(|timeout| now() + timeout),
-            case_timeout: args.case_timeout,
-            memory_bytes: args
-                .memory
-                .map_or_else(default_memory, |gib| gib.saturating_mul(1 << 30)),
+            stop,
+            deadline: None,
+            case_timeout: None,
+            memory_bytes: default_memory(),
             threads: std::thread::available_parallelism().map_or(1, usize::from),
             // The second search takes as long as the first, and ten times as much memory.
+            cross_check_up_to: 100_000,
+        }
+    }
+
+    pub(super) fn new(args: &CheckArgs) -> Self {
+        let usual = Limits::until(stop_on_signal());
+        Limits {
+            deadline: args.timeout.map(|timeout| now() + timeout),
+            case_timeout: args.case_timeout,
+            memory_bytes: args.memory.map_or(usual.memory_bytes, |gib| gib.saturating_mul(1 << 30)),
             cross_check_up_to: match args.scope {
-                ScopeName::Quick => 100_000,
+                ScopeName::Quick => usual.cross_check_up_to,
                 ScopeName::Ci | ScopeName::Nightly | ScopeName::Only(_) => 600_000,
             },
+            ..usual
         }
     }
 

@@ -57,6 +57,16 @@ pub struct Finding {
     pub is_allowed: bool,
 }
 
+/// The text of the worse form of [`Hazard::RenewalAfterOwnRelease`].
+pub(crate) const STORED_KEY: &str = "a renewal stored the key again after the release";
+
+impl Finding {
+    /// Whether it is a renewal that has stored the key again after the release.
+    pub fn has_stored_key(&self) -> bool {
+        self.text == STORED_KEY
+    }
+}
+
 /// A verdict with its grounds.
 #[derive(Clone, Debug)]
 pub struct Outcome {

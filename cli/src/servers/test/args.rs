@@ -43,6 +43,10 @@ pub(super) struct Settings {
     /// Play only these plans of earlier findings, or those in a directory
     #[arg(long, value_name = "FILE", conflicts_with = "explore", num_args = 1..)]
     pub(super) replay: Vec<PathBuf>,
+    /// The description of the program's lock. Exit with 1 if the program has a failure that `check`
+    /// rules out for it
+    #[arg(long, value_name = "FILE")]
+    pub(super) description: Option<PathBuf>,
     /// A shell command that checks the data after two copies have run, and fails if it is wrong
     #[arg(long, value_name = "COMMAND", value_parser = parse_command, help_heading = RACES)]
     pub(super) verify: Option<String>,
@@ -197,6 +201,7 @@ impl Settings {
             require: or(self.require, file.require),
             explore: self.explore.or(file.explore),
             replay: or(self.replay, file.replay),
+            description: self.description.or(file.description),
             verify: self.verify.or(file.verify),
             once: self.once.or(file.once),
             setup: self.setup.or(file.setup),

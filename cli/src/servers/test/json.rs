@@ -4,6 +4,7 @@ use leasehold_adversary::{Coverage, Explored, Hazard, MomentKind, Trigger, Verdi
 use leasehold_history::Severity;
 use serde::Serialize;
 
+use super::description::Described;
 use super::other_servers::OtherServer;
 use super::summary::{Entry, Summary, status_of, verdict_of};
 use crate::exit::ExitStatus;
@@ -27,6 +28,8 @@ pub(super) struct Json<'a> {
     explored: Option<Explored>,
     schedules: Option<&'a Coverage>,
     runs: usize,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    description: Option<&'a Described>,
 }
 
 #[derive(Serialize)]
@@ -138,6 +141,7 @@ pub(super) fn of<'a>(summary: &Summary<'a>) -> Json<'a> {
         explored: results.explored,
         schedules: results.coverage.as_ref(),
         runs: results.runs,
+        description: summary.described,
     }
 }
 

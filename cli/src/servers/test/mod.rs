@@ -1,6 +1,7 @@
 //! `leasehold test`: plays lock hazards against the user's program, on real servers.
 
 mod args;
+mod description;
 mod environment;
 mod hooks;
 mod instance;
@@ -41,6 +42,7 @@ use crate::report::Report;
 use crate::secrets::program;
 use crate::servers::command;
 pub(crate) use args::TestArgs;
+use description::Descriptions;
 use logs::Keeper;
 pub(crate) use logs::{LogsArgs, write_logs_again};
 use other_servers::{Consent, OtherServers};
@@ -78,11 +80,14 @@ pub(crate) fn run(args: &TestArgs) -> Result<ExitStatus, Failure> {
             .map(|(test, own)| OtherServers::configured(test, own))
             .collect();
         others.iter().try_for_each(|others| consent.obtain(&others.found))?;
+        let descriptions = Descriptions::check(&tests, &stop, args.quiet || args.json)?;
         let mut ended = Vec::new();
         for ((test, servers), mut others) in tests.iter().zip(&servers).zip(others) {
             let results = play(args, test, servers, &stop, (&mut consent, &mut others))?;
             let plans = plans::save(test, save.as_deref(), &results)?;
-            let summary = Summary::new(args, test, &results, &plans, &others.found);
+            let described = descriptions.compare(test, &results);
+            let summary =
+                Summary::new(args, test, &results, &plans, &others.found, described.as_ref());
             cases.extend(summary.test_cases());
             if !args.json {
                 text::report(&summary, tests.len() > 1).print(false)?;
@@ -90,11 +95,11 @@ pub(crate) fn run(args: &TestArgs) -> Result<ExitStatus, Failure> {
                     print_unchanged("");
                 }
             }
-            ended.push((test, results, plans, others.found));
+            ended.push((test, results, plans, others.found, described));
         }
-        let summaries = ended
-            .iter()
-            .map(|(test, results, plans, others)| Summary::new(args, test, results, plans, others));
+        let summaries = ended.iter().map(|(test, results, plans, others, described)| {
+            Summary::new(args, test, results, plans, others, described.as_ref())
+        });
         let summaries: Vec<Summary<'_>> = summaries.collect();
         match &summaries[..] {
             [only] if args.json => Report::new(json::of(only)).print(true)?,

@@ -48,6 +48,16 @@ fn test(summary: &Summary<'_>, prefix: &str) -> String {
     let learned: String =
         summary.learned(usize::MAX).iter().map(|line| element("p", line)).collect();
     let advice = summary.refusal().map_or(String::new(), |(_, advice)| element("p", advice));
+    let described: String = summary
+        .described
+        .iter()
+        .flat_map(|described| {
+            described.messages().into_iter().map(|(level, text, advice)| {
+                let line = format!("{}, {}: {text} {advice}", described.file, level.name());
+                element("p", line.trim_end())
+            })
+        })
+        .collect();
     let found = (1..).zip(summary.entries.iter().filter(|entry| entry.outcome.finding.is_some()));
     let links = found.clone().map(|(number, entry)| {
         let event = entry.trigger().map_or("", |(_, event)| event);
@@ -66,7 +76,7 @@ fn test(summary: &Summary<'_>, prefix: &str) -> String {
         found.filter_map(|(number, entry)| finding(summary, prefix, number, entry)).collect();
     let notes: String = summary.all_notes().iter().map(|note| element("p", note)).collect();
     format!(
-        "<header class=\"{}\">{}{}{learned}{advice}</header>\n{index}<main>{findings}{}</main>\n\
+        "<header class=\"{}\">{}{}{learned}{advice}{described}</header>\n{index}<main>{findings}{}</main>\n\
          <footer>{notes}{}<p>Written by leasehold {} for {}.</p></footer>",
         level.name(),
         element("h1", &heading),

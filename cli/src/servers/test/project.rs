@@ -267,7 +267,8 @@ fn test(table: &Field<'_>, root: &Path) -> Result<Test, Invalid> {
         ));
     }
     let server = settings.server.iter_mut().filter(|path| path.components().count() > 1);
-    settings.replay.iter_mut().chain(server).for_each(|path| *path = root.join(&path));
+    let paths = settings.replay.iter_mut().chain(&mut settings.description).chain(server);
+    paths.for_each(|path| *path = root.join(&path));
     Ok(test)
 }
 
@@ -354,6 +355,7 @@ env = { LOCK_TTL = 2 }
 [test.again]
 command = ["./job", "$1"]
 replay = "plans"
+description = "lock.toml"
 "#;
 
     #[test]
@@ -366,6 +368,7 @@ replay = "plans"
         assert_eq!(worker.settings.allow[1].to_string(), "works_after_pause@cache:*");
         assert_eq!(again.command, ["./job", "$1"]);
         assert_eq!(again.settings.replay, [Path::new("../plans")]);
+        assert_eq!(again.settings.description.as_deref(), Some(Path::new("../lock.toml")));
         assert_eq!(project.junit.unwrap(), Path::new("../results.xml"));
     }
 

@@ -8,6 +8,7 @@ use leasehold_history::words::{duration, list};
 use leasehold_world::counted;
 
 use super::args::{Required, TestArgs};
+use super::description::Described;
 use super::other_servers::OtherServer;
 use super::plans::PlanFiles;
 use super::selection::Test;
@@ -29,6 +30,8 @@ pub(super) struct Summary<'a> {
     pub(super) test: &'a Test,
     pub(super) results: &'a Results,
     pub(super) other_servers: &'a [OtherServer],
+    /// With `--description`.
+    pub(super) described: Option<&'a Described>,
     /// Findings come first, the likeliest before the others, and those with the same fix together.
     pub(super) entries: Vec<Entry<'a>>,
 }
@@ -128,6 +131,7 @@ impl<'a> Summary<'a> {
         results: &'a Results,
         plans: &'a PlanFiles,
         other_servers: &'a [OtherServer],
+        described: Option<&'a Described>,
     ) -> Self {
         let settings = &test.settings;
         // Whoever gives --work expects the work to be checked, and so it is with each of several plans.
@@ -152,7 +156,14 @@ impl<'a> Summary<'a> {
                     > 1,
             }
         });
-        Summary { args, test, results, other_servers, entries: in_order(entries.collect()) }
+        Summary {
+            args,
+            test,
+            results,
+            other_servers,
+            described,
+            entries: in_order(entries.collect()),
+        }
     }
 
     pub(super) fn with(&self, verdict: Verdict) -> impl Iterator<Item = &Entry<'a>> + Clone {
@@ -178,6 +189,7 @@ impl<'a> Summary<'a> {
             || self.with(Verdict::Inconclusive).any(|entry| !entry.is_allowed)
             || self.results.explored.is_some_and(|explored| explored.stalled > 0);
         ExitStatus::of(!has_error && !self.has_checked_nothing(), is_open)
+            .and(self.described.map_or(ExitStatus::Success, Described::status))
     }
 
     /// Why a test without errors has not simply passed, with what to add.
@@ -209,7 +221,10 @@ impl<'a> Summary<'a> {
     /// The verdict in a word or two.
     pub(super) fn verdict(&self) -> (Level, &'static str) {
         match self.status() {
-            ExitStatus::Success if self.blind_spot().is_some() => {
+            ExitStatus::Success
+                if self.blind_spot().is_some()
+                    || self.described.is_some_and(Described::has_gap) =>
+            {
                 (Level::Warning, "Partly checked")
             }
             ExitStatus::Success => (Level::Ok, "Passed"),
@@ -227,6 +242,14 @@ impl<'a> Summary<'a> {
         if let Some((reason, _)) = self.refusal() {
             return reason;
         }
+        let counts = self.counts_of_hazards();
+        match self.described.and_then(Described::headline) {
+            Some(description) => format!("{counts}; {description}"),
+            None => counts,
+        }
+    }
+
+    fn counts_of_hazards(&self) -> String {
         let verdicts = [
             Verdict::Found,
             Verdict::Inconclusive,
@@ -307,6 +330,7 @@ impl<'a> Summary<'a> {
                 "work",
                 settings.work.as_ref().filter(|_| self.test.name.is_some()).map(shell_argument),
             ),
+            ("description", settings.description.as_deref().map(shell_word)),
             ("for", settings.service_time.map(time)),
             ("port", settings.port.map(|port| port.to_string())),
             ("jobs", settings.jobs.filter(|jobs| *jobs == 1).map(|jobs| jobs.to_string())),
@@ -374,7 +398,8 @@ impl<'a> Summary<'a> {
                 details,
             )
         });
-        refusal.into_iter().chain(hazards).collect()
+        let fields = self.described.iter().flat_map(|it| it.test_cases(self.test.name.as_deref()));
+        refusal.into_iter().chain(hazards).chain(fields).collect()
     }
 
     /// The test and the lock, as far as there are any.

@@ -79,7 +79,14 @@ pub(super) fn report(summary: &Summary<'_>, is_one_of_several: bool) -> Report<(
     if summary.status() == ExitStatus::Success {
         report.text(summary.assumed());
     }
-    if let Some(worst) = seen.iter().min_by_key(|entry| entry.level()) {
+    if let Some(described) = summary.described.filter(|_| summary.refusal().is_none()) {
+        report.heading(2, format!("Compared with {}", shown(&described.file)));
+        for (level, text, advice) in described.messages() {
+            report.finding(level, shown(&text), shown(&advice));
+        }
+    }
+    let contradicts = |entry| summary.described.is_some_and(|it| it.is_contradicted_by(entry));
+    if let Some(worst) = seen.iter().min_by_key(|entry| (!contradicts(entry), entry.level())) {
         next_commands(&mut report, summary, worst);
     }
     report
