@@ -1,5 +1,5 @@
-//! Uses the whole public API of release db5fa1c, with all features; `b36f5d9` and `v0_1_1` have what
-//! those releases added. The test is that this compiles: a change that needs an edit here breaks the
+//! Uses the whole public API of release db5fa1c, with all features; its modules have what later
+//! releases added. The test is that this compiles: a change that needs an edit here breaks the
 //! programs of users.
 #![allow(dead_code, reason = "the functions are only compiled")]
 #![allow(clippy::wildcard_enum_match_arm, reason = "it knows only the released variants")]
@@ -44,6 +44,7 @@ macro_rules! implements {
 mod b36f5d9;
 mod protocol;
 mod v0_1_1;
+mod v0_1_3;
 
 fn connecting(tls: rustls::ClientConfig) {
     let builder = Client::builder()

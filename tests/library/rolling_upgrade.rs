@@ -48,6 +48,9 @@ static V0_1_1: Release =
 static V0_1_2: Release =
     Release::new("d72e991d0b781af07051818443fe567c9cf12b2e", &["hand_over", "label"]);
 
+static V0_1_3: Release =
+    Release::new("dfb613dc7d509eae16b0f79bfd68015fb2fb2b6d", &["hand_over", "label"]);
+
 /// Builds [`SOURCE`] as a program of the released package, with that release's dependencies.
 fn build(commit: &str, abilities: &[&str]) -> Option<PathBuf> {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(commit);
@@ -249,10 +252,10 @@ fn assert_compatible(release: &Release, urls: &[String], servers: &[Server], dat
 /// Makes a test of each function for each release.
 macro_rules! for_each_release {
     ($($test:ident),*) => {
-        mod v0_1_2 {
+        mod v0_1_3 {
             $(#[test]
             fn $test() {
-                super::$test(&super::V0_1_2);
+                super::$test(&super::V0_1_3);
             })*
         }
         mod db5fa1c {
@@ -276,6 +279,13 @@ macro_rules! for_each_release {
                 super::$test(&super::V0_1_1);
             })*
         }
+        mod v0_1_2 {
+            $(#[test]
+            #[ignore = "nightly: builds an older release"]
+            fn $test() {
+                super::$test(&super::V0_1_2);
+            })*
+        }
     };
 }
 
@@ -294,8 +304,14 @@ fn v0_1_1_and_this_version_read_each_others_labels() {
 }
 
 #[test]
+#[ignore = "nightly: builds an older release"]
 fn v0_1_2_and_this_version_read_each_others_labels() {
     read_each_others_labels(&V0_1_2);
+}
+
+#[test]
+fn v0_1_3_and_this_version_read_each_others_labels() {
+    read_each_others_labels(&V0_1_3);
 }
 
 fn read_each_others_labels(release: &Release) {
