@@ -1,4 +1,4 @@
-//! Every command, flag and named value of the releases db5fa1c, b36f5d9, 0.1.1 and 0.1.2 must
+//! Every command, flag and named value of the releases db5fa1c, b36f5d9 and 0.1.1 to 0.1.3 must
 //! still be accepted. Left out are the hidden commands that only the program itself calls.
 
 use clap::Parser;
@@ -243,6 +243,26 @@ fn the_options_of_test_in_0_1_2_are_accepted() {
     accepts("test jobs --replay a.toml b.toml --replay d");
     accepts("test jobs --for 8s --allow no_ttl@cache:*,fails_open -- ls -l");
     let hazards = "two_holders,key_per_instance,key_left,crash_blocks_lock,release_fails_job";
+    accepts(&format!("test --allow {hazards} --require {hazards} -- true"));
+}
+
+#[test]
+fn the_options_of_0_1_3_are_accepted() {
+    accepts_each("explain --code", "redis-py redis.asyncio ran_twice");
+    accepts("explain job runs twice --json");
+    accepts_each("replay 7 --description a.toml", "-v --verbose");
+    accepts("replay a.trace --description a.toml --property residue --verbose");
+}
+
+#[cfg(servers)]
+#[test]
+fn the_options_of_test_in_0_1_3_are_accepted() {
+    let options = "--verify ./check --once ^a(.) --setup ./reset --via A --via B --other ./refund \
+        --serve ./server --lose-lock --allow-server DATABASE_URL --allow-server localhost:5432 \
+        --allow-server localhost --master-name main";
+    accepts(&format!("test {options} -- ls -l"));
+    accepts(&format!("test jobs {options} --replay a.toml --json"));
+    let hazards = "read_before_lock,verify_failed,ran_twice";
     accepts(&format!("test --allow {hazards} --require {hazards} -- true"));
 }
 

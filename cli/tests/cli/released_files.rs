@@ -12,6 +12,7 @@ mod b36f5d9;
 mod checks;
 mod v0_1_1;
 mod v0_1_2;
+mod v0_1_3;
 
 /// Searches the case in `expected.json`.
 pub(crate) const CHECK_EXPECTED: &str = "check --scope hazards --lifecycle detached --extend touch \
@@ -46,7 +47,7 @@ impl Files {
     /// that are named after their commits.
     pub(crate) fn of_all_releases() -> Files {
         let files = Files::copy_of(&["files", "b36f5d9"]);
-        for commit in ["1d794d2", "d72e991"] {
+        for commit in ["1d794d2", "d72e991", "dfb613dc"] {
             copy(&released(commit), &files.path().join(commit));
         }
         files

@@ -8,9 +8,10 @@ import { decode } from "../src/link.js";
 /** The tests of the program check these descriptions and replay these traces. */
 const RELEASED = new URL("../../../../cli/tests/released/", import.meta.url);
 
-for (const { release, trace, step } of [
-  { release: "b36f5d9", trace: "mutex.trace", step: 17 },
-  { release: "1d794d2", trace: "get-then-del.trace", step: 9 },
+for (const { release, description, trace, step } of [
+  { release: "b36f5d9", description: "every-field.toml", trace: "mutex.trace", step: 17 },
+  { release: "1d794d2", description: "every-field.toml", trace: "get-then-del.trace", step: 9 },
+  { release: "dfb613dc", description: "clocks-jump.toml", trace: "jump.trace", step: 5 },
 ]) {
   /** @param {string} name */
   const read = (name) => readFile(new URL(`${release}/${name}`, RELEASED), "utf8");
@@ -18,7 +19,7 @@ for (const { release, trace, step } of [
   test(`a link of release ${release} has its description, trace and step`, async () => {
     const fragment = (await read("playground-link.txt")).trim();
     assert.deepEqual(await decode(fragment), {
-      description: await read("every-field.toml"),
+      description: await read(description),
       trace: await read(trace),
       step,
     });

@@ -1,0 +1,186 @@
+//! The files of version 0.1.3 (commit dfb613dc) keep their meaning. `released/README.md` says where
+//! each comes from. Never regenerate them.
+
+use serde_json::{Value, json};
+
+use super::checks::{self, columns, merge_shards};
+use super::{Files, assert_read, assert_replayed};
+
+fn files() -> Files {
+    Files::copy_of(&["dfb613dc"])
+}
+
+#[test]
+fn failures_keep_their_names() {
+    checks::failures_keep_their_names(&files());
+}
+
+#[test]
+fn symptoms_keep_their_wordings() {
+    let files = files();
+    for row in files.read("symptoms.txt").lines() {
+        let name = row.split(", ").next().unwrap();
+        for wording in row.split(", ") {
+            let (code, explained) = files.json(&format!("explain {wording}"));
+            assert_eq!((code, &explained["symptom"]["name"]), (0, &json!(name)), "{wording}");
+        }
+    }
+}
+
+/// The cause of the error `two_holders`, if there is one.
+fn cause_of_two_holders(result: &Value) -> Option<&str> {
+    let mut findings = result["findings"].as_array().unwrap().iter();
+    let found = findings.find(|it| it["failure"] == "two_holders" && it["severity"] == "error");
+    found.map(|finding| finding["cause"].as_str().unwrap())
+}
+
+#[test]
+fn descriptions_with_clocks_keep_their_verdicts() {
+    let files = files();
+    for (name, expected) in [
+        ("clocks-within.toml", (0, None)),
+        ("clocks-beyond.toml", (1, Some("clock_jumped"))),
+        ("clocks-jump.toml", (1, Some("clock_jumped"))),
+    ] {
+        let (code, checked) = files.json(&format!("check {name}"));
+        assert_eq!((code, cause_of_two_holders(&checked["files"][0])), expected, "check {name}");
+        let (code, simulated) = files.json(&format!("sim {name}"));
+        assert_eq!((code, cause_of_two_holders(&simulated)), expected, "sim {name}");
+    }
+}
+
+#[test]
+fn seeds_are_the_same_runs() {
+    let files = Files::of_all_releases();
+    for row in files.read("dfb613dc/digests.txt").lines().skip(1) {
+        let (digest, line) = row.split_once(' ').unwrap();
+        if line.contains("--client") && !cfg!(feature = "servers") {
+            continue;
+        }
+        let (_, simulated) = files.json(line);
+        assert_eq!(simulated.get("digest_hex").unwrap_or(&simulated["digest"]), digest, "{line}");
+    }
+}
+
+#[test]
+fn traces_with_wrong_clocks_are_replayed() {
+    for (name, step) in [("jump.trace", 8), ("drift.trace", 7), ("slip.trace", 8)] {
+        let replayed = assert_replayed(&files(), name, 1);
+        let findings = columns(&replayed["findings"], &["failure", "cause", "step"]);
+        let expected = json!(["two_holders", "clock_jumped", step]);
+        assert!(findings.as_array().unwrap().contains(&expected), "{name}: {findings}");
+    }
+}
+
+#[test]
+fn shards_with_clocks_are_merged() {
+    let merged = merge_shards(&files(), "clocks", 1);
+    assert_eq!(merged["digest"], "bfb7ab0ad89e6050");
+    assert_eq!(cause_of_two_holders(&merged), Some("clock_jumped"));
+}
+
+#[cfg(all(feature = "servers", target_os = "linux"))]
+mod of_test {
+    use std::time::Duration;
+
+    use leasehold_adversary::{Hazard, PlanFile};
+    use leasehold_tests::Server;
+
+    use super::*;
+    use crate::released_json::assert_released_fields;
+
+    #[test]
+    fn commands_keep_their_exit_codes() {
+        checks::commands_keep_their_exit_codes(&files());
+    }
+
+    #[test]
+    fn every_word_of_a_plan_keeps_its_meaning() {
+        let file: PlanFile = files().read("test-every-word.toml").parse().unwrap();
+        assert_eq!(
+            (file.hazard, file.nodes, file.copies, file.service_time),
+            (Hazard::RanTwice, 3, 2, Some(Duration::from_secs(90)))
+        );
+        let request = r#"update "account" set balance = ?"#;
+        let expected = json!({
+            "order": { "hold_request": { "server": "DATABASE_URL", "request": request, "number": 2 } },
+            "other_leads": true, "starts_late": true, "outlasts_waiter": true,
+            "lost_keys": ["orders:*", "größe"],
+        });
+        assert_read(&expected, &json!(file.plan().schedule));
+    }
+
+    /// So the release can replay today's plans, unless they have something new.
+    #[test]
+    fn plans_are_written_as_the_release_wrote_them() {
+        let files = files();
+        let without_comments =
+            |text: &str| text.lines().filter(|line| !line.starts_with('#')).collect::<String>();
+        for test in checks::stored(&files, "replays.json").as_object().unwrap().keys() {
+            let text = files.read(&format!("plans/{test}.toml"));
+            let read: PlanFile = text.parse().unwrap();
+            let work = read.work.as_deref();
+            let written = PlanFile::new(read.hazard, read.nodes, &read.lock, work, &read.plan())
+                .for_service(read.service_time);
+            assert_eq!(without_comments(&written.to_string()), without_comments(&text));
+        }
+    }
+
+    /// Replays the plan of one test of the project file, and compares with the release's answer.
+    fn assert_same_finding(files: &Files, test: &str) {
+        let stored = &checks::stored(files, "replays.json")[test];
+        let (code, output) = files.json(&format!("test {test} --quiet --replay plans/{test}.toml"));
+        assert_eq!(stored["code"], code, "{output}");
+        let mut hazards = output["hazards"].as_array().unwrap().iter();
+        let hazard = hazards.find(|hazard| hazard["name"] == stored["hazard"]["name"]);
+        assert_read(&stored["hazard"], hazard.unwrap_or_else(|| panic!("{output}")));
+        // If the plan no longer fitted, all schedules would be played, and find the race too.
+        let schedules = ["played", "lost_keys", "servers"].map(|name| &output["schedules"][name]);
+        assert_eq!(stored["schedules"], json!(schedules), "{test}");
+    }
+
+    #[test]
+    fn a_project_replays_races_with_each_option() {
+        for test in ["late-write", "always", "other", "lost-key", "waiter", "web"] {
+            assert_same_finding(&files(), test);
+        }
+    }
+
+    #[test]
+    fn a_project_replays_races_without_a_check() {
+        for test in ["early-read", "check-then-set"] {
+            assert_same_finding(&files(), test);
+        }
+    }
+
+    #[test]
+    fn a_project_replays_a_race_at_another_server() {
+        let (_database, port) = Server::start_on_free_port("--port", &[]);
+        let files = files();
+        files.edit("leasehold.toml", ":PORT", &format!(":{port}"));
+        assert_same_finding(&files, "database");
+    }
+
+    #[test]
+    fn a_project_replays_a_service_for_the_time_in_its_plan() {
+        let files = files().with_homemade_lock();
+        files.edit("leasehold.toml", "for = \"2s\"\n", "");
+        assert_same_finding(&files, "service");
+    }
+
+    #[test]
+    fn a_project_replays_with_its_variables_primary_and_allowed_servers() {
+        let line = "test prepared --quiet --replay plans/late-write.toml";
+        let (code, output) = files().json(line);
+        assert_eq!(code, 0, "{output}");
+        assert_eq!(
+            columns(&output["hazards"], &["name", "verdict"]),
+            json!([["verify_failed", "clean"]])
+        );
+        assert_eq!(
+            columns(&output["other_servers"], &["address", "variable"]),
+            json!([["localhost:3", "REPORTS_URL"]])
+        );
+        assert_released_fields(line, &output);
+    }
+}
