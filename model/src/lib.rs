@@ -17,6 +17,7 @@ pub mod inclusion;
 pub mod model;
 mod real_rival;
 pub mod recent;
+pub mod recheck;
 pub mod scopes;
 pub mod sweeps;
 pub mod verdict;

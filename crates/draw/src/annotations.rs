@@ -1,11 +1,12 @@
 //! What a diagram says about the failure: its name, its root cause, and the steps that show it.
 
+use leasehold_model::description::{Library, describe_clients};
 use leasehold_sim::{Explanation, Replayed};
 use leasehold_world::counted;
 use svg::node::element::{Group, Polygon};
 
 use crate::scene::Scene;
-use crate::shapes::{Anchor, DARK, PURPLE, Point, RED, bold, polygon, text_at, wrapped};
+use crate::shapes::{Anchor, DARK, GREY, PURPLE, Point, RED, bold, polygon, text_at, wrapped};
 
 const MARGIN: f64 = 14.0;
 const HEADLINE_SIZE: f64 = 15.0;
@@ -18,6 +19,8 @@ pub(crate) struct Annotations {
     /// The main failure, or that there is none.
     pub(crate) headline: String,
     cause: Option<String>,
+    /// The library of the clients, unless they are only a built-in example.
+    library: Option<String>,
     /// The steps that show the cause, counted from 1, each with the sentence shown next to it.
     pub(crate) reasons: Vec<(usize, String)>,
 }
@@ -28,8 +31,11 @@ impl Annotations {
             Some(main) => format!("Step {}: {}", main.step, main.named.failure.labelled()),
             None => format!("No failure in {}", counted(replayed.trace.steps.len(), "step")),
         };
+        let scope = &replayed.trace.scope;
+        let has_library = scope.is_custom() || Library::of(scope).is_some();
         Annotations {
             headline,
+            library: has_library.then(|| format!("Lock: {}", describe_clients(scope))),
             cause: replayed.cause().map(|cause| format!("Root cause: {}", cause.labelled())),
             reasons: replayed.root_cause().map(Explanation::reasons).unwrap_or_default(),
         }
@@ -40,12 +46,13 @@ impl Annotations {
         self.reasons.iter().find(|(at, _)| *at == step + 1).map(|(_, text)| text.as_str())
     }
 
-    /// The lines of the headline and of the cause. A bold character is about 0.6 times as wide as its size.
-    fn lines(&self, width: f64) -> [Vec<String>; 2] {
+    /// The lines of the headline, the cause and the library. A bold character is about 0.6 times as wide as its size.
+    fn lines(&self, width: f64) -> [Vec<String>; 3] {
         let columns = |size: f64| ((width - 2.0 * MARGIN) / (0.6 * size)) as usize;
         [
             wrapped(&self.headline, columns(HEADLINE_SIZE)),
             wrapped(self.cause.as_deref().unwrap_or(""), columns(CAUSE_SIZE)),
+            wrapped(self.library.as_deref().unwrap_or(""), columns(CAUSE_SIZE)),
         ]
     }
 
@@ -55,12 +62,13 @@ impl Annotations {
     }
 }
 
-/// Draws the headline and the root cause.
+/// Draws the headline, the root cause and the library.
 pub(crate) fn heading(scene: &Scene, width: f64) -> Group {
-    let [headline, cause] = scene.annotations.lines(width);
+    let [headline, cause, library] = scene.annotations.lines(width);
     let color = if scene.main_step.is_some() { RED } else { DARK };
     let headline = headline.iter().map(|text| (text, HEADLINE_SIZE, color));
     let lines = headline.chain(cause.iter().map(|text| (text, CAUSE_SIZE, PURPLE)));
+    let lines = lines.chain(library.iter().map(|text| (text, CAUSE_SIZE, GREY)));
     lines.zip(0..).fold(Group::new(), |group, ((text, size, color), line)| {
         let at = (MARGIN, 26.0 + LINE_HEIGHT * f64::from(line));
         group.add(bold(text_at(text, at, Anchor::Start, size, color)))

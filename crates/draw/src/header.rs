@@ -13,8 +13,10 @@ use crate::shapes::{
 /// Lists the settings of the trace.
 pub(crate) fn settings(trace: &Trace) -> String {
     let settings = trace.scope.settings();
-    let mut parts = vec![
-        format!("lifecycle {}", trace.scope.describe_lifecycle()),
+    // The heading has the steps of a custom lifecycle.
+    let lifecycle = (!trace.scope.is_custom()).then(|| format!("lifecycle {}", settings.lifecycle));
+    let mut parts = Vec::from_iter(lifecycle);
+    parts.extend([
         format!("extend {}", settings.extend),
         format!("transport {}", settings.transport),
         counted(settings.nodes, "node"),
@@ -22,7 +24,7 @@ pub(crate) fn settings(trace: &Trace) -> String {
         format!("TTL {}", duration(settings.ttl, trace)),
         format!("renewal every {}", duration(settings.renew_every, trace)),
         format!("drift allowance {}", duration(trace.scope.config.drift(), trace)),
-    ];
+    ]);
     parts.extend(settings.mutant.iter().map(|mutant| format!("injected bug: {mutant}")));
     parts.extend(trace.seed.iter().map(|seed| format!("seed {seed}")));
     parts.join(" \u{b7} ")

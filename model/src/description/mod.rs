@@ -4,8 +4,10 @@ mod cautions;
 mod clocks;
 mod fields;
 mod home_made;
+mod identify;
 mod parse;
 mod policy;
+mod possible;
 mod preset;
 mod remedy;
 mod searches;
@@ -15,13 +17,14 @@ mod usage;
 
 use leasehold_protocol::Span;
 use leasehold_world::lifecycle::{Calls, OnFailure, Operation, WorkEnds};
-use leasehold_world::{LockFailure, Named, Property, Scope, Settings, Skew, enum_table};
+use leasehold_world::{LockFailure, Named, Property, Scope, Settings, Skew, Trace, enum_table};
 
 use home_made::HomeMade;
 use preset::Work;
 
 pub use cautions::Caution;
 pub use fields::{InvalidFile, format_duration, parse_duration, read_duration};
+pub use identify::describe_clients;
 pub use policy::{Origin, Policy, Severity};
 pub use preset::{BuiltIn, Library, Preset};
 pub use remedy::{remedy, sentence};
@@ -53,6 +56,14 @@ enum_table! {
 }
 
 impl Fault {
+    /// Whether a step of `trace` is this fault.
+    pub fn occurs_in(self, trace: &Trace) -> bool {
+        trace.steps.iter().any(|line| {
+            let word = line.step.split_whitespace().next().unwrap_or_default();
+            self.name() == if line.step.ends_with(" lose") { Fault::Amnesia.name() } else { word }
+        })
+    }
+
     /// Lets the fault happen once.
     fn add_to(self, settings: &mut Settings) {
         let faults = &mut settings.faults;

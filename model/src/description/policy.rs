@@ -1,6 +1,6 @@
 //! Who is to blame for a violation, and whether it fails a check.
 
-use leasehold_world::{LockFailure, Property, Trace, failure_of};
+use leasehold_world::{LockFailure, Property, PropertySet, Trace, failure_of};
 use serde::Serialize;
 
 /// What causes a violation.
@@ -63,6 +63,12 @@ impl Policy {
         } else {
             Origin::Lifecycle
         }
+    }
+
+    /// The same rules, except that only a violation of these properties is an error.
+    #[must_use]
+    pub fn failing_only(self, properties: PropertySet) -> Policy {
+        Policy { denied: properties.collect(), allowed: Property::ALL.to_vec(), ..self }
     }
 
     /// What a violation of `property` means.

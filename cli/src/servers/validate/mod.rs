@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use leasehold_model::description::describe_clients;
 use leasehold_rig::Program;
 use leasehold_rig::replay::{Replayer, ServerReplay, breaks_a_script};
 use leasehold_world::{Named, Property, Trace, counted, failure_of};
@@ -240,7 +241,7 @@ fn add_replay<T: Serialize>(report: &mut Report<T>, replayed: &Replayed) {
     report.heading(1, Path::display(file).to_string());
     report.text(format!(
         "{} with {} over {}: {}, {}, on {}",
-        settings.lifecycle,
+        describe_clients(&trace.scope),
         settings.extend,
         settings.transport,
         counted(settings.nodes, "node"),
