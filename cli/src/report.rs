@@ -34,6 +34,7 @@ pub(crate) struct Report<T> {
 enum Block {
     Heading { depth: usize, text: String },
     Text(String),
+    Item(String),
     Code(String),
     Verbatim(String),
     Table { header: Vec<String>, rows: Vec<Vec<String>> },
@@ -53,6 +54,11 @@ impl<T: Serialize> Report<T> {
     /// Adds a paragraph.
     pub(crate) fn text(&mut self, text: impl Into<String>) {
         self.blocks.push(Block::Text(shown(text)));
+    }
+
+    /// Adds an entry of a list. All its lines but the first are indented.
+    pub(crate) fn item(&mut self, text: impl Into<String>) {
+        self.blocks.push(Block::Item(shown(text)));
     }
 
     /// Sets what follows apart, unless that was just done.
@@ -125,6 +131,7 @@ impl<T: Serialize> Report<T> {
                     format!("{gap}{bold}{}{bold:#}", wrapped(heading, 0))
                 }
                 Block::Text(text) => wrapped(text, 0),
+                Block::Item(text) => wrapped(text, 2),
                 Block::Code(text) => columns
                     .map_or_else(|| indented(text), |columns| fitted(&indented(text), columns)),
                 Block::Verbatim(text) => indented(text),
@@ -156,7 +163,7 @@ impl<T: Serialize> Report<T> {
             in_list = is_item;
             text += &match block {
                 Block::Heading { depth, text } => format!("{} {text}", "#".repeat(*depth)),
-                Block::Text(text) => text.clone(),
+                Block::Text(text) | Block::Item(text) => text.clone(),
                 Block::Code(text) | Block::Verbatim(text) => {
                     format!("```text\n{}\n```", text.trim_end())
                 }

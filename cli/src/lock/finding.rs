@@ -11,7 +11,7 @@ use super::{short_story, story};
 use crate::check::{trace_name, write_trace};
 use crate::exit::Failure;
 use crate::layout::{printable, shell_word};
-use crate::report::{Level, Report};
+use crate::report::{Level, Report, coloured};
 
 /// The most lines of a trace that are printed without --verbose.
 const MOST_LINES: usize = 14;
@@ -128,6 +128,19 @@ impl Finding {
         format!("{} [{}]{}", self.sentence, self.named.failure.id(), cause.unwrap_or_default())
     }
 
+    /// The names of the `group` of errors that have its cause, and what to change.
+    pub(super) fn fix(&self, group: &[Named]) -> String {
+        let mut names: Vec<&str> = group.iter().map(|named| named.failure.id()).collect();
+        names.dedup();
+        let cause = self.named.cause.map(LockFailure::id).filter(|id| !names.contains(id));
+        let cause = cause.map_or(String::new(), |id| format!(" (cause: {id})"));
+        let accept = match self.origin {
+            Origin::Library => "\nIf you accept this limit, remove it from deny.",
+            Origin::Lifecycle | Origin::Fault | Origin::Step => "",
+        };
+        format!("{}{cause}\n→ {}{accept}", coloured(Level::Error, &names.join(", ")), self.remedy)
+    }
+
     /// Adds it to a report, for the `group` of failures that have its cause.
     /// Only the first error shows its trace, unless `verbose`.
     pub(super) fn add_to<T: Serialize>(
@@ -150,15 +163,8 @@ impl Finding {
         let fails = self.severity == Severity::Error;
         let is_detailed = fails || verbose && self.severity != Severity::Harmless;
         let text = format!("{label}{}{}", self.labelled(), same_cause(group));
-        let remedy = match self.origin {
-            _ if !is_detailed => String::new(),
-            Origin::Library if fails => {
-                format!("{}\nIf you accept this limit, remove it from deny.", self.remedy)
-            }
-            Origin::Library | Origin::Lifecycle | Origin::Fault | Origin::Step => {
-                self.remedy.clone()
-            }
-        };
+        // The remedies of errors end the report.
+        let remedy = if is_detailed && !fails { self.remedy.as_str() } else { "" };
         report.finding(level, text, remedy);
         if !is_detailed {
             return;

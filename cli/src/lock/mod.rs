@@ -4,6 +4,7 @@ mod finding;
 mod outcome;
 mod settings;
 mod story;
+mod test_cases;
 
 use std::path::{Component, Path};
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -8,8 +8,7 @@ use leasehold_model::verdict::{Status, Verdict, summary};
 use leasehold_world::{LockFailure, PropertySet, counted};
 use serde::Serialize;
 
-use super::{DEFAULT_FOLDER, Finding, by_cause, story};
-use crate::ci::{TestCase, TestResult};
+use super::{DEFAULT_FOLDER, Finding, by_cause};
 use crate::exit::{ExitStatus, Failure};
 use crate::layout::printable;
 use crate::report::{Level, Report, coloured};
@@ -22,19 +21,28 @@ pub(crate) struct Outcome {
     pub(crate) passed: bool,
     pub(crate) findings: Vec<Finding>,
     /// What is assumed about the work, if the file does not say when it ends.
-    assumption: Option<Caution>,
+    pub(super) assumption: Option<Caution>,
     /// What else the verdict does not cover, although it can harm the lock.
-    cautions: Vec<Caution>,
+    pub(super) cautions: Vec<Caution>,
     /// The cautions and the assumption that the file accepts.
-    allowed_cautions: Vec<Caution>,
+    pub(super) allowed_cautions: Vec<Caution>,
     /// What should have happened and did not, so that the lock was not put to the test.
     pub(crate) unchecked: Vec<String>,
     pub(crate) truncated: bool,
     /// What the verdict covers.
     pub(crate) scope: Vec<String>,
+    /// What is left of that after an error, without --verbose.
+    #[serde(skip)]
+    pub(crate) short_scope: Vec<String>,
     /// The properties that were tested.
     #[serde(skip)]
     pub(crate) properties: PropertySet,
+    /// The properties that this lock cannot violate.
+    #[serde(skip)]
+    pub(super) ruled_out: PropertySet,
+    /// Whether searches were left out or reduced after an error.
+    #[serde(skip)]
+    pub(crate) is_cut_short: bool,
     #[serde(skip)]
     status: Status,
     #[serde(skip)]
@@ -64,6 +72,9 @@ impl Outcome {
             assumption: description.assumption(),
             cautions: description.cautions(),
             allowed_cautions: description.allowed_cautions(),
+            // The remedy for a wrong clock needs the margin that this names.
+            short_scope: Vec::from_iter(description.clocks()),
+            ruled_out: PropertySet::ALL.filter(|it| description.rules_out(*it)).collect(),
             is_home_made: description.library == Library::Custom,
             ..Outcome::new(verdict, &description.policy, Some(&description.lines))
         }
@@ -139,15 +150,27 @@ impl Outcome {
         } else if self.passed {
             report.finding(Level::Ok, "no failure", "");
         }
-        self.scope.iter().for_each(|text| report.text(text));
+        let is_brief = self.status == Status::Fails && !verbose;
+        let scope = if is_brief { &self.short_scope } else { &self.scope };
+        scope.iter().for_each(|text| report.text(text));
     }
 
-    /// Ends a report on some files with the hint for their worst failure, if it shows one.
-    pub(crate) fn add_hint<'a, T: Serialize>(
-        outcomes: impl IntoIterator<Item = &'a Outcome>,
-        report: &mut Report<T>,
-    ) {
-        let findings = outcomes.into_iter().flat_map(|outcome| &outcome.findings);
+    /// Ends a report on some files with their errors and a fix for each, because a terminal and the
+    /// log of a job show the end. The last line is the hint for the worst failure.
+    pub(crate) fn add_ending<T: Serialize>(outcomes: &[&Outcome], report: &mut Report<T>) {
+        for outcome in outcomes {
+            let file = printable(&outcome.file);
+            let errors = by_cause(outcome.with(Severity::Error), |it| (it.severity, it.named));
+            if !errors.is_empty() {
+                report.heading(1, format!("{} to fix in {file}:", counted(errors.len(), "error")));
+            } else if outcomes.len() > 1 && !outcome.passed {
+                report.heading(1, format!("{file} is {}; see above.", outcome.verdict()));
+            }
+            for (error, group) in errors {
+                report.item(error.fix(&group));
+            }
+        }
+        let findings = outcomes.iter().flat_map(|outcome| &outcome.findings);
         let shown = findings.filter(|finding| finding.severity != Severity::Harmless);
         if let Some(worst) = shown.min_by_key(|finding| finding.severity) {
             report.text(worst.named.root().hint());
@@ -158,60 +181,12 @@ impl Outcome {
     pub(crate) fn looked_for(&self) -> BTreeSet<LockFailure> {
         self.properties.map(|property| property.for_real_clients().failure()).collect()
     }
-
-    /// One test for each failure, and one for whether the check was complete.
-    pub(crate) fn test_cases(&self) -> Vec<TestCase> {
-        let case = |name: &str| TestCase {
-            suite: self.file.clone(),
-            line: Some(1),
-            name: name.to_owned(),
-            ..TestCase::default()
-        };
-        let mut cases = Vec::new();
-        for finding in &self.findings {
-            cases.push(TestCase {
-                line: Some(finding.line),
-                result: match finding.severity {
-                    Severity::Error => TestResult::Failed,
-                    Severity::Warning => TestResult::Warning,
-                    Severity::Allowed => TestResult::Passed,
-                    Severity::Harmless => continue,
-                },
-                message: format!(
-                    "{} Remedy: {}",
-                    finding.labelled().replace('\n', " "),
-                    finding.remedy
-                ),
-                details: finding.trace.iter().flat_map(story).chain(finding.next_steps()).collect(),
-                ..case(finding.named.failure.id())
-            });
-        }
-        cases.extend(self.assumption.iter().chain(&self.cautions).map(|caution| TestCase {
-            line: Some(caution.line),
-            result: TestResult::Warning,
-            message: format!("{} {}", labelled(caution), how_to_allow(caution)),
-            ..case(caution.name)
-        }));
-        cases.extend(self.allowed_cautions.iter().map(|caution| case(caution.name)));
-        let mut gaps = self.unchecked.clone();
-        gaps.extend(self.truncated.then(|| "stopped before the end".to_owned()));
-        if gaps.is_empty() {
-            let mut absent = self.looked_for();
-            for finding in &self.findings {
-                absent.remove(&finding.property.for_real_clients().failure());
-            }
-            cases.extend(absent.into_iter().map(|failure| case(failure.id())));
-        }
-        let result = if gaps.is_empty() { TestResult::Passed } else { TestResult::Error };
-        cases.push(TestCase { result, message: gaps.join("; "), ..case("the check is complete") });
-        cases
-    }
 }
 
-fn labelled(caution: &Caution) -> String {
+pub(super) fn labelled(caution: &Caution) -> String {
     format!("{} [{}]", caution.text, caution.id())
 }
 
-fn how_to_allow(caution: &Caution) -> String {
+pub(super) fn how_to_allow(caution: &Caution) -> String {
     format!("To accept this: allow = [\"{}\"] in [properties]", caution.id())
 }

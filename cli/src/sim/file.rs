@@ -79,7 +79,7 @@ pub(super) fn run(
             progress(results.runs(), errors.map(|(_, count)| count.times).max().unwrap_or(0))
         })
     })?;
-    conclude(&lock, &results, (&args.output, args.verbose), stop, tests)
+    conclude(&lock, &results, (&args.output, Some(args.verbose)), stop, tests)
 }
 
 /// Runs `leasehold merge` for shards of this command.
@@ -101,7 +101,7 @@ pub(super) fn merge(
     conclude(
         &Lock::parse(&first.file, &first.description)?,
         &results,
-        (&args.output, false),
+        (&args.output, None),
         stop,
         tests,
     )
@@ -111,7 +111,7 @@ pub(super) fn merge(
 fn conclude(
     lock: &Lock<'_>,
     stamped: &Stamped<Stats>,
-    (output, verbose): (&Output, bool),
+    (output, verbose): (&Output, Option<bool>),
     stop: &AtomicBool,
     tests: &mut Vec<TestCase>,
 ) -> Result<ExitStatus, Failure> {
@@ -149,7 +149,12 @@ fn conclude(
     } else {
         "Model: that of the build that ran the seeds. Run them again for today's.".to_owned()
     };
+    outcome.short_scope.extend((!stamped.is_of_this_build()).then(|| model.clone()));
     outcome.scope.splice(..0, [scope_text(&expected, results), model]);
+    // `merge` has no --verbose.
+    let option = if verbose.is_some() { "--verbose" } else { "--json" };
+    outcome.short_scope.insert(0, format!("Simulated seeds {seeds:?}; {option} says how."));
+    let verbose = verbose == Some(true);
     let prefix = format!("{} sim", lock::artifact_prefix(path));
     let is_saved = stamp.shard.is_none() || output.save.is_some();
     let saved = if is_saved { outcome.save(output.save.as_deref(), &prefix) } else { Ok(()) };
@@ -177,7 +182,7 @@ fn conclude(
     if verbose {
         report::statistics(&mut report, stats);
     }
-    Outcome::add_hint([&outcome], &mut report);
+    Outcome::add_ending(&[&outcome], &mut report);
     report.print(output.json)?;
     saved.map(|()| outcome.status())
 }
