@@ -1,8 +1,10 @@
 //! `leasehold replay`: replays a trace file or a seed, and prints and draws its steps.
 
+mod answer;
 mod findings;
 mod ignored;
 mod page;
+mod recheck;
 mod source;
 mod summary;
 
@@ -10,23 +12,31 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use leasehold_draw::{space_time, space_time_in_parts};
-use leasehold_model::description::Description;
+use leasehold_model::description::describe_clients;
 use leasehold_protocol::{Extend, Transport};
 use leasehold_sim::{Explanation, Replayed, notes};
 use leasehold_world::{LockFailure, Named, Property, Replay, Trace, counted, failure_of};
+use serde_json::Value;
 
-use crate::exit::{ExitStatus, Failure, print_line, print_verbatim};
+use crate::exit::{ExitStatus, Failure, print_line, print_verbatim, print_warning};
 use crate::help::{OUTPUT, RESEARCH};
 use crate::input::read_history;
+use crate::layout::shell_word;
 use crate::output::{Kind, check_files, write};
 use crate::report::{Level, Report};
 use crate::root_causes;
 #[cfg(servers)]
 use crate::sim::client;
 use crate::sim::{SeedOptions, parse_property};
+use answer::Reply;
 pub(crate) use findings::Findings;
 pub(crate) use ignored::GivenOptions;
+use recheck::Loaded;
 pub(crate) use source::{Run, Source};
+
+/// What the pass of a seed is worth.
+const ONE_RUN: &str = "One run confirms no fix, because any change of the lock makes it another run. \
+    To search for the failure, add --property NAME.";
 
 /// Options of `leasehold replay`.
 #[derive(clap::Args, Debug)]
@@ -53,7 +63,8 @@ pub(crate) struct ReplayArgs {
     json: bool,
     #[command(flatten)]
     seed_options: SeedOptions,
-    /// Show the seed up to this failure, such as two_holders
+    /// Show the seed up to this failure, such as two_holders. With --description, search the lock
+    /// for it if the seed does not have it
     #[arg(long, value_parser = parse_property, help_heading = OUTPUT)]
     property: Option<Property>,
     /// The seed is one of `sim --client`
@@ -76,44 +87,92 @@ pub(crate) fn run(args: &ReplayArgs) -> Result<ExitStatus, Failure> {
         args.given.warn_for_plan();
         return client::replay_plan(&plan, args.save.as_deref(), args.json);
     }
-    let mut run = args.source.load(&args.seed_options, args.property)?;
+    match recheck::load(args)? {
+        Loaded::Run(run) => show(args, run, None),
+        Loaded::Answered(Some(run), reply) => show(args, run, Some(&reply)),
+        Loaded::Answered(None, reply) => without_run(args, &reply),
+    }
+}
+
+/// Prints and draws a run, with the `reply` to the user's question if there is one.
+fn show(args: &ReplayArgs, mut run: Run, reply: Option<&Reply>) -> Result<ExitStatus, Failure> {
     let of_whole_seed = run.findings.take();
     let Run { name, trace, lock, .. } = &run;
     let failed = |error| Failure::Replay { path: name.clone(), error };
     let replayed = Replayed::new(trace).map_err(failed)?;
     let findings =
         of_whole_seed.unwrap_or_else(|| Findings::of(trace, &replayed.replay, lock.as_ref()));
+    let bare_reply = reply.filter(|reply| !reply.has_run());
+    let status = bare_reply.map_or(findings.status(), Reply::status);
+    let is_summary = (args.source.seed().is_some() || run.is_new) && !args.verbose;
+    let is_drawn = args.svg.is_some() || args.html.is_some();
+    let is_reduced = is_summary && bare_reply.is_none() && (is_drawn || !args.json);
+    let reduced = is_reduced.then(|| summary::reduced(&run, &findings)).flatten();
     if let Some(save) = &args.save {
         write(save, &replayed.with_notes().to_string())?;
     }
-    if let Some(svg) = &args.svg {
-        write(svg, &space_time(&replayed).map_err(failed)?)?;
-    }
-    if let Some(html) = &args.html {
-        let diagram = space_time_in_parts(&replayed).map_err(failed)?;
-        write(html, &page::page(&run, &replayed, &findings, &diagram))?;
+    if is_drawn {
+        let shown = Replayed::new(reduced.as_ref().unwrap_or(trace)).map_err(failed)?;
+        if let Some(svg) = &args.svg {
+            write(svg, &space_time(&shown).map_err(failed)?)?;
+        }
+        if let Some(html) = &args.html {
+            let diagram = space_time_in_parts(&shown).map_err(failed)?;
+            write(html, &page::page(&run, &shown, &findings, reply, &diagram))?;
+        }
     }
     let Replayed { replay: replayed, explained, .. } = replayed;
     if args.json {
-        let mut json = json(trace, &replayed, &explained);
-        json["findings"] = findings.json();
-        json["passed"] = (findings.status() == ExitStatus::Success).into();
-        print_verbatim(json);
-        return Ok(findings.status());
+        print_json(json(trace, &replayed, &explained), findings.json(), reply, status);
+        return Ok(status);
     }
-    let report = if args.source.seed().is_some() && !args.verbose {
-        summary::report(&run, &findings, &explained)
-    } else {
-        print(&args.source, (trace, lock.as_ref()), &replayed, &findings);
+    if !is_summary {
+        print(&run, trace, &replayed, &findings);
         if !explained.is_empty() {
             print_line(root_causes::text(&explained));
         }
+    }
+    if let Some(reply) = bare_reply {
+        return reply.report(args.verbose).print(false).map(|()| status);
+    }
+    let report = if is_summary {
+        summary::report(&run, &findings, reduced.as_ref(), &explained)
+    } else {
         findings.report(replayed.frames.len(), &explained)
     };
-    with_next_steps(report, args, &run, &findings)?.print(false)?;
-    args.source.print_reminder();
+    with_next_steps(report, args, &run, &findings, reply)?.print(false)?;
+    if reply.is_none() {
+        args.source.print_reminder();
+    }
     findings.hint(&explained).into_iter().for_each(print_line);
-    Ok(findings.status())
+    Ok(status)
+}
+
+/// Gives an answer for which there is no run of the lock to show.
+fn without_run(args: &ReplayArgs, reply: &Reply) -> Result<ExitStatus, Failure> {
+    for (option, path) in [("--save", &args.save), ("--svg", &args.svg)] {
+        if path.is_some() {
+            print_warning(&format!("{option} is ignored: the search has found no run to show"));
+        }
+    }
+    if let Some(html) = &args.html {
+        write(html, &page::without_run(reply))?;
+    }
+    if args.json {
+        let nothing = Replay { frames: Vec::new(), broken: Vec::new() };
+        let run = json(&reply.empty_run(), &nothing, &[]);
+        print_json(run, serde_json::json!([]), Some(reply), reply.status());
+    } else {
+        reply.report(args.verbose).print(false)?;
+    }
+    Ok(reply.status())
+}
+
+fn print_json(mut run: Value, findings: Value, reply: Option<&Reply>, status: ExitStatus) {
+    run["findings"] = findings;
+    run["passed"] = (status == ExitStatus::Success).into();
+    run["answer"] = reply.map_or(Value::Null, Reply::json);
+    print_verbatim(run);
 }
 
 fn with_next_steps(
@@ -121,19 +180,29 @@ fn with_next_steps(
     args: &ReplayArgs,
     run: &Run,
     findings: &Findings,
+    reply: Option<&Reply>,
 ) -> Result<Report<()>, Failure> {
     if run.is_never_acquired {
         let text = "no client acquired the lock in this run, so exclusion was not checked";
         report.finding(Level::Warning, text, "Run `check` or `sim` to test the lock.");
     }
-    // After a fix, the command that `sim` has printed ends here.
-    if let Some(property) = args.property.filter(|_| !run.is_cut_on_request) {
-        report.text(format!("This run does not have {}.", property.failure().id()));
+    if let Some(reply) = reply {
+        reply.add_to(&mut report, args.verbose);
     }
-    if let Some(main) = findings.shown().next().filter(|_| findings.status() != ExitStatus::Success)
-    {
-        report.text("To repeat it on real Redis:");
-        report.code(args.source.on_real_redis(&args.seed_options, main)?);
+    match findings.shown().next().filter(|_| findings.status() != ExitStatus::Success) {
+        Some(_) if run.is_new => match &args.save {
+            Some(save) => {
+                report.text("To repeat it on real Redis:");
+                report.code(format!("leasehold validate {}", shell_word(save)));
+            }
+            None => report.text("--save FILE keeps this run, for `leasehold validate FILE`."),
+        },
+        Some(main) => {
+            report.text("To repeat it on real Redis:");
+            report.code(args.source.on_real_redis(&args.seed_options, main)?);
+        }
+        None if reply.is_none() && args.source.is_seed_of_description() => report.text(ONE_RUN),
+        None => {}
     }
     Ok(report)
 }
@@ -145,12 +214,7 @@ pub(crate) fn read(path: &Path) -> Result<Trace, Failure> {
 }
 
 /// The settings in one line.
-fn settings(trace: &Trace, lock: Option<&Description>) -> String {
-    // A trace does not name its library.
-    let library = lock.filter(|lock| {
-        lock.scope.is_custom() && lock.scope.tasks().calls.error == trace.scope.tasks().calls.error
-    });
-    let lifecycle = trace.scope.describe_lifecycle();
+fn settings(trace: &Trace) -> String {
     let settings = trace.scope.settings();
     format!(
         "{}, {}, TTL {}; {}{}{}",
@@ -161,11 +225,7 @@ fn settings(trace: &Trace, lock: Option<&Description>) -> String {
         } else {
             format!("{:?}", Duration::from_micros(settings.ttl.unsigned_abs()))
         },
-        library.map_or(lifecycle.clone(), |it| lifecycle.replacen(
-            "another library",
-            it.library.name(),
-            1
-        )),
+        describe_clients(&trace.scope),
         match trace.scope.config.extend() {
             Extend::Touch => "",
             Extend::TouchOrSet => "; a renewal may create the key",
@@ -178,15 +238,9 @@ fn settings(trace: &Trace, lock: Option<&Description>) -> String {
 }
 
 /// Prints the settings and the timeline.
-pub(crate) fn print(
-    source: &Source,
-    (trace, lock): (&Trace, Option<&Description>),
-    replayed: &Replay,
-    findings: &Findings,
-) {
-    print_line(
-        source.title().map(|title| title + ": ").unwrap_or_default() + &settings(trace, lock),
-    );
+pub(crate) fn print(run: &Run, trace: &Trace, replayed: &Replay, findings: &Findings) {
+    let title = if run.is_file { String::new() } else { format!("{}: ", run.name.display()) };
+    print_line(title + &settings(trace));
     let states = aligned_states(replayed);
     let state_width = states.iter().map(String::len).fold("state".len(), usize::max);
     let step_width = replayed.frames.len().to_string().len().max(5);
@@ -240,11 +294,7 @@ fn aligned_states(replayed: &Replay) -> Vec<String> {
     states.map(aligned).collect()
 }
 
-pub(crate) fn json(
-    trace: &Trace,
-    replayed: &Replay,
-    explained: &[Explanation],
-) -> serde_json::Value {
+pub(crate) fn json(trace: &Trace, replayed: &Replay, explained: &[Explanation]) -> Value {
     let frames = replayed.frames.iter().map(|frame| {
         serde_json::json!({
             "elapsed": frame.elapsed, "step": frame.line.step,

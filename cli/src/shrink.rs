@@ -71,14 +71,14 @@ pub(crate) fn run(args: &ShrinkArgs) -> Result<ExitStatus, Failure> {
     }
     let mut run = args.source.load(&args.seed_options, args.property)?;
     run.end_at_main_failure();
-    let Run { name: path, trace, lock, is_cut_on_request, .. } = run;
+    let Run { name: path, trace, lock, is_cut_on_request, .. } = &run;
     if let Some(property) = args.property.filter(|_| !is_cut_on_request) {
         let (seed, failure) = (path.display(), property.failure().id());
         return Err(Failure::Argument(format!(
             "{seed} does not have {failure}; leave --property out"
         )));
     }
-    let shrunk = shrink_trace(args, &path, &trace)?;
+    let shrunk = shrink_trace(args, path, trace)?;
     let failed = |error| Failure::Replay { path: path.clone(), error };
     let replayed = replay(&shrunk.trace).map_err(failed)?;
     if let Some(save) = &args.save {
@@ -94,7 +94,7 @@ pub(crate) fn run(args: &ShrinkArgs) -> Result<ExitStatus, Failure> {
     } else {
         let findings = Findings::of(&shrunk.trace, &replayed, lock.as_ref());
         let explained = shrunk.explanation.as_slice();
-        print_timeline(&args.source, (&shrunk.trace, lock.as_ref()), &replayed, &findings);
+        print_timeline(&run, &shrunk.trace, &replayed, &findings);
         findings.report(replayed.frames.len(), explained).print(false)?;
         print(args, &shrunk);
         args.source.print_reminder();

@@ -3,7 +3,7 @@
 use leasehold_model::description::{Description, Severity};
 use leasehold_model::verdict::{Verdict, Violation};
 use leasehold_sim::{Explanation, TraceFailure, failures};
-use leasehold_world::{LockFailure, Named, Property, Replay, Trace, counted};
+use leasehold_world::{LockFailure, Named, Property, PropertySet, Replay, Trace, counted};
 use serde_json::{Value, json};
 
 use crate::exit::ExitStatus;
@@ -82,6 +82,11 @@ impl Findings {
     pub(super) fn shown(&self) -> impl Iterator<Item = &Found> {
         let all = self.all.iter();
         all.filter(|it| it.severity != Severity::Harmless || Some(it.property) == self.wanted)
+    }
+
+    /// The violated properties, also the harmless ones.
+    pub(super) fn properties(&self) -> PropertySet {
+        self.all.iter().map(|found| found.property).collect()
     }
 
     pub(super) fn status(&self) -> ExitStatus {

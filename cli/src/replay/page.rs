@@ -1,11 +1,14 @@
 //! A replay as one page, without scripts or anything to load.
 
 use leasehold_draw::Diagram;
+use leasehold_model::description::describe_clients;
+use leasehold_model::verdict::summary;
 use leasehold_sim::{Explanation, Replayed, notes};
 use leasehold_world::counted;
 
+use super::answer::Reply;
 use super::findings::{Findings, Found};
-use super::{Run, time, time_unit};
+use super::{ONE_RUN, Run, time, time_unit};
 use crate::exit::ExitStatus;
 use crate::page::{document, element, escaped, with_code};
 use crate::report::Level;
@@ -16,10 +19,12 @@ const MAX_HEIGHT: f64 = 1_000.0;
 const NOTATION: &str = "c0 is a client, n0 a server, and c0/1 the first lease of c0. The state shows \
     whose key each server stores (- for none), and after the bar who believes that it holds the lock.";
 
+/// `replayed` is the run of `source`, or what is left of it after a reduction.
 pub(super) fn page(
     source: &Run,
     replayed: &Replayed<'_>,
     found: &Findings,
+    reply: Option<&Reply>,
     diagram: &Diagram,
 ) -> String {
     let Replayed { trace, explained, .. } = replayed;
@@ -29,30 +34,65 @@ pub(super) fn page(
         counted(trace.scope.clients(), "client"),
         counted(trace.scope.settings().nodes, "server"),
     );
+    let whole = counted(source.trace.steps.len(), "step");
+    let is_reduced = trace.steps.len() < source.trace.steps.len();
+    let run = if is_reduced { format!("{run}, reduced from {whole}") } else { run };
     let figure = figure(replayed, diagram);
-    let (level, verdict) = if found.status() == ExitStatus::Success {
-        (Level::Ok, "no failure in this run")
-    } else {
-        (Level::Error, "the lock fails in this run")
+    let (level, verdict) = match reply.filter(|reply| !reply.has_run()) {
+        Some(reply) => (reply.level(), reply.sentence()),
+        None if found.status() == ExitStatus::Success => {
+            (Level::Ok, "no failure in this run".to_owned())
+        }
+        None => (Level::Error, "the lock fails in this run".to_owned()),
     };
+    let is_one_run = source.lock.is_some() && !source.is_file && level == Level::Ok;
+    let mut remarks = Vec::from_iter(source.lock.iter().filter(|_| !source.is_file).map(summary));
+    match reply {
+        Some(reply) => remarks.extend(reply.paragraphs()),
+        None if is_one_run => remarks.push(ONE_RUN.to_owned()),
+        None => remarks.extend(source.is_file.then(|| describe_clients(&trace.scope))),
+    }
+    remarks.push(run);
     let mut shown = found.shown();
-    let main = shown.next().map_or(figure.clone(), |main| finding(main, &figure));
-    let others: String = shown.map(|other| finding(other, "")).collect();
+    let main = shown.next().map_or(figure.clone(), |main| finding(main, replayed, &figure));
+    let others: String = shown.map(|other| finding(other, replayed, "")).collect();
     let findings = main + &headed("Also in this run", &others);
     let reports: String = explained.iter().map(report).collect();
     let body = format!(
         "<header class=\"{}\">{}{}</header>\n<main>{findings}{}{}</main>\n\
          <footer><p>Settings: {}.</p><p>Written by leasehold {} from {}.</p></footer>",
         level.name(),
-        element("h1", verdict),
-        element("p", &run),
+        element("h1", &verdict),
+        paragraphs(&remarks),
         headed("What the clients report, and why", &reports),
         headed("All steps", &steps(replayed, found)),
-        escaped(&super::settings(trace, source.lock.as_ref())),
+        escaped(&super::settings(trace)),
         env!("CARGO_PKG_VERSION"),
         escaped(&source.name.to_string_lossy()),
     );
-    document(&format!("{verdict} · leasehold replay"), &body)
+    document(&format!("{} · leasehold replay", escaped(&verdict)), &body)
+}
+
+/// The page for an answer that has no run to show.
+pub(super) fn without_run(reply: &Reply) -> String {
+    let body = format!(
+        "<header class=\"{}\">{}{}</header>\n<footer><p>Written by leasehold {}.</p></footer>",
+        reply.level().name(),
+        element("h1", &reply.sentence()),
+        paragraphs(&[vec![reply.lock()], reply.paragraphs()].concat()),
+        env!("CARGO_PKG_VERSION"),
+    );
+    document(&format!("{} · leasehold replay", escaped(&reply.sentence())), &body)
+}
+
+fn paragraphs(texts: &[String]) -> String {
+    texts.iter().map(|text| format!("<p>{}</p>", with_code(text))).collect()
+}
+
+/// Where the shown steps have this failure. It may be only in those that were left out.
+fn step_of(found: &Found, replayed: &Replayed<'_>) -> Option<usize> {
+    let mut broken = replayed.replay.broken.iter();
+    broken.find(|(_, property)| *property == found.property).map(|(step, _)| *step)
 }
 
 fn headed(heading: &str, markup: &str) -> String {
@@ -63,8 +103,8 @@ fn link(step: usize) -> String {
     format!("<a href=\"#step-{step}\">Step {step}</a>")
 }
 
-fn finding(found: &Found, figure: &str) -> String {
-    let Found { step, named, remedy, .. } = found;
+fn finding(found: &Found, replayed: &Replayed<'_>, figure: &str) -> String {
+    let Found { named, remedy, .. } = found;
     let level = found.level().name();
     let cause = named.cause.map(|cause| {
         let (sentence, id) = (escaped(cause.sentence()), element("code", cause.id()));
@@ -74,7 +114,7 @@ fn finding(found: &Found, figure: &str) -> String {
         "<section class=\"cause {level}\"><p class=\"level\">{level} · {} · {}</p>{}{}\
          <p><strong>What to change.</strong> {}</p>{figure}<p>More: {}</p></section>\n",
         element("code", named.failure.id()),
-        link(*step),
+        step_of(found, replayed).map_or("not in the steps below".to_owned(), link),
         element("h2", named.failure.sentence()),
         cause.unwrap_or_default(),
         with_code(remedy),
@@ -129,7 +169,7 @@ fn steps(replayed: &Replayed<'_>, findings: &Findings) -> String {
     let notes = notes(replayed.trace).unwrap_or_default();
     for ((frame, note), number) in replayed.replay.frames.iter().zip(notes).zip(1..) {
         let mut note = escaped(&note.text);
-        for found in findings.in_step(number) {
+        for found in findings.shown().filter(|found| step_of(found, replayed) == Some(number)) {
             let (level, text) = (found.level().name(), escaped(&found.named.failure.labelled()));
             note += &format!("<p class=\"level {level}\">{text}</p>");
         }

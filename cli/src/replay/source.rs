@@ -20,6 +20,10 @@ pub(crate) struct Run {
     pub(crate) name: PathBuf,
     /// That of a seed ends with the violation that the user has asked for, or else with its last error.
     pub(crate) trace: Trace,
+    /// Whether it is the run in the user's trace file.
+    pub(super) is_file: bool,
+    /// Whether a search has found it, in place of the run that the user has named.
+    pub(super) is_new: bool,
     /// Whether the trace ends where the user has asked.
     pub(crate) is_cut_on_request: bool,
     /// Whether it is a seed of a description in which no client acquires the lock.
@@ -30,6 +34,20 @@ pub(crate) struct Run {
 }
 
 impl Run {
+    /// A run of `lock` that shows the failure which the user has asked for.
+    pub(super) fn showing(name: PathBuf, trace: Trace, lock: &Description) -> Run {
+        Run {
+            name,
+            trace,
+            is_file: false,
+            is_new: false,
+            is_cut_on_request: true,
+            is_never_acquired: false,
+            lock: Some(lock.clone()),
+            findings: None,
+        }
+    }
+
     /// Drops the steps after the main failure.
     pub(crate) fn end_at_main_failure(&mut self) {
         if let Some(main) = self.findings.as_ref().and_then(|all| all.shown().next()) {
@@ -48,7 +66,7 @@ pub(crate) struct Source {
     /// Your lock, which says what is an error. Without this, every failure is one, and a seed is
     /// a run of the built-in lock
     #[arg(long, value_name = "FILE", conflicts_with_all = OPTION_NAMES)]
-    description: Option<PathBuf>,
+    pub(super) description: Option<PathBuf>,
 }
 
 impl Source {
@@ -68,7 +86,9 @@ impl Source {
     ) -> Result<Run, Failure> {
         let name = self.title().unwrap_or_else(|| self.name.clone()).into();
         let trace = match (self.seed(), &self.description) {
-            (Some(seed), Some(path)) => return record(name, seed, path, property),
+            (Some(seed), Some(path)) => {
+                return record(name, seed, (path, &read_description(path)?), property);
+            }
             (Some(seed), None) => options.record(seed, property)?,
             (None, _) if property.is_some() => {
                 return Err(Failure::Argument(format!(
@@ -83,6 +103,8 @@ impl Source {
         Ok(Run {
             name,
             trace,
+            is_file: self.seed().is_none(),
+            is_new: false,
             is_cut_on_request: property.is_some(),
             is_never_acquired: false,
             lock,
@@ -123,7 +145,7 @@ impl Source {
                 "This was Leasehold's built-in lock. For a seed of `sim FILE`, add --description FILE."
             }
             (None, Some(_)) => {
-                "A trace keeps the lock that it was saved with. To test a fix, run `check` or `sim` again."
+                "This is a run of the lock that it was saved with, so it confirms no fix."
             }
             (Some(_), Some(_)) | (None, None) => return,
         };
@@ -132,15 +154,19 @@ impl Source {
 }
 
 /// Runs a seed of `sim FILE`, and judges it as that does.
-fn record(name: PathBuf, seed: u64, path: &Path, wanted: Option<Property>) -> Result<Run, Failure> {
-    let description = read_description(path)?;
-    let lock = simulated(path, &description)?;
+pub(super) fn record(
+    name: PathBuf,
+    seed: u64,
+    (path, description): (&Path, &Description),
+    wanted: Option<Property>,
+) -> Result<Run, Failure> {
+    let lock = simulated(path, description)?;
     let (outcome, mut trace) = record_plan(&lock.plan(seed));
     let steps: Vec<_> = outcome.broken.iter().map(|it| (it.step as usize, it.property)).collect();
     let mut verdict = Verdict::default();
     for &(_, property) in &steps {
         let violation =
-            violation_in_seed(&description, &lock, (seed, property), &AtomicBool::new(false));
+            violation_in_seed(description, &lock, (seed, property), &AtomicBool::new(false));
         verdict.add(violation.map_err(|error| Failure::Shrink { path: name.clone(), error })?);
     }
     let findings = Findings::of_verdict(&verdict, &steps, wanted);
@@ -154,9 +180,11 @@ fn record(name: PathBuf, seed: u64, path: &Path, wanted: Option<Property>) -> Re
     Ok(Run {
         name,
         trace,
+        is_file: false,
+        is_new: false,
         is_cut_on_request,
         is_never_acquired: outcome.stats.reports.of(ReportKind::Acquired) == 0,
-        lock: Some(description),
+        lock: Some(description.clone()),
         findings: Some(findings),
     })
 }

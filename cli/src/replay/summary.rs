@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use leasehold_model::description::Severity;
 use leasehold_model::verdict::summary;
-use leasehold_sim::{Explanation, Shrunk, shrink_keeping_durations};
+use leasehold_sim::{Explanation, shrink_keeping_durations};
 use leasehold_world::{Trace, counted};
 
-use super::findings::{Findings, Found};
+use super::findings::Findings;
 use super::source::Run;
 use crate::exit::ExitStatus;
 use crate::lock::{by_cause, same_cause, short_story};
@@ -16,24 +16,52 @@ use crate::report::{Level, Report, coloured};
 /// The most steps to print, so that the whole report fits on one screen.
 const MOST_LINES: usize = 20;
 
-pub(super) fn report(run: &Run, findings: &Findings, explained: &[Explanation]) -> Report<()> {
+/// The steps that lead to the main failure, if the run has one to show. The terminal, the page and the
+/// picture all show these.
+pub(super) fn reduced(run: &Run, findings: &Findings) -> Option<Trace> {
+    let main = findings.shown().next();
+    let main = main.filter(|main| main.severity == Severity::Error || run.is_cut_on_request)?;
+    let steps = run.trace.steps[..main.step].to_vec();
+    let failing = Trace { breaks: Some(main.property), steps, ..run.trace.clone() };
+    if run.is_new {
+        // Searches give only the steps that matter.
+        return Some(failing);
+    }
+    // The verdict stands even if the run cannot be shrunk.
+    Some(shrink_keeping_durations(&failing, &mut |_| true).map_or(failing, |shrunk| shrunk.trace))
+}
+
+pub(super) fn report(
+    run: &Run,
+    findings: &Findings,
+    reduced: Option<&Trace>,
+    explained: &[Explanation],
+) -> Report<()> {
     let mut report = Report::new(());
     let verdict = if findings.status() == ExitStatus::Success {
         coloured(Level::Ok, "passes")
     } else {
         coloured(Level::Error, "FAILS")
     };
-    let lock = run.lock.as_ref().map_or_else(|| super::settings(&run.trace, None), summary);
+    let lock = run.lock.as_ref().map_or_else(|| super::settings(&run.trace), summary);
     report.heading(1, format!("{} {verdict}: {lock}", run.name.display()));
 
     let groups = by_cause(findings.shown(), |it| (it.severity, it.named));
     for (index, (first, group)) in groups.into_iter().enumerate() {
-        let is_main = index == 0 && (first.severity == Severity::Error || run.is_cut_on_request);
-        let remedy = if is_main { first.remedy.as_str() } else { "" };
+        let steps = reduced.filter(|_| index == 0);
+        let remedy = if steps.is_some() { first.remedy.as_str() } else { "" };
         report.finding(first.level(), first.text() + &same_cause(&group), remedy);
-        if is_main {
-            add_steps(&mut report, run, first);
+        if let Some(trace) = steps {
+            let clients = counted(trace.scope.clients(), "client");
+            let nodes = counted(trace.scope.config.nodes(), "node");
+            let story = short_story(trace, MOST_LINES).join("\n");
+            report.code(format!(
+                "Reduced to the steps that matter, with {clients} and {nodes}:\n{story}"
+            ));
         }
+    }
+    if run.is_new {
+        return report;
     }
     if findings.status() == ExitStatus::Success {
         let causes: BTreeSet<_> = explained.iter().map(|it| it.failure.id()).collect();
@@ -41,25 +69,13 @@ pub(super) fn report(run: &Run, findings: &Findings, explained: &[Explanation]) 
             let causes = Vec::from_iter(causes).join(", ");
             report.finding(Level::Note, format!("causes of lost leases and errors: {causes}"), "");
         }
-        report.finding(Level::Ok, "no failure", "");
+        if reduced.is_none() {
+            report.finding(Level::Ok, "no failure in this run", "");
+        }
     }
     let steps = counted(run.trace.steps.len(), "step");
     let others =
         if findings.shown().count() > 1 { ", and --property NAME another failure" } else { "" };
     report.text(format!("--verbose shows all {steps}{others}."));
     report
-}
-
-fn add_steps(report: &mut Report<()>, run: &Run, found: &Found) {
-    let steps = run.trace.steps[..found.step].to_vec();
-    let failing = Trace { breaks: Some(found.property), steps, ..run.trace.clone() };
-    // The verdict stands even if the run cannot be shrunk.
-    let (title, trace) = match shrink_keeping_durations(&failing, &mut |_| true) {
-        Ok(Shrunk { trace, after, .. }) => {
-            let (clients, nodes) = (counted(after.clients, "client"), counted(after.nodes, "node"));
-            (format!("Reduced to the steps that matter, with {clients} and {nodes}:"), trace)
-        }
-        Err(_) => ("Its last steps:".to_owned(), failing),
-    };
-    report.code(format!("{title}\n{}", short_story(&trace, MOST_LINES).join("\n")));
 }
