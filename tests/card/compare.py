@@ -1,4 +1,4 @@
-"""Holds the model against real programs: fails if `test` finds a hazard that `check` denies."""
+"""Holds the model against real programs, with `leasehold test --description`."""
 
 import argparse
 import json
@@ -33,26 +33,15 @@ RECIPE_FILES = [
 # What makes homemade_lock the lock that `library = "custom"` describes.
 HOMEMADE = ["stops", "no_cleanup", "no_timeout"]
 
-# Tests mostly wait, but are inconclusive if they get no core in time. So builds and checks give way.
+# Tests mostly wait, but are inconclusive if they get no core in time. So other work gives way.
 NICE = ["nice", "-n", "19"]
 TESTS = threading.Semaphore(3)
 CHECKS = threading.Semaphore(1)
 
 
 @dataclass
-class Rule:
-    """A [[hazard]] of compare.toml, which describes the fields."""
-
-    names: list[str]
-    confirms: list[str] = field(default_factory=list)
-    explains: list[str] = field(default_factory=list)
-    outside: str = ""
-    seen: str = ""
-
-
-@dataclass
 class Row:
-    """A [[usage]] of usages.toml, and its program in compare.toml."""
+    """A [[usage]] of usages.toml, and its program in compare.toml; or a program of a [[claim]]."""
 
     library: str
     name: str
@@ -64,6 +53,8 @@ class Row:
     twin: str | None = None
     undecided: str | None = None
     driver: str = ""
+    untrue: list[str] | None = None
+    observed: str = ""
 
     def __post_init__(self) -> None:
         self.driver = self.driver or self.library
@@ -75,7 +66,7 @@ class Row:
         return {"library": self.library, "ttl": ttl, **tomllib.loads(self.fields)}
 
 
-def load() -> tuple[list[Row], list[Rule]]:
+def load() -> list[Row]:
     table = tomllib.loads((CARD / "compare.toml").read_text())
     programs = table["programs"]
     rows = [
@@ -90,7 +81,11 @@ def load() -> tuple[list[Row], list[Rule]]:
     if problems:
         raise CardError("\n".join(f"compare.toml: {problem}" for problem in problems))
     rows += [replace(row, driver=row.twin) for row in rows if row.twin]
-    return rows, [Rule(**rule) for rule in table["hazard"]]
+    for claim in table["claim"]:
+        for mode, untrue in claim.pop("untrue").items():
+            name = f"{claim['observed']} of {mode}"
+            rows.append(Row(**claim, name=name, mode=mode, untrue=untrue))
+    return rows
 
 
 def outdated_recipes(rows: list[Row]) -> Iterator[str]:
@@ -115,29 +110,18 @@ def toml_lines(table: dict[str, Any], prefix: str = "") -> Iterator[str]:
             yield f"{prefix}{key} = {json.dumps(value)}\n"
 
 
-def check(program: Path, row: Row, saved: Path) -> dict[str, Any]:
-    """Returns what `leasehold check` says about the row, with the durations of its program."""
-    description = row.description("2s")
-    if "renew_every" in description:
+def write_description(row: Row, saved: Path) -> Path:
+    """A row of usages.toml gets the durations of its program. A claim keeps those of production."""
+    description = row.description("2s" if row.untrue is None else "8s")
+    if "renew_every" in description and row.untrue is None:
         description["renew_every"] = "500ms"
     file = saved / "lock.toml"
     file.write_text("".join(toml_lines(description)))
-    command = [*NICE, str(program), "check", str(file), "--json", "--save", str(saved / "check")]
-    with CHECKS:
-        run = subprocess.run(command, check=False, capture_output=True, text=True)
-    (saved / "check.json").write_text(run.stdout)
-    if run.returncode not in (0, 1, 3) or not run.stdout:
-        raise CardError(f"check failed with exit code {run.returncode}\n{run.stderr}")
-    result: dict[str, Any] = json.loads(run.stdout)["files"][0]
-    # After an error, check cuts its remaining searches short.
-    has_error = any(finding["severity"] == "error" for finding in result["findings"])
-    if (result["truncated"] or result["unchecked"]) and not has_error:
-        raise CardError(f"check is incomplete: {result['unchecked'] or 'truncated'}")
-    return result
+    return file
 
 
 def test(program: Path, row: Row, saved: Path) -> dict[str, Any]:
-    """Returns what `leasehold test` says about the row's program."""
+    """Returns what `leasehold test` says about the row's program and description."""
     environment = dict(os.environ)
     if row.race:
         # Under faults, the program's exit code is ignored, so a race has to leave a file.
@@ -152,6 +136,7 @@ def test(program: Path, row: Row, saved: Path) -> dict[str, Any]:
         command = [RUN, row.driver, str(row.mode)]
         nodes = next(library.nodes for library in load_libraries() if library.name == row.library)
     arguments = ["--nodes", str(nodes), "--work", "^charging order", "--require", "all"]
+    arguments += ["--description", str(write_description(row, saved))]
     try:
         with TESTS:
             return test_report(program, saved / "test", [*arguments, "--", *command], environment)
@@ -161,33 +146,44 @@ def test(program: Path, row: Row, saved: Path) -> dict[str, Any]:
             raise CardError(f"the program has a data race\n{races[0].read_text()}")
 
 
-def disagreements(
-    row: Row, rules: list[Rule], checked: dict[str, Any], tested: dict[str, Any]
-) -> Iterator[str]:
-    violated = {finding["property"] for finding in checked["findings"]}
-    confirmed: set[str] = set()
+def gaps(row: Row, tested: dict[str, Any]) -> Iterator[str]:
+    """What the test or the check has left open."""
+    if (check := tested["description"]["check"]) not in ("passes", "fails"):
+        yield f"check is {check.replace('_', ' ')}"
     for hazard in tested["hazards"]:
-        name, verdict, reason = hazard["name"], hazard["verdict"], hazard["reason"] or ""
-        fitting = [r for r in rules if name in r.names and (verdict != "found" or r.seen in reason)]
-        if not fitting:
-            yield f"compare.toml has no entry for {name}: {reason or verdict}"
-        elif verdict == "found":
-            rule = fitting[0]
-            confirmed |= violated.intersection(rule.confirms)
-            properties = rule.confirms + rule.explains
-            if not rule.outside and violated.isdisjoint(properties):
-                denied = ", ".join(properties)
-                yield f"test finds {name} ({reason}), but the model violates none of: {denied}"
-        elif (name, verdict) == (row.undecided, "not_checked"):
-            continue
-        elif verdict not in ("clean", "not_applicable"):
-            yield f"{name} is {verdict.replace('_', ' ')}: {reason}"
-    if sorted(row.confirmed) != sorted(confirmed):
-        yield f"usages.toml should have: confirmed = {json.dumps(sorted(confirmed))}"
-    if row.name == RECIPE:
-        for command, result in (("check", checked), ("test --require all", tested)):
-            if not result["passed"]:
-                yield f"the recipe does not pass `{command}`"
+        name, verdict = hazard["name"], hazard["verdict"]
+        is_expected = (name, verdict) == (row.undecided, "not_checked")
+        if verdict in ("inconclusive", "not_checked") and not is_expected:
+            yield f"{name} is {verdict.replace('_', ' ')}: {hazard['reason']}"
+
+
+def usage_problems(row: Row, tested: dict[str, Any]) -> Iterator[str]:
+    """A row is true, so the model must predict all that it covers, even in a check that fails."""
+    hazards = {hazard["name"]: hazard for hazard in tested["hazards"]}
+    findings = tested["description"]["findings"]
+    for finding in findings:
+        name, properties = finding["hazard"], ", ".join(finding["properties"])
+        found = f"test finds {name} ({hazards[name]['reason']})"
+        if properties and finding["relation"] != "predicted":
+            yield f"{found}, but the model violates none of: {properties}"
+        elif not properties and not hazards[name]["plan"]:
+            yield f"{found} without any fault"
+    confirmed = sorted({name for finding in findings for name in finding["confirmed"]})
+    if sorted(row.confirmed) != confirmed:
+        yield f"usages.toml should have: confirmed = {json.dumps(confirmed)}"
+    if row.name == RECIPE and not tested["passed"]:
+        yield f"the recipe does not pass: {tested['summary']}"
+
+
+def claim_problems(row: Row, tested: dict[str, Any]) -> Iterator[str]:
+    standings = {field["name"]: field["standing"] for field in tested["description"]["fields"]}
+    untrue = [name for name, standing in standings.items() if standing == "contradicted"]
+    if untrue != row.untrue:
+        yield f"test contradicts {untrue}, and not {row.untrue}"
+    if tested["passed"] == bool(row.untrue):
+        yield f"the verdict is wrong: {tested['summary']}"
+    if not row.untrue and standings[row.observed] != "observed":
+        yield f"{row.observed} is {standings[row.observed].replace('_', ' ')}"
 
 
 def fails_if_stopped(program: Path, row: Row, saved: Path) -> Iterator[str]:
@@ -195,19 +191,22 @@ def fails_if_stopped(program: Path, row: Row, saved: Path) -> Iterator[str]:
     stopping = replace(row, fields=row.fields.replace('"continue"', '"stop"'))
     if stopping != row:
         saved.mkdir()
-        if not check(program, stopping, saved)["passed"]:
-            yield 'the recipe does not pass `check` with on_failure = "stop"'
+        file = write_description(stopping, saved)
+        command = [*NICE, str(program), "check", str(file), "--save", str(saved)]
+        with CHECKS:
+            run = subprocess.run(command, check=False, capture_output=True, text=True)
+        if run.returncode != 0:
+            yield f'the recipe fails `check` with on_failure = "stop"\n{run.stdout}{run.stderr}'
 
 
-def compare(program: Path, row: Row, rules: list[Rule]) -> list[str]:
+def compare(program: Path, row: Row) -> list[str]:
     saved = RUNS / row.driver / re.sub(r"\W+", "-", row.name)
     shutil.rmtree(saved, ignore_errors=True)
     saved.mkdir(parents=True)
     try:
-        with ThreadPoolExecutor() as beside:
-            checked = beside.submit(check, program, row, saved)
-            tested = test(program, row, saved)
-        problems = list(disagreements(row, rules, checked.result(), tested))
+        tested = test(program, row, saved)
+        own_problems = usage_problems if row.untrue is None else claim_problems
+        problems = [*gaps(row, tested), *own_problems(row, tested)]
         if row.name == RECIPE:
             problems += fails_if_stopped(program, row, saved / "stop")
             with TESTS:
@@ -219,7 +218,7 @@ def compare(program: Path, row: Row, rules: list[Rule]) -> list[str]:
 
 def main() -> int:
     try:
-        rows, rules = load()
+        rows = load()
     except CardError as error:
         sys.exit(str(error))
     names = list(dict.fromkeys(row.library for row in rows))
@@ -240,12 +239,12 @@ def main() -> int:
     failed = False
     # One thread for each library, so that no test waits for the build of another language.
     with ThreadPoolExecutor(len(names)) as pool:
-        results = pool.map(lambda row: compare(arguments.program, row, rules), rows)
+        results = pool.map(lambda row: compare(arguments.program, row), rows)
         for row, problems in zip(rows, results, strict=True):
             failed |= bool(problems)
             print(f"{row}: {'FAILED' if problems else 'ok'}", *problems, sep="\n  ", flush=True)
     if failed:
-        print(f"The output of each check and test is in {RUNS.relative_to(ROOT)}.")
+        print(f"The output of each test is in {RUNS.relative_to(ROOT)}.")
     return int(failed)
 
 

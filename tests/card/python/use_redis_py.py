@@ -36,9 +36,14 @@ def careful() -> None:
     work.work_carefully(new_lease)
 
 
-def renewed(joins: bool) -> None:
+def renewed(joins: bool, stops: bool = False) -> None:
     lock = work.default_clients()[0].lock(work.KEY, timeout=work.TTL, thread_local=False)
     stop = threading.Event()
+    failed = threading.Event()
+
+    def check() -> None:
+        if stops and failed.is_set():
+            raise RuntimeError(work.LOST)
 
     def renew() -> None:
         while not stop.wait(work.TTL / 4):
@@ -46,14 +51,17 @@ def renewed(joins: bool) -> None:
                 lock.reacquire()
             except RedisError as error:
                 print("renewal:", error, flush=True)
+                failed.set()
 
     renewer = threading.Thread(target=renew)
     with lock:
         renewer.start()
-        work.work(work.STEPS)
-        stop.set()
-        if joins:
-            renewer.join()
+        try:
+            work.work(work.STEPS, check)
+        finally:
+            stop.set()
+            if joins:
+                renewer.join()
 
 
 def fail_once() -> None:
@@ -87,6 +95,7 @@ work.main(
     careful,
     unjoined=lambda: renewed(joins=False),
     joined=lambda: renewed(joins=True),
+    until_failure=lambda: renewed(joins=True, stops=True),
     recipe=use_recipe,
     once=fail_once,
     wrong_client=use_wrong_client,

@@ -8,13 +8,20 @@ import (
 )
 
 // Lifecycle is a way to renew in the background and to stop; see ../../README.md.
-type Lifecycle int
+type Lifecycle struct {
+	// Watches ends the work when the lease ends.
+	Watches bool
+	// Stops ends the work and the renewer when a renewal fails.
+	Stops bool
+	// Sleeps and Joins say what comes between the cancel and the release.
+	Sleeps, Joins bool
+}
 
 // The lifecycles, which are named like their modes.
-const (
-	Unjoined Lifecycle = iota
-	Joined
-	Watchful
+var (
+	Unjoined = Lifecycle{}
+	Joined   = Lifecycle{Joins: true}
+	Watchful = Lifecycle{Watches: true, Stops: true, Joins: true}
 )
 
 // Run does the work under a lock that was asked for at the given time, and releases it.
@@ -34,7 +41,7 @@ func (l Lifecycle) Run(asked time.Time, renew, release func() error) error {
 			asked := time.Now()
 			if err := renew(); err == nil {
 				expiry.Reset(TTL - margin - time.Since(asked))
-			} else if log.Println("renewal:", err); l == Watchful {
+			} else if log.Println("renewal:", err); l.Stops {
 				lose()
 				return
 			}
@@ -43,7 +50,7 @@ func (l Lifecycle) Run(asked time.Time, renew, release func() error) error {
 
 	var err error
 	switch {
-	case l != Watchful:
+	case !l.Watches:
 		err = Work(context.Background(), Steps)
 	case time.Since(asked) > TTL-margin:
 		err = ErrLost
@@ -51,7 +58,10 @@ func (l Lifecycle) Run(asked time.Time, renew, release func() error) error {
 		err = Work(ctx, Steps)
 	}
 	close(stop)
-	if l != Unjoined {
+	if l.Sleeps {
+		time.Sleep(TTL / 4)
+	}
+	if l.Joins {
 		<-stopped
 	}
 	err = errors.Join(err, release())
