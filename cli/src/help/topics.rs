@@ -71,6 +71,10 @@ pub(super) const TOPICS: &[Topic] = &[
                 "leasehold test --work '^charging' -- pytest",
             ),
             (
+                "Test whether the description of the lock is true",
+                "leasehold test --description lock.toml -- python3 job.py",
+            ),
+            (
                 "Play the saved findings again",
                 "leasehold test --replay counterexamples -- python3 job.py",
             ),
@@ -84,9 +88,10 @@ pub(super) const TOPICS: &[Topic] = &[
             ("0", "no error was found; there may be warnings"),
             (
                 "1",
-                "an error was found, nothing was checked, or a failure of --require was not checked",
+                "an error was found, nothing was checked, a failure of --require was not checked, or \
+                 the description is untrue or fails `check`",
             ),
-            ("2", "an argument or a plan is invalid, or the command cannot be run"),
+            ("2", "an argument, plan or description is invalid, or the command cannot be run"),
             ("3", "a result is inconclusive, or the test was interrupted"),
             ("4", "there is no server, a port is in use, or a file cannot be written"),
         ],

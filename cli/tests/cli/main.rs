@@ -68,6 +68,8 @@ mod test_command;
 #[cfg(all(feature = "servers", target_os = "linux"))]
 mod test_copies;
 #[cfg(all(feature = "servers", target_os = "linux"))]
+mod test_description;
+#[cfg(all(feature = "servers", target_os = "linux"))]
 mod test_hazards;
 #[cfg(all(feature = "servers", target_os = "linux"))]
 mod test_keys;

@@ -17,6 +17,10 @@ const ONLY_SUSPECTED: [&str; 4] = [LIBRARY, RENEWER, CANCEL, ACQUIRE_TIMEOUT];
 /// A measured interval also has the time of a renewal, and the delays of the program's timer.
 const INTERVAL_NOISE_PERCENT: Micros = 10;
 
+/// A held renewal must arrive while its lease lasts, or the run would test the loss of the lock instead.
+const SHORT_HOLD: &str =
+    "a renewal is held back only briefly, so a long sleep or timeout can look like a join";
+
 /// What is known about a field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -44,7 +48,7 @@ pub struct Field {
     pub line: usize,
     /// What is known about it.
     pub standing: Standing,
-    /// Why, unless it was observed.
+    /// Why. For an observed field, a limit of the evidence, or nothing.
     pub reason: String,
 }
 
@@ -169,6 +173,9 @@ fn by_hazards(
     }
     match missing_evidence(sides, &refuting, findings) {
         Some(reason) => (Standing::NotObserved, reason),
+        None if refuting.contains(&Hazard::RenewalAfterOwnRelease) => {
+            (Standing::Observed, SHORT_HOLD.to_owned())
+        }
         None => (Standing::Observed, String::new()),
     }
 }

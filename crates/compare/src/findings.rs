@@ -34,7 +34,7 @@ pub struct Finding {
     pub scope: Scope,
     /// What it means for the description.
     pub relation: Relation,
-    /// Why, unless it is predicted or contradicts.
+    /// Why, unless it contradicts.
     pub reason: String,
     /// If it contradicts: the fields that may be untrue, the likeliest first.
     pub suspects: Vec<&'static str>,
@@ -77,7 +77,7 @@ fn finding(sides: Sides<'_>, hazard: Hazard, scope: Scope, found: &adversary::Fi
 
 fn relation(sides: Sides<'_>, rule: &Rule, plan: &Plan) -> (Relation, String) {
     if is_predicted(sides, rule) {
-        return (Relation::Predicted, String::new());
+        return (Relation::Predicted, "`check` does not rule it out".to_owned());
     }
     let description = &sides.file.description;
     let missing = plan.steps.iter().find_map(|step| missing_fault(step.fault, description));

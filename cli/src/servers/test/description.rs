@@ -145,17 +145,26 @@ impl Described {
         if !observed.is_empty() {
             messages.push((Level::Ok, format!("observed: {}", observed.join(", ")), String::new()));
         }
+        let limited = with(Standing::Observed).filter(|it| !it.reason.is_empty());
+        messages.extend(
+            limited.map(|it| (Level::Note, format!("{}: {}", it.name, it.reason), String::new())),
+        );
         messages
     }
 
     fn failed_check(&self) -> Option<Message> {
-        let level = match self.comparison.check {
+        let command = format!("`leasehold check {}`", shell_word(&self.path));
+        let (level, advice) = match self.comparison.check {
             Status::Passes => return None,
-            Status::Incomplete => Level::Warning,
-            Status::Fails | Status::NotChecked => Level::Error,
+            Status::Incomplete => (
+                Level::Warning,
+                format!("Unless you stopped it, see whether {command} has enough memory."),
+            ),
+            Status::Fails | Status::NotChecked => {
+                (Level::Error, format!("Make {command} pass first."))
+            }
         };
         let text = format!("{}, so it rules nothing out.", self.headline()?);
-        let advice = format!("Make `leasehold check {}` pass first.", shell_word(&self.path));
         Some((level, text, advice))
     }
 
@@ -226,7 +235,7 @@ impl Described {
                     (TestResult::Failed, format!("{text} {advice}"))
                 }
                 Standing::Differs => (TestResult::Warning, field.reason.clone()),
-                Standing::Observed => (TestResult::Passed, String::new()),
+                Standing::Observed => (TestResult::Passed, field.reason.clone()),
                 Standing::NotObserved | Standing::NotObservable => {
                     (TestResult::Skipped, format!("not observed: {}", field.reason))
                 }
