@@ -25,13 +25,13 @@ use crate::layout::shell_word;
 use crate::output::{Kind, check_files, write};
 use crate::report::{Level, Report};
 use crate::root_causes;
+use crate::sim::SeedOptions;
 #[cfg(servers)]
 use crate::sim::client;
-use crate::sim::{SeedOptions, parse_property};
 use answer::Reply;
 pub(crate) use findings::Findings;
 pub(crate) use ignored::GivenOptions;
-use recheck::Loaded;
+use recheck::{Loaded, Wanted};
 pub(crate) use source::{Run, Source};
 
 /// What the pass of a seed is worth.
@@ -65,8 +65,8 @@ pub(crate) struct ReplayArgs {
     seed_options: SeedOptions,
     /// Show the seed up to this failure, such as two_holders. With --description, search the lock
     /// for it if the seed does not have it
-    #[arg(long, value_parser = parse_property, help_heading = OUTPUT)]
-    property: Option<Property>,
+    #[arg(long, value_parser = Wanted::parse, help_heading = OUTPUT)]
+    property: Option<Wanted>,
     /// The seed is one of `sim --client`
     #[cfg(servers)]
     #[arg(long, conflicts_with_all = crate::sim::OPTION_NAMES, help_heading = RESEARCH)]

@@ -103,12 +103,15 @@ impl Reply {
         summary(&self.lock)
     }
 
-    /// The reply in one sentence.
-    pub(super) fn sentence(&self) -> String {
-        let (file, asked) = (printable(&self.path.to_string_lossy()), self.asked.id());
+    /// The reply in one sentence, which calls the lock `subject`.
+    pub(super) fn sentence(&self, subject: &str) -> String {
+        let asked = self.asked.id();
         if let Some((found, severity)) = self.found() {
-            let what = if found == self.asked {
-                format!("still has {asked}")
+            // The general name of a violation covers its more precise ones.
+            let covers =
+                |it: &Property| it.failure() == self.asked && it.failures().contains(&found);
+            let what = if found == self.asked || Property::ALL.iter().any(covers) {
+                format!("still has {}", found.id())
             } else {
                 format!("has {}, which can hide {asked}", found.id())
             };
@@ -118,13 +121,13 @@ impl Reply {
                 Severity::Allowed => ", which it allows",
                 Severity::Harmless => ", which is harmless by itself",
             };
-            return format!("{file} {what}{rating}");
+            return format!("{subject} {what}{rating}");
         }
         match self.result() {
-            Status::Passes => format!("{file} does not have {asked}"),
-            Status::Incomplete => format!("TRUNCATED: {file} may still have {asked}"),
+            Status::Passes => format!("{subject} does not have {asked}"),
+            Status::Incomplete => format!("TRUNCATED: {subject} may still have {asked}"),
             Status::NotChecked | Status::Fails => {
-                format!("NOT CHECKED: {file} may still have {asked}")
+                format!("NOT CHECKED: {subject} may still have {asked}")
             }
         }
     }
@@ -202,10 +205,11 @@ impl Reply {
         for (level, text) in self.remarks() {
             report.finding(level, text, "");
         }
+        let sentence = self.sentence(&printable(&self.path.to_string_lossy()));
         // A run comes with its remedy.
         let found = self.search().and_then(|answer| answer.found.as_ref());
         let remedy = found.filter(|_| !self.has_run()).map_or("", |found| &found.remedy);
-        report.finding(self.level(), format!("{}.\n{}", self.sentence(), self.basis()), remedy);
+        report.finding(self.level(), format!("{sentence}.\n{}", self.basis()), remedy);
     }
 
     /// The whole report, if there is no run to show.

@@ -38,8 +38,11 @@ pub(super) fn page(
     let is_reduced = trace.steps.len() < source.trace.steps.len();
     let run = if is_reduced { format!("{run}, reduced from {whole}") } else { run };
     let figure = figure(replayed, diagram);
-    let (level, verdict) = match reply.filter(|reply| !reply.has_run()) {
-        Some(reply) => (reply.level(), reply.sentence()),
+    let (level, verdict) = match reply {
+        Some(reply) if reply.has_run() && found.status() != ExitStatus::Success => {
+            (Level::Error, reply.sentence("the lock"))
+        }
+        Some(reply) => (reply.level(), reply.sentence("the lock")),
         None if found.status() == ExitStatus::Success => {
             (Level::Ok, "no failure in this run".to_owned())
         }
@@ -78,11 +81,11 @@ pub(super) fn without_run(reply: &Reply) -> String {
     let body = format!(
         "<header class=\"{}\">{}{}</header>\n<footer><p>Written by leasehold {}.</p></footer>",
         reply.level().name(),
-        element("h1", &reply.sentence()),
+        element("h1", &reply.sentence("the lock")),
         paragraphs(&[vec![reply.lock()], reply.paragraphs()].concat()),
         env!("CARGO_PKG_VERSION"),
     );
-    document(&format!("{} · leasehold replay", escaped(&reply.sentence())), &body)
+    document(&format!("{} · leasehold replay", escaped(&reply.sentence("the lock"))), &body)
 }
 
 fn paragraphs(texts: &[String]) -> String {

@@ -7,7 +7,7 @@ use leasehold_model::description::Description;
 use leasehold_model::recheck::{Question, Sampled};
 use leasehold_model::verdict::ensure_simulable;
 use leasehold_sim::{DescribedLock, ENOUGH_SEEDS, Replayed, shrink_keeping_durations};
-use leasehold_world::{Property, PropertySet, Trace, failure_of};
+use leasehold_world::{LockFailure, Property, PropertySet, Trace, failure_of};
 
 use super::ReplayArgs;
 use super::answer::{Evidence, Reply};
@@ -17,6 +17,23 @@ use crate::exit::Failure;
 use crate::layout::printable;
 use crate::lock::{read_description, simulated, violation_in_seed};
 use crate::progress::{progress_bar, stop_on_signal};
+use crate::sim::parse_property;
+
+/// The value of --property.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Wanted {
+    property: Property,
+    /// The user's name for it, if that is one of the property's failures.
+    failure: Option<LockFailure>,
+}
+
+impl Wanted {
+    pub(super) fn parse(name: &str) -> Result<Wanted, String> {
+        let property = parse_property(name)?;
+        let failure = LockFailure::named(name).filter(|it| property.failures().contains(it));
+        Ok(Wanted { property, failure })
+    }
+}
 
 /// What `replay` has to show.
 #[expect(clippy::large_enum_variant, reason = "there is only one")]
@@ -37,15 +54,15 @@ struct Asking<'a> {
 
 pub(super) fn load(args: &ReplayArgs) -> Result<Loaded, Failure> {
     let source = &args.source;
-    if let (Some(seed), Some(path), Some(property)) =
+    if let (Some(seed), Some(path), Some(wanted)) =
         (source.seed(), &source.description, args.property)
     {
         let lock = &read_description(path)?;
-        let question = Question::new(lock, property);
+        let question = Question::new(lock, wanted.property);
         let name = source.title().unwrap_or_default().into();
-        return Asking { path, lock, question, is_quiet: args.json }.of_seed(name, seed, property);
+        return Asking { path, lock, question, is_quiet: args.json }.of_seed(name, seed, wanted);
     }
-    let run = source.load(&args.seed_options, args.property)?;
+    let run = source.load(&args.seed_options, args.property.map(|wanted| wanted.property))?;
     let (Some(path), Some(lock), true) = (&source.description, &run.lock, run.is_file) else {
         return Ok(Loaded::Run(run));
     };
@@ -58,8 +75,9 @@ pub(super) fn load(args: &ReplayArgs) -> Result<Loaded, Failure> {
 }
 
 impl Asking<'_> {
-    fn of_seed(&self, name: PathBuf, seed: u64, property: Property) -> Result<Loaded, Failure> {
-        let reply = Reply::new(self.path, self.lock, property.for_real_clients().failure());
+    fn of_seed(&self, name: PathBuf, seed: u64, wanted: Wanted) -> Result<Loaded, Failure> {
+        let Wanted { property, failure } = wanted;
+        let reply = Reply::new(self.path, self.lock, failure.unwrap_or(property.failure()));
         if ensure_simulable(self.lock).is_err() {
             return self.search(reply, None);
         }

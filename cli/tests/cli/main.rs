@@ -39,12 +39,14 @@ mod input_files;
 mod libraries;
 #[cfg(feature = "servers")]
 mod libraries_counted;
+mod one_result;
 mod output;
 #[cfg(all(feature = "servers", target_os = "linux"))]
 mod output_files;
 mod own_lock;
 mod parsers;
 mod proxy;
+mod recheck;
 mod released_files;
 #[cfg(feature = "servers")]
 mod released_json;

@@ -95,9 +95,9 @@ fn a_failing_seed_fits_a_screen_and_passes_after_the_fix() {
         if error["failure"] == "works_after_expiry" {
             folder.expect(&format!("{command} --verbose"), 1, "DELAYED: ");
         }
-        folder.write("lock.toml", safe(Library::GoRedsync));
-        folder.expect(&format!("{command} --html run.html"), 0, "This run does not have");
-        assert!(folder.read("run.html").contains("no failure in this run"));
+        folder.write("lock.toml", safe(Library::GoRedsync) + "nodes = 1");
+        folder.expect(&format!("{command} --html run.html"), 0, "ok: lock.toml does not have");
+        assert!(folder.read("run.html").contains("<h1>the lock does not have"));
     }
 }
 

@@ -1,0 +1,100 @@
+//! The terminal, pages, pictures and JUnit reports give the same result for a description.
+
+use std::collections::BTreeMap;
+
+use leasehold_model::description::Library;
+
+use crate::own_lock::Folder;
+use crate::workflow::safe;
+
+const RACY: &str = "library = 'go-redsync'\nnodes = 1\nttl = '8s'\nrenew_every = '2s'\n\
+    lifecycle = { stop = ['cancel', 'release'], work_ends = 'never' }\n";
+
+#[test]
+fn a_failure_ends_with_a_fix_for_each_error_and_leaves_the_method_to_verbose() {
+    let folder = Folder::with("lock.toml", RACY);
+    for command in ["check", "sim"] {
+        let output = folder.run(&format!("{command} lock.toml"), 1);
+        let (_, ending) = output.split_once("errors to fix in lock.toml:").expect(command);
+        assert!(ending.lines().count() < 23 && !output.contains("Model: "), "{output}");
+        assert_eq!(ending.matches('→').count(), output.matches("\nerror: ").count(), "{output}");
+        for name in ["renewal_after_own_release", "two_holders", "works_after_expiry"] {
+            assert!(ending.contains(name), "{output}");
+        }
+        folder.expect(&format!("{command} lock.toml --verbose"), 1, "Model: ");
+        assert!(folder.json(&format!("{command} lock.toml"), 1).to_string().contains("Model: "));
+    }
+}
+
+#[test]
+fn the_page_and_the_picture_of_a_seed_have_the_steps_of_the_terminal() {
+    let folder = Folder::with("lock.toml", RACY);
+    let seed = &folder.json("sim lock.toml", 1)["findings"][0]["seed"];
+    let line = format!("replay {seed} --description lock.toml --html a.html --svg a.svg");
+    let rows = || folder.read("a.html").matches("<tr id=").count();
+    let output = folder.run(&line, 1);
+    let number = |line: &str| line.split_whitespace().next()?.parse::<usize>().ok();
+    let last = output.lines().filter(|line| line.starts_with("    ")).filter_map(number).max();
+    assert_eq!(Some(rows()), last, "{output}");
+    assert!(folder.read("a.svg").contains(&format!("Step {}: ", rows())));
+    folder.run(&format!("{line} --verbose"), 1);
+    assert!(Some(rows()) > last);
+}
+
+#[test]
+fn pictures_name_every_library() {
+    for library in Library::ALL {
+        let name = if library == Library::Custom { "a home-made lock" } else { library.name() };
+        let folder = Folder::with("lock.toml", safe(library));
+        folder.run("replay 0 --description lock.toml --save a.trace", 0);
+        folder.ended("replay a.trace --svg a.svg");
+        assert!(folder.read("a.svg").contains(&format!("Lock: {name}")), "{name}");
+    }
+}
+
+#[cfg(all(feature = "servers", target_os = "linux"))]
+#[test]
+fn validate_names_the_library() {
+    let folder = Folder::with("lock.toml", RACY);
+    folder.run("check lock.toml --save .", 1);
+    folder.expect("validate lock-renewal_after_own_release.trace", 0, "go-redsync (stop: cancel");
+}
+
+/// The result of each test that a command reports for a description.
+fn junit(command: &str, text: &str, code: i32) -> BTreeMap<String, String> {
+    let folder = Folder::with("lock.toml", text);
+    folder.run(&format!("{command} lock.toml --junit a.xml"), code);
+    let xml = folder.read("a.xml");
+    let document = roxmltree::Document::parse(&xml).unwrap();
+    let cases = document.descendants().filter(|node| node.has_tag_name("testcase"));
+    let entry = |case: roxmltree::Node| {
+        let result = case.first_element_child().map(|child| child.tag_name().name());
+        let result = result.filter(|name| *name != "system-out").unwrap_or("passed");
+        (case.attribute("name").unwrap().to_owned(), result.to_owned())
+    };
+    cases.map(entry).collect()
+}
+
+#[test]
+fn a_test_that_has_failed_passes_after_its_fix() {
+    let careless =
+        "library = 'custom'\nttl = '8s'\nrenew_every = 'never'\nlifecycle.work_ends = 'never'";
+    for (before, after) in [
+        (RACY.to_owned(), safe(Library::GoRedsync) + "nodes = 1"),
+        (careless.to_owned(), safe(Library::Custom)),
+    ] {
+        for command in ["check", "sim"] {
+            let after = junit(command, &after, 0);
+            for (name, _) in junit(command, &before, 1).iter().filter(|(_, it)| *it == "failure") {
+                assert_eq!(after.get(name).map(String::as_str), Some("passed"), "{command} {name}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_test_that_was_not_decided_is_skipped() {
+    let tests = junit("check", &RACY.replace(", work_ends = 'never'", ""), 1);
+    // The first is only assumed, and the searches for the second end early.
+    assert_eq!([&tests["works_after_expiry"], &tests["key_outlives_ttl"]], ["skipped"; 2]);
+}

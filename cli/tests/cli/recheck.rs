@@ -1,0 +1,157 @@
+//! `replay --description` asks whether a lock still has a failure, and only a search says no.
+
+use serde_json::json;
+
+use crate::own_lock::Folder;
+
+const RACY: &str = "library = 'go-redsync'\nnodes = 1\nttl = '8s'\nrenew_every = '2s'\n\
+    lifecycle.stop = ['cancel', 'release']\nlifecycle.work_ends = 'never'\noptions.tries = 1\n";
+const RACE: &str = "renewal_after_own_release";
+
+fn joined() -> String {
+    RACY.replace("'cancel', ", "'cancel', 'join', ")
+}
+
+fn fixed() -> String {
+    joined().replace("never", "at_expiry")
+}
+
+/// A folder with the traces that `command` saves for a description.
+fn failing(command: &str, text: &str) -> Folder {
+    let folder = Folder::with("lock.toml", text);
+    folder.run(&format!("{command} lock.toml --save ."), 1);
+    folder
+}
+
+/// The field `answer` of a replay with this description.
+fn answer(folder: &Folder, run: &str, text: &str, code: i32) -> serde_json::Value {
+    folder.write("new.toml", text);
+    let result = folder.json(&format!("replay {run} --description new.toml"), code);
+    assert_eq!(result["passed"], code == 0);
+    result["answer"].clone()
+}
+
+#[test]
+fn no_seed_confirms_a_wrong_fix() {
+    let folder = Folder::with("lock.toml", RACY);
+    let sleeps = RACY.replace("'cancel', ", "'cancel', 'sleep', ");
+    let mut searches = 0;
+    for seed in 0..4 {
+        for text in [&sleeps, &RACY.replace("8s", "9s")] {
+            let answer = answer(&folder, &format!("{seed} --property {RACE}"), text, 1);
+            assert_eq!(answer["result"], "present");
+            searches += usize::from(answer["is_new_run"] == true);
+        }
+    }
+    assert!(searches > 0);
+}
+
+#[test]
+fn a_seed_confirms_a_fix_only_with_a_search() {
+    let folder = Folder::with("lock.toml", fixed());
+    folder.expect("replay 0 --description lock.toml", 0, "One run confirms no fix");
+    let answer = answer(&folder, &format!("0 --property {RACE}"), &fixed(), 0);
+    assert_eq!((&answer["result"], &answer["seeds"]), (&json!("absent"), &json!(1_000)));
+}
+
+#[test]
+fn a_saved_trace_is_a_regression_test() {
+    for (command, prefix) in [("check", "lock"), ("sim", "lock-sim")] {
+        let (folder, trace) = (failing(command, RACY), format!("{prefix}-{RACE}.trace"));
+        assert_eq!(answer(&folder, &trace, RACY, 1)["is_new_run"], false, "{command}");
+        assert_eq!(answer(&folder, &trace, &fixed(), 0)["result"], "absent");
+        // The renewal takes the lock again, which violates another property with the same name.
+        for wrong in
+            ["lifecycle.renewer = ['check_flag', 'extend']", "options.set_nx_on_extend = true"]
+        {
+            let answer = answer(&folder, &trace, &format!("{RACY}{wrong}"), 1);
+            assert_eq!(answer["result"], "present", "{wrong}");
+        }
+    }
+}
+
+#[test]
+fn a_new_run_can_be_saved_and_no_run_replaces_no_file() {
+    let folder = failing("check", RACY);
+    let line =
+        format!("replay lock-{RACE}.trace --description new.toml --save new.trace --html a.html");
+    folder.write("new.toml", RACY.replace("'cancel', ", "'cancel', 'sleep', "));
+    folder.expect(&line, 1, "a new run of new.toml FAILS");
+    folder.expect("replay new.trace", 1, "stop: cancel, sleep, release");
+    let saved = folder.read("new.trace");
+    folder.write("new.toml", fixed());
+    folder.expect(&line, 0, "--save is ignored");
+    assert_eq!(folder.read("new.trace"), saved);
+    assert!(folder.read("a.html").contains(&format!("<h1>the lock does not have {RACE}</h1>")));
+}
+
+#[test]
+fn another_error_is_named_and_does_not_cut_the_search_short() {
+    let (folder, trace) = (failing("check", RACY), format!("lock-{RACE}.trace"));
+    let answer = answer(&folder, &trace, &joined(), 0);
+    assert_eq!(answer["other_errors"], json!(["works_after_expiry"]));
+    folder.write("all.toml", joined() + "properties.allow = ['works_after_expiry']");
+    let complete = folder.json("check all.toml", 0);
+    let searches = complete["files"][0]["searches"].as_array().unwrap().iter();
+    assert_eq!(answer["states"], searches.map(|it| it["states"].as_u64().unwrap()).sum::<u64>());
+}
+
+#[test]
+fn to_allow_a_failure_does_not_remove_it() {
+    let folder = failing("check", RACY);
+    let sleeps = fixed().replace("join", "sleep");
+    folder.write("new.toml", format!("{sleeps}properties.allow = ['{RACE}']"));
+    let line = format!("replay lock-{RACE}.trace --description new.toml");
+    folder.expect(&line, 0, &format!("new.toml still has {RACE}, which it allows"));
+}
+
+#[test]
+fn what_is_only_assumed_or_sampled_confirms_no_fix() {
+    let folder = failing("check", RACY);
+    let work = "lock-works_after_expiry.trace";
+    assert_eq!(answer(&folder, work, &fixed(), 0)["result"], "absent");
+    for (run, text, remedy) in [
+        (work, RACY.replace("lifecycle.work_ends = 'never'", ""), "set lifecycle.work_ends"),
+        ("0 --property adopted_twice", fixed(), "no search of this description"),
+        ("0 --property two_holders", fixed().replace("nodes = 1", "nodes = 6"), "nodes = 3"),
+    ] {
+        let answer = answer(&folder, run, &text, 1);
+        assert_eq!(answer["result"], "not_checked");
+        assert!(answer["unchecked"][0].as_str().unwrap().contains(remedy), "{answer}");
+    }
+}
+
+#[test]
+fn a_lock_that_only_one_command_can_run_gets_an_answer() {
+    let folder = failing("check", RACY);
+    let fails_over = fixed() + "faults = ['failover']";
+    assert_eq!(answer(&folder, "0 --property two_holders", &fails_over, 1)["result"], "present");
+    let large = RACY.replace("nodes = 1", "nodes = 6");
+    assert_eq!(answer(&folder, &format!("lock-{RACE}.trace"), &large, 1)["result"], "present");
+}
+
+#[test]
+fn a_pass_names_what_the_description_no_longer_has() {
+    let lock = "library = 'redis-py'\nttl = '8s'\nrenew_every = 'never'\nlifecycle.work_ends = 'at_expiry'\n";
+    for (line, text, words) in [
+        ("faults = ['amnesia']", lock.to_owned(), "the fault \"amnesia\""),
+        ("clocks.jump = '7s'", lock.to_owned(), "a wrong clock"),
+        ("faults = ['amnesia']", lock.replace("redis-py", "redisson"), "one of redis-py"),
+    ] {
+        let folder = failing("check", &format!("{lock}{line}"));
+        folder.write("new.toml", text);
+        folder.expect("replay lock-two_holders.trace --description new.toml", 0, words);
+    }
+}
+
+#[test]
+fn the_answer_has_the_name_that_was_asked_for() {
+    let safe = crate::workflow::safe(leasehold_model::description::Library::Custom);
+    let folder = Folder::with("lock.toml", safe.replace("release = 'compare'", "release = 'del'"));
+    let ask = |name| format!("replay 0 --description lock.toml --property {name}");
+    for name in ["deleted_by_anothers_release", "own-keys-only"] {
+        folder.expect(&ask(name), 1, "lock.toml still has deleted_by_anothers_release");
+    }
+    folder.write("lock.toml", &safe);
+    folder.expect(&ask("no_ttl"), 0, "lock.toml does not have no_ttl");
+}
