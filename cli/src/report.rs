@@ -56,7 +56,7 @@ impl<T: Serialize> Report<T> {
         self.blocks.push(Block::Text(shown(text)));
     }
 
-    /// Adds an entry of a list. All its lines but the first are indented.
+    /// Adds an entry of a list.
     pub(crate) fn item(&mut self, text: impl Into<String>) {
         self.blocks.push(Block::Item(shown(text)));
     }
@@ -131,7 +131,7 @@ impl<T: Serialize> Report<T> {
                     format!("{gap}{bold}{}{bold:#}", wrapped(heading, 0))
                 }
                 Block::Text(text) => wrapped(text, 0),
-                Block::Item(text) => wrapped(text, 2),
+                Block::Item(text) => wrapped(&format!("- {text}"), 2),
                 Block::Code(text) => columns
                     .map_or_else(|| indented(text), |columns| fitted(&indented(text), columns)),
                 Block::Verbatim(text) => indented(text),
@@ -163,7 +163,8 @@ impl<T: Serialize> Report<T> {
             in_list = is_item;
             text += &match block {
                 Block::Heading { depth, text } => format!("{} {text}", "#".repeat(*depth)),
-                Block::Text(text) | Block::Item(text) => text.clone(),
+                Block::Text(text) => text.clone(),
+                Block::Item(text) => format!("- {text}"),
                 Block::Code(text) | Block::Verbatim(text) => {
                     format!("```text\n{}\n```", text.trim_end())
                 }
