@@ -317,13 +317,24 @@ pub(super) const TOPICS: &[Topic] = &[
                 "leasehold replay race.trace --html race.html",
             ),
             ("Show one run of `sim lock.toml`", "leasehold replay 76 --description lock.toml"),
+            (
+                "Ask whether a lock still has a saved failure",
+                "leasehold replay race.trace --description lock.toml",
+            ),
             ("Show one run of the built-in lock", "leasehold replay 1 --lifecycle detached"),
         ],
-        notes: &[],
+        notes: &[
+            "With --description, a trace or a seed with --property asks whether your lock still has \
+             that failure. If the old run does not show it, `check` and `sim` search for it.",
+        ],
         exit_codes: &[
-            ("0", "the run has no failure, or none that is an error for --description"),
-            ("1", "the run has a failure"),
+            (
+                "0",
+                "the run or the search has no failure, or none that is an error for --description",
+            ),
+            ("1", "the run has a failure, or the search could not look for it"),
             INVALID_FILE,
+            ("3", "the search was stopped by Ctrl-C or a lack of memory"),
             FILE_ERROR,
         ],
     },
