@@ -16,6 +16,7 @@ pub mod canonical;
 pub mod client;
 mod conformance;
 mod connections;
+mod described_order;
 pub mod effects;
 mod enabled;
 mod enum_table;

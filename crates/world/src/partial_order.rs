@@ -17,6 +17,8 @@
 //! if commands can be refused, if a node can have two primaries, or if the client is paused. Then
 //! none is taken early. A `touch` that could run *after* a release
 //! is never taken early either, because a property is about that order.
+//!
+//! Described lifecycles have [further reductions](crate::described_order).
 
 use leasehold_protocol::{Command, Extend};
 
@@ -30,8 +32,15 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
     /// Takes all invisible steps. This makes paths shorter, so it must not be used when the length
     /// of a path matters.
     pub fn take_invisible_steps(&mut self, scope: &Scope) {
+        self.take_steps_early(scope);
+        if scope.is_custom() {
+            self.forget_what_is_over(scope);
+        }
+    }
+
+    fn take_steps_early(&mut self, scope: &Scope) {
         let refuses = scope.settings().faults.refusals > 0;
-        if self.faults.may_disconnect()
+        if self.faults_that_need_late_steps(scope).may_disconnect()
             || refuses
             || scope.settings().planned_failovers
             || self.nodes.iter().any(|node| node.scripts_lost)
@@ -50,28 +59,35 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
         self.violations = violations;
     }
 
+    #[inline]
     fn take_invisible_step(&mut self, scope: &Scope, c: u8, n: u8) -> bool {
         let client = &self.clients[usize::from(c)];
-        let pipe = self.pipes[usize::from(c)][usize::from(n)];
-        let mut ignored = Effects::default();
-        for index in 0..pipe.len() {
-            let Some(message) = pipe.get(index) else { return false };
-            let without_effect = client.only_cleans_up()
-                || client.ignores(message.command())
-                || message.is_abandoned();
-            if without_effect && pipe.may_arrive(index, scope.ordered()) {
-                self.reply(scope, c, n, index as u8, &mut ignored);
-                return true;
-            }
-            if !client.only_cleans_up() {
-                continue;
-            }
-            if pipe.may_run(index, scope.ordered()) && self.changes_nothing(scope, c, n, message) {
-                self.run(scope, c, n, index as u8, &mut ignored);
-                return true;
-            }
+        let pipe = &self.pipes[usize::from(c)][usize::from(n)];
+        if pipe.is_empty() {
+            return false;
         }
-        false
+        let is_invisible = |&(index, is_reply): &(u8, bool)| {
+            pipe.get(index.into()).is_some_and(|message| {
+                if is_reply {
+                    client.only_cleans_up()
+                        || client.ignores(message.command())
+                        || message.is_abandoned()
+                        || self.only_acknowledges(scope, c, message)
+                } else {
+                    client.only_cleans_up() && self.changes_nothing(scope, c, n, message)
+                        || self.is_last_release(scope, c, n, message)
+                }
+            })
+        };
+        let Some((index, is_reply)) = pipe.deliverable(scope.ordered()).find(is_invisible) else {
+            return false;
+        };
+        if is_reply {
+            self.reply(scope, c, n, index, &mut Effects::default());
+        } else {
+            self.run(scope, c, n, index, &mut Effects::default());
+        }
+        true
     }
 
     /// Whether running `message` is invisible, now and later.

@@ -8,6 +8,7 @@
 
 mod acquisition;
 mod calls;
+mod future;
 mod renewer;
 mod stop;
 
@@ -29,7 +30,7 @@ use crate::time::WorldTime;
 struct PreviousRenewal<I>(Round<I>);
 
 impl<I: Hash> Hash for PreviousRenewal<I> {
-    #[inline]
+    #[inline(always)]
     fn hash<H: Hasher>(&self, state: &mut H) {
         if !self.0.asked.or(self.0.tally.failed).is_empty() {
             self.0.hash(state);
@@ -48,7 +49,7 @@ struct Tries {
 }
 
 impl Hash for Tries {
-    #[inline]
+    #[inline(always)]
     fn hash<H: Hasher>(&self, state: &mut H) {
         if *self != Tries::default() {
             (self.owed, self.has_another).hash(state);
@@ -311,6 +312,7 @@ impl<I: WorldTime> ClientProgram<I> for TaskClient<I> {
         self
     }
 
+    #[inline(always)]
     fn permute(self, order: &[u8]) -> Self {
         TaskClient {
             round: self.round.permute(order),
