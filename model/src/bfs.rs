@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault};
 
 use hashbrown::HashTable;
-use leasehold_world::{PortableHasher, Property};
+use leasehold_world::{PortableHasher, Property, PropertySet};
 
 use crate::control::Control;
 use crate::model::{TickWorld, WorldModel};
@@ -33,13 +33,15 @@ pub enum Outcome {
 pub enum Until {
     /// When every reachable state was visited.
     Exhausted,
-    /// When all of these properties have broken.
+    /// When all of these properties have broken. Of the others, only the room for messages is checked.
     Broken(Vec<Property>),
 }
 
 const SHARDS: usize = 16;
 /// The number of states to expand before inserting their successors.
 const BATCH: usize = 1 << 14;
+/// Fewer states take less time than starting a thread.
+const STATES_PER_THREAD: usize = 1 << 9;
 
 /// The position of a visited state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -49,6 +51,7 @@ struct VisitId {
 }
 
 /// A visited state and its parent. The initial state is its own parent.
+#[derive(Clone, Copy)]
 struct Visit<const N: usize, const C: usize> {
     state: TickWorld<N, C>,
     parent: VisitId,
@@ -62,10 +65,13 @@ struct Successor<const N: usize, const C: usize> {
 
 /// The visited states whose hashes select this shard.
 struct Shard<const N: usize, const C: usize> {
-    table: HashTable<u32>,
+    /// The hash and the index of each visit.
+    table: HashTable<(u64, u32)>,
     visits: Vec<Visit<N, C>>,
     /// The nearest state that breaks each property, with its distance from the initial state.
     first: BTreeMap<Property, (u32, VisitId)>,
+    /// The properties that are looked for, and not in `first` yet.
+    unbroken: PropertySet,
     /// The number of visits that have been expanded.
     expanded: usize,
 }
@@ -90,30 +96,26 @@ impl<const N: usize, const C: usize> Shard<N, C> {
     }
 
     fn find(&self, hash: u64, state: &TickWorld<N, C>) -> Option<u32> {
-        self.table.find(hash, |&index| self.visits[index as usize].state == *state).copied()
+        let is_same = |it: &(u64, u32)| it.0 == hash && self.visits[it.1 as usize].state == *state;
+        self.table.find(hash, is_same).map(|(_, index)| *index)
     }
 
     fn insert(
         &mut self,
         model: &WorldModel<N, C>,
-        properties: &[Property],
         (shard, distance): (u8, u32),
-        reached: Successor<N, C>,
+        Successor { hash, visit }: &Successor<N, C>,
     ) {
-        let Successor { hash, visit } = reached;
-        if self.contains(hash, &visit.state) {
+        if self.contains(*hash, &visit.state) {
             return;
         }
         let index = self.visits.len() as u32;
-        let visits = &self.visits;
-        self.table
-            .insert_unique(hash, index, |&index| HASHER.hash_one(visits[index as usize].state));
-        for &property in properties {
-            if !self.first.contains_key(&property) && !property.holds(&visit.state, &model.scope) {
-                self.first.insert(property, (distance, VisitId { index, shard }));
-            }
-        }
-        self.visits.push(visit);
+        self.table.insert_unique(*hash, (*hash, index), |(hash, _)| *hash);
+        let broken = self.unbroken.filter(|property| !property.holds(&visit.state, &model.scope));
+        let broken: PropertySet = broken.collect();
+        self.first.extend(broken.map(|property| (property, (distance, VisitId { index, shard }))));
+        self.unbroken = self.unbroken.without(broken);
+        self.visits.push(*visit);
     }
 }
 
@@ -123,26 +125,34 @@ pub fn search<const N: usize, const C: usize>(
     until: &Until,
     control: &Control<'_>,
 ) -> Search<N, C> {
+    let is_wanted = |property: &Property| match until {
+        Until::Exhausted => true,
+        Until::Broken(wanted) => {
+            wanted.contains(property) || *property == Property::RoomForMessages
+        }
+    };
+    let unbroken: PropertySet = model.properties().filter(is_wanted).collect();
     let shard = || Shard {
         table: HashTable::new(),
         visits: Vec::new(),
         first: BTreeMap::new(),
+        unbroken,
         expanded: 0,
     };
     let mut search = Search {
         shards: std::iter::repeat_with(shard).take(SHARDS).collect(),
         outcome: Outcome::Exhausted,
     };
-    let properties: Vec<Property> = model.properties().collect();
-    search.insert_initial_state(model, &properties);
+    search.insert_initial_state(model);
     for distance in 1.. {
         let frontier = search.take_frontier();
         if frontier.is_empty() {
             break;
         }
         for batch in frontier.chunks(BATCH) {
-            let successors = search.expand(model, batch, control.threads);
-            search.insert(model, &properties, distance, successors, control.threads);
+            let threads = control.threads.min(batch.len().div_ceil(STATES_PER_THREAD));
+            let successors = search.expand(model, batch, threads);
+            search.insert(model, distance, &successors, threads);
             if let Until::Broken(wanted) = until
                 && wanted.iter().all(|&property| search.nearest(property).is_some())
             {
@@ -158,17 +168,17 @@ pub fn search<const N: usize, const C: usize>(
     search
 }
 
-/// The successors found by each thread, by shard.
-type Successors<const N: usize, const C: usize> = Vec<Vec<Vec<Successor<N, C>>>>;
+/// The successors found by each thread.
+type Successors<const N: usize, const C: usize> = Vec<Vec<Successor<N, C>>>;
 
 impl<const N: usize, const C: usize> Search<N, C> {
-    fn insert_initial_state(&mut self, model: &WorldModel<N, C>, properties: &[Property]) {
+    fn insert_initial_state(&mut self, model: &WorldModel<N, C>) {
         let state = model.start();
         let hash = HASHER.hash_one(state);
         let shard = shard_of(hash);
         let parent = VisitId { index: 0, shard: shard as u8 };
         let reached = Successor { hash, visit: Visit { state, parent } };
-        self.shards[shard].insert(model, properties, (shard as u8, 0), reached);
+        self.shards[shard].insert(model, (shard as u8, 0), &reached);
     }
 
     /// Returns the visits that have not been expanded yet, and marks them as expanded.
@@ -199,21 +209,24 @@ impl<const N: usize, const C: usize> Search<N, C> {
         })
     }
 
-    fn expand_part(&self, model: &WorldModel<N, C>, part: &[VisitId]) -> Vec<Vec<Successor<N, C>>> {
-        let mut successors: Vec<Vec<Successor<N, C>>> =
-            std::iter::repeat_with(Vec::new).take(SHARDS).collect();
+    fn expand_part(&self, model: &WorldModel<N, C>, part: &[VisitId]) -> Vec<Successor<N, C>> {
+        let mut successors: Vec<Successor<N, C>> = Vec::with_capacity(2 * part.len());
+        // Most new states are reached several times in their batch.
+        let mut reached = HashTable::<u32>::with_capacity(successors.capacity());
         let mut steps = Vec::new();
         for &parent in part {
             let state = &self.visit(parent).state;
             steps.clear();
             state.enabled(&model.scope, &mut steps);
             for &step in &steps {
-                let next = model.step(state, step);
+                let next = &model.step(state, step);
                 let hash = HASHER.hash_one(next);
-                let shard = shard_of(hash);
-                if !self.shards[shard].contains(hash, &next) {
-                    successors[shard]
-                        .push(Successor { hash, visit: Visit { state: next, parent } });
+                let at = |index: &u32| &successors[*index as usize];
+                if reached.find(hash, |index| at(index).visit.state == *next).is_none()
+                    && !self.shards[shard_of(hash)].contains(hash, next)
+                {
+                    reached.insert_unique(hash, successors.len() as u32, |index| at(index).hash);
+                    successors.push(Successor { hash, visit: Visit { state: *next, parent } });
                 }
             }
         }
@@ -223,32 +236,23 @@ impl<const N: usize, const C: usize> Search<N, C> {
     fn insert(
         &mut self,
         model: &WorldModel<N, C>,
-        properties: &[Property],
         distance: u32,
-        successors: Successors<N, C>,
+        successors: &Successors<N, C>,
         threads: usize,
     ) {
-        let mut by_shard: Vec<Vec<Vec<Successor<N, C>>>> =
-            std::iter::repeat_with(Vec::new).take(SHARDS).collect();
-        for part in successors {
-            for (shard, reached) in part.into_iter().enumerate() {
-                by_shard[shard].push(reached);
-            }
-        }
-        let mut work: Vec<_> = self.shards.iter_mut().zip(by_shard).enumerate().collect();
         let each = SHARDS.div_ceil(threads.max(1));
         std::thread::scope(|scope| {
-            while !work.is_empty() {
-                let mine = work.split_off(work.len().saturating_sub(each));
-                let insert = move || {
-                    for (number, (shard, reached)) in mine {
-                        for reached in reached.into_iter().flatten() {
-                            shard.insert(model, properties, (number as u8, distance), reached);
+            for (mine, first) in self.shards.chunks_mut(each).zip((0..).step_by(each)) {
+                let mut insert = move || {
+                    for reached in successors.iter().flatten() {
+                        let number = shard_of(reached.hash);
+                        if let Some(shard) = mine.get_mut(number.wrapping_sub(first)) {
+                            shard.insert(model, (number as u8, distance), reached);
                         }
                     }
                 };
                 // With one thread, none is started: a browser has none.
-                if work.is_empty() {
+                if first + each >= SHARDS {
                     insert();
                 } else {
                     scope.spawn(insert);

@@ -82,13 +82,20 @@ impl<const N: usize, const C: usize> WorldModel<N, C> {
         }
     }
 
-    /// The state after `step`.
+    /// The state after `step`. Inlined, so that the state is copied only once.
+    #[inline(always)]
     pub fn step(&self, state: &TickWorld<N, C>, step: Step<Ticks, N, C>) -> TickWorld<N, C> {
         let mut next = *state;
+        self.take(state, step, &mut next);
+        next
+    }
+
+    /// Takes `step` in `next`, a copy of `state`.
+    #[inline(never)]
+    fn take(&self, state: &TickWorld<N, C>, step: Step<Ticks, N, C>, next: &mut TickWorld<N, C>) {
         let effects = next.apply(&self.scope, step);
         self.findings.activity.note(state, step, &effects);
-        self.canonicalize(&mut next);
-        next
+        self.canonicalize(next);
     }
 
     /// The properties that apply to this scope.
@@ -111,6 +118,7 @@ impl<const N: usize, const C: usize> Model for WorldModel<N, C> {
         }
     }
 
+    #[inline(always)]
     fn next_state(&self, state: &Self::State, step: Self::Action) -> Option<Self::State> {
         Some(self.step(state, step))
     }

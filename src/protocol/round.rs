@@ -1,5 +1,7 @@
 //! A round: one command sent to N nodes, and their replies.
 
+use core::hash::{Hash, Hasher};
+
 use super::answer::Answer;
 use super::instant::{Instant, Span};
 use super::node_set::NodeSet;
@@ -21,7 +23,7 @@ pub enum Verdict {
 }
 
 /// The nodes by their reply to one round. A node that has not replied is in none of the sets.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 #[cfg_attr(
     feature = "serde",
     derive(serde::Serialize, serde::Deserialize),
@@ -56,6 +58,18 @@ pub struct Tally {
     pub failed: NodeSet,
 }
 
+/// Always inlined, like that of a round: the checker hashes every state it visits.
+impl Hash for Tally {
+    #[inline(always)]
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        let Tally { done, missing, foreign, failed } = self;
+        done.hash(state);
+        missing.hash(state);
+        foreign.hash(state);
+        failed.hash(state);
+    }
+}
+
 impl Tally {
     /// Nodes that are in any of the sets, so that the round does not wait for them.
     #[inline]
@@ -74,7 +88,7 @@ impl Tally {
 ///
 /// Only the first reply of each node counts, and only if the command was sent to that node. So a
 /// late reply to an earlier round cannot change this one.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 #[cfg_attr(
     feature = "serde",
     derive(serde::Serialize, serde::Deserialize),
@@ -91,6 +105,16 @@ pub struct Round<I> {
     pub asked: NodeSet,
     /// The replies so far.
     pub tally: Tally,
+}
+
+impl<I: Hash> Hash for Round<I> {
+    #[inline(always)]
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        let Round { t0, asked, tally } = self;
+        t0.hash(state);
+        asked.hash(state);
+        tally.hash(state);
+    }
 }
 
 impl<I: Instant> Round<I> {
@@ -156,6 +180,7 @@ impl<I: Instant> Round<I> {
 
     /// The same round with the nodes renumbered: node `i` of the result is node `order[i]` of
     /// `self`.
+    #[inline(always)]
     #[must_use]
     pub fn permute(self, order: &[u8]) -> Self {
         let Tally { done, missing, foreign, failed } = self.tally;

@@ -16,7 +16,7 @@ use std::cmp::Ordering;
 
 use leasehold_protocol::NodeSet;
 
-use crate::client::Client;
+use crate::client::{Client, Ghost};
 use crate::message::{Pipe, Value};
 use crate::program::{ClientProgram, with_program};
 use crate::scope::Scope;
@@ -104,7 +104,7 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
             }
         }
         if !sorted {
-            *self = self.with_nodes(&order);
+            self.rename_nodes(&order);
         }
     }
 
@@ -129,17 +129,21 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
     #[must_use]
     pub fn with_nodes(&self, order: &[u8; N]) -> Self {
         let mut world = *self;
-        for (new, &old) in order.iter().enumerate() {
-            world.nodes[new] = self.nodes[usize::from(old)];
-            for c in 0..C {
-                world.pipes[c][new] = self.pipes[c][usize::from(old)];
-                world.guarded_until[c][new] = self.guarded_until[c][usize::from(old)];
-            }
-        }
-        for client in &mut world.clients {
-            *client = client.permute(order);
-        }
+        world.rename_nodes(order);
         world
+    }
+
+    #[inline(always)]
+    fn rename_nodes(&mut self, order: &[u8; N]) {
+        fn permute<T: Copy, const N: usize>(items: &mut [T; N], order: &[u8; N]) {
+            *items = std::array::from_fn(|new| items[usize::from(order[new])]);
+        }
+        permute(&mut self.nodes, order);
+        for c in 0..C {
+            permute(&mut self.pipes[c], order);
+            permute(&mut self.guarded_until[c], order);
+            self.clients[c].permute(order);
+        }
     }
 
     /// The same state with the clients renumbered: client `i` of the result is client `order[i]` of
@@ -170,12 +174,14 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
 }
 
 impl<I: WorldTime> Client<I> {
-    fn permute(&self, order: &[u8]) -> Self {
-        let mut client = *self;
-        with_program!(&mut client.program, it => *it = it.permute(order));
-        client.ghost.released = self.ghost.released.map(|released| released.permute(order));
-        client.ghost.extended_after_release = self.ghost.extended_after_release.permute(order);
-        client
+    /// Inlined down to each set, so that the number of nodes is a constant.
+    #[inline(always)]
+    fn permute(&mut self, order: &[u8]) {
+        with_program!(&mut self.program, it => *it = it.permute(order));
+        let Ghost { released: [even, odd], extended_after_release, .. } = &mut self.ghost;
+        for nodes in [even, odd, extended_after_release] {
+            *nodes = nodes.permute(order);
+        }
     }
 
     fn relabel(&self, number: u8) -> Self {

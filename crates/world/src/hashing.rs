@@ -6,6 +6,7 @@
 
 use std::hash::{Hash, Hasher};
 
+use crate::message::Pipe;
 use crate::world::World;
 
 const GOLDEN_RATIO: u64 = 0x9e37_79b9_7f4a_7c15;
@@ -150,6 +151,21 @@ impl Hasher for Packing {
     }
 }
 
+/// The pipes and restart guards of a client. The hash of an array would not be inlined.
+struct Connections<'a, I, const N: usize>(&'a [Pipe; N], &'a [I; N]);
+
+impl<I: Hash, const N: usize> Hash for Connections<'_, I, N> {
+    #[inline(always)]
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        for pipe in self.0 {
+            pipe.hash(state);
+        }
+        for guard in self.1 {
+            guard.hash(state);
+        }
+    }
+}
+
 impl<I: Hash, const N: usize, const C: usize> Hash for World<I, N, C> {
     fn hash<H: Hasher>(&self, state: &mut H) {
         let mut all = Packing::of(&(&self.faults, &self.recovery, self.violations));
@@ -158,7 +174,7 @@ impl<I: Hash, const N: usize, const C: usize> Hash for World<I, N, C> {
         for ((client, pipes), guards) in
             self.clients.iter().zip(&self.pipes).zip(&self.guarded_until)
         {
-            add(Packing::of(&(pipes, guards)));
+            add(Packing::of(&Connections(pipes, guards)));
             add(Packing::of(client));
         }
         if !self.tickets.last.is_none() {

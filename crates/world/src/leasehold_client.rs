@@ -176,6 +176,7 @@ impl<I: WorldTime> ClientProgram<I> for LeaseholdClient<I> {
         client
     }
 
+    #[inline(always)]
     fn permute(self, order: &[u8]) -> Self {
         let mut client = self;
         client.lease = self.lease.permute(order);

@@ -1,5 +1,6 @@
 //! The messages in transit between one client and one node.
 
+use std::cmp::Ordering;
 use std::hash::{Hash, Hasher};
 
 use leasehold_protocol::{Answer, Command};
@@ -209,11 +210,31 @@ impl Link {
 ///
 /// Commands of a failed connection stay here with a greater age. They are called *strays*: the node
 /// may still run them.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Pipe {
     messages: [u16; CAPACITY],
     /// The state of the connection.
     pub link: Link,
+}
+
+/// Compares message by message, but without a loop.
+impl Ord for Pipe {
+    #[inline(always)]
+    fn cmp(&self, other: &Pipe) -> Ordering {
+        let (mine, theirs) = (self.bits(), other.bits());
+        if mine == theirs {
+            return self.link.cmp(&other.link);
+        }
+        let first = ((mine ^ theirs).trailing_zeros() / u16::BITS) as usize % CAPACITY;
+        self.messages[first].cmp(&other.messages[first])
+    }
+}
+
+impl PartialOrd for Pipe {
+    #[inline]
+    fn partial_cmp(&self, other: &Pipe) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
 }
 
 /// Hashes four messages at a time.
@@ -408,8 +429,16 @@ impl Pipe {
 
     /// Sorts the messages. In a pool, their order has no effect, so the checker merges states that
     /// differ only in it.
+    #[inline]
     pub fn sort(&mut self) {
-        self.messages.sort_unstable_by_key(|&bits| std::cmp::Reverse(bits));
+        // A step moves at most one message, and the rest is in order.
+        for end in 1..self.len() {
+            let mut at = end;
+            while at > 0 && self.messages[at - 1] < self.messages[at] {
+                self.messages.swap(at - 1, at);
+                at -= 1;
+            }
+        }
     }
 
     fn retain(&mut self, keep: impl Fn(Message) -> bool) {

@@ -59,6 +59,7 @@ impl<I: Instant, V: Copy> Lease<I, V> {
 
     /// The same lease with the nodes renumbered: node `i` of the result is node `order[i]` of
     /// `self`.
+    #[inline(always)]
     #[must_use]
     pub fn permute(self, order: &[u8]) -> Self {
         Lease {
