@@ -5,6 +5,7 @@
 //! one die, and the last one must acquire the lock within a bound.
 
 use leasehold_protocol::{NodeSet, Span};
+use leasehold_world::effects::Violation;
 use leasehold_world::message::{CAPACITY, Link};
 use leasehold_world::step::TaskMove;
 use leasehold_world::{Effects, MessageTags, Observer, Property, Report, Step, World, WorldTime};
@@ -146,6 +147,9 @@ impl<'a, I: WorldTime, const N: usize, const C: usize> Engine<'a, I, N, C> {
     /// Handles one event, lets one client act, or lets time pass. Returns false if nothing is left
     /// to do.
     fn process_next(&mut self) -> bool {
+        if self.has_outgrown_model() {
+            return false;
+        }
         self.find_choices();
         let is_due = |at: TrueTime| at < self.end_of_instant();
         let event_is_due = self.queue.next_at().is_some_and(is_due);
@@ -190,6 +194,12 @@ impl<'a, I: WorldTime, const N: usize, const C: usize> Engine<'a, I, N, C> {
     }
 
     /// The number of nodes in use. The world may have room for more.
+    /// Whether a described lock has more messages in transit than a pipe has room for. That is no
+    /// failure of the lock, so its run ends before that step. Other libraries set no limit to them.
+    fn has_outgrown_model(&self) -> bool {
+        self.world.violations.contains(Violation::PipeFull) && self.plan.scope.is_custom()
+    }
+
     fn nodes(&self) -> u8 {
         self.plan.scope.config.nodes()
     }
@@ -204,8 +214,14 @@ impl<'a, I: WorldTime, const N: usize, const C: usize> Engine<'a, I, N, C> {
     fn take(&mut self, step: Step<I, N, C>) {
         let scope = &self.plan.scope;
         debug_assert!(self.world.permits(scope, &step), "seed {}: {step}", self.plan.seed);
+        if self.has_outgrown_model() {
+            return;
+        }
         self.arrivals.prepare(&self.world, &step);
         let effects = self.world.apply(scope, step);
+        if self.has_outgrown_model() {
+            return;
+        }
         self.stats.after(&self.world, scope, &step, &effects);
         if let Some(leases) = &mut self.leases {
             leases.after(&self.world, scope, &step, &effects);
