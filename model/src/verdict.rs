@@ -107,6 +107,8 @@ pub struct Verdict {
     pub properties: PropertySet,
     /// The searches of the checker.
     pub searches: Vec<Searched>,
+    /// Whether the clocks are known to cause an error, which a simulation may be too short to show.
+    is_failed_by_clocks: bool,
 }
 
 impl Verdict {
@@ -117,7 +119,12 @@ impl Verdict {
     pub fn of_simulation(description: &Description) -> Result<Verdict, ScopeError> {
         let roles = vec![description.scope.role(0); 2];
         let pair = Scope::new(Settings { roles, ..description.with_faults() })?;
-        Ok(Verdict { properties: PropertySet::of_scope(&pair), ..Verdict::default() })
+        let is_error = |it: &Property| description.policy.severity(*it) == Severity::Error;
+        Ok(Verdict {
+            properties: PropertySet::of_scope(&pair),
+            is_failed_by_clocks: description.violated_by_clocks().iter().any(is_error),
+            ..Verdict::default()
+        })
     }
 
     /// One for each violated property, the worst first.
@@ -137,6 +144,10 @@ impl Verdict {
 
     /// Keeps a simulation from passing if there is something that its seeds have not shown.
     pub fn require_seen(&mut self, unseen: &[String]) {
+        let clocks =
+            "the clocks exceed the margin, but no seed hit that moment; `leasehold check` shows it";
+        let mut unseen = unseen.to_vec();
+        unseen.extend(self.is_failed_by_clocks.then(|| clocks.to_owned()));
         if self.status() == Status::Passes && !unseen.is_empty() {
             let text = "these seeds found no failure, but are too few to pass; run more";
             self.unchecked.push(format!("{text} ({})", unseen.join("; ")));

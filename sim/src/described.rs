@@ -70,11 +70,6 @@ impl DescribedLock {
                 renews && stats.coverage.of(Property::NoRenewalAfterStop) == 0,
                 "no stop met a renewal",
             ),
-            (
-                self.skew.is_some_and(|skew| skew.exceeds_margin_of(&self.scope.config))
-                    && stats.broken.of(Property::ValidityBacked) == 0,
-                "the clocks exceed the margin, but no seed hit that moment; `leasehold check` shows it",
-            ),
         ];
         let events =
             events.into_iter().filter(|(unseen, _)| *unseen).map(|(_, text)| text.to_owned());
@@ -112,12 +107,19 @@ impl DescribedLock {
         worst_case(valid(settings), drift_ppm.into(), Rounding::Least)
     }
 
+    /// Such a holder would be wronged by the worst case, which has no renewer to suspend its work.
+    fn suspends_work_in_time(&self, drift_ppm: u32) -> bool {
+        self.scope.tasks().calls.suspends_work
+            && !Skew { drift_ppm, jump: 0 }.exceeds_margin_of(self.scope.settings())
+    }
+
     /// The plan of `seed`.
     pub fn plan(&self, seed: u64) -> Plan {
         let rng = &mut Rng::new(seed);
         let drift_ppm = self.skew.map(|skew| skew.drift_ppm);
         if let Some(drift_ppm @ 1..) = drift_ppm
             && rng.chance(WORST_DRIFT_PPM)
+            && !self.suspends_work_in_time(drift_ppm)
         {
             return Plan { seed, ..self.worst_drift(drift_ppm) };
         }

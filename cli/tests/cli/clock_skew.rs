@@ -48,6 +48,71 @@ fn a_margin_covers_a_jump_up_to_its_own_size() {
 }
 
 #[test]
+fn max_hold_covers_a_jump_only_up_to_what_it_leaves_of_the_ttl() {
+    let lock = safe(Library::Leasehold) + "nodes = 1\noptions.max_hold = '5s'\n";
+    assert_verdict(&lock, "jump = '7s'", true);
+    let folder = assert_verdict(&lock, "jump = '3s'", false);
+    folder.expect("check lock.toml -v", 0, "within the margin of 3s that max_hold leaves");
+}
+
+const USING: &str = "library = 'rslock'\nnodes = 1\nttl = '8s'\noptions.tries = 1\n";
+
+#[test]
+fn work_that_is_suspended_for_a_renewal_survives_a_small_skew() {
+    assert_verdict(USING, "jump = '300ms'", false);
+    assert_verdict(USING, "drift = '2%'", false);
+    assert_verdict(USING, "drift = '5%'", true);
+    // A pause or a late reply lets the work go on after its timer.
+    for field in ["faults = ['pause']", "timeouts.command = 'never'"] {
+        let text = format!("{USING}clocks.jump = '300ms'\n{field}");
+        Folder::with("lock.toml", text).expect("check lock.toml", 1, "[clock_jumped]");
+    }
+}
+
+#[test]
+fn a_margin_that_nobody_can_keep_does_not_count() {
+    let folder = assert_verdict(USING, "jump = '7s', margin = '4s'", true);
+    folder.write("lock.toml", format!("{USING}clocks = {{ jump = '3s', margin = '3s' }}"));
+    folder.expect("check lock.toml", 1, "[margin_not_kept]");
+    folder.expect("check lock.toml", 1, "LockManager::using cannot end the work earlier");
+}
+
+#[test]
+fn the_advised_margin_is_accepted_and_passes() {
+    for (jump, advice) in [
+        ("3s", "margin = \"3s\" in [clocks]"),
+        ("5s", "ttl = \"16s\", margin = \"5s\" in [clocks]"),
+        ("15s", "ttl = \"32s\", max_ttl = \"32s\" in [options], margin = \"15s\" in [clocks]"),
+    ] {
+        let lock = "library = 'leasehold'\nnodes = 1\noptions.restart_guard = true\n";
+        let lock = format!("{lock}clocks.jump = '{jump}'\n");
+        let folder = Folder::with("lock.toml", format!("{lock}ttl = '8s'"));
+        let remedy = &folder.json("check lock.toml", 1)["files"][0]["findings"][0]["remedy"];
+        assert!(remedy.as_str().unwrap().ends_with(&format!(": {advice}")), "{remedy}");
+        let fields = advice.split(", ").map(|field| match field.split_once(" in [") {
+            Some((field, table)) => format!("{}.{field}\n", table.trim_end_matches(']')),
+            None => format!("{field}\n"),
+        });
+        let ttl = if advice.starts_with("ttl") { "" } else { "ttl = '8s'" };
+        folder.write("lock.toml", format!("{lock}{}{ttl}", fields.collect::<String>()));
+        folder.run("check lock.toml", 0);
+    }
+}
+
+#[test]
+fn sim_passes_a_jump_beyond_the_margin_only_if_both_of_its_failures_are_allowed() {
+    let lock = safe(Library::Leasehold) + "nodes = 1\nclocks.jump = '1s'\n";
+    let folder = Folder::with("unused", "");
+    for (allowed, code) in
+        [("'held_without_majority'", 1), ("'held_without_majority', 'two_holders'", 0)]
+    {
+        folder.write("lock.toml", format!("{lock}properties.allow = [{allowed}]"));
+        folder.run("check lock.toml", code);
+        folder.run("sim lock.toml", code);
+    }
+}
+
+#[test]
 fn one_jump_among_an_even_number_of_servers_gives_no_second_holder() {
     let text = safe(Library::Leasehold) + "nodes = 2\nrenew_every = 'never'\nclocks.jump = '7s'";
     let result = Folder::with("lock.toml", text).json("check lock.toml", 1);

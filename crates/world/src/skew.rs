@@ -1,6 +1,8 @@
 //! How wrong a user says that the clocks can be.
 
-use leasehold_protocol::{Config, Span};
+use leasehold_protocol::{Drift, Span};
+
+use crate::scope::Settings;
 
 const MILLION: i128 = 1_000_000;
 
@@ -26,15 +28,36 @@ impl Skew {
     }
 
     /// Whether a key can expire while its client still relies on it.
-    pub fn exceeds_margin_of(self, config: &Config) -> bool {
-        self.needed_margin(config.ttl()) > config.ttl() - config.validity()
+    pub fn exceeds_margin_of(self, settings: &Settings) -> bool {
+        self.needed_margin(settings.ttl) > settings.margin()
+    }
+}
+
+impl Settings {
+    /// How long a lease is valid without a renewal: the TTL less the drift allowance.
+    pub fn validity(&self) -> Span {
+        self.ttl - Drift { factor_ppm: self.drift_ppm, floor: self.drift_floor }.allowance(self.ttl)
+    }
+
+    /// How long before the end of its TTL a client stops relying on a key. That is the drift
+    /// allowance, unless `max_hold` ends the lease earlier, or the library suspends the work.
+    pub fn margin(&self) -> Span {
+        let ends = [self.max_hold, self.work_is_suspended_after()];
+        self.ttl - ends.into_iter().flatten().fold(self.validity(), Span::min)
+    }
+
+    /// A library that suspends the work for each renewal runs it once more after a pause, and after
+    /// a late reply.
+    fn work_is_suspended_after(&self) -> Option<Span> {
+        let calls = &self.tasks.as_ref()?.calls;
+        let is_bounded = self.faults.pauses == 0 && !calls.acquire_never_times_out;
+        let latest = self.renew_every.max(self.node_timeout).max(self.renewal_timeout?);
+        (calls.suspends_work && is_bounded).then_some(latest)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use leasehold_protocol::Drift;
-
     use super::*;
 
     #[test]

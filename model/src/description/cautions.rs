@@ -21,7 +21,7 @@ pub struct Caution {
 
 impl Caution {
     /// The identifier of each kind, and what it means.
-    pub const KINDS: [(&str, &str); 3] = [
+    pub const KINDS: [(&str, &str); 4] = [
         (
             "left_out_of_the_model",
             "One way to use your library can give two holders, and a description cannot say whether \
@@ -36,6 +36,11 @@ impl Caution {
             "assumed_end_of_the_work",
             "The description does not say when the work ends, so the verdict assumes that it ends \
              with the lease. Set lifecycle.work_ends.",
+        ),
+        (
+            "margin_not_kept",
+            "The description has a margin, but a function of the library runs the work, and has no \
+             option for one. The verdict is for the library's own margin. Remove clocks.margin.",
         ),
     ];
 
@@ -86,7 +91,16 @@ impl Description {
             line: self.lines.library,
             text: format!("not checked, and can give two holders: {risk}"),
         });
-        self.late_renewal().into_iter().chain(risks)
+        self.late_renewal().into_iter().chain(self.margin_not_kept()).chain(risks)
+    }
+
+    fn margin_not_kept(&self) -> Option<Caution> {
+        let text = format!(
+            "clocks.margin does not count, because {} runs the work and has no option for it. Remove \
+             it, or describe your own renewer in [lifecycle]",
+            self.runs_work()?.name
+        );
+        Some(Caution { name: "margin not kept", line: self.lines.margin?, text })
     }
 
     /// The checker's ticks lose ratios, so no search can see this.

@@ -116,6 +116,7 @@ pub struct Lines {
     work_ends: usize,
     options: usize,
     renew_every: Option<usize>,
+    margin: Option<usize>,
 }
 
 impl Lines {

@@ -55,7 +55,11 @@ impl FromStr for Description {
         file.get("options").has_only(&options)?;
 
         let mut settings = basics(&file, preset)?;
-        let skew = super::clocks::read(&file.get("clocks"), &mut settings)?;
+        // A function that runs the work has the library's margin, and the work does not see its lease.
+        let is_run_by_library = preset.built_in.as_ref().is_some_and(|it| it.work != Work::Apart)
+            && renews(&file)
+            && !has_lifecycle(&file);
+        let skew = super::clocks::read(&file.get("clocks"), !is_run_by_library, &mut settings)?;
         let lifecycle = file.get("lifecycle");
         settings.work_ends = lifecycle.get("work_ends").choice(&WorkEnds::ALL, WorkEnds::name)?;
         match &preset.calls {
@@ -90,10 +94,12 @@ impl FromStr for Description {
                 work_ends: lifecycle.get("work_ends").line(),
                 options: line_if_set(options).unwrap_or(file.get("library").line()),
                 renew_every: line_if_set(file.get("renew_every")),
+                margin: line_if_set(file.get("clocks").get("margin")),
             },
         };
         description.policy.overrun =
             description.runs_work().map(|function| function.overrun.as_str());
+        description.policy.skew = description.remedy_for_skew();
         Ok(description)
     }
 }
@@ -343,6 +349,7 @@ fn policy(table: &Field<'_>, preset: &'static Preset) -> Result<Policy> {
         hides_steps: true,
         one_try: preset.one_try.as_deref(),
         overrun: None,
+        skew: None,
     })
 }
 

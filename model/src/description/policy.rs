@@ -45,6 +45,8 @@ pub struct Policy {
     pub(super) one_try: Option<&'static str>,
     /// The remedy for work that outlasts its lease, if a function of the library runs it.
     pub(super) overrun: Option<&'static str>,
+    /// The remedy for the clock skew of the file.
+    pub(super) skew: Option<String>,
 }
 
 impl Policy {

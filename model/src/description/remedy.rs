@@ -34,6 +34,9 @@ pub fn remedy(
     trace: Option<&Trace>,
     policy: &Policy,
 ) -> String {
+    if let (LockFailure::ClockJumped, Some(advice)) = (named.root(), &policy.skew) {
+        return format!("{} {advice}", named.remedy());
+    }
     let detail = match (named.root(), policy.overrun, policy.one_try) {
         (LockFailure::WorksAfterExpiry | LockFailure::WorksAfterPause, Some(advice), _) => {
             format!("In this library, {advice}.")

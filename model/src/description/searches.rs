@@ -4,8 +4,9 @@
 //! some of them.
 
 use leasehold_world::lifecycle::WorkEnds;
-use leasehold_world::{Faults, Role, Settings, Skew, counted};
+use leasehold_world::{Faults, Role, Settings, counted};
 
+use super::clocks::ExpiringEarly;
 use super::{Description, Fault};
 
 /// The most nodes on which further tries and the faults of the Redis client are searched. Three have a
@@ -114,17 +115,14 @@ impl Description {
     /// In ticks, a lease has no margin, and any slip ends a key early. So there is a slip only if the
     /// real sizes exceed the real margin.
     fn search_with_slip(&self, given: &Settings) -> Option<Search> {
-        let config = &self.scope.config;
-        let skew = self.skew.filter(|skew| skew.exceeds_margin_of(config))?;
-        // All servers can drift alike, so one stands for them. A jump is that of only one.
-        let mut search = if given.nodes == 1 || (Skew { jump: 0, ..skew }).exceeds_margin_of(config)
-        {
-            Search::two_clients(given, [0, 0])
-        } else if given.nodes.is_multiple_of(2) {
-            // The holder loses its majority, but half of the servers are too few for a rival.
-            Search::any_number(given, given.nodes, 0).without_rivals()
-        } else {
-            Search::any_number(given, given.nodes, 0)
+        let given = &with_time_for_a_slip(given);
+        let mut search = match self.expiring_early()? {
+            // One server stands for them all.
+            ExpiringEarly::AllServers => Search::two_clients(given, [0, 0]),
+            ExpiringEarly::DecidingServer => Search::any_number(given, given.nodes, 0),
+            ExpiringEarly::TyingServer => {
+                Search::any_number(given, given.nodes, 0).without_rivals()
+            }
         };
         search.settings.faults = Faults { node_slips: 1, ..Faults::default() };
         // Renewals and the end of the work are left to the other searches.
@@ -173,6 +171,17 @@ impl Description {
         }
         searches
     }
+}
+
+/// A slip takes one tick from a key, however large the real skew is. So the lease must last as long as
+/// its key, and for more than that tick.
+fn with_time_for_a_slip(given: &Settings) -> Settings {
+    let mut settings = given.clone();
+    settings.max_hold = given.max_hold.map(|longest| longest.max(given.ttl));
+    if given.ttl == 1 {
+        settings.durations().into_iter().for_each(|(_, ticks)| *ticks *= 2);
+    }
+    settings
 }
 
 /// `given` with one try per call, and a client for each number of `renewals`.

@@ -19,7 +19,7 @@ pub struct MappedDuration {
 }
 
 /// The fewest ticks that keep the order of all durations, and whether a lease has time for a second
-/// renewal, and for the first one to time out.
+/// renewal, for the first one to time out, and for a second try to acquire it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct TickMapping(
     /// The durations, the shortest first.
@@ -33,26 +33,33 @@ impl TickMapping {
         let mut durations = copy.durations();
         durations.retain(|(field, micros)| **micros > 0 && is_read(settings, field));
         durations.sort_by_key(|(_, micros)| **micros);
-        let ranked = durations.chunk_by(|a, b| a.1 == b.1).zip(1..).map(|(equal, ticks)| {
-            let fields = equal.iter().map(|(field, _)| *field).collect();
-            MappedDuration { fields, micros: *equal[0].1, ticks }
-        });
-        let ranked = TickMapping(ranked.collect());
+        // A lease in ticks ends with its key. What outlasts the real lease must outlast that one too.
+        let lease = settings.validity()..settings.ttl;
+        let rank = |micros: Span| if lease.contains(&micros) { settings.ttl } else { micros };
+        let ranks: Vec<_> = durations.chunk_by(|a, b| rank(*a.1) == rank(*b.1)).collect();
+        let with = |ticks: &mut dyn Iterator<Item = Span>| {
+            let mapped = ranks.iter().zip(ticks).flat_map(|(alike, ticks)| {
+                alike.chunk_by(|a, b| a.1 == b.1).map(move |equal| {
+                    let fields = equal.iter().map(|(field, _)| *field).collect();
+                    MappedDuration { fields, micros: *equal[0].1, ticks }
+                })
+            });
+            TickMapping(mapped.collect())
+        };
         // Each set of bits is an increasing sequence, and those with a lower maximum come first.
-        let sets =
-            (0..1_u32 << MOST_TICKS).filter(|set| set.count_ones() as usize == ranked.0.len());
+        let sets = (0..1_u32 << MOST_TICKS).filter(|set| set.count_ones() as usize == ranks.len());
         let mut candidates = sets.map(|set| {
-            let ticks =
-                (0..MOST_TICKS).filter(|bit| set >> bit & 1 == 1).map(|bit| Span::from(bit + 1));
-            let durations = ranked.0.iter().cloned().zip(ticks);
-            TickMapping(durations.map(|(it, ticks)| MappedDuration { ticks, ..it }).collect())
+            let bits = (0..MOST_TICKS).filter(|bit| set >> bit & 1 == 1);
+            with(&mut bits.map(|bit| Span::from(bit + 1)))
         });
         let wanted = fits_in_lease(settings);
         let found = candidates.find(|mapping| {
             let mapped = mapping.apply(settings);
-            mapped.renew_every < mapped.ttl && fits_in_lease(&mapped) == wanted
+            mapped.renew_every < mapped.ttl
+                && fits_in_lease(&mapped) == wanted
+                && (second_try_can_be_late(&mapped) || !second_try_can_be_late(settings))
         });
-        found.unwrap_or(ranked)
+        found.unwrap_or_else(|| with(&mut (1..)))
     }
 
     /// The same settings in ticks. Their clocks are exact, so they have no drift allowance.
@@ -92,11 +99,19 @@ fn is_read(settings: &Settings, field: &str) -> bool {
     }
 }
 
-/// Whether the second renewal, and the timeout of the first, come before the TTL ends.
+/// Whether the second renewal, and the timeout of the first, come before the lease ends.
 fn fits_in_lease(settings: &Settings) -> [bool; 2] {
     let timeout =
         if is_joined(settings) { Some(settings.node_timeout) } else { settings.renewal_timeout };
     [Some(settings.renew_every), timeout].map(|after| {
-        renews(settings) && after.is_some_and(|after| settings.renew_every + after < settings.ttl)
+        let fits = |after| settings.renew_every + after < settings.validity();
+        renews(settings) && after.is_some_and(fits)
     })
+}
+
+/// Whether the library can accept a grant whose two tries have together outlasted the lease.
+fn second_try_can_be_late(settings: &Settings) -> bool {
+    let calls = settings.tasks.as_ref().map(|tasks| &tasks.calls);
+    calls.is_some_and(|it| it.retries_acquisition && it.accepts_late_replies)
+        && 2 * settings.node_timeout >= settings.validity()
 }

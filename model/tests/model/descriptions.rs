@@ -334,7 +334,7 @@ proptest! {
     #[test]
     fn ticks_keep_the_order_of_durations(ttl in 100..20_000_i64, percent in 1..95_i64, timeout in 1..30_000_i64, other in 1..30_000_i64, is_ours: bool) {
         let renew_every = ttl * percent / 100;
-let other = if is_ours { other + renew_every } else { other };
+        let other = if is_ours { other + renew_every } else { other };
         let rest = if is_ours {
             format!("library = 'leasehold'\nfaults = ['crash']\noptions.max_hold = '{other}ms'")
         } else {
@@ -342,7 +342,11 @@ let other = if is_ours { other + renew_every } else { other };
         };
         let durations = format!("ttl = '{ttl}ms'\nrenew_every = '{renew_every}ms'");
         let text = format!("{durations}\ntimeouts.command = '{timeout}ms'\n{rest}");
-        let ticks = text.parse::<Description>().unwrap().searches().remove(0).settings;
+        let description: Description = text.parse().unwrap();
+        let ticks = description.searches().remove(0).settings;
+        // A lease in ticks ends with its key.
+        let lease = description.scope.config.validity();
+        let rank = |ms: i64| if (lease..ttl * 1_000).contains(&(ms * 1_000)) { ttl } else { ms };
         prop_assert!(Scope::new(ticks.clone()).is_ok());
         let timeout_ticks = ticks.renewal_timeout.unwrap_or(ticks.node_timeout);
         let pairs = [
@@ -352,9 +356,10 @@ let other = if is_ours { other + renew_every } else { other };
             (other, ticks.max_hold.unwrap_or(ticks.node_timeout)),
         ];
         for (a, b) in pairs.iter().flat_map(|a| pairs.map(|b| (a, b))) {
-            prop_assert_eq!(a.0.cmp(&b.0), a.1.cmp(&b.1));
+            prop_assert_eq!(rank(a.0).cmp(&rank(b.0)), a.1.cmp(&b.1));
         }
-        prop_assert_eq!(renew_every + timeout < ttl, ticks.renew_every + timeout_ticks < ticks.ttl);
+        let fits = (renew_every + timeout) * 1_000 < lease;
+        prop_assert_eq!(fits, ticks.renew_every + timeout_ticks < ticks.ttl);
     }
 
     #[test]
