@@ -1,6 +1,7 @@
 //! Tests of the model checker: verdicts, reductions and sweeps.
 #![allow(clippy::unwrap_used, clippy::panic, reason = "these are tests")]
 
+mod agreement;
 mod descriptions;
 mod failovers;
 mod fencing;

@@ -1,0 +1,148 @@
+//! `check` passes nothing that `sim` fails, for generated descriptions.
+//!
+//! A file can deny any failure, and allow all others. So each property that a seed violates must be
+//! violated in a search, whatever its severity and whatever else is found.
+
+mod generate;
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use leasehold_model::bfs::{Until, search};
+use leasehold_model::description::Description;
+use leasehold_model::{Control, Outcome, Reduction, WorldModel, search_case};
+use leasehold_sim::DescribedLock;
+use leasehold_world::{Property, PropertySet, Scope, with_size};
+
+use generate::generate;
+
+/// The number of descriptions in `.ci/run`.
+const QUICK_SAMPLE: u64 = 108;
+
+/// As many as `sim` runs by default.
+const SEEDS: Range<u64> = 0..1_000;
+
+/// What `sim` finds, and what it refuses to pass because the clocks exceed the margin.
+fn violated_in_sim(description: &Description) -> BTreeSet<Property> {
+    let scope = Scope::new(description.with_faults()).unwrap();
+    let results = DescribedLock { scope, skew: description.skew }.campaign(SEEDS, 1, &|_| true);
+    let violated = results.stats.broken.iter().map(|(property, _)| property);
+    violated.chain(description.violated_by_clocks().iter().copied()).collect()
+}
+
+fn scopes(description: &Description) -> Vec<Scope> {
+    description.searches().into_iter().map(|it| Scope::new(it.settings).unwrap()).collect()
+}
+
+/// Those of `wanted` that no search violates. Most show early, so all searches begin with few states.
+fn missed_by_check(description: &Description, mut wanted: BTreeSet<Property>) -> Vec<Property> {
+    let mut unfinished = scopes(description);
+    for most_states in [3_000, 30_000, 300_000, 3_000_000, 30_000_000] {
+        let progress = |states| states < most_states;
+        let control = Control { threads: 1, progress: &progress, cross_check_up_to: 0 };
+        unfinished.retain(|scope| {
+            if !PropertySet::of_scope(scope).any(|it| wanted.contains(&it.for_real_clients())) {
+                return false;
+            }
+            let report = search_case(scope, &control).unwrap();
+            wanted
+                .retain(|it| report.seen_broken.iter().all(|seen| seen.for_real_clients() != *it));
+            report.truncated
+        });
+    }
+    Vec::from_iter(wanted)
+}
+
+/// Compares the two commands for each description, and returns how many had a violation in `sim`.
+#[track_caller]
+fn assert_agreement(texts: impl IntoIterator<Item = String>) -> usize {
+    let mut disagreements = Vec::new();
+    let mut with_violations = 0;
+    for text in texts {
+        let description: Description = text.parse().unwrap();
+        let violated = violated_in_sim(&description);
+        with_violations += usize::from(!violated.is_empty());
+        let missed = missed_by_check(&description, violated);
+        if !missed.is_empty() {
+            disagreements.push(format!("only sim violates {missed:?} in\n{text}"));
+        }
+    }
+    assert!(disagreements.is_empty(), "{}", disagreements.join("\n"));
+    with_violations
+}
+
+#[test]
+fn check_finds_what_sim_finds_in_a_sample() {
+    assert!(assert_agreement((0..QUICK_SAMPLE).map(generate)) > QUICK_SAMPLE as usize / 2);
+}
+
+#[test]
+#[ignore = "takes ten minutes: .ci/nightly runs it"]
+fn check_finds_what_sim_finds_in_1200_descriptions() {
+    assert!(assert_agreement((0..1_200).map(generate)) > 600);
+}
+
+#[test]
+fn check_finds_what_ticks_could_hide() {
+    let texts = [
+        // The lease ends several ticks before its key.
+        "library = 'leasehold'\nnodes = 1\noptions.max_hold = '5s'\nclocks.jump = '7s'",
+        // The TTL is the shortest duration, and so a single tick.
+        "library = 'redis-py'\nrenew_every = 'never'\nclocks.jump = '7s'",
+        // The timeout lies between the end of the lease and that of the key.
+        "library = 'redis-py'\nrenew_every = 'never'\nclocks.margin = '4s'\ntimeouts.acquire = '7s'",
+        // Only two tries together outlast the lease.
+        "library = 'node-redlock'\nnodes = 1\nlifecycle = 'detached'\nrenew_every = '7500ms'\n\
+         timeouts.acquire = '7s'",
+    ];
+    assert_eq!(assert_agreement(texts.map(|text| format!("ttl = '8s'\n{text}"))), texts.len());
+}
+
+#[test]
+fn a_run_with_more_messages_than_the_model_holds_does_not_fail_the_lock() {
+    let text = "library = 'rslock'\nttl = '700ms'\nnodes = 5\nrenew_every = '665ms'\n\
+                faults = ['crash', 'amnesia']\n\
+                lifecycle = { renewer = ['sleep', 'check_flag', 'extend'], on_failure = 'quit' }";
+    assert!(!violated_in_sim(&text.parse().unwrap()).contains(&Property::RoomForMessages));
+}
+
+/// The violated properties of an exact search, unless it has too many states.
+fn exact<const N: usize, const C: usize>(scope: &Scope, by: Reduction) -> Option<PropertySet> {
+    let control = Control { threads: 1, progress: &|it| it < 100_000, cross_check_up_to: 0 };
+    let model = WorldModel::<N, C>::new(scope.clone(), by);
+    let found = search(&model, &Until::Exhausted, &control);
+    (found.outcome == Outcome::Exhausted).then(|| found.broken().collect())
+}
+
+/// Compares the search that `check` runs with exact ones, with and without the reduction by order.
+/// Returns how many were small enough.
+fn assert_exact(seeds: Range<u64>) -> usize {
+    let control = Control { threads: 1, progress: &|_| true, cross_check_up_to: usize::MAX };
+    let mut compared = 0;
+    for text in seeds.map(generate) {
+        for scope in scopes(&text.parse().unwrap()) {
+            let unreduced = with_size!(
+                scope,
+                [1 1, 2 1, 3 1, 1 2],
+                |N, C| exact::<N, C>(&scope, Reduction::Names),
+                None
+            );
+            let Some(unreduced) = unreduced else { continue };
+            let reduced = search_case(&scope, &control).unwrap().seen_broken;
+            assert_eq!(reduced, Vec::from_iter(unreduced), "{text}{:?}", scope.settings());
+            compared += 1;
+        }
+    }
+    compared
+}
+
+#[test]
+fn reductions_keep_the_verdicts_of_a_sample() {
+    assert!(assert_exact(0..18) > 18);
+}
+
+#[test]
+#[ignore = "takes five minutes: .ci/nightly runs it"]
+fn reductions_keep_the_verdicts_of_300_descriptions() {
+    assert!(assert_exact(0..300) > 300);
+}
