@@ -125,8 +125,8 @@ pub(super) fn check_built_in(text: &str, limits: &Limits, quiet: bool) -> Result
 
 fn check_settings(file: &SettingsFile, limits: &Limits, quiet: bool) -> Result<Checked, Failure> {
     let SettingsFile { settings, mapping, expects_renewal } = file;
-    let found =
-        verdict::check_settings(settings, *expects_renewal, &LimitedSearcher::new(limits, quiet))?;
+    let searcher = LimitedSearcher { cross_checks: true, ..LimitedSearcher::new(limits, quiet) };
+    let found = verdict::check_settings(settings, *expects_renewal, &searcher)?;
     let mut outcome = Outcome::new(&found, &Policy::default(), None);
     outcome.lock = format!("{}; {}", settings.lifecycle, constants_of(settings));
     outcome.scope.push(scope_text(&found.searches));
@@ -140,12 +140,18 @@ fn check_settings(file: &SettingsFile, limits: &Limits, quiet: bool) -> Result<C
 pub(crate) struct LimitedSearcher<'a> {
     limits: &'a Limits,
     bar: ProgressBar,
+    /// Whether an exact search repeats each small one. For descriptions, the tests do that.
+    cross_checks: bool,
 }
 
 impl<'a> LimitedSearcher<'a> {
     pub(crate) fn new(limits: &'a Limits, quiet: bool) -> Self {
         let bar = bar(0, "{elapsed}  {human_pos} states  {msg}", quiet);
-        LimitedSearcher { limits, bar: bar.with_finish(ProgressFinish::AndClear) }
+        LimitedSearcher {
+            limits,
+            bar: bar.with_finish(ProgressFinish::AndClear),
+            cross_checks: false,
+        }
     }
 
     /// Makes room for another progress bar.
@@ -165,7 +171,8 @@ impl Searcher for LimitedSearcher<'_> {
         self.bar.set_message(name.to_owned());
         let (report, _) = self.limits.run(&self.on_progress(), |control| {
             let progress = |states| control.should_continue(states) && states <= max_states;
-            search_case(scope, &Control { progress: &progress, ..*control })
+            let cross_check_up_to = if self.cross_checks { control.cross_check_up_to } else { 0 };
+            search_case(scope, &Control { progress: &progress, cross_check_up_to, ..*control })
         });
         let report = report.map_err(|error| Failure::Case { case: name.to_owned(), error })?;
         Ok(Explored {

@@ -67,15 +67,39 @@ impl Row {
     fn violates(&self, property: Property) -> bool {
         self.checked.outcome.with(Severity::Error).any(|finding| finding.property == property)
     }
+
+    /// The steps of #158, if this lifecycle has it.
+    fn race(&self) -> Option<Report<()>> {
+        let mut findings = self.checked.outcome.findings.iter();
+        let trace = findings.find(|it| it.property == Property::NoStrayMessage)?.trace.as_ref()?;
+        let mut report = Report::new(());
+        report.heading(1, "\"lock already taken\", but nobody took it (go-redsync #158). Client c0 holds a lock on node n0:");
+        let race = story(trace)
+            .into_iter()
+            .skip_while(|line| !line.contains("wakes up") && !line.contains("stops"));
+        report.code(race.collect::<Vec<_>>().join("\n"));
+        report.text(ISSUE_158.labelled());
+        Some(report)
+    }
 }
 
 impl Overview {
+    /// Searches all lifecycles. Unless `quiet`, prints the race as soon as the first has shown it, and
+    /// then the table.
     pub(super) fn search(limits: &Limits, quiet: bool) -> Result<Overview, Failure> {
-        let rows = LIFECYCLES.into_iter().map(|(lifecycle, fields, must_have_158, must_pass)| {
+        let mut overview = Overview::default();
+        for (lifecycle, fields, must_have_158, must_pass) in LIFECYCLES {
             let checked = check_built_in(&format!("{LOCK}\n{}", fields.join("\n")), limits, quiet)?;
-            Ok(Row { lifecycle, must_pass, must_have_158, checked })
-        });
-        rows.collect::<Result<_, _>>().map(Overview)
+            let row = Row { lifecycle, must_pass, must_have_158, checked };
+            if let Some(race) = row.race().filter(|_| overview.0.is_empty() && !quiet) {
+                race.print(false)?;
+            }
+            overview.0.push(row);
+        }
+        if !quiet {
+            overview.table().print(false)?;
+        }
+        Ok(overview)
     }
 
     pub(super) fn is_truncated(&self) -> bool {
@@ -106,20 +130,8 @@ impl Overview {
         })
     }
 
-    pub(super) fn report(&self) -> Report<()> {
+    fn table(&self) -> Report<()> {
         let mut report = Report::new(());
-        let mut findings = self.0.iter().flat_map(|row| &row.checked.outcome.findings);
-        if let Some(trace) = findings
-            .find(|it| it.property == Property::NoStrayMessage)
-            .and_then(|it| it.trace.as_ref())
-        {
-            report.heading(1, "\"lock already taken\", but nobody took it (go-redsync #158). Client c0 holds a lock on node n0:");
-            let race = story(trace)
-                .into_iter()
-                .skip_while(|line| !line.contains("wakes up") && !line.contains("stops"));
-            report.code(race.collect::<Vec<_>>().join("\n"));
-            report.text(ISSUE_158.labelled());
-        }
         let rows = self.0.iter().map(|row| {
             let has_two_holders =
                 row.violates(Property::WindowExclusion) || row.violates(Property::WorkExclusion);

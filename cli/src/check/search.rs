@@ -1,7 +1,7 @@
 //! Runs searches with a progress bar, and stops them at the limits that the options set.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use leasehold_model::scopes::{Case, ModelKind, ScopeName};
@@ -130,37 +130,65 @@ pub(super) fn search_all(
 ) -> Result<Vec<Verdict>, Failure> {
     let sizes = sizes(args, cases)?;
     let bar = work_bar(sizes.iter().sum(), args.json);
-    let mut done = 0;
-    let mut verdicts = Vec::with_capacity(cases.len());
-    for (case, size) in cases.iter().zip(sizes) {
-        let mut verdict = unsearched(args, case);
-        bar.set_prefix(format!("search {}/{}", verdicts.len() + 1, cases.len()));
-        bar.set_message(verdict.case.clone());
-        let scope = Scope::new(case.settings.clone())?;
-        let on_progress = |states: usize| {
+    // Threads that share a search get in each other's way, so small searches have one each.
+    let is_small = args.scope == ScopeName::Quick && is_built_in(args);
+    let workers = if is_small { limits.threads.min(cases.len()).max(1) } else { 1 };
+    let limits = &Limits { threads: limits.threads / workers, ..limits.clone() };
+    let next = AtomicUsize::new(0);
+    let verdicts = Vec::from_iter(cases.iter().map(|_| OnceLock::new()));
+    let work = || {
+        loop {
+            let index = next.fetch_add(1, Ordering::Relaxed);
+            let Some(case) = cases.get(index) else { break };
+            bar.set_prefix(format!("search {}/{}", index + 1, cases.len()));
+            bar.set_message(case.name());
+            let shown = AtomicU64::new(0);
             // A second, exact search counts from 0 again.
-            bar.set_position(bar.position().max(done + (states as u64).min(size - 1)));
-            bar.tick();
-        };
-        let started = now();
-        match case.model {
-            ModelKind::Leases => {
-                let report = search_leases(&verdict, &scope, limits, &on_progress)?;
-                fill(&mut verdict, report);
+            let show = |done: u64| {
+                bar.inc(done.saturating_sub(shown.fetch_max(done, Ordering::Relaxed)));
+            };
+            let on_progress = |states: usize| show((states as u64).min(sizes[index] - 1));
+            if verdicts[index].get_or_init(|| search(args, limits, case, &on_progress)).is_err() {
+                next.store(cases.len(), Ordering::Relaxed);
             }
-            ModelKind::Fencing { is_unordered } => {
-                let search =
-                    |control: &Control<'_>| fencing::search(&scope, is_unordered, None, control);
-                fill_fencing(&mut verdict, limits.run(&on_progress, search).0);
-            }
+            show(sizes[index]);
         }
-        verdict.seconds = started.elapsed().as_secs_f64();
-        verdicts.push(verdict);
-        done += size;
-        bar.set_position(done);
-    }
+    };
+    std::thread::scope(|threads| {
+        (1..workers).for_each(|_| drop(threads.spawn(work)));
+        work();
+    });
     bar.finish_and_clear();
-    Ok(verdicts)
+    verdicts.into_iter().filter_map(OnceLock::into_inner).collect()
+}
+
+fn search(
+    args: &CheckArgs,
+    limits: &Limits,
+    case: &Case,
+    on_progress: &(dyn Fn(usize) + Sync),
+) -> Result<Verdict, Failure> {
+    let mut verdict = unsearched(args, case);
+    let scope = Scope::new(case.settings.clone())?;
+    let started = now();
+    match case.model {
+        ModelKind::Leases => {
+            let report = search_leases(&verdict, &scope, limits, on_progress)?;
+            fill(&mut verdict, report);
+        }
+        ModelKind::Fencing { is_unordered } => {
+            let search =
+                |control: &Control<'_>| fencing::search(&scope, is_unordered, None, control);
+            fill_fencing(&mut verdict, limits.run(on_progress, search).0);
+        }
+    }
+    verdict.seconds = started.elapsed().as_secs_f64();
+    Ok(verdict)
+}
+
+/// Whether the searches have their usual constants, and so their known sizes.
+fn is_built_in(args: &CheckArgs) -> bool {
+    !args.changes_constants() && args.mutant.is_none()
 }
 
 /// The work of each search, for the time left: its known number of states, or else 1 for all.
@@ -170,8 +198,7 @@ fn sizes(args: &CheckArgs, cases: &[Case]) -> Result<Vec<u64>, Failure> {
         let name = case.name();
         expected.iter().find(|known| known.case == name).map(|known| known.states.max(1) as u64)
     };
-    let is_built_in = !args.changes_constants() && args.mutant.is_none();
-    let sizes = cases.iter().map(states).collect::<Option<_>>().filter(|_| is_built_in);
+    let sizes = cases.iter().map(states).collect::<Option<_>>().filter(|_| is_built_in(args));
     Ok(sizes.unwrap_or_else(|| vec![1; cases.len()]))
 }
 

@@ -42,13 +42,8 @@ pub(super) fn run(
     let scope = file.is_none().then_some(args.scope);
     let is_bare = scope == Some(ScopeName::Quick) && !args.is_narrowed();
     let has_overview = is_bare && args.shard.is_none_or(|shard| shard.index == 1);
-    let mut overview = Overview::default();
-    if has_overview {
-        overview = Overview::search(&limits, args.json)?;
-        if !args.json {
-            overview.report().print(false)?;
-        }
-    }
+    let overview =
+        if has_overview { Overview::search(&limits, args.json)? } else { Overview::default() };
 
     let verdicts = search_all(args, &limits, cases)?;
     let expects_renewal = file.is_some_and(|file| file.expects_renewal);
