@@ -29,7 +29,7 @@ const FIELDS: [Field; 30] = [
     ("lifecycle.sleep", 50, |draw, _| draw.duration(&[1, 25, 90, 300])),
     ("lifecycle.on_failure", 30, |draw, _| format!("{:?}", draw.pick(&OnFailure::ALL).name())),
     ("lifecycle.work_ends", 75, |draw, _| format!("{:?}", draw.pick(&WorkEnds::ALL).name())),
-    ("lifecycle", 10, Draw::choice),
+    ("lifecycle", 50, Draw::choice),
     ("renew_every", 70, |draw, _| draw.duration(&[5, 10, 25, 25, 33, 45, 50, 70, 95])),
     ("faults", 50, |draw, _| draw.faults()),
     ("clocks.drift", 20, |draw, _| draw.pick(&["'200ppm'", "'0.5%'", "'1%'", "'10%'"]).to_owned()),
