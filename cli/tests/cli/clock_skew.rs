@@ -51,8 +51,13 @@ fn a_margin_covers_a_jump_up_to_its_own_size() {
 fn max_hold_covers_a_jump_only_up_to_what_it_leaves_of_the_ttl() {
     let lock = safe(Library::Leasehold) + "nodes = 1\noptions.max_hold = '5s'\n";
     assert_verdict(&lock, "jump = '7s'", true);
-    let folder = assert_verdict(&lock, "jump = '3s'", false);
-    folder.expect("check lock.toml -v", 0, "within the margin of 3s that max_hold leaves");
+    let folder = assert_verdict(&lock, "jump = '2600ms'", false);
+    folder.expect("check lock.toml", 0, "within the margin of 2.6s that max_hold leaves");
+    // It counts from the grant, which can come a timeout after the request, or after a pause.
+    for fields in ["clocks.jump = '3s'", "clocks.jump = '2s'\nfaults = ['pause']"] {
+        folder.write("lock.toml", format!("{lock}{fields}"));
+        folder.expect("check lock.toml", 1, "[clock_jumped]");
+    }
 }
 
 const USING: &str = "library = 'rslock'\nnodes = 1\nttl = '8s'\noptions.tries = 1\n";
@@ -75,6 +80,12 @@ fn a_margin_that_nobody_can_keep_does_not_count() {
     folder.write("lock.toml", format!("{USING}clocks = {{ jump = '3s', margin = '3s' }}"));
     folder.expect("check lock.toml", 1, "[margin_not_kept]");
     folder.expect("check lock.toml", 1, "LockManager::using cannot end the work earlier");
+    folder.expect("explain margin_not_kept", 0, "allow = ");
+    folder.write(
+        "lock.toml",
+        format!("{USING}clocks.margin = '3s'\nproperties.allow = ['margin_not_kept']"),
+    );
+    folder.expect("check lock.toml", 0, "allowed by the file: clocks.margin does not count");
 }
 
 #[test]

@@ -536,7 +536,9 @@ fn every_warning_has_a_name_that_can_be_allowed() {
         lines.map(|line| line.split(['[', ']']).nth(1).unwrap().to_owned()).collect::<Vec<_>>()
     };
     let names = annotations();
-    for (id, _) in leasehold_model::description::Caution::KINDS {
+    // A lock with its own renewer cannot have this one; `clock_skew` tests it.
+    let kinds = leasehold_model::description::Caution::KINDS.into_iter();
+    for (id, _) in kinds.filter(|(id, _)| *id != "margin_not_kept") {
         assert!(names.iter().any(|name| name == id), "{names:?}");
         folder.expect(&format!("explain {id}"), 0, "allow = ");
     }

@@ -42,17 +42,19 @@ impl Settings {
     /// How long before the end of its TTL a client stops relying on a key. That is the drift
     /// allowance, unless `max_hold` ends the lease earlier, or the library suspends the work.
     pub fn margin(&self) -> Span {
-        let ends = [self.max_hold, self.work_is_suspended_after()];
-        self.ttl - ends.into_iter().flatten().fold(self.validity(), Span::min)
+        // `max_hold` counts from the grant, and the TTL from the request.
+        let held_for = self.max_hold.map(|longest| self.node_timeout + longest);
+        // After a pause, a client accepts a reply although its timer is due, or takes one more step.
+        let ends = [held_for, self.work_is_suspended_after()];
+        let ends = ends.into_iter().flatten().filter(|_| self.faults.pauses == 0);
+        self.ttl - ends.fold(self.validity(), Span::min)
     }
 
-    /// A library that suspends the work for each renewal runs it once more after a pause, and after
-    /// a late reply.
+    /// A library that suspends the work for each renewal runs it once more after a late reply.
     fn work_is_suspended_after(&self) -> Option<Span> {
         let calls = &self.tasks.as_ref()?.calls;
-        let is_bounded = self.faults.pauses == 0 && !calls.acquire_never_times_out;
         let latest = self.renew_every.max(self.node_timeout).max(self.renewal_timeout?);
-        (calls.suspends_work && is_bounded).then_some(latest)
+        (calls.suspends_work && !calls.acquire_never_times_out).then_some(latest)
     }
 }
 

@@ -69,7 +69,20 @@ pub(super) fn generate(seed: u64) -> String {
             }
         }
     }
+    if !text.contains("clocks.jump") && draw.below(2) == 0 {
+        text.extend(largest_harmless_jump(&text, draw.ttl_ms));
+    }
     text
+}
+
+/// `check` decides on a jump by its size. If that rule is too generous, this is the jump that shows it.
+fn largest_harmless_jump(text: &str, ttl_ms: u64) -> Option<String> {
+    let line = |ms: u64| format!("clocks.jump = '{ms}ms'\n");
+    let harmless = Vec::from_iter(1..=ttl_ms).partition_point(|ms| {
+        let description: Description = format!("{text}{}", line(*ms)).parse().unwrap();
+        description.violated_by_clocks().is_empty()
+    });
+    (harmless > 0).then(|| line(harmless as u64))
 }
 
 /// The words that the parser offers in place of `line`; none if it refuses that for another reason.
