@@ -86,10 +86,11 @@ impl Shared {
                 return Err(AcquireError::Unavailable { key, attempts: 1, last });
             }
         }
-        #[cfg(feature = "testing")]
-        let observed = self.observer.as_ref().map(|it| it.requested(config.settings().ttl));
         let request = RequestId(self.next_request.fetch_add(1, Ordering::Relaxed));
         let (handle, snapshot) = Publisher::new();
+        #[cfg(feature = "testing")]
+        let observed =
+            self.observer.as_ref().map(|it| it.requested(key, config.settings().ttl, &handle));
         let lease = Lease::new(request, key.clone(), Arc::clone(self), snapshot);
         // Created before the request is sent: if this future is dropped, the guard cancels it.
         let mut guard = Guard::new(lease);

@@ -299,6 +299,11 @@ impl Lock {
         let work = work(lease.clone()).instrument(span);
         let output = lease.run_while_held(work, grace).await;
         let held = lease.is_held();
+        #[cfg(feature = "testing")]
+        if let Some(observer) = lease.shared.observer.as_ref().filter(|_| held && output.is_none())
+        {
+            observer.dropped_work(&self.key);
+        }
         // If the lease is still held, the work was stopped because it was about to expire.
         let loss = if held { Loss::Expired } else { lease.loss() };
         let last = lease.last_failure();

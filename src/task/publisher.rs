@@ -21,6 +21,9 @@ struct Published {
     state: Mutex<State>,
     /// Wakes those who want to know when the lease ends.
     ended: Notify,
+    /// Set in a seeded test.
+    #[cfg(feature = "testing")]
+    watcher: std::sync::OnceLock<crate::testing::Watcher>,
 }
 
 struct State {
@@ -34,7 +37,12 @@ struct State {
 impl Publisher {
     pub(crate) fn new() -> (Publisher, Subscriber) {
         let state = State { snapshot: Snapshot::ACQUIRING, caller: None, is_open: true };
-        let published = Arc::new(Published { state: Mutex::new(state), ended: Notify::new() });
+        let published = Arc::new(Published {
+            state: Mutex::new(state),
+            ended: Notify::new(),
+            #[cfg(feature = "testing")]
+            watcher: std::sync::OnceLock::new(),
+        });
         (Publisher(Arc::clone(&published)), Subscriber(published))
     }
 
@@ -42,7 +50,14 @@ impl Publisher {
     /// the same.
     pub(crate) fn update(&self, change: impl FnOnce(&mut Snapshot) -> bool) -> bool {
         let mut state = self.0.lock();
-        if !change(&mut state.snapshot) {
+        #[cfg(feature = "testing")]
+        let before = state.snapshot.status;
+        let has_news = change(&mut state.snapshot);
+        #[cfg(feature = "testing")]
+        if let Some(watcher) = self.0.watcher.get() {
+            watcher.changed(before, state.snapshot.status);
+        }
+        if !has_news {
             return false;
         }
         match state.snapshot.status {
@@ -65,6 +80,17 @@ impl Publisher {
 
     pub(crate) fn read<T>(&self, read: impl FnOnce(&Snapshot) -> T) -> T {
         read(&self.0.lock().snapshot)
+    }
+}
+
+#[cfg(feature = "testing")]
+impl Publisher {
+    pub(crate) fn watch_with(&self, watcher: crate::testing::Watcher) {
+        self.0.watcher.get_or_init(|| watcher);
+    }
+
+    pub(crate) fn watcher(&self) -> Option<&crate::testing::Watcher> {
+        self.0.watcher.get()
     }
 }
 

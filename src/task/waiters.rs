@@ -135,6 +135,13 @@ impl Task {
                         if let Some(listener) = &mut self.listener {
                             listener.subscribe(key);
                         }
+                        #[cfg(feature = "testing")]
+                        let delay = match waiter.handle.watcher() {
+                            Some(watcher) if waiter.retry.attempts.is_none() => {
+                                watcher.retry_delay(delay)
+                            }
+                            Some(_) | None => delay,
+                        };
                         self.queues.retry_at(waiter, now.plus(delay));
                     }
                     None => {

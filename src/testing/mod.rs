@@ -78,8 +78,8 @@ pub(crate) use network::SimulatedStream;
 pub use network::Write;
 pub use network::{Direction, Message};
 use network::{Network, Reach};
-pub(crate) use seeds::Observer;
 pub use seeds::{Coverage, Process, Seeds, Sim, TestResult, simulate};
+pub(crate) use seeds::{Observer, Watcher};
 use server::{Options, Server, SlotTable, State, slot_of};
 
 /// Simulated Redis nodes and the network to them. See the [module](self) for an example.

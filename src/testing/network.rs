@@ -58,6 +58,9 @@ pub struct Write {
 /// Returns how long a message takes.
 pub(super) type Delay = Box<dyn FnMut(Message) -> Duration + Send>;
 
+/// Is told the requests of a host when they reach their server.
+pub(super) type Tap = Box<dyn FnMut(HostId, &[u8]) + Send>;
+
 /// Whether clients can talk to a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Reach {
@@ -94,6 +97,7 @@ pub(super) struct State {
     events: BTreeMap<(Duration, u64), Event>,
     last_event: u64,
     pub(super) delay: Option<Delay>,
+    pub(super) tap: Option<Tap>,
     /// A hash of all requests and their times.
     pub(super) digest: u64,
     /// By the number of their node.
@@ -194,6 +198,7 @@ impl Network {
             events: BTreeMap::new(),
             last_event: 0,
             delay: None,
+            tap: None,
             digest: 0,
             replicas: BTreeMap::new(),
             writes: None,
@@ -292,6 +297,14 @@ impl State {
 
     fn next_event(&self) -> Option<Duration> {
         self.events.first_key_value().map(|(&(at, _), _)| at)
+    }
+
+    /// The numbers of the requests that are under way. Those that are sent later have greater ones.
+    pub(super) fn requests_in_transit(&self) -> impl Iterator<Item = u64> {
+        let scheduled = self.events.iter().map(|((_, number), event)| (number, event));
+        let held = self.nodes.iter().flat_map(|node| &node.held).map(|(it, event)| (it, event));
+        let requests = scheduled.chain(held).filter(|(_, it)| matches!(it, Event::Request { .. }));
+        requests.map(|(number, _)| *number)
     }
 
     fn draw_delay(&mut self, message: Message) -> Duration {
@@ -395,6 +408,7 @@ impl State {
             Event::Request { bytes, .. } => {
                 self.digest = hash(self.digest ^ at.as_nanos() as u64, &bytes);
                 link.last_delivered = number;
+                self.tap.iter_mut().for_each(|tap| tap(link.host, &bytes));
                 self.run_requests(id, &bytes, at);
             }
             Event::Replication { .. } => {}

@@ -1,5 +1,6 @@
 //! What a test that passes has covered, and what it has assumed.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use super::Seeds;
@@ -26,6 +27,12 @@ pub struct Coverage {
     drift_ppm: i32,
     has_long_pauses: bool,
     may_lose_data: bool,
+    data_requests: u64,
+    has_data_server: bool,
+    has_plain_tasks: bool,
+    never_paused: BTreeSet<usize>,
+    /// The errors of the data server that a real one would not give.
+    unsupported: BTreeSet<String>,
 }
 
 impl Coverage {
@@ -47,15 +54,53 @@ impl Coverage {
         self.requests += run.requests.len() as u64;
         self.leases += run.grants.len() as u64;
         self.lost_leases += run.lost_leases;
+        self.data_requests += run.data_requests as u64;
+        self.has_data_server |= run.has_data_server;
+        self.has_plain_tasks |= run.has_plain_tasks;
+        self.never_paused.extend(&run.never_paused);
+        self.unsupported.extend(run.history.unsupported.iter().cloned());
         for fault in &run.injected {
             match fault.kind {
-                Kind::Delay { .. } => self.delays += 1,
+                Kind::Delay { .. } | Kind::SlowData(_) => self.delays += 1,
                 Kind::Partition | Kind::Isolation => self.partitions += 1,
                 Kind::Pause => self.pauses += 1,
                 Kind::Restart { .. } => self.restarts += 1,
                 Kind::NodeDrift { .. } | Kind::ClientDrift { .. } => self.drifts += 1,
             }
         }
+    }
+
+    /// What a reader of a bare "ok" would wrongly take as tested, each with a remedy.
+    pub(super) fn gaps(&self) -> Vec<String> {
+        let mut gaps = Vec::new();
+        if self.lost_leases == 0 {
+            let can_be_paused = self.never_paused.len() < self.most_processes;
+            let setting = if !self.has_long_pauses && can_be_paused {
+                "`Seeds::long_pauses(true)` tests it"
+            } else {
+                "a TTL that is shorter than the work tests it; set one with `Seeds::client`"
+            };
+            gaps.push(format!(
+                "the loss of a lease, because no lease was lost in any seed; {setting}"
+            ));
+        }
+        if !self.never_paused.is_empty() {
+            let numbers = Vec::from_iter(self.never_paused.iter().map(usize::to_string));
+            let plural = if numbers.len() == 1 { "" } else { "es" };
+            gaps.push(format!(
+                "pauses of process{plural} {}, because a lock was asked for in a task that cannot be \
+                 paused with its client; `Process::spawn` starts one that can",
+                numbers.join(", ")
+            ));
+        }
+        if self.has_data_server && self.data_requests == 0 {
+            let text = "faults of the data server, because no process used it; `Process::redis` connects one";
+            gaps.push(text.to_owned());
+        }
+        gaps.extend(self.unsupported.iter().map(|error| {
+            format!("a request that the simulated server lacks, and has answered with: {error}")
+        }));
+        gaps
     }
 
     /// Returns how many seeds ran.
@@ -89,6 +134,9 @@ impl fmt::Display for Coverage {
             "Passed:  seeds {seeds}, nodes {nodes}, processes {most_processes}, virtual time {time}"
         )?;
         writeln!(f, "Locks:   requested {requests}, acquired {leases}, lost {lost_leases}")?;
+        if self.has_data_server {
+            writeln!(f, "Data:    requests {}", self.data_requests)?;
+        }
         writeln!(
             f,
             "Faults:  delays {delays}, partitions {partitions}, pauses {pauses}, restarts {restarts}, \
@@ -100,6 +148,9 @@ impl fmt::Display for Coverage {
             self.drift_ppm
         )?;
         f.write_str("\n         a process is paused only where it waits")?;
+        if self.has_plain_tasks {
+            f.write_str("\n         tasks from `tokio::spawn` are not paused")?;
+        }
         if !self.has_long_pauses {
             f.write_str("\n         no pause outlasts a lease (see `Seeds::long_pauses`)")?;
         }
@@ -112,9 +163,6 @@ impl fmt::Display for Coverage {
         if *most_processes == 1 {
             f.write_str("\nNote:    no second process competed for a lock")?;
         }
-        if *lost_leases == 0 {
-            f.write_str("\nNote:    no lease was lost; longer work would test that too")?;
-        }
-        Ok(())
+        self.gaps().iter().try_for_each(|gap| write!(f, "\nNote:    not tested: {gap}"))
     }
 }

@@ -1,13 +1,17 @@
 //! Draws the faults of a seed, to fit its run without faults.
 
 use super::Seeds;
-use super::fault::{Fault, Kind, Trigger};
+use super::fault::{DATA_SERVER, Fault, Kind, Trigger};
 use super::observer::Moment;
 use super::run::Outcome;
 use crate::protocol::Config;
+use crate::testing::Direction;
 use crate::testing::rng::Rng;
 
 const MAX_FAULTS: u64 = 6;
+
+/// At most so many requests for data get faults of their own.
+const MAX_FAULTS_AT_DATA: u64 = 2;
 
 /// More than a client needs to connect again.
 const RECONNECT_MS: u64 = 5_000;
@@ -17,6 +21,7 @@ pub(super) enum Stream {
     Faults,
     Delays,
     Test,
+    DataDelays,
 }
 
 impl Stream {
@@ -35,6 +40,17 @@ pub(super) fn faults(seed: u64, seeds: &Seeds, config: &Config, calm: &Outcome) 
     if seeds.drift_ppm() > 0 && draw.rng.percent(30) {
         faults.push(draw.client_drift());
     }
+    // Last, so that a seed has the same faults above with and without data.
+    if calm.data_requests > 0 {
+        for fault in &mut faults {
+            if matches!(fault.kind, Kind::Delay { .. } | Kind::Partition) && draw.rng.percent(50) {
+                fault.nodes.push(DATA_SERVER);
+            }
+        }
+        for _ in 0..draw.rng.between(0, MAX_FAULTS_AT_DATA) {
+            faults.extend(draw.faults_at_data());
+        }
+    }
     faults
 }
 
@@ -48,12 +64,7 @@ struct Draw<'a> {
 impl Draw<'_> {
     fn fault(&mut self) -> Fault {
         let (trigger, Moment { at_ms, ttl_ms }) = self.trigger();
-        let lasts_ms = if self.rng.percent(50) {
-            self.rng.log_between(1, ttl_ms)
-        } else {
-            self.rng.between(ttl_ms / 2, 3 * ttl_ms)
-        };
-        let guard_ms = self.config.max_ttl().unwrap_or(0).unsigned_abs() / 1_000;
+        let lasts_ms = self.length_ms(ttl_ms);
         Fault {
             kind: self.kind(lasts_ms),
             trigger,
@@ -61,9 +72,45 @@ impl Draw<'_> {
             lasts_ms,
             process: self.rng.percent(25).then(|| self.index(self.calm.processes)),
             nodes: self.nodes(),
-            // Messages can be as late as the fault is long. Then keys expire, and the work starts again.
-            may_cost_ms: 2 * lasts_ms + RECONNECT_MS + guard_ms + ttl_ms + self.calm.end_ms,
+            may_cost_ms: self.cost_ms(lasts_ms, ttl_ms),
         }
+    }
+
+    /// Holds a process up at one request for data, however short its work is. If it cannot renew
+    /// meanwhile, it loses its lease between two requests.
+    fn faults_at_data(&mut self) -> Vec<Fault> {
+        let grant = self.index(self.calm.grants.len());
+        let ttl_ms = self.calm.grants[grant].ttl_ms;
+        let lasts_ms = self.length_ms(ttl_ms);
+        let [request, reply] = [Direction::Request, Direction::Reply].map(Kind::SlowData);
+        let fault = Fault {
+            kind: self.rng.pick(&[request, request, reply, Kind::Pause]),
+            trigger: Trigger::Data(self.index(self.calm.data_requests)),
+            after_ms: 0,
+            lasts_ms,
+            process: None,
+            nodes: Vec::new(),
+            may_cost_ms: self.cost_ms(lasts_ms, ttl_ms),
+        };
+        if fault.kind == Kind::Pause || self.rng.percent(50) {
+            return vec![fault];
+        }
+        let nodes = (0..self.seeds.nodes).collect();
+        vec![Fault { kind: Kind::Partition, nodes, ..fault.clone() }, fault]
+    }
+
+    fn length_ms(&mut self, ttl_ms: u64) -> u64 {
+        if self.rng.percent(50) {
+            self.rng.log_between(1, ttl_ms)
+        } else {
+            self.rng.between(ttl_ms / 2, 3 * ttl_ms)
+        }
+    }
+
+    /// Messages can be as late as the fault is long. Then keys expire, and the work starts again.
+    fn cost_ms(&self, lasts_ms: u64, ttl_ms: u64) -> u64 {
+        let guard_ms = self.config.max_ttl().unwrap_or(0).unsigned_abs() / 1_000;
+        2 * lasts_ms + RECONNECT_MS + guard_ms + ttl_ms + self.calm.end_ms
     }
 
     fn client_drift(&mut self) -> Fault {

@@ -5,7 +5,11 @@ use std::time::Duration;
 
 use super::SEED_VARIABLE;
 use super::fault::{Injected, Seconds};
+use super::history::History;
 use super::tasks::{MAX_POLLS_PER_INSTANT, Owner};
+use super::waits::Wait;
+
+const NO_SOCKETS: &str = "\nA seeded test has no sockets. For Redis, give your code a connection from `Process::redis`, with the feature `testing-data`.";
 
 /// What has ended a run.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -15,10 +19,17 @@ pub(super) enum Problem {
     #[error("{owner} returned an error: {message}")]
     Error { owner: Owner, message: String },
     #[error(
-        "the test did not end\n\
-         Look for a deadlock, abort tasks that run forever, or raise `Seeds::time_limit`."
+        "the test did not end\n{}\
+         Look for a deadlock, abort tasks that run forever, or raise `Seeds::time_limit`.",
+        lines(.0)
     )]
-    Endless,
+    Endless(Vec<Wait>),
+    #[error(
+        "deadlock: the test did not end, and these requests wait for each other\n{}\
+         Take locks in one order everywhere, or all at once with `Client::lock_all`, and none twice.",
+        lines(.0)
+    )]
+    Deadlock(Vec<Wait>),
     #[error(
         "busy loop: tasks ran {MAX_POLLS_PER_INSTANT} times, but no time passed\n\
          Virtual time passes only while all tasks wait. Add a `tokio::time::sleep` to the loop."
@@ -30,28 +41,33 @@ pub(super) enum Problem {
     )]
     Unfinished,
     #[error(
-        "a task was started outside the simulation, which can neither pause it nor see it fail\n\
-         Use `Process::spawn` or `Sim::spawn` for `tokio::spawn`, `JoinSet` and `spawn_blocking`, and \
-         only the clients of `Sim::process`."
+        "`spawn_blocking` has started a thread, which does not follow the seed\n\
+         Call that code directly, or replace it by a stand-in."
     )]
-    ForeignTask,
-    #[error(
-        "{user} asked for a lock with the client of process {process}, and would not be paused with it\n\
-         Move that code into the process, with `Process::spawn`."
-    )]
-    ForeignClient { user: Owner, process: usize },
+    Thread,
+}
+
+/// The most requests that a report lists.
+const MOST_WAITS: usize = 10;
+
+fn lines(waits: &[Wait]) -> String {
+    let lines = waits.iter().take(MOST_WAITS).map(|wait| format!("  {wait}\n"));
+    let more = waits.len().checked_sub(MOST_WAITS + 1);
+    lines.chain(more.map(|more| format!("  and {} more\n", more + 1))).collect()
 }
 
 impl Problem {
     /// `text` has the place in its first line.
     pub(super) fn from_panic(text: &str) -> Problem {
         let (place, message) = text.split_once('\n').unwrap_or((text, ""));
+        // That is what tokio says about a socket.
+        let hint = if message.contains("IO is disabled") { NO_SOCKETS } else { "" };
         // The same path on every platform.
-        Problem::Panic { place: place.replace('\\', "/"), message: message.to_owned() }
+        Problem::Panic { place: place.replace('\\', "/"), message: format!("{message}{hint}") }
     }
 
     pub(super) fn is_limit(&self) -> bool {
-        matches!(self, Problem::Endless | Problem::BusyLoop)
+        matches!(self, Problem::Endless(_) | Problem::Deadlock(_) | Problem::BusyLoop)
     }
 
     /// Whether it is the same failure. With fewer faults, the numbers in its message may differ.
@@ -63,6 +79,10 @@ impl Problem {
             ) => place == other_place && words(message).eq(words(other)),
             (Problem::Error { message, .. }, Problem::Error { message: other, .. }) => {
                 words(message).eq(words(other))
+            }
+            (Problem::Endless(_), Problem::Endless(_)) => true,
+            (Problem::Deadlock(waits), Problem::Deadlock(others)) => {
+                waits.iter().all(|wait| others.iter().any(|other| other.key == wait.key))
             }
             _ => self == other,
         }
@@ -78,9 +98,22 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
 #[derive(Debug)]
 pub(super) enum Failure {
     NotTested(String),
-    Failed { seed: u64, problem: Problem, at_ms: u64, needed: Vec<Injected>, injected: usize },
-    NotDeterministic { seed: u64, problem: Problem },
-    Blocked { seed: u64, limit: Duration },
+    Failed {
+        seed: u64,
+        problem: Problem,
+        at_ms: u64,
+        needed: Vec<Injected>,
+        injected: usize,
+        history: History,
+    },
+    NotDeterministic {
+        seed: u64,
+        problem: Problem,
+    },
+    Blocked {
+        seed: u64,
+        limit: Duration,
+    },
 }
 
 impl fmt::Display for Failure {
@@ -101,7 +134,7 @@ impl fmt::Display for Failure {
                 writeln!(f, "Look for a blocking call, or a loop that never waits.")?;
                 seed
             }
-            Failure::Failed { seed, problem, at_ms, needed, injected } => {
+            Failure::Failed { seed, problem, at_ms, needed, injected, history } => {
                 writeln!(f, "Seed {seed} failed at {}: {problem}\n", Seconds(*at_ms))?;
                 if needed.is_empty() {
                     writeln!(f, "It fails without any fault.")?;
@@ -109,6 +142,7 @@ impl fmt::Display for Failure {
                     writeln!(f, "Faults that it needs ({} of {injected}):", needed.len())?;
                 }
                 needed.iter().try_for_each(|fault| writeln!(f, "  {fault}"))?;
+                write!(f, "{history}")?;
                 seed
             }
         };

@@ -2,6 +2,11 @@
 
 use std::fmt;
 
+use crate::testing::Direction;
+
+/// Stands for the data server among the nodes of a fault.
+pub(super) const DATA_SERVER: usize = usize::MAX;
+
 /// What starts the countdown to a fault. A fixed time would miss its aim once an earlier fault has
 /// delayed the test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -12,6 +17,8 @@ pub(super) enum Trigger {
     Request(usize),
     /// A process gets a lock. The number counts the earlier grants.
     Grant(usize),
+    /// A process sends a request for data. The number counts the earlier ones of all processes.
+    Data(usize),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,6 +26,8 @@ pub(super) enum Kind {
     Delay {
         longest_ms: u64,
     },
+    /// One request for data takes long, or its reply.
+    SlowData(Direction),
     /// Between one process and the nodes.
     Partition,
     /// Between all processes and the nodes.
@@ -64,7 +73,9 @@ impl Injected {
     pub(super) fn conflicts_with(&self, later: &Injected) -> bool {
         let shares_node = self.nodes.iter().any(|node| later.nodes.contains(node));
         let has_same_target = match (self.kind, later.kind) {
-            (Kind::Pause, Kind::Pause) => self.process == later.process,
+            (Kind::Pause, Kind::Pause) | (Kind::SlowData(_), Kind::SlowData(_)) => {
+                self.process == later.process
+            }
             (Kind::Partition, Kind::Partition) => self.process == later.process && shares_node,
             (Kind::Delay { .. }, Kind::Delay { .. })
             | (Kind::NodeDrift { .. }, Kind::NodeDrift { .. })
@@ -81,15 +92,23 @@ impl fmt::Display for Injected {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let process = self.process;
         let lasts = Seconds(self.lasts_ms);
-        let numbers: Vec<String> = self.nodes.iter().map(usize::to_string).collect();
+        let numbers: Vec<String> =
+            self.nodes.iter().filter(|node| **node != DATA_SERVER).map(usize::to_string).collect();
         let plural = if numbers.len() == 1 { "" } else { "s" };
-        let nodes = format!("node{plural} {}", numbers.join(", "));
+        let data = if self.nodes.contains(&DATA_SERVER) { " and the data server" } else { "" };
+        let nodes = format!("node{plural} {}{data}", numbers.join(", "));
         let rate =
             |ppm: i32| format!("{} ppm {}", ppm.abs(), if ppm < 0 { "slow" } else { "fast" });
         write!(f, "at {}: ", Seconds(self.at_ms))?;
         match self.kind {
             Kind::Delay { longest_ms } => {
                 write!(f, "messages of {nodes} take up to {}, for {lasts}", Seconds(longest_ms))
+            }
+            Kind::SlowData(Direction::Request) => {
+                write!(f, "a request of process {process} takes {lasts} to reach the data server")
+            }
+            Kind::SlowData(Direction::Reply) => {
+                write!(f, "a reply of the data server takes {lasts} to reach process {process}")
             }
             Kind::Partition => write!(f, "process {process} is cut off from {nodes} for {lasts}"),
             Kind::Isolation => write!(f, "all processes are cut off from {nodes} for {lasts}"),

@@ -5,6 +5,8 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+#[cfg(feature = "testing-data")]
+use redis::aio::MultiplexedConnection;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
@@ -16,8 +18,9 @@ use crate::{Builder, Client, ConnectError};
 
 /// One run of a test under [`simulate`](super::simulate). Cheap to clone.
 ///
-/// A panic or an error in any task fails the test, even if nobody joins the task. Each task must have
-/// ended or been aborted when the test returns.
+/// A panic or an error in any task fails the test, even if nobody joins the task. The processes, and the
+/// tasks of [`Sim::spawn`] and [`Process::spawn`], must have ended or been aborted when the test returns.
+/// Tasks from `tokio::spawn` are dropped then.
 #[derive(Clone)]
 pub struct Sim {
     run: Arc<Run>,
@@ -69,10 +72,24 @@ impl Sim {
         self.run.spawn(async move { run.watch(Owner::Test, task).await })
     }
 
-    /// Waits until all processes and tasks have ended. In one of them, it would wait for itself.
+    /// Opens a connection to the data server, to prepare and check the data. It meets no faults, and its
+    /// requests take no time. The code under test needs one from [`Process::redis`].
+    ///
+    /// Needs the feature `testing-data`.
+    #[cfg(feature = "testing-data")]
+    pub async fn redis(&self) -> MultiplexedConnection {
+        self.run.connect_to_data(None).await
+    }
+
+    /// Waits until all processes and their tasks have ended, and the requests for data that were then
+    /// under way have run. It does not wait for tasks from `tokio::spawn`. In a process, it would wait
+    /// for itself.
     pub async fn finished(&self) {
         while self.run.state().tasks.any_running() {
             self.run.task_ended.notified().await;
+        }
+        if let Some(data) = self.run.data.get() {
+            data.caught_up().await;
         }
     }
 
@@ -113,12 +130,25 @@ impl fmt::Debug for Process {
 }
 
 impl Process {
-    /// Returns its client. Only tasks of this process may acquire locks with it.
+    /// Returns its client. If a task that is not of this process acquires a lock with it, the process
+    /// is not paused any more.
     pub fn client(&self) -> &Client {
         &self.client
     }
 
-    /// Starts another task in this process. Use it in place of `tokio::spawn`.
+    /// Opens a new connection to the data server: a simulated Redis server beside the nodes of the lock,
+    /// which all processes share and which never loses data. Its messages meet the faults of the seed.
+    ///
+    /// As on a real connection, a request that has timed out may still run. The timeout is the default
+    /// of the crate `redis`; [`MultiplexedConnection::set_response_timeout`] changes it.
+    ///
+    /// Needs the feature `testing-data`.
+    #[cfg(feature = "testing-data")]
+    pub async fn redis(&self) -> MultiplexedConnection {
+        self.run.connect_to_data(Some((self.number, self.host.clone()))).await
+    }
+
+    /// Starts another task in this process. Unlike one from `tokio::spawn`, it is paused with the process.
     pub fn spawn<T: Send + 'static>(
         &self,
         task: impl Future<Output = TestResult<T>> + Send + 'static,

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::fault::{Fault, Injected, Kind, Trigger};
+use super::fault::{DATA_SERVER, Fault, Injected, Kind, Trigger};
 use super::run::Run;
+use super::tasks::Owner;
 use crate::testing::Host;
 use crate::testing::injector::NodeFault;
 
@@ -31,8 +32,43 @@ impl Run {
     pub(super) fn trigger(self: &Arc<Run>, trigger: Trigger, process: usize) {
         for fault in self.faults_at(trigger) {
             let process = fault.process.unwrap_or(process);
-            self.spawn_background(Arc::clone(self).inject(fault.clone(), process));
+            let Kind::SlowData(direction) = fault.kind else {
+                self.spawn_background(Arc::clone(self).inject(fault.clone(), process));
+                continue;
+            };
+            // A task would come too late for the request that is being sent.
+            if let Some((_, lasts)) = self.admit(self.beginning_now(fault, process)) {
+                self.data_server().delay_next(process, direction, lasts);
+            }
         }
+    }
+
+    /// The current task asks the client of `process` for a lock. Unless the two are paused together, a
+    /// pause of either would be one that no real program has.
+    pub(super) fn note_use_of_client(&self, process: usize) {
+        let user = self.state().tasks.current;
+        if user == Some(Owner::Process(process)) {
+            return;
+        }
+        self.exempt_from_pauses(process);
+        if let Some(Owner::Process(other)) = user {
+            self.exempt_from_pauses(other);
+        }
+    }
+
+    /// Also ends a pause that has begun.
+    fn exempt_from_pauses(&self, process: usize) {
+        let now_ms = self.now_ms();
+        let mut state = self.state();
+        if !state.never_paused.insert(process) {
+            return;
+        }
+        for fault in &mut state.injected {
+            if fault.kind == Kind::Pause && fault.process == process {
+                fault.lasts_ms = fault.lasts_ms.min(now_ms - fault.at_ms);
+            }
+        }
+        state.hosts[process].resume();
     }
 
     fn faults_at(&self, trigger: Trigger) -> impl Iterator<Item = &Fault> {
@@ -53,22 +89,36 @@ impl Run {
             Kind::Isolation => NodeFault::Partition(None),
             Kind::Restart { keeps_data } => NodeFault::Restart { keeps_data },
             Kind::NodeDrift { ppm } => NodeFault::Drift { ppm },
-            Kind::ClientDrift { .. } => unreachable!("a host has its drift from the start"),
+            Kind::ClientDrift { .. } | Kind::SlowData(_) => {
+                unreachable!("these begin with their trigger")
+            }
             Kind::Pause => {
                 host.pause();
                 sleep(lasts).await;
                 return host.resume();
             }
         };
-        fault.nodes.iter().for_each(|&node| self.injector.begin(node, effect));
+        let switch = |is_on| {
+            for &node in &fault.nodes {
+                match node {
+                    DATA_SERVER => self.data_server().set_fault(effect, process, is_on),
+                    _ if is_on => self.injector.begin(node, effect),
+                    _ => self.injector.end(node, effect),
+                }
+            }
+        };
+        switch(true);
         sleep(lasts).await;
-        fault.nodes.iter().for_each(|&node| self.injector.end(node, effect));
+        switch(false);
     }
 
     /// Records a fault and returns its host and length, unless it cannot happen now.
     fn admit(&self, mut fault: Injected) -> Option<(Host, Duration)> {
         let mut state = self.state();
         let host = state.hosts.get(fault.process)?.clone();
+        if fault.kind == Kind::Pause && state.never_paused.contains(&fault.process) {
+            return None;
+        }
         if fault.kind == Kind::Pause && !self.seeds.long_pauses {
             fault.lasts_ms = fault.lasts_ms.min(state.locks.harmless_pause_ms(fault.process));
         }

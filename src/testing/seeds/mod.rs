@@ -5,11 +5,15 @@
 //!
 //! Read `search` (all seeds), `run` (one run), `draw` (which faults) and `inject` (their effect) first.
 
+#[cfg(feature = "testing-data")]
+mod connection;
 mod coverage;
+mod data;
 mod draw;
 mod failure;
 mod fault;
 mod handles;
+mod history;
 mod inject;
 mod observer;
 mod run;
@@ -18,6 +22,7 @@ mod settings;
 mod tasks;
 #[cfg(test)]
 mod tests;
+mod waits;
 mod watchdog;
 
 use std::ffi::OsStr;
@@ -26,7 +31,7 @@ use std::io::Write as _;
 pub use coverage::Coverage;
 use failure::Failure;
 pub use handles::{Process, Sim};
-pub(crate) use observer::Observer;
+pub(crate) use observer::{Observer, Watcher};
 use search::Search;
 pub use settings::Seeds;
 
@@ -38,6 +43,7 @@ pub type TestResult<T = ()> = Result<T, Box<dyn std::error::Error>>;
 
 /// Runs `test` for each seed, with real clients on simulated nodes, in virtual time and under faults:
 /// delays, partitions, paused processes, restarts and clock drift. Prints and returns what it covered.
+/// What it has not tested, such as the loss of a lease, is printed even if the test runner captures output.
 ///
 /// `test` is called several times for each seed, and must create all its state anew. If the environment
 /// variable `LEASEHOLD_TEST_SEED` is set, only that seed runs. The manual describes the faults, and what
@@ -70,7 +76,7 @@ pub type TestResult<T = ()> = Result<T, Box<dyn std::error::Error>>;
 ///
 /// # Panics
 /// If the test or one of its tasks panics, returns an error or does not end. The message has the seed,
-/// and the faults that the failure needs. It also panics if the settings or the variable are invalid, or
+/// the faults that the failure needs, and the last events. It also panics if the settings or the variable are invalid, or
 /// if nothing was tested, as when no lock was acquired.
 #[track_caller]
 #[expect(clippy::panic, reason = "a result could be ignored, and the test would pass")]
@@ -85,10 +91,16 @@ where
         Ok(coverage) => coverage,
         Err(failure) => panic!("{failure}"),
     };
+    // The test runner does not capture these, so they cannot go unnoticed.
+    let place = std::panic::Location::caller();
+    let gaps = coverage.gaps().into_iter();
+    let mut notes: String = gaps
+        .map(|gap| format!("note: {}:{} has not tested {gap}\n", place.file(), place.line()))
+        .collect();
     if variable.is_some() {
-        // The test runner does not capture this, so a forgotten variable cannot go unnoticed.
-        let _ = writeln!(std::io::stderr(), "note: {SEED_VARIABLE} is set, so only one seed ran");
+        notes += &format!("note: {SEED_VARIABLE} is set, so only one seed ran\n");
     }
+    let _ = std::io::stderr().write_all(notes.as_bytes());
     println!("{coverage}");
     coverage
 }

@@ -1,17 +1,21 @@
 //! Follows the requests and leases of all processes.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
-use super::failure::Problem;
 use super::fault::Trigger;
+use super::history::Event;
 use super::run::Run;
-use super::tasks::Owner;
+use super::waits::{Blocked, Caller, Wait, Waiting, cycle};
 use crate::clock::Clock;
+use crate::key::Key;
 use crate::protocol::Span;
 use crate::task::lease_table::LeaseStatus;
-use crate::task::publisher::Subscriber;
+use crate::task::publisher::{Publisher, Subscriber};
 use crate::{Lease, Loss};
+
+/// Requests that have waited for each other for so long try only once in a TTL.
+const SPARSE_RETRIES_AFTER_MS: u64 = 120_000;
 
 /// When a lock was requested or granted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,7 +34,19 @@ pub(crate) struct Observer {
 /// A request that is not granted yet.
 pub(crate) struct Request<'a> {
     observer: &'a Observer,
+    /// The number of earlier requests.
+    number: usize,
     ttl_ms: u64,
+}
+
+/// The client's task reports to this what becomes of one request.
+pub(crate) struct Watcher {
+    /// The run has a view of each lease, and so would keep itself alive.
+    run: Weak<Run>,
+    process: usize,
+    key: Key,
+    number: usize,
+    ttl: Span,
 }
 
 impl Observer {
@@ -38,38 +54,88 @@ impl Observer {
         Observer { run: Arc::clone(run), process }
     }
 
-    pub(crate) fn requested(&self, ttl: Span) -> Request<'_> {
+    pub(crate) fn requested(&self, key: &Key, ttl: Span, handle: &Publisher) -> Request<'_> {
         let Observer { ref run, process } = *self;
-        let ttl_ms = ttl.unsigned_abs() / 1_000;
+        let (at_ms, ttl_ms) = (run.now_ms(), ttl.unsigned_abs() / 1_000);
+        let caller = Caller { process, task: tokio::task::try_id() };
         let mut state = run.state();
-        let user = state.tasks.current;
-        let trigger = Trigger::Request(state.locks.requests.len());
-        state.locks.requests.push(Moment { at_ms: run.now_ms(), ttl_ms });
+        let number = state.locks.requests.len();
+        state.locks.requests.push(Moment { at_ms, ttl_ms });
+        state.locks.waiting.insert(number, Waiting { caller, key: key.clone(), since_ms: at_ms });
         drop(state);
-        if user != Owner::Process(process) {
-            run.fail(Problem::ForeignClient { user, process });
-        }
-        run.trigger(trigger, process);
-        Request { observer: self, ttl_ms }
+        run.recorder.record(process, Event::Asks(key.clone()));
+        let key = key.clone();
+        handle.watch_with(Watcher { run: Arc::downgrade(run), process, key, number, ttl });
+        run.note_use_of_client(process);
+        run.trigger(Trigger::Request(number), process);
+        Request { observer: self, number, ttl_ms }
+    }
+
+    /// Work was dropped just before its lease would have expired. The client then releases it as any
+    /// other, but its caller is told of a loss.
+    pub(crate) fn dropped_work(&self, key: &Key) {
+        self.run.state().locks.lost_earlier += 1;
+        self.run.recorder.record(self.process, Event::DropsWork(key.clone()));
     }
 }
 
 impl Request<'_> {
     pub(crate) fn granted(self, lease: &Lease) {
-        let Request { observer: Observer { run, process }, ttl_ms } = self;
+        let Request { observer: Observer { run, process }, number, ttl_ms } = self;
+        let mut state = run.state();
+        let locks = &mut state.locks;
+        let Some(Waiting { caller, key, .. }) = locks.waiting.remove(&number) else { return };
         let view = LeaseView {
             snapshot: lease.snapshot.clone(),
             clock: lease.shared.clock.clone(),
             ttl_ms,
+            caller,
         };
-        let mut state = run.state();
-        let locks = &mut state.locks;
         let trigger = Trigger::Grant(locks.grants.len());
         locks.grants.push(Moment { at_ms: run.now_ms(), ttl_ms });
-        let earlier = locks.latest.insert((*process, lease.key().to_owned()), view);
+        let earlier = locks.latest.insert((*process, key), view);
         locks.lost_earlier += u64::from(earlier.is_some_and(|lease| lease.is_lost()));
         drop(state);
         run.trigger(trigger, *process);
+    }
+}
+
+impl Drop for Request<'_> {
+    fn drop(&mut self) {
+        let Observer { run, process } = self.observer;
+        let waiting = run.state().locks.waiting.remove(&self.number);
+        if let Some(Waiting { key, .. }) = waiting {
+            run.recorder.record(*process, Event::GivesUp(key));
+        }
+    }
+}
+
+impl Watcher {
+    pub(crate) fn changed(&self, before: LeaseStatus, after: LeaseStatus) {
+        let key = || self.key.clone();
+        let event = match (before, after) {
+            (LeaseStatus::Acquiring, LeaseStatus::Held { .. }) => Event::Gets(key()),
+            (LeaseStatus::Held { .. }, LeaseStatus::Lost(loss)) if loss != Loss::Closed => {
+                Event::Loses(key(), loss)
+            }
+            (LeaseStatus::HandedOver(_), _) | (_, LeaseStatus::Held { .. }) => return,
+            (_, LeaseStatus::HandedOver(_)) => Event::HandsOver(key()),
+            (LeaseStatus::Held { .. }, _) => Event::Releases(key()),
+            _ => return,
+        };
+        self.run.upgrade().inspect(|run| run.recorder.record(self.process, event));
+    }
+
+    /// The delay before the next attempt. In a deadlock, attempts are nearly all the work of a run, and
+    /// a timer of the test may still end it. So the run goes on to its time limit, but with few of them.
+    pub(crate) fn retry_delay(&self, usual: Span) -> Span {
+        let Some(run) = self.run.upgrade() else { return usual };
+        let (locks, now_ms) = (&run.state().locks, run.now_ms());
+        let is_old = |since_ms: u64| now_ms - since_ms >= SPARSE_RETRIES_AFTER_MS;
+        let is_stuck = locks.waiting.get(&self.number).is_some_and(|own| is_old(own.since_ms))
+            && cycle(&locks.blocked(), locks.waiting.range(..self.number).count())
+                .is_some_and(|cycle| cycle.iter().all(|wait| is_old(wait.since_ms)));
+        if is_stuck { usual.max(self.ttl) } else { usual }
     }
 }
 
@@ -77,14 +143,38 @@ impl Request<'_> {
 pub(super) struct Locks {
     pub(super) requests: Vec<Moment>,
     pub(super) grants: Vec<Moment>,
+    /// By the number of the request.
+    waiting: BTreeMap<usize, Waiting>,
     /// The latest lease of each process and key.
-    latest: BTreeMap<(usize, String), LeaseView>,
+    latest: BTreeMap<(usize, Key), LeaseView>,
     lost_earlier: u64,
 }
 
 impl Locks {
     pub(super) fn lost(&self) -> u64 {
         self.lost_earlier + self.latest.values().filter(|lease| lease.is_lost()).count() as u64
+    }
+
+    fn blocked(&self) -> Vec<Blocked<'_>> {
+        let held = self.latest.iter().filter(|(_, lease)| lease.status().valid_until().is_some());
+        let held: Vec<_> = held.map(|((_, key), lease)| (key, lease.caller)).collect();
+        let blocked = self.waiting.values().map(|waiting| {
+            let is_needed = |name: &str| waiting.key.names().any(|needed| needed == name);
+            let holders = held.iter().filter(|(key, _)| key.names().any(is_needed));
+            Blocked { waiting, holders: holders.map(|(_, caller)| *caller).collect() }
+        });
+        blocked.collect()
+    }
+
+    /// All requests that are not granted.
+    pub(super) fn waits(&self) -> Vec<Wait> {
+        self.blocked().iter().map(|blocked| blocked.wait_for(blocked.holders.first())).collect()
+    }
+
+    /// Some requests that wait for each other.
+    pub(super) fn deadlock(&self) -> Option<Vec<Wait>> {
+        let blocked = self.blocked();
+        (0..blocked.len()).find_map(|first| cycle(&blocked, first))
     }
 
     /// How long a process can be paused now without making a write late for which it has just checked
@@ -102,6 +192,7 @@ struct LeaseView {
     snapshot: Subscriber,
     clock: Clock,
     ttl_ms: u64,
+    caller: Caller,
 }
 
 impl LeaseView {

@@ -1,15 +1,18 @@
 //! One run of the test, in a runtime of its own.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
+use super::data::DataServer;
 use super::draw::Stream;
 use super::failure::Problem;
 use super::fault::{Fault, Injected};
+use super::history::{History, Recorder};
 use super::observer::{Locks, Moment};
 use super::search::Search;
 use super::tasks::{Owner, Tasks};
@@ -29,6 +32,12 @@ pub(super) struct Outcome {
     pub(super) grants: Vec<Moment>,
     pub(super) lost_leases: u64,
     pub(super) injected: Vec<Injected>,
+    /// Of processes, and not of the test itself.
+    pub(super) data_requests: usize,
+    pub(super) has_data_server: bool,
+    pub(super) has_plain_tasks: bool,
+    pub(super) never_paused: BTreeSet<usize>,
+    pub(super) history: History,
     digest: u64,
 }
 
@@ -39,9 +48,13 @@ pub(super) struct Run {
     pub(super) faults: Vec<Fault>,
     pub(super) nodes: Nodes,
     pub(super) injector: Injector,
+    /// How long a message takes at most without a fault.
+    pub(super) calm_us: u64,
+    pub(super) data: OnceLock<DataServer>,
+    pub(super) recorder: Arc<Recorder>,
     pub(super) progress: Arc<Progress>,
     pub(super) task_ended: Notify,
-    failed: Notify,
+    failed: Arc<Notify>,
     started: Instant,
     state: Mutex<State>,
 }
@@ -52,6 +65,9 @@ pub(super) struct State {
     pub(super) tasks: Tasks,
     pub(super) locks: Locks,
     pub(super) injected: Vec<Injected>,
+    pub(super) data_requests: usize,
+    /// The processes whose client and code cannot be paused together.
+    pub(super) never_paused: BTreeSet<usize>,
     pub(super) rng: Rng,
     pub(super) problem: Option<Problem>,
 }
@@ -70,18 +86,19 @@ impl<F: Fn(Sim) -> R, R: Future<Output = TestResult>> Search<F> {
         let run = runtime.block_on(async { Arc::new(self.start(seed, faults)) });
         let mut test =
             Box::pin(run.watch(Owner::Test, async { (self.test)(Sim::new(&run)).await }));
-        let (mut outcome, panics) = panics::collect(|| runtime.block_on(run.complete(&mut test)));
-        // Only a run that has failed leaves futures of the test behind. A panic in their destructors
-        // must not hide that failure.
+        let (mut outcome, panics) =
+            panics::collect_with_alarm(&run.failed, || runtime.block_on(run.complete(&mut test)));
+        // This drops the tasks from `tokio::spawn`, and the futures of a test that has failed. A panic
+        // in their destructors must not hide that failure.
         drop(panics::collect(|| {
             std::panic::catch_unwind(std::panic::AssertUnwindSafe(move || {
                 runtime.block_on(async { drop(test) });
             }))
         }));
         if has_thread.load(Ordering::Relaxed) {
-            outcome.problem = Some(Problem::ForeignTask);
+            outcome.problem = Some(Problem::Thread);
         } else if let Some(panic) = panics.first() {
-            // The hook knows the place, and also sees the panics of clients and destructors.
+            // The hook knows the place, and also sees the panics of clients, destructors and plain tasks.
             outcome.problem = Some(Problem::from_panic(panic));
         }
         outcome
@@ -97,15 +114,20 @@ impl<F: Fn(Sim) -> R, R: Future<Output = TestResult>> Search<F> {
             faults: faults.to_vec(),
             injector: Injector::new(&nodes, calm_us, Stream::Delays.of(seed)),
             nodes,
+            calm_us,
+            data: OnceLock::new(),
+            recorder: Arc::new(Recorder::new(network::now())),
             progress: Arc::clone(&self.progress),
             task_ended: Notify::new(),
-            failed: Notify::new(),
+            failed: Arc::default(),
             started: network::now(),
             state: Mutex::new(State {
                 hosts: Vec::new(),
                 tasks: Tasks::default(),
                 locks: Locks::default(),
                 injected: Vec::new(),
+                data_requests: 0,
+                never_paused: BTreeSet::new(),
                 rng: Stream::Test.of(seed),
                 problem: None,
             }),
@@ -148,8 +170,10 @@ impl Run {
             biased;
             () = self.failed.notified() => {}
             () = test => {}
-            () = self.time_is_up() => self.fail(Problem::Endless),
+            () = self.time_is_up() => self.fail(self.why_endless()),
         }
+        let data_digest = self.data.get().map(DataServer::digest);
+        let history = self.recorder.history().clone();
         let state = self.state();
         Outcome {
             problem: state.problem.clone(),
@@ -159,8 +183,18 @@ impl Run {
             grants: state.locks.grants.clone(),
             lost_leases: state.locks.lost(),
             injected: state.injected.clone(),
-            digest: self.nodes.digest(),
+            data_requests: state.data_requests,
+            has_data_server: data_digest.is_some(),
+            has_plain_tasks: state.tasks.has_plain_tasks,
+            never_paused: state.never_paused.clone(),
+            history,
+            digest: self.nodes.digest() ^ data_digest.unwrap_or(0),
         }
+    }
+
+    fn why_endless(&self) -> Problem {
+        let locks = &self.state().locks;
+        locks.deadlock().map_or_else(|| Problem::Endless(locks.waits()), Problem::Deadlock)
     }
 
     async fn time_is_up(&self) {

@@ -41,7 +41,7 @@ impl<F: Fn(Sim) -> R, R: Future<Output = TestResult>> Search<F> {
     fn passes(&self, seed: u64, faults: Vec<Fault>) -> Result<Outcome, Failure> {
         let outcome = self.run(seed, &faults);
         let Some(problem) = outcome.problem.clone() else { return Ok(outcome) };
-        if problem == Problem::ForeignTask {
+        if problem == Problem::Thread {
             // That is a mistake whatever the faults are, and a thread makes each run different.
             return Err(Failure::NotTested(format!("in seed {seed}, {problem}")));
         }
@@ -63,6 +63,7 @@ impl<F: Fn(Sim) -> R, R: Future<Output = TestResult>> Search<F> {
             at_ms: reduced.end_ms,
             needed: reduced.injected,
             injected,
+            history: reduced.history,
         })
     }
 

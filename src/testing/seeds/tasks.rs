@@ -19,9 +19,8 @@ use super::run::Run;
 pub(super) const MAX_POLLS_PER_INSTANT: u32 = 200_000;
 
 /// Whose code a task runs.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Owner {
-    #[default]
     Test,
     Process(usize),
 }
@@ -37,8 +36,10 @@ impl fmt::Display for Owner {
 
 #[derive(Default)]
 pub(super) struct Tasks {
-    /// The owner of the task that is being polled.
-    pub(super) current: Owner,
+    /// The owner of the task that is being polled; `None` for one from `tokio::spawn`.
+    pub(super) current: Option<Owner>,
+    /// Whether there has been such a task. Tokio has no stable way to wrap it, so it cannot be paused.
+    pub(super) has_plain_tasks: bool,
     pub(super) has_test_ended: bool,
     running: usize,
     /// How many tasks the simulation has spawned during this poll.
@@ -69,8 +70,13 @@ impl Run {
     where
         F: Future<Output: Send> + Send + 'static,
     {
+        self.spawning(|| tokio::spawn(task))
+    }
+
+    /// Calls a function that spawns one task of the simulation.
+    pub(super) fn spawning<T>(&self, spawn: impl FnOnce() -> T) -> T {
         self.state().tasks.spawned += 1;
-        tokio::spawn(task)
+        spawn()
     }
 
     /// Spawns a task that must end before the test does.
@@ -110,13 +116,17 @@ impl Run {
         self.begin_poll(owner)?;
         let metrics = Handle::current().metrics();
         let tasks_before = metrics.num_alive_tasks();
-        let polled =
-            catch_unwind(AssertUnwindSafe(poll)).map_err(|panic| panic_problem(&*panic))?;
-        // No task can end during the poll of another, because there is only one thread.
-        if metrics.num_alive_tasks() > tasks_before + self.state().tasks.spawned {
-            return Err(Problem::ForeignTask);
-        }
+        let polled = catch_unwind(AssertUnwindSafe(poll));
+        self.end_poll(metrics.num_alive_tasks().saturating_sub(tasks_before));
+        let polled = polled.map_err(|panic| panic_problem(&*panic))?;
         Ok(polled.map_err(|error| Problem::Error { owner, message: error.to_string() })?)
+    }
+
+    /// No task can end during the poll of another, because there is only one thread.
+    fn end_poll(&self, new_tasks: usize) {
+        let tasks = &mut self.state().tasks;
+        tasks.current = None;
+        tasks.has_plain_tasks |= new_tasks > tasks.spawned;
     }
 
     fn begin_poll(&self, owner: Owner) -> Result<(), Problem> {
@@ -135,7 +145,7 @@ impl Run {
             tasks.polls_at_instant = 0;
         }
         tasks.polls_at_instant += 1;
-        tasks.current = owner;
+        tasks.current = Some(owner);
         tasks.spawned = 0;
         if tasks.polls_at_instant > MAX_POLLS_PER_INSTANT { Err(Problem::BusyLoop) } else { Ok(()) }
     }

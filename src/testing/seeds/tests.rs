@@ -1,3 +1,8 @@
+#[cfg(feature = "testing-data")]
+mod data;
+mod plain_tasks;
+mod reports;
+
 use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -99,6 +104,14 @@ Faults that it needs (3 of 5):
   at 0.005 s: process 1 is paused for 0.054 s
   at 0.127 s: process 1 is cut off from node 0 for 0.527 s
   at 0.355 s: process 1 is cut off from node 2 for 1.161 s
+
+The last events:
+  at 0.003 s: process 1 asks for the lock counter
+  at 0.005 s: process 0 asks for the lock counter
+  at 0.111 s: process 1 gets the lock counter
+  at 0.631 s: process 1 LOSES the lock counter: the lease expired before a renewal succeeded
+  at 0.638 s: process 0 gets the lock counter
+  at 1.238 s: process 0 releases the lock counter
 
 To replay it, run this test with LEASEHOLD_TEST_SEED=4";
     assert_eq!(count(Service::IgnoresLoss, seeds(100), None).unwrap_err().to_string(), expected);
@@ -258,20 +271,6 @@ fn tasks_must_end_or_be_aborted_before_the_test_returns() {
     };
     assert_fails(run(false), "still running");
     assert_eq!(run(true).unwrap().leases(), 5);
-}
-
-#[test]
-fn code_that_would_escape_a_pause_is_refused() {
-    let spawns = |_| async { Ok(tokio::spawn(async {}).await?) };
-    assert_fails(alone(seeds(1), spawns), "outside the simulation");
-    let blocks = |_| async { Ok(tokio::task::spawn_blocking(|| ()).await?) };
-    assert_fails(alone(seeds(1), blocks), "outside the simulation");
-    let result = check(seeds(1), None, |sim| async move {
-        let client = sim.process(|process| async move { Ok(process.client().clone()) }).await?;
-        client.acquire("key").await?.release().await?;
-        Ok(())
-    });
-    assert_fails(result, "the test asked for a lock with the client of process 0");
 }
 
 #[test]

@@ -1,0 +1,109 @@
+//! Connections of the crate `redis` to the data server.
+
+use std::io;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use redis::RedisConnectionInfo;
+use redis::aio::MultiplexedConnection;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::time::timeout;
+
+use super::data::HOST_OF_TEST;
+use super::fault::Trigger;
+use super::history::{Event, shown};
+use super::run::Run;
+use crate::testing::network::HostId;
+use crate::testing::{Host, SimulatedStream};
+
+/// How the errors begin that a real server would not give.
+const UNSUPPORTED: [&[u8]; 3] =
+    [b"-ERR unknown command ", b"-ERR unknown subcommand ", b"-ERR this simulated server "];
+
+impl Run {
+    /// A new connection of the process with this number and machine, or else of the test.
+    pub(super) async fn connect_to_data(
+        self: &Arc<Run>,
+        process: Option<(usize, Host)>,
+    ) -> MultiplexedConnection {
+        let (number, host) = process.unzip();
+        let network = &self.data_server().nodes.network;
+        let host_id = number.map_or(HOST_OF_TEST, |number| number as HostId);
+        let stream = loop {
+            // A process may start during a partition, which is no failure of the test.
+            let attempt = timeout(Duration::from_secs(1), network.connect(host_id, 0));
+            if let Ok(Ok(stream)) = attempt.await {
+                break DataStream { stream, run: Arc::clone(self), process: number };
+            }
+        };
+        let info = RedisConnectionInfo::default().set_skip_set_lib_name();
+        let (connection, driver) =
+            MultiplexedConnection::new_with_config(&info, stream, <_>::default())
+                .await
+                .unwrap_or_else(|error| unreachable!("this connection has no handshake: {error}"));
+        self.spawn_background(async move {
+            match host {
+                Some(host) => host.run(driver).await,
+                None => driver.await,
+            }
+        });
+        connection
+    }
+}
+
+/// The bytes of one connection.
+struct DataStream {
+    stream: SimulatedStream,
+    run: Arc<Run>,
+    /// `None` for the test.
+    process: Option<usize>,
+}
+
+impl AsyncRead for DataStream {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let mut chunk = [0; 512];
+        let room = buffer.remaining().min(chunk.len());
+        let length = ready!(self.stream.poll_read(cx, &mut chunk[..room]))?;
+        buffer.put_slice(&chunk[..length]);
+        // A service may turn such an error into a status code, and its test would pass for no reason.
+        if let Some(process) = self.process {
+            let lines = chunk[..length].split(|byte| b"\r\n,;".contains(byte));
+            for line in lines.filter(|line| UNSUPPORTED.iter().any(|it| line.starts_with(it))) {
+                let error = shown(&String::from_utf8_lossy(&line[1..]));
+                self.run.recorder.record(process, Event::Unsupported(error));
+            }
+        }
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl AsyncWrite for DataStream {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        _: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        if let Some(process) = self.process {
+            let mut state = self.run.state();
+            let trigger = Trigger::Data(state.data_requests);
+            state.data_requests += 1;
+            drop(state);
+            self.run.trigger(trigger, process);
+        }
+        self.stream.poll_write(bytes)
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+}
