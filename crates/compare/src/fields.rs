@@ -19,7 +19,7 @@ const INTERVAL_NOISE_PERCENT: Micros = 10;
 
 /// A held renewal must arrive while its lease lasts, or the run would test the loss of the lock instead.
 const SHORT_HOLD: &str =
-    "a renewal is held back only briefly, so a long sleep or timeout can look like a join";
+    "a renewal is held back only briefly, so a join with a timeout can look like one without";
 
 /// What is known about a field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
