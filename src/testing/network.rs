@@ -58,8 +58,8 @@ pub struct Write {
 /// Returns how long a message takes.
 pub(super) type Delay = Box<dyn FnMut(Message) -> Duration + Send>;
 
-/// Is told the requests of a host when they reach their server.
-pub(super) type Tap = Box<dyn FnMut(HostId, &[u8]) + Send>;
+/// Is told the requests of a host when they reach their server, and how long they took.
+pub(super) type Tap = Box<dyn FnMut(HostId, &[u8], Duration) + Send>;
 
 /// Whether clients can talk to a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -152,6 +152,7 @@ enum Event {
     },
     Request {
         link: LinkId,
+        sent: Duration,
         bytes: Vec<u8>,
     },
     /// The client has closed the connection.
@@ -358,7 +359,9 @@ impl State {
         match request {
             Some(_) if link.is_closed => return false,
             Some(_) if link.drops_requests => {}
-            Some(bytes) => self.schedule(at, Event::Request { link: id, bytes: bytes.to_vec() }),
+            Some(bytes) => {
+                self.schedule(at, Event::Request { link: id, sent: now, bytes: bytes.to_vec() })
+            }
             None => self.schedule(at, Event::Hangup { link: id }),
         }
         true
@@ -405,10 +408,10 @@ impl State {
             return;
         }
         match event {
-            Event::Request { bytes, .. } => {
+            Event::Request { bytes, sent, .. } => {
                 self.digest = hash(self.digest ^ at.as_nanos() as u64, &bytes);
                 link.last_delivered = number;
-                self.tap.iter_mut().for_each(|tap| tap(link.host, &bytes));
+                self.tap.iter_mut().for_each(|tap| tap(link.host, &bytes, at.saturating_sub(sent)));
                 self.run_requests(id, &bytes, at);
             }
             Event::Replication { .. } => {}

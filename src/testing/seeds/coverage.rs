@@ -89,7 +89,7 @@ impl Coverage {
             let plural = if numbers.len() == 1 { "" } else { "es" };
             gaps.push(format!(
                 "pauses of process{plural} {}, because a lock was asked for in a task that cannot be \
-                 paused with its client; `Process::spawn` starts one that can",
+                 paused with its client; to test them, ask for it in the process itself",
                 numbers.join(", ")
             ));
         }

@@ -56,9 +56,10 @@ impl DataServer {
             }
         });
         let recorder = Arc::clone(&run.recorder);
-        let tap = move |host: HostId, bytes: &[u8]| {
+        let tap = move |host: HostId, bytes: &[u8], took: Duration| {
             if host != HOST_OF_TEST {
-                recorder.record(host as usize, Event::Data(bytes.to_vec()));
+                let took_ms = took.as_millis() as u64;
+                recorder.record(host as usize, Event::Data { bytes: bytes.to_vec(), took_ms });
             }
         };
         nodes.network.with(|state, _| state.tap = Some(Box::new(tap)));

@@ -104,7 +104,7 @@ pub(super) enum Failure {
         at_ms: u64,
         needed: Vec<Injected>,
         injected: usize,
-        history: History,
+        history: Box<History>,
     },
     NotDeterministic {
         seed: u64,

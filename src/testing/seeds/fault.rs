@@ -115,7 +115,7 @@ impl fmt::Display for Injected {
             Kind::Pause => write!(f, "process {process} is paused for {lasts}"),
             Kind::Restart { keeps_data } => {
                 let effect = if keeps_data { "keeps" } else { "loses" };
-                write!(f, "a restart of {nodes} takes {lasts} and {effect} the data")
+                write!(f, "a restart of {nodes} takes {lasts} and {effect} the locks")
             }
             Kind::NodeDrift { ppm } => write!(f, "time runs {} on {nodes} for {lasts}", rate(ppm)),
             Kind::ClientDrift { ppm } => {

@@ -18,6 +18,9 @@ const MOST_EVENTS: usize = 19;
 /// So many events of locks stay, however many requests for data follow them.
 const LOCK_EVENTS_KEPT: usize = 8;
 
+/// Without a fault, no request takes longer.
+const USUAL_MS: u64 = 2;
+
 /// The most characters of a key, or of the commands in one request.
 const MOST_CHARACTERS: usize = 70;
 
@@ -32,7 +35,10 @@ pub(super) enum Event {
     Releases(Key),
     HandsOver(Key),
     /// These bytes reach the data server, which may be long after they were sent.
-    Data(Vec<u8>),
+    Data {
+        bytes: Vec<u8>,
+        took_ms: u64,
+    },
     /// The data server answers with this error, which a real one would not.
     #[cfg_attr(not(feature = "testing-data"), expect(dead_code, reason = "connections see it"))]
     Unsupported(String),
@@ -40,7 +46,7 @@ pub(super) enum Event {
 
 impl Event {
     fn is_about_lock(&self) -> bool {
-        !matches!(self, Event::Data(_) | Event::Unsupported(_))
+        !matches!(self, Event::Data { .. } | Event::Unsupported(_))
     }
 }
 
@@ -116,7 +122,13 @@ impl fmt::Display for History {
                 }
                 Event::Releases(key) => writeln!(f, " releases the lock {}", name(key)),
                 Event::HandsOver(key) => writeln!(f, " hands over the lock {}", name(key)),
-                Event::Data(bytes) => writeln!(f, " runs {}", shown(&commands(bytes))),
+                Event::Data { bytes, took_ms: ..=USUAL_MS } => {
+                    writeln!(f, " runs {}", shown(&commands(bytes)))
+                }
+                Event::Data { bytes, took_ms } => {
+                    let sent = Seconds(at_ms.saturating_sub(*took_ms));
+                    writeln!(f, " runs {}, LATE: it was sent at {sent}", shown(&commands(bytes)))
+                }
                 Event::Unsupported(error) => writeln!(f, " gets the error {error}"),
             }?;
         }

@@ -63,7 +63,7 @@ impl<F: Fn(Sim) -> R, R: Future<Output = TestResult>> Search<F> {
             at_ms: reduced.end_ms,
             needed: reduced.injected,
             injected,
-            history: reduced.history,
+            history: Box::new(reduced.history),
         })
     }
 

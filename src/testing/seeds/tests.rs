@@ -155,7 +155,7 @@ fn a_node_without_the_guard_loses_data_on_request() {
         Ok(())
     };
     alone(seeds(100).nodes(1), main).unwrap();
-    assert_fails(alone(seeds(100).nodes(1).unguarded_data_loss(true), main), "loses the data");
+    assert_fails(alone(seeds(100).nodes(1).unguarded_data_loss(true), main), "loses the locks");
 }
 
 #[test]

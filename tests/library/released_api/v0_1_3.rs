@@ -71,7 +71,7 @@ enum OnLoss {
     StartsAgain,
 }
 
-/// The example of the manual: two processes add to a balance, for longer than the TTL.
+/// Two processes add to a balance, for longer than the TTL.
 fn deposits(seeds: Seeds, on_loss: OnLoss) -> Coverage {
     simulate(seeds, move |sim| async move {
         let balance = Arc::new(Mutex::new(0));

@@ -34,9 +34,12 @@ fn a_slow_request_lets_short_work_lose_its_lease() {
         data.incr("bob", 10).await
     };
     let report = transfers(seeds(100), in_two_steps).unwrap_err().to_string();
-    for expected in
-        ["money has vanished", "the data server", "runs DECRBY ann 10", "DROPS its work"]
-    {
+    for expected in [
+        "money has vanished",
+        "the data server",
+        "runs DECRBY ann 10, LATE: it was sent at 0.",
+        "DROPS its work",
+    ] {
         assert!(report.contains(expected), "{report}");
     }
     assert_eq!(transfers(seeds(100), in_two_steps).unwrap_err().to_string(), report);

@@ -89,6 +89,6 @@ fn a_plain_task_is_dropped_when_the_test_ends() {
 fn threads_and_sockets_are_refused_with_a_remedy() {
     let blocks = |_| async { Ok(tokio::task::spawn_blocking(|| ()).await?) };
     assert_fails(alone(seeds(1), blocks), "has started a thread");
-    let listens = |_| async { Ok(drop(tokio::net::TcpListener::bind("127.0.0.1:0").await?)) };
+    let listens = |_| async { Ok(tokio::net::TcpListener::bind("127.0.0.1:0").await.map(drop)?) };
     assert_fails(alone(seeds(1), listens), "`Process::redis`");
 }
