@@ -19,7 +19,7 @@ use leasehold_world::{LockFailure, Named, Property, Replay, Trace, counted, fail
 use serde_json::Value;
 
 use crate::exit::{ExitStatus, Failure, print_line, print_verbatim, print_warning};
-use crate::help::{OUTPUT, RESEARCH};
+use crate::help::OUTPUT;
 use crate::input::read_history;
 use crate::layout::shell_word;
 use crate::output::{Kind, check_files, write};
@@ -69,7 +69,7 @@ pub(crate) struct ReplayArgs {
     property: Option<Wanted>,
     /// The seed is one of `sim --client`
     #[cfg(servers)]
-    #[arg(long, conflicts_with_all = crate::sim::OPTION_NAMES, help_heading = RESEARCH)]
+    #[arg(long, conflicts_with_all = crate::sim::OPTION_NAMES, help_heading = crate::help::RESEARCH)]
     #[arg(conflicts_with = "description")]
     client: bool,
 }

@@ -77,7 +77,7 @@ fn check_finds_what_sim_finds_in_a_sample() {
 }
 
 #[test]
-#[ignore = "takes ten minutes: .ci/nightly runs it"]
+#[ignore = "takes a quarter of an hour: .ci/nightly runs it"]
 fn check_finds_what_sim_finds_in_1200_descriptions() {
     assert!(assert_agreement((0..1_200).map(generate)) > 600);
 }
