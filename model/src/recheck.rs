@@ -53,15 +53,7 @@ pub struct Answer {
 impl Answer {
     /// Whether the failure is there, whatever the file makes of it.
     pub fn status(&self) -> Status {
-        if self.found.is_some() {
-            Status::Fails
-        } else if !self.unchecked.is_empty() {
-            Status::NotChecked
-        } else if self.truncated {
-            Status::Incomplete
-        } else {
-            Status::Passes
-        }
+        Status::of(self.found.is_some(), &self.unchecked, self.truncated)
     }
 }
 

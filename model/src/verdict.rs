@@ -34,6 +34,21 @@ pub enum Status {
     Passes,
 }
 
+impl Status {
+    /// A failure is final. Without one, only a search that left nothing out passes.
+    pub(crate) fn of(has_failed: bool, unchecked: &[String], truncated: bool) -> Status {
+        if has_failed {
+            Status::Fails
+        } else if !unchecked.is_empty() {
+            Status::NotChecked
+        } else if truncated {
+            Status::Incomplete
+        } else {
+            Status::Passes
+        }
+    }
+}
+
 /// A violated property.
 #[derive(Clone, Debug)]
 pub struct Violation {
@@ -156,15 +171,8 @@ impl Verdict {
 
     /// The verdict, if nothing more is searched.
     pub fn status(&self) -> Status {
-        if self.violations.iter().any(|it| it.severity == Severity::Error) {
-            Status::Fails
-        } else if !self.unchecked.is_empty() {
-            Status::NotChecked
-        } else if self.truncated {
-            Status::Incomplete
-        } else {
-            Status::Passes
-        }
+        let has_error = self.violations.iter().any(|it| it.severity == Severity::Error);
+        Status::of(has_error, &self.unchecked, self.truncated)
     }
 
     /// A sentence for each failure that the policy denies, but that was not tested.
