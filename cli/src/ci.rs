@@ -86,7 +86,7 @@ pub(crate) fn publish_usage_error(arguments: &[OsString]) {
     #[cfg(servers)]
     let junit = junit.or_else(|| {
         let runs_project = command == "test" && words.len() <= own.len() + 1;
-        runs_project.then(|| crate::servers::junit_of_project(value("--project")))?
+        runs_project.then(|| crate::commands::test::junit_of_project(value("--project")))?
     });
     if let Some(path) = junit {
         // The error in the command line is the one to show.

@@ -4,46 +4,35 @@
     allow(dead_code, reason = "some functions are only used by the commands for servers")
 )]
 
-mod advise;
-mod check;
 mod ci;
-mod compat;
-mod conform;
-mod diagnose;
+mod commands;
 mod duration;
 mod exit;
-mod expected;
-mod explore;
-mod failures;
 mod help;
-mod init;
 mod input;
 mod layout;
 mod lock;
-mod merge;
 mod output;
 mod page;
 mod progress;
 #[cfg(test)]
 mod released_flags;
-mod replay;
 mod report;
 mod root_causes;
 mod secrets;
 #[cfg(servers)]
 mod servers;
 mod shard;
-mod shrink;
-mod sim;
-mod sweep;
-mod table;
-mod verdict;
 
 #[cfg(not(servers))]
 use std::ffi::OsString;
 use std::process::ExitCode;
 
 use clap::{FromArgMatches, Parser, Subcommand};
+
+use commands::{
+    advise, check, compat, conform, diagnose, explain, explore, init, merge, replay, shrink, sim,
+};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -61,7 +50,7 @@ enum Command {
     /// Explain the lock failures of any program from the output of `redis-cli monitor`
     Diagnose(Box<diagnose::DiagnoseArgs>),
     /// Say what a failure or an error in your log means, and how to fix it
-    Explain(failures::ExplainArgs),
+    Explain(explain::ExplainArgs),
     /// Write a description of your lock, for check, sim and advise
     Init(init::InitArgs),
     /// Try every order of events for your lock, and show how it can fail
@@ -88,7 +77,7 @@ enum Command {
     Compat(compat::Command),
     #[cfg(servers)]
     #[command(flatten)]
-    Servers(servers::Command),
+    Servers(commands::for_servers::Command),
     /// The commands for servers: doctor, fake, proxy, run, soak, test and validate
     #[cfg(not(servers))]
     #[command(external_subcommand)]
@@ -100,7 +89,7 @@ fn parse() -> Result<Cli, ExitCode> {
     let arguments: Vec<_> = std::env::args_os().collect();
     secrets::remember(&arguments);
     let failed = |failure| exit::code(Err(failure));
-    let arguments = compat::translate(failures::mark_words(arguments)).map_err(failed)?;
+    let arguments = compat::translate(explain::mark_words(arguments)).map_err(failed)?;
     let answered = |answer| exit::usage(&answer, &arguments);
     let mut command = help::command();
     let matches = command.try_get_matches_from_mut(&arguments).map_err(answered)?;
@@ -119,7 +108,7 @@ fn main() -> ExitCode {
     };
     match cli.command {
         Command::Diagnose(args) => exit::code(diagnose::run(&args)),
-        Command::Explain(args) => exit::code(failures::run(&args)),
+        Command::Explain(args) => exit::code(explain::run(&args)),
         Command::Init(args) => exit::code(init::run(&args)),
         Command::Check(args) => exit::code(check::run(&args)),
         Command::Conform(args) => exit::code(conform::run(&args)),
@@ -133,7 +122,7 @@ fn main() -> ExitCode {
         Command::Man(args) => exit::code(help::man(&args)),
         Command::Compat(command) => exit::code(compat::run(&command)),
         #[cfg(servers)]
-        Command::Servers(command) => servers::run(command),
+        Command::Servers(command) => commands::for_servers::run(command),
         #[cfg(not(servers))]
         Command::Servers(arguments) => exit::code(Err(exit::Failure::Argument(format!(
             "there is no command {:?} in this build; if it is one for servers (doctor, fake, proxy, run, \

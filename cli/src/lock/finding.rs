@@ -8,7 +8,7 @@ use leasehold_world::{LockFailure, Named, Property, Trace};
 use serde::{Serialize, Serializer};
 
 use super::{short_story, story};
-use crate::check::{trace_name, write_trace};
+use crate::commands::check::{trace_name, write_trace};
 use crate::exit::Failure;
 use crate::layout::{printable, shell_word};
 use crate::report::{Level, Report, coloured};

@@ -20,7 +20,7 @@ const AFTER_KILL: Duration = Duration::from_secs(4);
 
 /// Starts the command with the addresses of the servers in its environment. `prepare` sets its streams.
 /// The addresses also tell which orphans are its own, unless there is another `mark`.
-pub(super) fn start(
+pub(crate) fn start(
     command: &[OsString],
     servers: &[SocketAddr],
     mark: Option<String>,
@@ -44,7 +44,7 @@ pub(super) fn start(
 
 /// Ends the command and all that it has started: by SIGTERM, and after `grace` by SIGKILL. Returns
 /// whether they are gone.
-pub(super) async fn stop(job: &mut Job, grace: Duration) -> bool {
+pub(crate) async fn stop(job: &mut Job, grace: Duration) -> bool {
     if job.is_running() {
         job.send(Signal::TERM);
     }
@@ -60,7 +60,7 @@ pub(super) async fn stop(job: &mut Job, grace: Duration) -> bool {
 }
 
 /// For a command that has sent no request: fails if its exit code says that it never ran.
-pub(super) fn check_executed(command: &[OsString], exit_code: Option<i32>) -> Result<(), Failure> {
+pub(crate) fn check_executed(command: &[OsString], exit_code: Option<i32>) -> Result<(), Failure> {
     // These are the codes of a shell, and of the process that executes the command.
     let reason = match exit_code {
         Some(126) => "is not executable",
@@ -70,13 +70,13 @@ pub(super) fn check_executed(command: &[OsString], exit_code: Option<i32>) -> Re
     Err(cannot_execute(command, &format!("it or a program that it needs {reason}")))
 }
 
-pub(super) fn cannot_execute(command: &[OsString], reason: &str) -> Failure {
+pub(crate) fn cannot_execute(command: &[OsString], reason: &str) -> Failure {
     let program = command[0].to_string_lossy();
     Failure::Argument(format!("cannot run {program}: {reason}; check the command after --"))
 }
 
 /// The command as it can be copied into a shell.
-pub(super) fn for_shell(command: &[OsString]) -> String {
+pub(crate) fn for_shell(command: &[OsString]) -> String {
     let program = command.iter().take(1).map(|program| shell_word(Path::new(program)));
     let arguments = command.iter().skip(1).map(shell_argument);
     program.chain(arguments).collect::<Vec<_>>().join(" ")

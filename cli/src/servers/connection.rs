@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use leasehold::{Builder, Client, Endpoint};
 
-pub(super) use tls::TlsArgs;
+pub(crate) use tls::TlsArgs;
 
 use crate::duration::positive_duration;
 use crate::help::CONNECTION;
@@ -23,7 +23,7 @@ pub(crate) struct ConnectionArgs {
     pub(crate) node_timeout: Option<Duration>,
     /// How long to wait for connections to a majority of the servers [default: 3s]
     #[arg(long, value_name = "TIME", value_parser = positive_duration, help_heading = CONNECTION)]
-    pub(super) connect_timeout: Option<Duration>,
+    pub(crate) connect_timeout: Option<Duration>,
     /// Connect to REACHABLE where Sentinels or a cluster announce ANNOUNCED, as behind NAT. Each is
     /// host:port or a host; repeat for each server
     #[arg(long = "map-address", value_name = "ANNOUNCED=REACHABLE", help_heading = CONNECTION)]
@@ -40,7 +40,7 @@ impl ConnectionArgs {
             || self.tls.is_given()
     }
 
-    pub(super) fn connect_timeout(&self) -> Duration {
+    pub(crate) fn connect_timeout(&self) -> Duration {
         self.connect_timeout.unwrap_or(CONNECT_TIMEOUT)
     }
 
@@ -70,7 +70,7 @@ impl ConnectionArgs {
 }
 
 /// Replaces the names of the builder's methods with those of the options.
-pub(super) fn with_option_names(text: &str) -> String {
+pub(crate) fn with_option_names(text: &str) -> String {
     text.replace("Builder::tls", "--tls-ca")
         .replace("Builder::map_address", "--map-address")
         .replace("Builder::internal_prefix", "--internal-prefix")
@@ -84,7 +84,7 @@ pub(crate) fn with_shell_remedy(error: &impl ToString) -> String {
 }
 
 /// What to append to a message that contains the name of the node.
-pub(super) fn shell_remedy(text: &str) -> &'static str {
+pub(crate) fn shell_remedy(text: &str) -> &'static str {
     let has = |part| text.contains(part);
     let was_closed = has("closed the connection") || has("reset by peer") || has("Broken pipe");
     if has("NOAUTH") {

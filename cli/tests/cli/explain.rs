@@ -351,7 +351,8 @@ fn the_generated_page_of_recipes_in_the_program_is_up_to_date() {
         let (_, section) = page.split_once(&format!("\n## {library}\n")).unwrap();
         let blocks = section.split("```").skip(1).step_by(2);
         for (block, suffix) in blocks.zip(["", "-use"]) {
-            let path = format!("cli/src/failures/recipes/{}{suffix}.txt", library.to_lowercase());
+            let path =
+                format!("cli/src/commands/explain/recipes/{}{suffix}.txt", library.to_lowercase());
             assert_generated(&path, block.split_once('\n').unwrap().1);
         }
     }

@@ -32,7 +32,7 @@ impl TlsArgs {
     }
 
     /// Reads the files. `None` if there are none, so that the library's default applies.
-    pub(super) fn config(&self, nodes: &[Endpoint]) -> Result<Option<ClientConfig>, String> {
+    pub(crate) fn config(&self, nodes: &[Endpoint]) -> Result<Option<ClientConfig>, String> {
         if !self.is_given() {
             return Ok(None);
         }

@@ -1,10 +1,10 @@
 //! The user's command, together with the processes that it starts, for `run`, `fake` and `test`.
 
-pub(super) mod child;
+pub(crate) mod child;
 mod fault_signals;
-pub(super) mod signals;
-pub(super) mod sockets;
-pub(super) mod tree;
+pub(crate) mod signals;
+pub(crate) mod sockets;
+pub(crate) mod tree;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;

@@ -1,0 +1,219 @@
+//! `leasehold check FILE…`: searches the locks that users describe.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use indicatif::{HumanCount, ProgressBar, ProgressFinish};
+use leasehold_model::description::{Description, Policy, TickMapping};
+use leasehold_model::verdict::{self, Explored, Searched, Searcher};
+use leasehold_model::{Control, search_case, with_real_rival};
+use leasehold_world::{LockFailure, Property, Scope, Trace, counted};
+use serde::Serialize;
+
+use super::search::Limits;
+use super::table::constants_of;
+use super::{CheckArgs, trace_name};
+use crate::ci::TestCase;
+use crate::exit::{ExitStatus, Failure};
+use crate::layout::bar;
+use crate::lock::{self, LockFile, Outcome, SettingsFile};
+use crate::report::Report;
+
+/// The verdict on a file, with the searches behind it.
+#[derive(Debug, Default, Serialize)]
+pub(super) struct Checked {
+    #[serde(flatten)]
+    pub(super) outcome: Outcome,
+    pub(super) searches: Vec<Searched>,
+    ticks: Option<TickMapping>,
+}
+
+/// Checks files that were read before any search, so that a mistake in the last shows at once.
+pub(super) fn run(
+    args: &CheckArgs,
+    files: &[(&PathBuf, LockFile)],
+    tests: &mut Vec<TestCase>,
+) -> Result<ExitStatus, Failure> {
+    for (path, file) in files {
+        if let LockFile::Description(description) = file {
+            verdict::ensure_checkable(description)
+                .map_err(|error| Failure::Lock { path: path.into(), error })?;
+        }
+    }
+    let limits = Limits::new(args);
+    let mut prefixes = BTreeSet::new();
+    let mut results = Vec::new();
+    // The verdicts are printed even if their traces cannot be saved.
+    let mut saved = Ok(());
+    for (path, file) in files {
+        let mut checked = match file {
+            LockFile::Description(description) => check(description, &limits, args.json)?,
+            LockFile::Settings(file) => check_settings(file, &limits, args.json)?,
+        };
+        checked.outcome.file = path.display().to_string();
+        if matches!(file, LockFile::Description(_)) {
+            checked.outcome.findings.iter_mut().for_each(|finding| finding.set_description(path));
+        }
+        let folder = args.save.as_deref().or(args.write.as_deref());
+        saved = saved.and(checked.outcome.save(folder, &new_prefix(path, &mut prefixes)));
+        tests.extend(checked.outcome.test_cases());
+        results.push(checked);
+    }
+    let mut report = Report::new(serde_json::json!({ "version": 1, "files": results }));
+    for Checked { outcome, .. } in &results {
+        outcome.add_to(&mut report, args.verbose);
+        if args.verbose {
+            let names: Vec<&str> = outcome.looked_for().into_iter().map(LockFailure::id).collect();
+            report.text(format!("Looked for: {}.", names.join(", ")));
+        }
+    }
+    if results.len() > 1 {
+        let passed = results.iter().filter(|it| it.outcome.passed).count();
+        report.heading(1, format!("Files that pass: {passed} of {}", results.len()));
+    }
+    let outcomes: Vec<&Outcome> = results.iter().map(|checked| &checked.outcome).collect();
+    Outcome::add_ending(&outcomes, &mut report);
+    report.print(args.json)?;
+    saved?;
+    Ok(results.iter().map(|it| it.outcome.status()).fold(ExitStatus::Success, ExitStatus::and))
+}
+
+/// A name for the traces of a file. It differs from those of the other files.
+fn new_prefix(path: &Path, taken: &mut BTreeSet<String>) -> String {
+    let mut prefix = trace_name(&lock::artifact_prefix(path));
+    while !taken.insert(prefix.to_lowercase()) {
+        prefix += &format!("-{}", taken.len() + 1);
+    }
+    prefix
+}
+
+/// Runs all searches of a description.
+pub(super) fn check(
+    description: &Description,
+    limits: &Limits,
+    quiet: bool,
+) -> Result<Checked, Failure> {
+    let found = verdict::check(description, &LimitedSearcher::new(limits, quiet))?;
+    let mut outcome = Outcome::of_description(&found, description);
+    let mapping = description.mapping();
+
+    outcome.scope.insert(0, scope_text(&found.searches));
+    outcome.scope.extend([verdict::ticks(&mapping), verdict::premises(description)]);
+    outcome.short_scope.insert(0, short_scope(&found.searches));
+    // After an error, the checker leaves out or reduces its remaining searches.
+    let planned = description.searches().into_iter().map(|search| search.settings);
+    outcome.is_cut_short = !planned.eq(found.searches.iter().map(|it| it.settings.clone()));
+    Ok(Checked { outcome, searches: found.searches, ticks: Some(mapping) })
+}
+
+/// The verdict of `check` without options, for a command that has its own flag for Ctrl-C.
+#[cfg(servers)]
+pub(crate) fn verdict_until(
+    description: &Description,
+    stop: &std::sync::Arc<std::sync::atomic::AtomicBool>,
+    quiet: bool,
+) -> Result<verdict::Verdict, Failure> {
+    verdict::check(description, &LimitedSearcher::new(&Limits::until(stop.clone()), quiet))
+}
+
+/// Checks a description that this program has written.
+pub(super) fn check_built_in(text: &str, limits: &Limits, quiet: bool) -> Result<Checked, Failure> {
+    let description =
+        text.parse().map_err(|error| Failure::Lock { path: "built-in".into(), error })?;
+    check(&description, limits, quiet)
+}
+
+fn check_settings(file: &SettingsFile, limits: &Limits, quiet: bool) -> Result<Checked, Failure> {
+    let SettingsFile { settings, mapping, expects_renewal } = file;
+    let searcher = LimitedSearcher { cross_checks: true, ..LimitedSearcher::new(limits, quiet) };
+    let found = verdict::check_settings(settings, *expects_renewal, &searcher)?;
+    let mut outcome = Outcome::new(&found, &Policy::default(), None);
+    outcome.lock = format!("{}; {}", settings.lifecycle, constants_of(settings));
+    outcome.scope.push(scope_text(&found.searches));
+    outcome.short_scope.insert(0, short_scope(&found.searches));
+    outcome.scope.extend(mapping.iter().map(verdict::ticks));
+    outcome.scope.extend(super::mismatches::idle_roles(settings));
+    Ok(Checked { outcome, searches: found.searches, ticks: mapping.clone() })
+}
+
+/// Searches on all cores, within the limits of the options and with a progress bar.
+pub(crate) struct LimitedSearcher<'a> {
+    limits: &'a Limits,
+    bar: ProgressBar,
+    /// Whether an exact search repeats each small one. For descriptions, the tests do that.
+    cross_checks: bool,
+}
+
+impl<'a> LimitedSearcher<'a> {
+    pub(crate) fn new(limits: &'a Limits, quiet: bool) -> Self {
+        let bar = bar(0, "{elapsed}  {human_pos} states  {msg}", quiet);
+        LimitedSearcher {
+            limits,
+            bar: bar.with_finish(ProgressFinish::AndClear),
+            cross_checks: false,
+        }
+    }
+
+    /// Makes room for another progress bar.
+    pub(crate) fn clear_progress(&self) {
+        self.bar.finish_and_clear();
+    }
+
+    fn on_progress(&self) -> impl Fn(usize) + Sync {
+        |states| self.bar.set_position(states as u64)
+    }
+}
+
+impl Searcher for LimitedSearcher<'_> {
+    type Error = Failure;
+
+    fn explore(&self, name: &str, scope: &Scope, max_states: usize) -> Result<Explored, Failure> {
+        self.bar.set_message(name.to_owned());
+        let (report, _) = self.limits.run(&self.on_progress(), |control| {
+            let progress = |states| control.should_continue(states) && states <= max_states;
+            let cross_check_up_to = if self.cross_checks { control.cross_check_up_to } else { 0 };
+            search_case(scope, &Control { progress: &progress, cross_check_up_to, ..*control })
+        });
+        let report = report.map_err(|error| Failure::Case { case: name.to_owned(), error })?;
+        Ok(Explored {
+            states: report.unique,
+            truncated: report.truncated,
+            broken: report.seen_broken,
+            unseen: report.unseen,
+        })
+    }
+
+    fn shortest(
+        &self,
+        name: &str,
+        scope: &Scope,
+        wanted: &[Property],
+    ) -> Result<Vec<Trace>, Failure> {
+        self.limits.shortest_traces(name, scope, wanted, &self.on_progress())
+    }
+
+    fn with_real_rival(&self, _: &str, possible: &Trace) -> Option<Trace> {
+        self.limits.run(&self.on_progress(), |control| with_real_rival(possible, control)).0
+    }
+}
+
+fn short_scope(searches: &[Searched]) -> String {
+    let states: usize = searches.iter().map(|search| search.states).sum();
+    format!("Searched {}; --verbose says how.", counted(HumanCount(states as u64), "state"))
+}
+
+pub(crate) fn scope_text(searches: &[Searched]) -> String {
+    let texts = searches.iter().map(|Searched { name, states, truncated, .. }| {
+        format!(
+            "{name} ({}{})",
+            counted(HumanCount(*states as u64), "state"),
+            if *truncated { ", TRUNCATED" } else { "" }
+        )
+    });
+    let stalls = searches.iter().any(|it| it.settings.faults.stalls > 0);
+    format!(
+        "Searched: {}. Any message may be late or lost{}.",
+        texts.collect::<Vec<_>>().join("; "),
+        if stalls { ", and the renewer may stall" } else { "" }
+    )
+}

@@ -1,0 +1,319 @@
+//! `leasehold replay`: replays a trace file or a seed, and prints and draws its steps.
+
+mod answer;
+mod findings;
+mod ignored;
+mod page;
+mod recheck;
+mod source;
+mod summary;
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use leasehold_draw::{space_time, space_time_in_parts};
+use leasehold_model::description::describe_clients;
+use leasehold_protocol::{Extend, Transport};
+use leasehold_sim::{Explanation, Replayed, notes};
+use leasehold_world::{LockFailure, Named, Property, Replay, Trace, counted, failure_of};
+use serde_json::Value;
+
+use crate::commands::sim::SeedOptions;
+#[cfg(servers)]
+use crate::commands::sim::client;
+use crate::exit::{ExitStatus, Failure, print_line, print_verbatim, print_warning};
+use crate::help::OUTPUT;
+use crate::input::read_history;
+use crate::layout::shell_word;
+use crate::output::{Kind, check_files, write};
+use crate::report::{Level, Report};
+use crate::root_causes;
+use answer::Reply;
+pub(crate) use findings::Findings;
+pub(crate) use ignored::GivenOptions;
+use recheck::{Loaded, Wanted};
+pub(crate) use source::{Run, Source};
+
+/// What the pass of a seed is worth.
+const ONE_RUN: &str = "One run confirms no fix, because any change of the lock makes it another run. \
+    To search for the failure, add --property NAME.";
+
+/// Options of `leasehold replay`.
+#[derive(clap::Args, Debug)]
+pub(crate) struct ReplayArgs {
+    // First, because the other fields take their values out of the matches.
+    #[command(flatten)]
+    given: GivenOptions,
+    #[command(flatten)]
+    source: Source,
+    /// Also write a web page to FILE: what failed, why, a picture and the steps
+    #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
+    html: Option<PathBuf>,
+    /// Also write a picture of the run to FILE
+    #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
+    svg: Option<PathBuf>,
+    /// Also write the steps to FILE
+    #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
+    save: Option<PathBuf>,
+    /// Show all steps of a seed, and not only those that lead to its failure
+    #[arg(long, short, help_heading = OUTPUT)]
+    verbose: bool,
+    /// Print JSON instead of text
+    #[arg(long, help_heading = OUTPUT)]
+    json: bool,
+    #[command(flatten)]
+    seed_options: SeedOptions,
+    /// Show the seed up to this failure, such as two_holders. With --description, search the lock
+    /// for it if the seed does not have it
+    #[arg(long, value_parser = Wanted::parse, help_heading = OUTPUT)]
+    property: Option<Wanted>,
+    /// The seed is one of `sim --client`
+    #[cfg(servers)]
+    #[arg(long, conflicts_with_all = crate::commands::sim::OPTION_NAMES, help_heading = crate::help::RESEARCH)]
+    #[arg(conflicts_with = "description")]
+    client: bool,
+}
+
+/// Runs the command.
+pub(crate) fn run(args: &ReplayArgs) -> Result<ExitStatus, Failure> {
+    args.given.warn_if_file(&args.source.name);
+    check_files(&[
+        ("--save", args.save.as_deref(), Kind::Run),
+        ("--svg", args.svg.as_deref(), Kind::Picture),
+        ("--html", args.html.as_deref(), Kind::Page),
+    ])?;
+    #[cfg(servers)]
+    if let Some(plan) = client::load(&args.source.name, args.client)? {
+        args.given.warn_for_plan();
+        return client::replay_plan(&plan, args.save.as_deref(), args.json);
+    }
+    match recheck::load(args)? {
+        Loaded::Run(run) => show(args, run, None),
+        Loaded::Answered(Some(run), reply) => show(args, run, Some(&reply)),
+        Loaded::Answered(None, reply) => without_run(args, &reply),
+    }
+}
+
+/// Prints and draws a run, with the `reply` to the user's question if there is one.
+fn show(args: &ReplayArgs, mut run: Run, reply: Option<&Reply>) -> Result<ExitStatus, Failure> {
+    let of_whole_seed = run.findings.take();
+    let Run { name, trace, lock, .. } = &run;
+    let failed = |error| Failure::Replay { path: name.clone(), error };
+    let replayed = Replayed::new(trace).map_err(failed)?;
+    let findings =
+        of_whole_seed.unwrap_or_else(|| Findings::of(trace, &replayed.replay, lock.as_ref()));
+    let bare_reply = reply.filter(|reply| !reply.has_run());
+    let status = bare_reply.map_or(findings.status(), Reply::status);
+    let is_summary = (args.source.seed().is_some() || run.is_new) && !args.verbose;
+    let is_drawn = args.svg.is_some() || args.html.is_some();
+    let is_reduced = is_summary && bare_reply.is_none() && (is_drawn || !args.json);
+    let reduced = is_reduced.then(|| summary::reduced(&run, &findings)).flatten();
+    if let Some(save) = &args.save {
+        write(save, &replayed.with_notes().to_string())?;
+    }
+    if is_drawn {
+        let shown = Replayed::new(reduced.as_ref().unwrap_or(trace)).map_err(failed)?;
+        if let Some(svg) = &args.svg {
+            write(svg, &space_time(&shown).map_err(failed)?)?;
+        }
+        if let Some(html) = &args.html {
+            let diagram = space_time_in_parts(&shown).map_err(failed)?;
+            write(html, &page::page(&run, &shown, &findings, reply, &diagram))?;
+        }
+    }
+    let Replayed { replay: replayed, explained, .. } = replayed;
+    if args.json {
+        print_json(json(trace, &replayed, &explained), findings.json(), reply, status);
+        return Ok(status);
+    }
+    if !is_summary {
+        print(&run, trace, &replayed, &findings);
+        if !explained.is_empty() {
+            print_line(root_causes::text(&explained));
+        }
+    }
+    if let Some(reply) = bare_reply {
+        return reply.report(args.verbose).print(false).map(|()| status);
+    }
+    let report = if is_summary {
+        summary::report(&run, &findings, reduced.as_ref(), &explained)
+    } else {
+        findings.report(replayed.frames.len(), &explained)
+    };
+    with_next_steps(report, args, &run, &findings, reply)?.print(false)?;
+    if reply.is_none() {
+        args.source.print_reminder();
+    }
+    findings.hint(&explained).into_iter().for_each(print_line);
+    Ok(status)
+}
+
+/// Gives an answer for which there is no run of the lock to show.
+fn without_run(args: &ReplayArgs, reply: &Reply) -> Result<ExitStatus, Failure> {
+    for (option, path) in [("--save", &args.save), ("--svg", &args.svg)] {
+        if path.is_some() {
+            print_warning(&format!("{option} is ignored: the search has found no run to show"));
+        }
+    }
+    if let Some(html) = &args.html {
+        write(html, &page::without_run(reply))?;
+    }
+    if args.json {
+        let nothing = Replay { frames: Vec::new(), broken: Vec::new() };
+        let run = json(&reply.empty_run(), &nothing, &[]);
+        print_json(run, serde_json::json!([]), Some(reply), reply.status());
+    } else {
+        reply.report(args.verbose).print(false)?;
+    }
+    Ok(reply.status())
+}
+
+fn print_json(mut run: Value, findings: Value, reply: Option<&Reply>, status: ExitStatus) {
+    run["findings"] = findings;
+    run["passed"] = (status == ExitStatus::Success).into();
+    run["answer"] = reply.map_or(Value::Null, Reply::json);
+    print_verbatim(run);
+}
+
+fn with_next_steps(
+    mut report: Report<()>,
+    args: &ReplayArgs,
+    run: &Run,
+    findings: &Findings,
+    reply: Option<&Reply>,
+) -> Result<Report<()>, Failure> {
+    if run.is_never_acquired {
+        let text = "no client acquired the lock in this run, so exclusion was not checked";
+        report.finding(Level::Warning, text, "Run `check` or `sim` to test the lock.");
+    }
+    if let Some(reply) = reply {
+        reply.add_to(&mut report, args.verbose);
+    }
+    match findings.shown().next().filter(|_| findings.status() != ExitStatus::Success) {
+        Some(_) if run.is_new => match &args.save {
+            Some(save) => {
+                report.text("To repeat it on real Redis:");
+                report.code(format!("leasehold validate {}", shell_word(save)));
+            }
+            None => report.text("--save FILE keeps this run, for `leasehold validate FILE`."),
+        },
+        Some(main) => {
+            report.text("To repeat it on real Redis:");
+            report.code(args.source.on_real_redis(&args.seed_options, main)?);
+        }
+        None if reply.is_none() && args.source.is_seed_of_description() => report.text(ONE_RUN),
+        None => {}
+    }
+    Ok(report)
+}
+
+/// Reads a trace file.
+pub(crate) fn read(path: &Path) -> Result<Trace, Failure> {
+    let text = read_history(path)?;
+    text.parse().map_err(|error| Failure::Trace { path: path.to_owned(), error })
+}
+
+/// The settings in one line.
+fn settings(trace: &Trace) -> String {
+    let settings = trace.scope.settings();
+    format!(
+        "{}, {}, TTL {}; {}{}{}",
+        counted(settings.nodes, "node"),
+        counted(settings.roles.len(), "client"),
+        if trace.unit == "ticks" {
+            counted(settings.ttl, "tick")
+        } else {
+            format!("{:?}", Duration::from_micros(settings.ttl.unsigned_abs()))
+        },
+        describe_clients(&trace.scope),
+        match trace.scope.config.extend() {
+            Extend::Touch => "",
+            Extend::TouchOrSet => "; a renewal may create the key",
+        },
+        match trace.scope.config.transport() {
+            Transport::Fifo => "",
+            Transport::Pooled => "; commands can overtake each other",
+        },
+    )
+}
+
+/// Prints the settings and the timeline.
+pub(crate) fn print(run: &Run, trace: &Trace, replayed: &Replay, findings: &Findings) {
+    let title = if run.is_file { String::new() } else { format!("{}: ", run.name.display()) };
+    print_line(title + &settings(trace));
+    let states = aligned_states(replayed);
+    let state_width = states.iter().map(String::len).fold("state".len(), usize::max);
+    let step_width = replayed.frames.len().to_string().len().max(5);
+    let times = replayed.frames.iter().map(|frame| time(trace, frame.elapsed).len());
+    let time_width = times.fold(time_unit(trace).len(), usize::max);
+    let print_row = |step: &str, time: &str, state: &str, note: &str| {
+        print_line(format!(
+            "{step:>step_width$}  {time:>time_width$}  {state:<state_width$}  {note}"
+        ));
+    };
+    print_row("step", time_unit(trace), "state", "what happens");
+    // The trace has been replayed, so this cannot fail.
+    let notes = notes(trace).unwrap_or_default();
+    for (number, ((frame, state), note)) in
+        (1..).zip(replayed.frames.iter().zip(&states).zip(&notes))
+    {
+        if note.is_idle && replayed.broken.iter().all(|(at, _)| *at != number) {
+            // The time column of the next line shows how much time has passed.
+            continue;
+        }
+        print_row(&number.to_string(), &time(trace, frame.elapsed), state, &note.text);
+        for found in findings.in_step(number) {
+            print_line(format!("{:>step_width$} {}", "***", found.named.failure.id()));
+        }
+    }
+}
+
+/// The heading of a column with [`time`].
+pub(crate) fn time_unit(trace: &Trace) -> &'static str {
+    if trace.unit == "ticks" { "ticks" } else { "seconds" }
+}
+
+/// A moment of the trace, as a number.
+pub(crate) fn time(trace: &Trace, elapsed: i64) -> String {
+    if trace.unit == "ticks" { elapsed.to_string() } else { format!("{:.6}", elapsed as f64 / 1e6) }
+}
+
+/// The state after each step, with a column for each node.
+fn aligned_states(replayed: &Replay) -> Vec<String> {
+    let states = replayed
+        .frames
+        .iter()
+        .map(|frame| frame.state.split_once('|').unwrap_or((&frame.state, "")));
+    let values = states.clone().flat_map(|(nodes, _)| nodes.split_whitespace());
+    let width = values.map(str::len).max().unwrap_or(0);
+    let aligned = |(nodes, holders): (&str, &str)| {
+        let nodes: String =
+            nodes.split_whitespace().map(|value| format!("{value:<width$} ")).collect();
+        format!("{nodes}|{holders}")
+    };
+    states.map(aligned).collect()
+}
+
+pub(crate) fn json(trace: &Trace, replayed: &Replay, explained: &[Explanation]) -> Value {
+    let frames = replayed.frames.iter().map(|frame| {
+        serde_json::json!({
+            "elapsed": frame.elapsed, "step": frame.line.step,
+            "note": frame.line.note, "state": frame.state,
+        })
+    });
+    let broken = |(at, property): &(usize, Property)| {
+        let (name, verdict) = (property.name(), property.verdict());
+        let Named { failure, cause } = failure_of(*property, trace);
+        serde_json::json!({
+            "step": at, "property": name, "verdict": verdict,
+            "failure": failure.id(), "cause": cause.map(LockFailure::id),
+        })
+    };
+    serde_json::json!({
+        "unit": trace.unit,
+        "scope": trace.scope.settings(),
+        "steps": frames.collect::<Vec<_>>(),
+        "broken": replayed.broken.iter().map(broken).collect::<Vec<_>>(),
+        "explained": root_causes::json(explained),
+    })
+}

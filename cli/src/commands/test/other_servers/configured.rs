@@ -1,0 +1,145 @@
+//! The variables that a command may read: those that it gets, and those in `.env`.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::fs::File;
+use std::io::Read;
+use std::path::{Path, PathBuf};
+
+use super::OtherServer;
+use super::address::{self, Wanted};
+use crate::commands::test::selection::Test;
+use crate::commands::test::variables::{expand, is_replaced};
+use crate::exit::print_warning;
+use crate::input::read_text;
+use crate::secrets;
+
+/// Of a larger file, only the start is read.
+const MAX_BYTES: u64 = 1 << 20;
+/// Stands for what `test` will set. No value can have it.
+const OURS: &str = "\0";
+
+/// Variables from one place.
+pub(super) struct Source {
+    /// `None` for the environment.
+    file: Option<PathBuf>,
+    variables: BTreeMap<String, String>,
+}
+
+pub(super) fn sources(test: &Test) -> Vec<Source> {
+    let text = |text: OsString| text.to_string_lossy().into_owned();
+    let inherited = std::env::vars_os().map(|(name, value)| (text(name), text(value)));
+    let variables =
+        inherited.filter(|(name, _)| !is_replaced(name)).chain(test.variables.clone()).collect();
+    // Some launchers let a file override the environment, so its `REDIS_URL` counts.
+    let files =
+        env_files(test).into_iter().map(|file| Source { variables: read(&file), file: Some(file) });
+    [Source { file: None, variables }].into_iter().chain(files).collect()
+}
+
+/// Libraries look upwards from the command's directory. This follows them to the top of the project or repository.
+fn env_files(test: &Test) -> Vec<PathBuf> {
+    let [start, root, here] = [test.directory(), Path::new(".").join(&test.root), ".".into()]
+        .map(|folder| folder.canonicalize().unwrap_or(folder));
+    let repository = start.ancestors().position(|folder| folder.join(".git").exists());
+    let levels = repository.max(start.ancestors().position(|folder| folder == root)).unwrap_or(0);
+    let files = start
+        .ancestors()
+        .take(levels + 1)
+        .map(|folder| folder.strip_prefix(&here).unwrap_or(folder).join(".env"));
+    files.filter(|file| file.is_file()).collect()
+}
+
+fn read(file: &Path) -> BTreeMap<String, String> {
+    let mut bytes = Vec::new();
+    let problem =
+        match File::open(file).and_then(|file| file.take(MAX_BYTES + 1).read_to_end(&mut bytes)) {
+            Ok(length) => (length as u64 > MAX_BYTES).then(|| "it has more than 1 MiB".to_owned()),
+            Err(error) => Some(error.to_string()),
+        };
+    if let Some(problem) = &problem {
+        print_warning(&format!(
+            "{} may name servers that `test` does not see: {problem}",
+            file.display()
+        ));
+    }
+    let decoded = problem.is_none().then(|| read_text(file).ok()).flatten();
+    let variables = parse(&decoded.unwrap_or_else(|| String::from_utf8_lossy(&bytes).into_owned()));
+    let words = variables.iter().map(|(name, value)| format!("{name}={value}").into());
+    secrets::remember(&Vec::from_iter(["--".into()].into_iter().chain(words)));
+    variables
+}
+
+/// The dialects differ, and a line that one of them refuses must not hide the others.
+fn parse(text: &str) -> BTreeMap<String, String> {
+    let assignments = text.split(['\n', '\r']).filter_map(|line| {
+        let (start, value) =
+            line.split_once(['=', ':']).filter(|(start, _)| !start.contains('#'))?;
+        let name = start.split_whitespace().last()?;
+        let value = value.trim();
+        let value = match value.chars().next() {
+            Some(quote @ ('"' | '\'' | '`')) => {
+                value[1..].rsplit_once(quote).map_or(&value[1..], |(inner, _)| inner)
+            }
+            _ => value.split(" #").next()?,
+        };
+        let is_name = name.chars().all(|letter| letter.is_alphanumeric() || "_.-".contains(letter));
+        is_name.then(|| (name.to_owned(), value.to_owned()))
+    });
+    assignments.collect()
+}
+
+impl Source {
+    /// `None` also if it refers to an address of the test.
+    fn value(&self, name: &str) -> Option<String> {
+        let value = expand(self.variables.get(name)?, |other| {
+            let own = self.variables.get(other).filter(|_| self.file.is_some() && other != name);
+            // With another port, the host of the test is that of the user's own server.
+            let ours = if other.ends_with("HOST") { "127.0.0.1" } else { OURS };
+            own.cloned().or_else(|| is_replaced(other).then(|| ours.to_owned()))
+        });
+        (!value.contains(OURS)).then_some(value)
+    }
+
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.variables.contains_key(name)
+    }
+
+    pub(super) fn servers_in(&self, name: &str, wanted: Wanted) -> Vec<OtherServer> {
+        let beside = name
+            .strip_suffix("HOST")
+            .map(|start| format!("{start}PORT"))
+            .filter(|name| self.has(name));
+        let port = beside.map_or(Some(String::new()), |name| self.value(&name));
+        let Some((value, port)) = self.value(name).zip(port) else { return Vec::new() };
+        let addresses = address::in_variable(name, &value, port.trim().parse().ok(), wanted);
+        let is_redis = name.contains("REDIS") || value.starts_with("redis");
+        let file = self.file.as_ref().map(|file| file.display().to_string());
+        let server = |address| OtherServer {
+            address,
+            variable: Some(name.to_owned()),
+            file: file.clone(),
+            is_redis,
+        };
+        addresses.into_iter().map(server).collect()
+    }
+
+    pub(super) fn servers(&self) -> impl Iterator<Item = OtherServer> {
+        self.variables.keys().flat_map(|name| self.servers_in(name, Wanted::WithData))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_is_read_in_any_dialect_and_references_to_the_test_are_no_servers() {
+        let text = "# OLD=redis://old\r\nexport A = \"redis://a\" # main\nnot a line\nB: 'amqp://b'\n\
+                    DB_HOST=c # shop\nDB_PORT=3307\nE=mysql://${DB_HOST}/shop\nF=redis://${REDIS_HOST}:${REDIS_PORT}\n\
+                    G=redis://${REDIS_HOST}:1\nQUEUE_HOST=localhost\nQUEUE_PORT=${REDIS_PORT}";
+        let source = Source { file: Some(".env".into()), variables: parse(text) };
+        let found = Vec::from_iter(source.servers().map(|server| server.address.to_string()));
+        assert_eq!(found, ["a:6379", "b:5672", "c:3307", "c:3306", "127.0.0.1:1"]);
+    }
+}
