@@ -71,8 +71,12 @@ pub(crate) fn publishing(
     status
 }
 
-/// Invalidates the report that an invalid command line would have written.
-pub(crate) fn publish_usage_error(arguments: &[OsString]) {
+/// Invalidates the report that an invalid command line would have written. `junit_of_project`
+/// finds the report of `test` from the value of --project.
+pub(crate) fn publish_usage_error(
+    arguments: &[OsString],
+    junit_of_project: fn(Option<PathBuf>) -> Option<PathBuf>,
+) {
     let words: Vec<_> = arguments.iter().map(|word| word.to_string_lossy()).collect();
     let own = words.split(|word| word == "--").next().unwrap_or_default();
     let Some(command) = own.get(1) else { return };
@@ -82,11 +86,9 @@ pub(crate) fn publish_usage_error(arguments: &[OsString]) {
             joined.or((pair[0] == option).then_some(&pair[1])).map(PathBuf::from)
         })
     };
-    let junit = value("--junit");
-    #[cfg(servers)]
-    let junit = junit.or_else(|| {
+    let junit = value("--junit").or_else(|| {
         let runs_project = command == "test" && words.len() <= own.len() + 1;
-        runs_project.then(|| crate::commands::test::junit_of_project(value("--project")))?
+        runs_project.then(|| junit_of_project(value("--project")))?
     });
     if let Some(path) = junit {
         // The error in the command line is the one to show.
@@ -106,25 +108,6 @@ fn invalidate_report(command: &str, path: &Path, reason: &str) -> Result<(), Fai
 fn write_report(command: &str, path: &Path, cases: &[TestCase]) -> Result<(), Failure> {
     let failed = |error| Failure::Write { path: path.to_owned(), error };
     write(path, &xml(command, cases).map_err(failed)?)
-}
-
-/// Escapes what GitHub Actions would execute: `::name::` at the start of a line, even after spaces,
-/// and `##[name]` anywhere. The escapes are those of JSON. This does not depend on `GITHUB_ACTIONS`,
-/// which a container within a job lacks.
-pub(crate) fn without_workflow_commands(text: &str) -> String {
-    let is_command = |line: &str| {
-        let plain = anstream::adapter::strip_str(line).to_string();
-        plain.trim_start().strip_prefix("::").is_some_and(|rest| rest.contains("::"))
-    };
-    let mut harmless = String::with_capacity(text.len());
-    for line in text.split_inclusive('\n') {
-        if line.contains("::") && is_command(line) {
-            harmless += &line.replacen(':', "\\u003a", 1);
-        } else {
-            harmless += line;
-        }
-    }
-    harmless.replace("##[", "##\\u005b")
 }
 
 fn whole_command(command: &str, status: &Result<ExitStatus, Failure>) -> TestCase {

@@ -1,12 +1,10 @@
 //! Exit codes, errors, and printing.
 
-use std::ffi::OsString;
 use std::io::{self, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::OnceLock;
 
-use clap::error::ErrorKind;
 use leasehold_model::case::CaseError;
 use leasehold_model::description::InvalidFile;
 use leasehold_model::inclusion::InclusionError;
@@ -14,8 +12,6 @@ use leasehold_record::RecordingError;
 use leasehold_sim::{MergeError, ShrinkError};
 use leasehold_world::{ReplayError, ScopeError, TraceError};
 
-use crate::ci::without_workflow_commands;
-use crate::help;
 use crate::layout::{Stream, printable, printable_lines};
 use crate::secrets::masked;
 
@@ -149,34 +145,12 @@ pub(crate) fn code(result: Result<ExitStatus, Failure>) -> ExitCode {
     ExitCode::from(4)
 }
 
-/// Prints the help, the version or the error with which the parser has answered the command line,
-/// and returns the exit code.
-pub(crate) fn usage(answer: &clap::Error, arguments: &[OsString]) -> ExitCode {
-    if !answer.use_stderr() {
-        print_styled(&help::shown(answer));
-        return code(Ok(ExitStatus::Success));
-    }
-    // The parser quotes arguments and parts of them between its own escape sequences, so it needs
-    // arguments without control characters and passwords.
-    let arguments = arguments.iter().map(|argument| printable(&argument.to_string_lossy()));
-    match help::command().try_get_matches_from(arguments) {
-        Err(error) if error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
-            print_to_stderr(&help::shown(&error));
-        }
-        Err(error) if error.use_stderr() => {
-            print_to_stderr(error.render().ansi().to_string().trim_end());
-        }
-        Ok(_) | Err(_) => print_error(&printable_lines(answer.to_string().trim_end())),
-    }
-    ExitCode::from(2)
-}
-
 /// Prints a warning to standard error, on one line.
 pub(crate) fn print_warning(text: &str) {
     print_error(&format!("warning: {}", printable(text)));
 }
 
-fn print_error(text: &str) {
+pub(crate) fn print_error(text: &str) {
     print_to_stderr(&format!("leasehold: {text}"));
 }
 
@@ -185,7 +159,7 @@ pub(crate) fn print_notice(text: &str) {
     print_to_stderr(&printable(text));
 }
 
-fn print_to_stderr(text: &str) {
+pub(crate) fn print_to_stderr(text: &str) {
     // `eprintln!` would panic if standard error cannot be written.
     let _ = writeln!(anstream::stderr(), "{}", guarded(&Stream::Error.fitted(text)));
 }
@@ -220,4 +194,23 @@ pub(crate) fn print_unchanged(text: &str) {
 /// The last step for finished lines, before they leave the program.
 pub(crate) fn guarded(text: &str) -> String {
     without_workflow_commands(&masked(text))
+}
+
+/// Escapes what GitHub Actions would execute: `::name::` at the start of a line, even after spaces,
+/// and `##[name]` anywhere. The escapes are those of JSON. This does not depend on `GITHUB_ACTIONS`,
+/// which a container within a job lacks.
+fn without_workflow_commands(text: &str) -> String {
+    let is_command = |line: &str| {
+        let plain = anstream::adapter::strip_str(line).to_string();
+        plain.trim_start().strip_prefix("::").is_some_and(|rest| rest.contains("::"))
+    };
+    let mut harmless = String::with_capacity(text.len());
+    for line in text.split_inclusive('\n') {
+        if line.contains("::") && is_command(line) {
+            harmless += &line.replacen(':', "\\u003a", 1);
+        } else {
+            harmless += line;
+        }
+    }
+    harmless.replace("##[", "##\\u005b")
 }

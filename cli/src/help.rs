@@ -1,4 +1,4 @@
-//! The help of the program, its man pages, and completions for shells.
+//! The help of the program, and its answer to an invalid command line.
 
 #[cfg(test)]
 #[cfg(servers)]
@@ -8,15 +8,14 @@ mod reference;
 mod tests;
 mod topics;
 
+use std::ffi::OsString;
 use std::fmt::Write;
-use std::path::PathBuf;
+use std::process::ExitCode;
 
-use clap::CommandFactory;
+use clap::error::ErrorKind;
 
-use crate::Cli;
-use crate::exit::{ExitStatus, Failure, print_line, print_unchanged};
-use crate::layout::{fitted, shell_word, width};
-use crate::output::write;
+use crate::exit::{ExitStatus, code, print_error, print_styled, print_to_stderr};
+use crate::layout::{fitted, printable, printable_lines, width};
 use topics::{EXIT_CODES, TOPICS, Topic};
 
 /// Printed by `--version`.
@@ -54,8 +53,8 @@ fn topic(name: &str) -> Option<&'static Topic> {
 }
 
 /// The command line, with the commands grouped by task in its help. [`shown`] wraps that help.
-pub(crate) fn command() -> clap::Command {
-    let command = Cli::command().term_width(width()).mut_subcommands(with_topic);
+pub(crate) fn added_to(program: clap::Command) -> clap::Command {
+    let command = program.term_width(width()).mut_subcommands(with_topic);
     let mut template = "{about}\n\n{usage-heading} {usage}\n".to_owned();
     // Writing to a string cannot fail.
     for (task, names) in TASKS {
@@ -77,8 +76,34 @@ pub(crate) fn command() -> clap::Command {
     command.help_template(template).after_help(format!("{}\n\n{more}", exit_codes(EXIT_CODES)))
 }
 
+/// Prints the help, the version or the error with which the parser has answered the command line,
+/// and returns the exit code.
+pub(crate) fn usage(
+    program: clap::Command,
+    answer: &clap::Error,
+    arguments: &[OsString],
+) -> ExitCode {
+    if !answer.use_stderr() {
+        print_styled(&shown(answer));
+        return code(Ok(ExitStatus::Success));
+    }
+    // The parser quotes arguments and parts of them between its own escape sequences, so it needs
+    // arguments without control characters and passwords.
+    let arguments = arguments.iter().map(|argument| printable(&argument.to_string_lossy()));
+    match program.try_get_matches_from(arguments) {
+        Err(error) if error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
+            print_to_stderr(&shown(&error));
+        }
+        Err(error) if error.use_stderr() => {
+            print_to_stderr(error.render().ansi().to_string().trim_end());
+        }
+        Ok(_) | Err(_) => print_error(&printable_lines(answer.to_string().trim_end())),
+    }
+    ExitCode::from(2)
+}
+
 /// The help or the version with which the parser has answered, as wide as the output may be.
-pub(crate) fn shown(answer: &clap::Error) -> String {
+fn shown(answer: &clap::Error) -> String {
     let text = answer.render().ansi().to_string();
     fitted(text.trim_end(), width())
 }
@@ -112,56 +137,4 @@ fn exit_codes(codes: &[(&str, &str)]) -> String {
     let width = codes.iter().map(|(code, _)| code.len()).max().unwrap_or(0);
     let rows = codes.iter().map(|(code, meaning)| format!("\n  {code:>width$}  {meaning}"));
     heading("Exit codes") + &rows.collect::<String>()
-}
-
-/// Options of `leasehold completions`.
-#[derive(clap::Args, Debug)]
-pub(crate) struct CompletionsArgs {
-    /// The shell
-    shell: clap_complete::Shell,
-}
-
-/// Runs `leasehold completions`.
-pub(crate) fn completions(args: &CompletionsArgs) -> ExitStatus {
-    let mut script = Vec::new();
-    clap_complete::generate(args.shell, &mut command(), "leasehold", &mut script);
-    print_unchanged(String::from_utf8_lossy(&script).trim_end());
-    ExitStatus::Success
-}
-
-/// Options of `leasehold man`.
-#[derive(clap::Args, Debug)]
-pub(crate) struct ManArgs {
-    /// The folder, such as ~/.local/share/man/man1
-    #[arg(value_name = "DIR")]
-    folder: PathBuf,
-}
-
-/// Runs `leasehold man`.
-pub(crate) fn man(args: &ManArgs) -> Result<ExitStatus, Failure> {
-    // Man pages have no text before the options.
-    let pages = command().mut_subcommands(|command| {
-        let parts = command.get_before_help().into_iter().chain(command.get_after_help());
-        let text = parts.map(ToString::to_string).collect::<Vec<_>>().join("\n\n");
-        command.after_help(text)
-    });
-    let mut pages = pages.disable_help_subcommand(true);
-    pages.build();
-    write_pages(&pages, &args.folder)?;
-    print_line(format!(
-        "Written. To read one: man {}",
-        shell_word(&args.folder.join("leasehold.1"))
-    ));
-    Ok(ExitStatus::Success)
-}
-
-/// Writes the man pages of a command and of its subcommands.
-fn write_pages(command: &clap::Command, folder: &std::path::Path) -> Result<(), Failure> {
-    let page = clap_mangen::Man::new(command.clone());
-    let path = folder.join(page.get_filename());
-    let mut text = Vec::new();
-    page.render(&mut text).map_err(|error| Failure::Write { path: path.clone(), error })?;
-    write(&path, &String::from_utf8_lossy(&text))?;
-    let mut shown = command.get_subcommands().filter(|command| !command.is_hide_set());
-    shown.try_for_each(|command| write_pages(command, folder))
 }

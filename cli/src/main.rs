@@ -23,15 +23,17 @@ mod secrets;
 #[cfg(servers)]
 mod servers;
 mod shard;
+mod trace_file;
 
 #[cfg(not(servers))]
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-use clap::{FromArgMatches, Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use commands::{
-    advise, check, compat, conform, diagnose, explain, explore, init, merge, replay, shrink, sim,
+    advise, check, compat, completions, conform, diagnose, explain, explore, init, man, merge,
+    replay, shrink, sim,
 };
 
 #[global_allocator]
@@ -70,9 +72,9 @@ enum Command {
     /// Recommend a TTL, a renewal interval and a timeout, so that locks are rarely lost
     Advise(Box<advise::AdviseArgs>),
     /// Print the script that completes commands and options in a shell
-    Completions(help::CompletionsArgs),
+    Completions(completions::CompletionsArgs),
     /// Write the man pages to a folder
-    Man(help::ManArgs),
+    Man(man::ManArgs),
     #[command(flatten)]
     Compat(compat::Command),
     #[cfg(servers)]
@@ -84,16 +86,23 @@ enum Command {
     Servers(Vec<OsString>),
 }
 
+/// The command line with its help.
+fn command() -> clap::Command {
+    help::added_to(Cli::command())
+}
+
 /// Reads the command line, or answers it and returns the exit code.
 fn parse() -> Result<Cli, ExitCode> {
     let arguments: Vec<_> = std::env::args_os().collect();
     secrets::remember(&arguments);
     let failed = |failure| exit::code(Err(failure));
     let arguments = compat::translate(explain::mark_words(arguments)).map_err(failed)?;
-    let answered = |answer| exit::usage(&answer, &arguments);
-    let mut command = help::command();
+    let answered = |answer| help::usage(command(), &answer, &arguments);
+    let mut command = command();
     let matches = command.try_get_matches_from_mut(&arguments).map_err(answered)?;
-    secrets::refuse_misplaced(&command, &matches).map_err(failed)?;
+    secrets::refuse_misplaced(&command, &matches)
+        .map_err(exit::Failure::Argument)
+        .map_err(failed)?;
     Cli::from_arg_matches(&matches).map_err(answered)
 }
 
@@ -102,7 +111,11 @@ fn main() -> ExitCode {
         Ok(cli) => cli,
         Err(code) if code == ExitCode::SUCCESS => return code,
         Err(code) => {
-            ci::publish_usage_error(&std::env::args_os().collect::<Vec<_>>());
+            #[cfg(servers)]
+            let junit_of_project = commands::test::junit_of_project;
+            #[cfg(not(servers))]
+            let junit_of_project = |_| None;
+            ci::publish_usage_error(&std::env::args_os().collect::<Vec<_>>(), junit_of_project);
             return code;
         }
     };
@@ -118,8 +131,8 @@ fn main() -> ExitCode {
         Command::Replay(args) => exit::code(replay::run(&args)),
         Command::Shrink(args) => exit::code(shrink::run(&args)),
         Command::Advise(args) => exit::code(advise::run(&args)),
-        Command::Completions(args) => exit::code(Ok(help::completions(&args))),
-        Command::Man(args) => exit::code(help::man(&args)),
+        Command::Completions(args) => exit::code(Ok(completions::run(&args, command()))),
+        Command::Man(args) => exit::code(man::run(&args, command())),
         Command::Compat(command) => exit::code(compat::run(&command)),
         #[cfg(servers)]
         Command::Servers(command) => commands::for_servers::run(command),

@@ -22,7 +22,6 @@ use std::sync::{PoisonError, RwLock, RwLockReadGuard};
 
 use percent_encoding::percent_decode_str;
 
-use crate::exit::Failure;
 use arguments::in_arguments;
 
 const HIDDEN: &str = "***";
@@ -139,7 +138,7 @@ fn mask_argument(argument: &str, secrets: &[Secret]) -> String {
 pub(crate) fn refuse_misplaced(
     command: &clap::Command,
     matches: &clap::ArgMatches,
-) -> Result<(), Failure> {
+) -> Result<(), String> {
     if let Some((name, matches)) = matches.subcommand() {
         let command = command.find_subcommand(name);
         return command.map_or(Ok(()), |command| refuse_misplaced(command, matches));
@@ -157,9 +156,9 @@ pub(crate) fn refuse_misplaced(
                 Some(long) => format!("name a server with --{long} URL"),
                 None => format!("see `leasehold {} --help`", command.get_name()),
             };
-            return Err(Failure::Argument(format!(
+            return Err(format!(
                 "{url} is a URL with a password, but {flag}<{value_name}> takes no URL; {remedy}"
-            )));
+            ));
         }
     }
     Ok(())

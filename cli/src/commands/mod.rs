@@ -3,6 +3,7 @@
 pub(crate) mod advise;
 pub(crate) mod check;
 pub(crate) mod compat;
+pub(crate) mod completions;
 pub(crate) mod conform;
 pub(crate) mod diagnose;
 #[cfg(servers)]
@@ -14,6 +15,7 @@ pub(crate) mod fake;
 #[cfg(servers)]
 pub(crate) mod for_servers;
 pub(crate) mod init;
+pub(crate) mod man;
 pub(crate) mod merge;
 #[cfg(servers)]
 pub(crate) mod proxy;

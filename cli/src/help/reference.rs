@@ -3,8 +3,9 @@
 use std::fmt::Write;
 use std::path::Path;
 
+use super::TASKS;
 use super::topics::{ENVIRONMENT, EXIT_CODES, TOPICS, Topic};
-use super::{TASKS, command};
+use crate::command;
 
 const INTRODUCTION: &str = "\
 <!-- Generated from cli/src/help. To update it, run `.ci/docs --update PROGRAM`. -->

@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use clap::error::ErrorKind;
-
 use super::*;
+use crate::command;
 
 fn commands() -> Vec<clap::Command> {
     let mut program = command();

@@ -8,10 +8,10 @@ use leasehold_world::{LockFailure, Named, Property, Trace};
 use serde::{Serialize, Serializer};
 
 use super::{short_story, story};
-use crate::commands::check::{trace_name, write_trace};
 use crate::exit::Failure;
 use crate::layout::{printable, shell_word};
 use crate::report::{Level, Report, coloured};
+use crate::trace_file::{trace_name, write_trace};
 
 /// The most lines of a trace that are printed without --verbose.
 const MOST_LINES: usize = 14;

@@ -93,7 +93,7 @@ fn no_argument_of_any_command_shows_a_password() {
     let in_login = format!("redis://ann:{PASSWORD}@{}", listener.local_addr().unwrap());
     std::thread::spawn(move || listener.incoming().for_each(drop));
     let in_query = format!("NODE?pass={PASSWORD}");
-    let lines = lines("", &crate::help::command());
+    let lines = lines("", &crate::command());
     assert!(lines.len() > 150, "{lines:?}");
     std::thread::scope(|scope| {
         for url in [&in_login, &in_query] {

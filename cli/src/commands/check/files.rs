@@ -10,14 +10,15 @@ use leasehold_model::{Control, search_case, with_real_rival};
 use leasehold_world::{LockFailure, Property, Scope, Trace, counted};
 use serde::Serialize;
 
+use super::CheckArgs;
 use super::search::Limits;
 use super::table::constants_of;
-use super::{CheckArgs, trace_name};
 use crate::ci::TestCase;
 use crate::exit::{ExitStatus, Failure};
 use crate::layout::bar;
 use crate::lock::{self, LockFile, Outcome, SettingsFile};
 use crate::report::Report;
+use crate::trace_file::trace_name;
 
 /// The verdict on a file, with the searches behind it.
 #[derive(Debug, Default, Serialize)]

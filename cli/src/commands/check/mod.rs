@@ -39,7 +39,6 @@ mod verdict;
 #[cfg(servers)]
 pub(crate) use files::verdict_until;
 pub(crate) use files::{LimitedSearcher, scope_text};
-pub(crate) use reports::{trace_name, write_trace};
 pub(crate) use results::merge;
 pub(crate) use search::Limits;
 

@@ -6,12 +6,13 @@ use leasehold_model::{Outcome, check_case, shortest};
 use leasehold_world::Scope;
 use serde::Serialize;
 
+use super::CheckArgs;
 use super::search::Limits;
-use super::{CheckArgs, reports};
 use crate::exit::{ExitStatus, Failure};
 use crate::output::{check_folder, write};
 use crate::progress::progress_bar;
 use crate::report::Level;
+use crate::trace_file::write_trace;
 use seeds::{SeedSearch, search_seeds};
 
 mod report;
@@ -133,7 +134,7 @@ fn test_mutant(
     let found = found.map_err(failed)?;
     if let (Some(folder), Some(counterexample)) = (&args.write, found.broken.first()) {
         let folder = folder.join("mutants");
-        reports::write_trace(&folder, trial.mutant.name(), &counterexample.trace)?;
+        write_trace(&folder, trial.mutant.name(), &counterexample.trace)?;
     }
     let (simulator, simulated) = limits.run(on_progress, |control| search_seeds(campaign, control));
     Ok(MutantResult {

@@ -6,13 +6,13 @@ use leasehold_model::Control;
 use leasehold_model::inclusion::{self, check_small_scopes};
 use leasehold_model::scopes::ScopeName;
 use leasehold_sim::{Plan, record_plan};
-use leasehold_world::{Property, Trace};
+use leasehold_world::Property;
 
 use super::verdict::{BrokenProperty, Verdict};
 use crate::exit::Failure;
 use crate::layout::shell_word;
 use crate::output::write;
-use crate::root_causes;
+use crate::trace_file::{trace_name, write_trace};
 
 /// Refuses to write the report on a scope of which searches were left out or changed.
 pub(super) fn check_whole(is_whole_scope: bool) -> Result<(), Failure> {
@@ -103,21 +103,4 @@ fn write_counterexamples(folder: &Path, verdict: &Verdict) -> Result<Vec<PathBuf
         }
     }
     Ok(paths)
-}
-
-/// The name of a trace file, without the extension.
-pub(crate) fn trace_name(name: &str) -> String {
-    // Artifact stores and some file systems refuse these.
-    let is_unsafe = |letter: char| letter.is_control() || "/\\ \":<>|*?".contains(letter);
-    name.replace(',', "").replace(is_unsafe, "-")
-}
-
-/// Writes a trace and its diagram.
-pub(crate) fn write_trace(folder: &Path, name: &str, trace: &Trace) -> Result<(), Failure> {
-    let name = trace_name(name);
-    let path = folder.join(name.clone() + ".trace");
-    write(&path, &trace.to_string())?;
-    let diagram = root_causes::diagram(trace)
-        .map_err(|error| Failure::Replay { path: path.clone(), error })?;
-    write(&folder.join(name + ".svg"), &diagram)
 }

@@ -13,11 +13,11 @@ use leasehold_model::sweeps::{Expected, Found, Sweep, SweepCell, SweepError, Swe
 use leasehold_world::{Trace, counted};
 use serde_json::{Value, json};
 
-use super::{trace_name, write_trace};
 use crate::exit::{ExitStatus, Failure};
 use crate::output::{check_folder, write};
 use crate::progress::{now, progress_bar, stop_on_signal};
 use crate::report::{Level, Report};
+use crate::trace_file::{trace_name, write_trace};
 
 /// Options of `check` that also apply to sweeps.
 pub(crate) struct Options<'a> {

@@ -55,9 +55,7 @@ mod tests {
     #[test]
     fn the_command_after_an_explained_message_is_valid() {
         for message in Message::all().filter(|_| cfg!(servers)) {
-            crate::help::command()
-                .try_get_matches_from(message.symptom.command.split(' '))
-                .unwrap();
+            crate::command().try_get_matches_from(message.symptom.command.split(' ')).unwrap();
         }
     }
 }

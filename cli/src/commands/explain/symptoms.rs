@@ -168,7 +168,7 @@ mod tests {
         for symptom in SYMPTOMS {
             let lines = symptom.next_steps.iter().map(|(_, line)| line.split(' '));
             for line in lines.clone().filter(|_| cfg!(servers)) {
-                crate::help::command().try_get_matches_from(line).unwrap();
+                crate::command().try_get_matches_from(line).unwrap();
             }
             let commands: Vec<&str> = lines.filter_map(|mut line| line.nth(1)).collect();
             for failure in symptom.failures() {

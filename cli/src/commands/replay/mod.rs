@@ -8,7 +8,7 @@ mod recheck;
 mod source;
 mod summary;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use leasehold_draw::{space_time, space_time_in_parts};
@@ -23,7 +23,6 @@ use crate::commands::sim::SeedOptions;
 use crate::commands::sim::client;
 use crate::exit::{ExitStatus, Failure, print_line, print_verbatim, print_warning};
 use crate::help::OUTPUT;
-use crate::input::read_history;
 use crate::layout::shell_word;
 use crate::output::{Kind, check_files, write};
 use crate::report::{Level, Report};
@@ -205,12 +204,6 @@ fn with_next_steps(
         None => {}
     }
     Ok(report)
-}
-
-/// Reads a trace file.
-pub(crate) fn read(path: &Path) -> Result<Trace, Failure> {
-    let text = read_history(path)?;
-    text.parse().map_err(|error| Failure::Trace { path: path.to_owned(), error })
 }
 
 /// The settings in one line.

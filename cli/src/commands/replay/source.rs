@@ -13,6 +13,7 @@ use crate::commands::sim::{OPTION_NAMES, SeedOptions, command_line};
 use crate::exit::{Failure, print_line};
 use crate::layout::{printable, shell_word, wrapped};
 use crate::lock::{property_word, read_description, simulated, violation_in_seed};
+use crate::trace_file;
 
 /// A run that has been loaded.
 pub(crate) struct Run {
@@ -97,7 +98,7 @@ impl Source {
                     self.name
                 )));
             }
-            (None, _) => super::read(self.name.as_ref())?,
+            (None, _) => trace_file::read(self.name.as_ref())?,
         };
         let lock = self.description.as_deref().map(read_description).transpose()?;
         Ok(Run {

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 use leasehold_world::Trace;
 
-use crate::commands::replay::read;
 use crate::exit::Failure;
+use crate::trace_file::read;
 
 /// Reads the files of [`list_all`].
 pub(super) fn read_all(paths: &[PathBuf]) -> Result<Vec<(PathBuf, Trace)>, Failure> {

@@ -214,7 +214,7 @@ fn replay_file(
     program: Program,
     replayer: &mut Option<Replayer>,
 ) -> Result<Replayed, Failure> {
-    let trace = crate::commands::replay::read(file)?;
+    let trace = crate::trace_file::read(file)?;
     let replayer = match replayer {
         Some(replayer) => replayer,
         None => replayer.insert(Replayer::start(program)?),
