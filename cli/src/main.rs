@@ -14,12 +14,15 @@ mod layout;
 mod lock;
 mod output;
 mod page;
+mod playback;
 mod progress;
 #[cfg(test)]
 mod released_flags;
 mod report;
 mod root_causes;
+mod search;
 mod secrets;
+mod seeds;
 #[cfg(servers)]
 mod servers;
 mod shard;
@@ -64,7 +67,7 @@ enum Command {
     /// Simulate your lock many times, under random faults
     Sim(sim::SimArgs),
     /// Join the results of check or sim from many machines
-    Merge(merge::MergeArgs),
+    Merge(shard::args::MergeArgs),
     /// Show a run of check or sim step by step, with the cause of its failure
     Replay(replay::ReplayArgs),
     /// Reduce a failing run to the steps that cause the failure
@@ -126,8 +129,9 @@ fn main() -> ExitCode {
         Command::Check(args) => exit::code(check::run(&args)),
         Command::Conform(args) => exit::code(conform::run(&args)),
         Command::Explore(args) => exit::code(explore::run(&args)),
+        Command::Sim(sim::SimArgs { merge: Some(sim::Merge::Merge(args)), .. })
+        | Command::Merge(args) => exit::code(merge::run(&args)),
         Command::Sim(args) => exit::code(sim::run(&args)),
-        Command::Merge(args) => exit::code(merge::run(&args)),
         Command::Replay(args) => exit::code(replay::run(&args)),
         Command::Shrink(args) => exit::code(shrink::run(&args)),
         Command::Advise(args) => exit::code(advise::run(&args)),

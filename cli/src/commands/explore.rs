@@ -16,8 +16,8 @@ use leasehold_world::{
 };
 use stateright::{Checker, Model, Path};
 
-use crate::commands::sim::lifecycle_help;
 use crate::exit::{ExitStatus, Failure, print_line};
+use crate::seeds::lifecycle_help;
 
 /// Goes into the page with each diagram. By itself, the Explorer moves a wide diagram below its long
 /// list of properties. This keeps it beside the list and in view, or above it on a narrow screen.

@@ -4,9 +4,9 @@ use std::process::ExitCode;
 
 use clap::Subcommand;
 
-use super::{doctor, fake, proxy, run, soak, status, test, validate};
+use super::{doctor, fake, proxy, run, soak, status, test, validate, worker};
 use crate::exit;
-use crate::servers::{job, worker};
+use crate::servers::job;
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum Command {

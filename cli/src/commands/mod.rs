@@ -32,3 +32,5 @@ pub(crate) mod status;
 pub(crate) mod test;
 #[cfg(servers)]
 pub(crate) mod validate;
+#[cfg(servers)]
+pub(crate) mod worker;

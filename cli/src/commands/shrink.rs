@@ -9,18 +9,19 @@ use leasehold_sim::shrink::{Progress, TraceSize};
 use leasehold_sim::{Shrunk, explain, shrink, shrink_keeping_durations};
 use leasehold_world::{Property, Trace, counted, failure_of, replay};
 
-use crate::commands::replay::{
-    Findings, GivenOptions, Run, Source, json as timeline, print as print_timeline,
-};
-#[cfg(servers)]
-use crate::commands::sim::client;
-use crate::commands::sim::{SeedOptions, parse_property};
 use crate::exit::{ExitStatus, Failure, print_line, print_verbatim};
 use crate::help::{OUTPUT, RESEARCH};
 use crate::layout::{bar, printable, shell_word, wrapped};
 use crate::output::{Kind, check_files, write};
+use crate::playback::findings::Findings;
+use crate::playback::ignored::GivenOptions;
+#[cfg(servers)]
+use crate::playback::plan;
+use crate::playback::source::{Run, Source};
+use crate::playback::timeline::{json as timeline, print as print_timeline};
 use crate::progress::stop_on_signal;
 use crate::root_causes;
+use crate::seeds::{SeedOptions, parse_property};
 
 /// Number of attempts between two updates of the progress bar.
 const ATTEMPTS_PER_UPDATE: u64 = 64;
@@ -52,7 +53,7 @@ pub(crate) struct ShrinkArgs {
     property: Option<Property>,
     /// The seed is one of `sim --client`
     #[cfg(servers)]
-    #[arg(long, conflicts_with_all = crate::commands::sim::OPTION_NAMES, help_heading = RESEARCH)]
+    #[arg(long, conflicts_with_all = crate::seeds::OPTION_NAMES, help_heading = RESEARCH)]
     #[arg(conflicts_with = "description")]
     client: bool,
 }
@@ -65,9 +66,9 @@ pub(crate) fn run(args: &ShrinkArgs) -> Result<ExitStatus, Failure> {
         ("--svg", args.svg.as_deref(), Kind::Picture),
     ])?;
     #[cfg(servers)]
-    if let Some(plan) = client::load(&args.source.name, args.client)? {
+    if let Some(plan) = plan::load(&args.source.name, args.client)? {
         args.given.warn_for_plan();
-        return client::shrink_plan(&plan, args.save.as_deref(), args.attempts, args.json);
+        return plan::shrink_plan(&plan, args.save.as_deref(), args.attempts, args.json);
     }
     let mut run = args.source.load(&args.seed_options, args.property)?;
     run.end_at_main_failure();

@@ -7,12 +7,11 @@ use leasehold::blocking::Client;
 use leasehold::{ConnectError, KeyAtNode, KeyState, NodeError};
 use serde::Serialize;
 
-use crate::commands::run::parse_key;
 use crate::duration::positive_duration;
 use crate::exit::{self, ExitStatus, Failure, print_line, print_verbatim};
 use crate::layout::printable;
 use crate::servers::connection::{ConnectionArgs, with_shell_remedy};
-use crate::servers::endpoints;
+use crate::servers::{endpoints, parse_key};
 
 /// The default of the library. Here it only determines the default node timeout.
 const TTL: Duration = Duration::from_secs(10);

@@ -3,8 +3,10 @@
 
 pub(crate) mod command;
 pub(crate) mod connection;
+pub(crate) mod faults;
 pub(crate) mod job;
 pub(crate) mod saved_logs;
+pub(crate) mod shutdown;
 pub(crate) mod worker;
 
 use std::path::Path;
@@ -38,4 +40,11 @@ pub(crate) fn replay_failure(path: &Path, error: RigError) -> Failure {
     } else {
         Failure::Server(format!("{}: {error}", path.display()))
     }
+}
+
+pub(crate) fn parse_key(key: &str) -> Result<String, &'static str> {
+    if key.is_empty() {
+        return Err("the key must not be empty; if it comes from a variable, check that it is set");
+    }
+    Ok(key.to_owned())
 }

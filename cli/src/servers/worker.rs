@@ -2,17 +2,7 @@
 
 use std::ffi::OsString;
 
-use leasehold_rig::libraries::run_leasehold;
-use leasehold_rig::soak::run_worker;
-use leasehold_rig::violations::hold_and_write;
-
-use crate::exit::{ExitStatus, Failure};
-
-#[derive(clap::Args, Debug)]
-pub(crate) struct WorkerArgs {
-    kind: WorkerKind,
-    arguments: Vec<String>,
-}
+use crate::exit::Failure;
 
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
 pub(crate) enum WorkerKind {
@@ -22,15 +12,6 @@ pub(crate) enum WorkerKind {
     Library,
     /// The lock holder that `validate` pauses.
     Holder,
-}
-
-pub(crate) fn run(args: &WorkerArgs) -> Result<ExitStatus, Failure> {
-    let result = match args.kind {
-        WorkerKind::Soak => run_worker(&args.arguments),
-        WorkerKind::Library => run_leasehold(&args.arguments),
-        WorkerKind::Holder => args.arguments.iter().try_for_each(|url| hold_and_write(url)),
-    };
-    result.map(|()| ExitStatus::Success).map_err(Failure::from)
 }
 
 /// The command line that starts a worker, without the arguments of the worker itself.

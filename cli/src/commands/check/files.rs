@@ -3,21 +3,20 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use indicatif::{HumanCount, ProgressBar, ProgressFinish};
+use indicatif::HumanCount;
 use leasehold_model::description::{Description, Policy, TickMapping};
-use leasehold_model::verdict::{self, Explored, Searched, Searcher};
-use leasehold_model::{Control, search_case, with_real_rival};
-use leasehold_world::{LockFailure, Property, Scope, Trace, counted};
+use leasehold_model::verdict::{self, Searched};
+use leasehold_world::{LockFailure, counted};
 use serde::Serialize;
 
 use super::CheckArgs;
-use super::search::Limits;
+use super::search;
 use super::table::constants_of;
 use crate::ci::TestCase;
 use crate::exit::{ExitStatus, Failure};
-use crate::layout::bar;
 use crate::lock::{self, LockFile, Outcome, SettingsFile};
 use crate::report::Report;
+use crate::search::{LimitedSearcher, Limits, scope_text};
 use crate::trace_file::trace_name;
 
 /// The verdict on a file, with the searches behind it.
@@ -41,7 +40,7 @@ pub(super) fn run(
                 .map_err(|error| Failure::Lock { path: path.into(), error })?;
         }
     }
-    let limits = Limits::new(args);
+    let limits = search::limits(args);
     let mut prefixes = BTreeSet::new();
     let mut results = Vec::new();
     // The verdicts are printed even if their traces cannot be saved.
@@ -107,16 +106,6 @@ pub(super) fn check(
     Ok(Checked { outcome, searches: found.searches, ticks: Some(mapping) })
 }
 
-/// The verdict of `check` without options, for a command that has its own flag for Ctrl-C.
-#[cfg(servers)]
-pub(crate) fn verdict_until(
-    description: &Description,
-    stop: &std::sync::Arc<std::sync::atomic::AtomicBool>,
-    quiet: bool,
-) -> Result<verdict::Verdict, Failure> {
-    verdict::check(description, &LimitedSearcher::new(&Limits::until(stop.clone()), quiet))
-}
-
 /// Checks a description that this program has written.
 pub(super) fn check_built_in(text: &str, limits: &Limits, quiet: bool) -> Result<Checked, Failure> {
     let description =
@@ -126,7 +115,8 @@ pub(super) fn check_built_in(text: &str, limits: &Limits, quiet: bool) -> Result
 
 fn check_settings(file: &SettingsFile, limits: &Limits, quiet: bool) -> Result<Checked, Failure> {
     let SettingsFile { settings, mapping, expects_renewal } = file;
-    let searcher = LimitedSearcher { cross_checks: true, ..LimitedSearcher::new(limits, quiet) };
+    let mut searcher = LimitedSearcher::new(limits, quiet);
+    searcher.cross_checks = true;
     let found = verdict::check_settings(settings, *expects_renewal, &searcher)?;
     let mut outcome = Outcome::new(&found, &Policy::default(), None);
     outcome.lock = format!("{}; {}", settings.lifecycle, constants_of(settings));
@@ -137,84 +127,7 @@ fn check_settings(file: &SettingsFile, limits: &Limits, quiet: bool) -> Result<C
     Ok(Checked { outcome, searches: found.searches, ticks: mapping.clone() })
 }
 
-/// Searches on all cores, within the limits of the options and with a progress bar.
-pub(crate) struct LimitedSearcher<'a> {
-    limits: &'a Limits,
-    bar: ProgressBar,
-    /// Whether an exact search repeats each small one. For descriptions, the tests do that.
-    cross_checks: bool,
-}
-
-impl<'a> LimitedSearcher<'a> {
-    pub(crate) fn new(limits: &'a Limits, quiet: bool) -> Self {
-        let bar = bar(0, "{elapsed}  {human_pos} states  {msg}", quiet);
-        LimitedSearcher {
-            limits,
-            bar: bar.with_finish(ProgressFinish::AndClear),
-            cross_checks: false,
-        }
-    }
-
-    /// Makes room for another progress bar.
-    pub(crate) fn clear_progress(&self) {
-        self.bar.finish_and_clear();
-    }
-
-    fn on_progress(&self) -> impl Fn(usize) + Sync {
-        |states| self.bar.set_position(states as u64)
-    }
-}
-
-impl Searcher for LimitedSearcher<'_> {
-    type Error = Failure;
-
-    fn explore(&self, name: &str, scope: &Scope, max_states: usize) -> Result<Explored, Failure> {
-        self.bar.set_message(name.to_owned());
-        let (report, _) = self.limits.run(&self.on_progress(), |control| {
-            let progress = |states| control.should_continue(states) && states <= max_states;
-            let cross_check_up_to = if self.cross_checks { control.cross_check_up_to } else { 0 };
-            search_case(scope, &Control { progress: &progress, cross_check_up_to, ..*control })
-        });
-        let report = report.map_err(|error| Failure::Case { case: name.to_owned(), error })?;
-        Ok(Explored {
-            states: report.unique,
-            truncated: report.truncated,
-            broken: report.seen_broken,
-            unseen: report.unseen,
-        })
-    }
-
-    fn shortest(
-        &self,
-        name: &str,
-        scope: &Scope,
-        wanted: &[Property],
-    ) -> Result<Vec<Trace>, Failure> {
-        self.limits.shortest_traces(name, scope, wanted, &self.on_progress())
-    }
-
-    fn with_real_rival(&self, _: &str, possible: &Trace) -> Option<Trace> {
-        self.limits.run(&self.on_progress(), |control| with_real_rival(possible, control)).0
-    }
-}
-
 fn short_scope(searches: &[Searched]) -> String {
     let states: usize = searches.iter().map(|search| search.states).sum();
     format!("Searched {}; --verbose says how.", counted(HumanCount(states as u64), "state"))
-}
-
-pub(crate) fn scope_text(searches: &[Searched]) -> String {
-    let texts = searches.iter().map(|Searched { name, states, truncated, .. }| {
-        format!(
-            "{name} ({}{})",
-            counted(HumanCount(*states as u64), "state"),
-            if *truncated { ", TRUNCATED" } else { "" }
-        )
-    });
-    let stalls = searches.iter().any(|it| it.settings.faults.stalls > 0);
-    format!(
-        "Searched: {}. Any message may be late or lost{}.",
-        texts.collect::<Vec<_>>().join("; "),
-        if stalls { ", and the renewer may stall" } else { "" }
-    )
 }

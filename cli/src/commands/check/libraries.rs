@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::CheckArgs;
 use super::files::{Checked, check_built_in};
-use super::search::Limits;
+use super::search;
 use crate::exit::{ExitStatus, Failure};
 use crate::output::{check_folder, write};
 use crate::report::{Level, Report};
@@ -24,7 +24,7 @@ struct Row {
 /// Runs the command.
 pub(super) fn run(args: &CheckArgs) -> Result<ExitStatus, Failure> {
     args.write.as_deref().map(check_folder).transpose()?;
-    let limits = Limits::new(args);
+    let limits = search::limits(args);
     let mut rows = Vec::new();
     for usage in Usage::all() {
         let checked = check_built_in(&usage.text(), &limits, args.json)?;

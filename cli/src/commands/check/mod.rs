@@ -13,13 +13,13 @@ pub(crate) use reports::simulated_states;
 use self::sweep::parse_sweep;
 use self::verdict::Verdict;
 use crate::ci;
-use crate::commands::sim::lifecycle_help;
 use crate::duration::parse_duration;
 use crate::exit::{ExitStatus, Failure};
 use crate::help::{OUTPUT, RESEARCH};
 use crate::layout::printable;
 use crate::lock::LockFile;
 use crate::output::check_folder;
+use crate::seeds::lifecycle_help;
 use crate::shard::Shard;
 
 mod expected;
@@ -36,11 +36,7 @@ mod table;
 mod tables;
 mod verdict;
 
-#[cfg(servers)]
-pub(crate) use files::verdict_until;
-pub(crate) use files::{LimitedSearcher, scope_text};
 pub(crate) use results::merge;
-pub(crate) use search::Limits;
 
 /// The options that choose among the built-in searches.
 const BUILT_IN: [&str; 12] = [

@@ -7,11 +7,12 @@ use leasehold_world::Scope;
 use serde::Serialize;
 
 use super::CheckArgs;
-use super::search::Limits;
+use super::search;
 use crate::exit::{ExitStatus, Failure};
 use crate::output::{check_folder, write};
 use crate::progress::progress_bar;
 use crate::report::Level;
+use crate::search::Limits;
 use crate::trace_file::write_trace;
 use seeds::{SeedSearch, search_seeds};
 
@@ -78,7 +79,7 @@ pub(super) fn run(args: &CheckArgs) -> Result<ExitStatus, Failure> {
     if let Some(folder) = &args.write {
         check_folder(&folder.join("mutants"))?;
     }
-    let limits = Limits::new(args);
+    let limits = search::limits(args);
     let trials = mutant_scopes();
     let campaigns = leasehold_sim::mutant_campaigns();
     let bar = progress_bar(trials.len() as u64, args.json);

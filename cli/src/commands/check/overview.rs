@@ -5,10 +5,10 @@ use leasehold_world::{LockFailure, Property};
 use serde::Serialize;
 
 use super::files::{Checked, check_built_in};
-use super::search::Limits;
 use crate::exit::{ExitStatus, Failure};
 use crate::lock::story;
 use crate::report::Report;
+use crate::search::Limits;
 
 /// The failure of the issue.
 pub(super) const ISSUE_158: LockFailure = LockFailure::RenewalAfterOwnRelease;

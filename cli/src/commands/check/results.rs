@@ -12,12 +12,13 @@ use super::table;
 use super::verdict::Verdict;
 use super::{mismatches, reports};
 use crate::ci::{TestCase, TestResult};
-use crate::commands::merge::{MergeArgs, Parts};
 use crate::exit::{ExitStatus, Failure, print_line};
 use crate::lock;
 use crate::output::check_folder;
 use crate::report::{Level, Report};
 use crate::shard::Stamp;
+use crate::shard::args::MergeArgs;
+use crate::shard::parts::Parts;
 
 /// The results of `check` without a description.
 pub(super) struct Results {

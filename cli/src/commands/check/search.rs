@@ -1,125 +1,30 @@
 //! Runs searches with a progress bar, and stops them at the limits that the options set.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use leasehold_model::scopes::{Case, ModelKind, ScopeName};
-use leasehold_model::{Broken, CaseReport, Control, check_case, fencing, shortest};
-use leasehold_world::{Property, Scope, Trace};
+use leasehold_model::{Broken, CaseReport, Control, check_case, fencing};
+use leasehold_world::{Property, Scope};
 
 use super::verdict::{BrokenProperty, Verdict};
 use super::{CheckArgs, unsearched};
 use crate::exit::Failure;
 use crate::progress::{now, stop_on_signal, work_bar};
+use crate::search::Limits;
 
-/// How long the search for the traces of known violations may go on after a limit was reached.
-const GRACE: Duration = Duration::from_secs(15);
-
-/// The limits of searches: Ctrl-C, time and memory.
-#[derive(Clone)]
-pub(crate) struct Limits {
-    stop: Arc<AtomicBool>,
-    deadline: Option<Instant>,
-    case_timeout: Option<Duration>,
-    memory_bytes: u64,
-    threads: usize,
-    cross_check_up_to: usize,
-}
-
-impl Limits {
-    /// Those of `check` without options. `stop` ends a search.
-    pub(crate) fn until(stop: Arc<AtomicBool>) -> Self {
-        Limits {
-            stop,
-            deadline: None,
-            case_timeout: None,
-            memory_bytes: default_memory(),
-            threads: std::thread::available_parallelism().map_or(1, usize::from),
-            // The second search takes as long as the first, and ten times as much memory.
-            cross_check_up_to: 100_000,
-        }
-    }
-
-    pub(super) fn new(args: &CheckArgs) -> Self {
-        let usual = Limits::until(stop_on_signal());
-        Limits {
-            deadline: args.timeout.map(|timeout| now() + timeout),
-            case_timeout: args.case_timeout,
-            memory_bytes: args.memory.map_or(usual.memory_bytes, |gib| gib.saturating_mul(1 << 30)),
-            cross_check_up_to: match args.scope {
-                ScopeName::Quick => usual.cross_check_up_to,
-                ScopeName::Ci | ScopeName::Nightly | ScopeName::Only(_) => 600_000,
-            },
-            ..usual
-        }
-    }
-
-    /// Runs one search within the limits. Returns its result and how long it took. `on_progress` is
-    /// called with the number of states so far.
-    pub(super) fn run<T>(
-        &self,
-        on_progress: &(dyn Fn(usize) + Sync),
-        search: impl FnOnce(&Control<'_>) -> T,
-    ) -> (T, Duration) {
-        let started = now();
-        let progress = |states: usize| {
-            on_progress(states);
-            let is_over = |deadline: Instant| now() >= deadline;
-            let timed_out = self.deadline.is_some_and(is_over)
-                || self.case_timeout.is_some_and(|limit| is_over(started + limit));
-            !timed_out && !self.stop.load(Ordering::Relaxed) && memory_in_use() < self.memory_bytes
-        };
-        let control = Control {
-            threads: self.threads,
-            progress: &progress,
-            cross_check_up_to: self.cross_check_up_to,
-        };
-        let result = search(&control);
-        (result, started.elapsed())
-    }
-
-    /// Finds the shortest traces that violate `properties`, for a little longer than the limits allow.
-    pub(super) fn shortest_traces(
-        &self,
-        case: &str,
-        scope: &Scope,
-        properties: &[Property],
-        on_progress: &(dyn Fn(usize) + Sync),
-    ) -> Result<Vec<Trace>, Failure> {
-        if properties.is_empty() {
-            return Ok(Vec::new());
-        }
-        let mut limits = Limits {
-            deadline: self.deadline.map(|deadline| deadline + GRACE),
-            case_timeout: self.case_timeout.map(|timeout| timeout.max(GRACE)),
-            // The allocator may keep the memory of the search before, and use it again.
-            memory_bytes: self.memory_bytes.max(memory_in_use() + (64 << 20)),
-            ..self.clone()
-        };
-        if self.stop.load(Ordering::Relaxed) {
-            limits.stop = Arc::default();
-            limits.case_timeout = Some(Duration::from_secs(2));
-        }
-        let (found, _) = limits.run(on_progress, |control| shortest(scope, properties, control));
-        let found = found.map_err(|error| Failure::Case { case: case.to_owned(), error })?;
-        Ok(found.broken.into_iter().map(|broken| broken.trace).collect())
-    }
-}
-
-/// The resident memory of this program in bytes.
-fn memory_in_use() -> u64 {
-    memory_stats::memory_stats().map_or(0, |stats| stats.physical_mem as u64)
-}
-
-/// Half the memory of the machine or container, because a table of states doubles when it grows.
-fn default_memory() -> u64 {
-    let mut system = sysinfo::System::new();
-    system.refresh_memory();
-    match system.cgroup_limits().map_or(system.total_memory(), |limits| limits.total_memory) {
-        // The system does not tell.
-        0 => 4 << 30,
-        total => total / 2,
+/// The limits that the options set.
+pub(super) fn limits(args: &CheckArgs) -> Limits {
+    let usual = Limits::until(stop_on_signal());
+    Limits {
+        deadline: args.timeout.map(|timeout| now() + timeout),
+        case_timeout: args.case_timeout,
+        memory_bytes: args.memory.map_or(usual.memory_bytes, |gib| gib.saturating_mul(1 << 30)),
+        cross_check_up_to: match args.scope {
+            ScopeName::Quick => usual.cross_check_up_to,
+            ScopeName::Ci | ScopeName::Nightly | ScopeName::Only(_) => 600_000,
+        },
+        ..usual
     }
 }
 

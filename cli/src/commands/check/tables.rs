@@ -8,7 +8,7 @@ use leasehold_world::counted;
 use super::expected;
 use super::overview::{ISSUE_158, NEXT, Overview};
 use super::results::Results;
-use super::search::{Limits, search_all};
+use super::search::{self, search_all};
 use super::verdict::Verdict;
 use super::{CheckArgs, mismatches, reports};
 use crate::ci::TestCase;
@@ -38,7 +38,7 @@ pub(super) fn run(
             print_line(text);
         }
     };
-    let limits = Limits::new(args);
+    let limits = search::limits(args);
     let scope = file.is_none().then_some(args.scope);
     let is_bare = scope == Some(ScopeName::Quick) && !args.is_narrowed();
     let has_overview = is_bare && args.shard.is_none_or(|shard| shard.index == 1);

@@ -1,7 +1,5 @@
-//! Commands, options and files of the first release (commit 4f57b8e), as aliases of today's.
+//! Commands and options of the first release (commit 4f57b8e), as aliases of today's.
 //! `docs/upgrading.md` has the same list for users.
-
-pub(crate) mod recording;
 
 use std::ffi::OsString;
 use std::path::PathBuf;

@@ -16,12 +16,13 @@ use leasehold_rig::RigError;
 use leasehold_rig::proxy::Rule;
 
 use crate::ci::{TestCase, publishing};
-use crate::commands::proxy::{Signals, log_faults, parse_rules, wait};
-use crate::commands::sim::Seeds;
 use crate::duration::{parse_duration, positive_duration};
 use crate::exit::{ExitStatus, Failure, print_notice};
 use crate::help::OUTPUT;
 use crate::output::{Kind, check_files};
+use crate::seeds::Seeds;
+use crate::servers::faults::{log_faults, parse_rules};
+use crate::servers::shutdown::{Signals, wait};
 use nodes::Nodes;
 
 const DEFAULT_NODES: u16 = 3;

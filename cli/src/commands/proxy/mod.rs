@@ -3,7 +3,6 @@
 
 mod save;
 
-use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -11,22 +10,21 @@ use std::time::Duration;
 
 use leasehold::Endpoint;
 use leasehold_history::MAX_NODES;
-use leasehold_rig::proxy::{Counts, FaultCount, Route, Rule, Upstream};
+use leasehold_rig::proxy::{Counts, FaultCount, Route, Upstream};
 use leasehold_rig::{Proxy, RigError};
 use leasehold_world::counted;
 use redis::ConnectionAddr;
 use serde::Serialize;
-use tokio::signal::unix::{Signal, SignalKind, signal};
-use tokio::time::sleep;
-use tracing_subscriber::fmt::time::uptime;
 
 use crate::duration::parse_duration;
-use crate::exit::{ExitStatus, Failure, guarded, print_notice};
+use crate::exit::{ExitStatus, Failure, print_notice};
 use crate::help::OUTPUT;
-use crate::layout::{counted_as, log_has_colours, printable, shell_argument};
+use crate::layout::{counted_as, printable, shell_argument};
 use crate::report::Report;
 use crate::servers::connection::TlsArgs;
+use crate::servers::faults::{log_faults, parse_rules};
 use crate::servers::saved_logs;
+use crate::servers::shutdown::{Signals, wait};
 use save::{Log, Saved};
 
 /// Options of `leasehold proxy`.
@@ -199,63 +197,6 @@ fn addresses(first: SocketAddr, servers: usize) -> Result<Vec<SocketAddr>, Failu
             "--listen {first}: {servers} servers need as many ports up to 65535; choose a lower port"
         ))
     })
-}
-
-/// Parses the values of `--fault`.
-pub(crate) fn parse_rules(faults: &[String]) -> Result<Vec<Rule>, Failure> {
-    let rule = |text: &String| {
-        text.parse().map_err(|error| Failure::Argument(format!("--fault: {error}")))
-    };
-    faults.iter().map(rule).collect()
-}
-
-/// Logs a line to standard error for each injected fault, and what scripts of `leasehold fake` log.
-pub(crate) fn log_faults() {
-    let logger = tracing_subscriber::fmt().with_writer(|| GuardedStderr).with_timer(uptime());
-    let logger = logger.with_ansi(log_has_colours()).with_level(false);
-    let logger =
-        logger.with_target(false).with_env_filter("off,leasehold_rig=info,leasehold_fake=info");
-    // This fails only if a logger is already set.
-    let _ = logger.try_init();
-}
-
-/// The writer for `tracing`, which passes each event in one call.
-struct GuardedStderr;
-
-impl io::Write for GuardedStderr {
-    fn write(&mut self, event: &[u8]) -> io::Result<usize> {
-        io::stderr().write_all(guarded(&String::from_utf8_lossy(event)).as_bytes())?;
-        Ok(event.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
-
-/// The signals that end a command.
-pub(crate) struct Signals {
-    interrupt: Signal,
-    terminate: Signal,
-}
-
-impl Signals {
-    /// From now on these signals do not end the process.
-    pub(crate) fn new() -> Result<Signals, Failure> {
-        let catch =
-            |kind| signal(kind).map_err(|error| RigError::System { what: "signals", error });
-        let (interrupt, terminate) = (SignalKind::interrupt(), SignalKind::terminate());
-        Ok(Signals { interrupt: catch(interrupt)?, terminate: catch(terminate)? })
-    }
-}
-
-/// Waits for a signal, or until the time is over.
-pub(crate) async fn wait(mut signals: Signals, duration: Duration) {
-    tokio::select! {
-        _ = signals.interrupt.recv() => {}
-        _ = signals.terminate.recv() => {}
-        () = sleep(duration) => {}
-    }
 }
 
 fn report(args: &ProxyArgs, servers: Vec<ServerResult>) -> Report<ProxyResult> {

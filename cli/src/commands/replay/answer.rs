@@ -10,10 +10,10 @@ use leasehold_protocol::Micros;
 use leasehold_world::{LockFailure, Property, Trace, WorldTime, counted, failure_of};
 use serde_json::{Value, json};
 
-use crate::commands::check::scope_text;
 use crate::exit::ExitStatus;
 use crate::layout::{printable, shell_word};
 use crate::report::{Level, Report};
+use crate::search::scope_text;
 
 /// What a reply rests on.
 pub(super) enum Evidence {

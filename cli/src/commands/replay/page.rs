@@ -6,11 +6,13 @@ use leasehold_model::verdict::summary;
 use leasehold_sim::{Explanation, Replayed, notes};
 use leasehold_world::counted;
 
+use super::ONE_RUN;
 use super::answer::Reply;
-use super::findings::{Findings, Found};
-use super::{ONE_RUN, Run, time, time_unit};
 use crate::exit::ExitStatus;
 use crate::page::{document, element, escaped, with_code};
+use crate::playback::findings::{Findings, Found};
+use crate::playback::source::Run;
+use crate::playback::timeline::{settings, time, time_unit};
 use crate::report::Level;
 
 /// A longer diagram scrolls by itself.
@@ -69,7 +71,7 @@ pub(super) fn page(
         paragraphs(&remarks),
         headed("What the clients report, and why", &reports),
         headed("All steps", &steps(replayed, found)),
-        escaped(&super::settings(trace)),
+        escaped(&settings(trace)),
         env!("CARGO_PKG_VERSION"),
         escaped(&source.name.to_string_lossy()),
     );

@@ -11,13 +11,14 @@ use leasehold_world::{LockFailure, Property, PropertySet, Trace, failure_of};
 
 use super::ReplayArgs;
 use super::answer::{Evidence, Reply};
-use super::source::{Run, record};
-use crate::commands::check::{LimitedSearcher, Limits};
-use crate::commands::sim::parse_property;
 use crate::exit::Failure;
 use crate::layout::printable;
 use crate::lock::{read_description, simulated, violation_in_seed};
+use crate::playback::findings::Findings;
+use crate::playback::source::{Run, record};
 use crate::progress::{progress_bar, stop_on_signal};
+use crate::search::{LimitedSearcher, Limits};
+use crate::seeds::parse_property;
 
 /// The value of --property.
 #[derive(Clone, Copy, Debug)]
@@ -163,5 +164,5 @@ impl Asking<'_> {
 }
 
 fn violated_in(seed: &Run) -> PropertySet {
-    seed.findings.as_ref().map(super::Findings::properties).unwrap_or_default()
+    seed.findings.as_ref().map(Findings::properties).unwrap_or_default()
 }

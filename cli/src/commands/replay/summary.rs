@@ -7,10 +7,11 @@ use leasehold_model::verdict::summary;
 use leasehold_sim::{Explanation, shrink_keeping_durations};
 use leasehold_world::{Trace, counted};
 
-use super::findings::Findings;
-use super::source::Run;
 use crate::exit::ExitStatus;
 use crate::lock::{by_cause, same_cause, short_story};
+use crate::playback::findings::Findings;
+use crate::playback::source::Run;
+use crate::playback::timeline::settings;
 use crate::report::{Level, Report, coloured};
 
 /// The most steps to print, so that the whole report fits on one screen.
@@ -43,7 +44,7 @@ pub(super) fn report(
     } else {
         coloured(Level::Error, "FAILS")
     };
-    let lock = run.lock.as_ref().map_or_else(|| super::settings(&run.trace), summary);
+    let lock = run.lock.as_ref().map_or_else(|| settings(&run.trace), summary);
     report.heading(1, format!("{} {verdict}: {lock}", run.name.display()));
 
     let groups = by_cause(findings.shown(), |it| (it.severity, it.named));

@@ -27,9 +27,9 @@ use supervisor::Supervisor;
 use crate::duration::{parse_duration, positive_duration};
 use crate::progress::now;
 use crate::servers::connection::{ConnectionArgs, with_shell_remedy};
-use crate::servers::endpoints;
 use crate::servers::job::Job;
 use crate::servers::job::signals::{SUSPENDING, Signals};
+use crate::servers::{endpoints, parse_key};
 
 /// `run` does not say why it waits for a lock if it acquires it within this time.
 const SILENT_WAIT: Duration = Duration::from_secs(1);
@@ -123,13 +123,6 @@ pub(crate) struct RunArgs {
     no_repair: bool,
     #[command(flatten)]
     connection: ConnectionArgs,
-}
-
-pub(super) fn parse_key(key: &str) -> Result<String, &'static str> {
-    if key.is_empty() {
-        return Err("the key must not be empty; if it comes from a variable, check that it is set");
-    }
-    Ok(key.to_owned())
 }
 
 impl RunArgs {

@@ -14,11 +14,12 @@ use serde::{Deserialize, Serialize};
 use super::results::{Stamped, parse_digest, sum};
 use super::{Output, SimArgs, report, simulate};
 use crate::ci::TestCase;
-use crate::commands::merge::{MergeArgs, Parts};
 use crate::exit::{ExitStatus, Failure};
 use crate::input::read_text;
 use crate::lock::{self, Outcome};
 use crate::report::Report;
+use crate::shard::args::MergeArgs;
+use crate::shard::parts::Parts;
 
 #[derive(Serialize)]
 struct Simulated<'a> {

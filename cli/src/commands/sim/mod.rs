@@ -11,23 +11,21 @@ use leasehold_sim::{
 };
 use leasehold_world::{Lifecycle, Property, counted};
 
-mod args;
 #[cfg(servers)]
-pub(crate) mod client;
+mod client;
 mod file;
 mod report;
 mod results;
 
-pub(crate) use args::OPTION_NAMES;
-pub(crate) use args::{SeedOptions, Seeds, command_line, lifecycle_help, parse_property};
-
 use crate::ci::{self, TestCase};
-use crate::commands::merge::{Kind, MergeArgs, Parts};
 use crate::duration::positive_duration;
 use crate::exit::{ExitStatus, Failure, print_line, print_warning};
 use crate::help::OUTPUT;
 use crate::output::{check_folder, write};
 use crate::progress::{now, stop_on_signal, work_bar};
+use crate::seeds::{OPTION_NAMES, SeedOptions, Seeds, command_line};
+use crate::shard::args::{MergeArgs, Output};
+use crate::shard::parts::{Kind, Parts};
 use crate::shard::{Shard, Stamp};
 use results::Stamped;
 
@@ -43,7 +41,7 @@ const PARTS: u64 = 1_000_000;
 pub(crate) struct SimArgs {
     /// The description of your lock, as `leasehold init` writes it. Without one, each run draws its
     /// own settings
-    #[arg(conflicts_with_all = args::OPTION_NAMES)]
+    #[arg(conflicts_with_all = OPTION_NAMES)]
     file: Vec<PathBuf>,
     /// Simulate one run for each seed from A to B - 1 [default: 0..1000]
     #[arg(long, value_name = "A..B")]
@@ -72,30 +70,14 @@ pub(crate) struct SimArgs {
     #[arg(help_heading = crate::help::RESEARCH)]
     client: bool,
     #[command(subcommand)]
-    merge: Option<Merge>,
+    pub(crate) merge: Option<Merge>,
 }
 
 #[derive(clap::Subcommand, Debug)]
-enum Merge {
+pub(crate) enum Merge {
     /// The same as `leasehold merge`
     #[command(hide = true)]
     Merge(MergeArgs),
-}
-
-/// Options for the output.
-#[derive(clap::Args, Debug)]
-pub(crate) struct Output {
-    /// Save the first run with each failure in DIR, reduced to the steps that cause it [default:
-    /// `counterexamples` for the failures of a FILE, and `reports/seeds` for those of Leasehold
-    /// itself]
-    #[arg(long, value_name = "DIR", help_heading = OUTPUT)]
-    pub(crate) save: Option<PathBuf>,
-    /// Also write the results to FILE as JUnit XML
-    #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
-    pub(crate) junit: Option<PathBuf>,
-    /// Print JSON instead of text
-    #[arg(long, help_heading = OUTPUT)]
-    pub(crate) json: bool,
 }
 
 impl Output {
@@ -108,9 +90,6 @@ impl Output {
 
 /// Runs the command.
 pub(crate) fn run(args: &SimArgs) -> Result<ExitStatus, Failure> {
-    if let Some(Merge::Merge(args)) = &args.merge {
-        return crate::commands::merge::run(args);
-    }
     let Output { junit, json, .. } = &args.output;
     ci::publishing("leasehold sim", junit.as_deref(), *json, |tests| dispatch(args, tests))
 }
@@ -232,7 +211,7 @@ fn print_and_save(
         && stamped.stamp.is_whole()
         && !stamped.stamp.comes_from_format_1()
     {
-        let options = args::command_line(&MutantCampaign::of(mutant).options);
+        let options = command_line(&MutantCampaign::of(mutant).options);
         return Err(Failure::unnoticed(
             mutant.name(),
             &format!("more seeds of `leasehold sim{options}`"),

@@ -7,10 +7,10 @@ use leasehold_sim::{Cause, Counter, Fault, ReportKind, Results, Stats};
 use leasehold_world::{Property, counted};
 use serde::Serialize;
 
-use super::args::command_line;
 use super::results::Stamped;
 use crate::ci::{TestCase, TestResult};
 use crate::report::{Level, Report};
+use crate::seeds::command_line;
 
 pub(super) fn report(stamped: &Stamped<Stats>) -> Report<&Stamped<Stats>> {
     let results = &stamped.results;

@@ -7,10 +7,10 @@ use leasehold_world::counted;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::Seeds;
-use crate::commands::merge::{Part, Parts};
 use crate::exit::{ExitStatus, Failure};
 use crate::report::{Level, Report};
+use crate::seeds::Seeds;
+use crate::shard::parts::{Part, Parts};
 use crate::shard::{BUILD, Stamp};
 
 /// What `sim --json` prints.

@@ -36,7 +36,7 @@ impl Descriptions {
             }
         }
         let checked = files.into_iter().map(|(path, file)| {
-            let verdict = crate::commands::check::verdict_until(&file.description, stop, quiet)?;
+            let verdict = crate::search::verdict_until(&file.description, stop, quiet)?;
             Ok((path, (file, verdict)))
         });
         checked.collect::<Result<_, _>>().map(Descriptions)

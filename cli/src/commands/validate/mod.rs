@@ -16,11 +16,11 @@ use leasehold_rig::replay::{Replayer, ServerReplay, breaks_a_script};
 use leasehold_world::{Named, Property, Trace, counted, failure_of};
 use serde::Serialize;
 
-use crate::commands::replay::{time, time_unit};
 use crate::duration::positive_duration;
 use crate::exit::{ExitStatus, Failure, print_line};
 use crate::help::RESEARCH;
 use crate::output::{check_folder, write};
+use crate::playback::timeline::{time, time_unit};
 use crate::progress::stop_on_signal;
 use crate::report::{Level, Report};
 use crate::servers::connection::ConnectionArgs;

@@ -3,8 +3,8 @@
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 
-use crate::commands::sim::SeedOptions;
 use crate::exit::print_warning;
+use crate::seeds::SeedOptions;
 
 /// The names of the options on the command line. Their values cannot tell this, because a user may
 /// give the default.

@@ -1,5 +1,7 @@
 //! `leasehold conform`: replays recorded client sessions through the state machine.
 
+mod recording;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -77,7 +79,7 @@ fn recordings(path: &Path) -> Result<Vec<PathBuf>, Failure> {
 
 fn check(file: PathBuf) -> Result<Checked, Failure> {
     let text = read_history(&file)?;
-    let upgraded = crate::commands::compat::recording::upgrade(&text)
+    let upgraded = recording::upgrade(&text)
         .map_err(|reason| Failure::Input { path: file.clone(), reason })?;
     let judged = match judge(upgraded.unwrap_or(text).as_bytes()) {
         Ok(judged) => judged,

@@ -9,10 +9,10 @@ use leasehold_sim::{ReportKind, record_plan};
 use leasehold_world::{Property, Trace};
 
 use super::findings::{Findings, Found};
-use crate::commands::sim::{OPTION_NAMES, SeedOptions, command_line};
 use crate::exit::{Failure, print_line};
 use crate::layout::{printable, shell_word, wrapped};
 use crate::lock::{property_word, read_description, simulated, violation_in_seed};
+use crate::seeds::{OPTION_NAMES, SeedOptions, command_line};
 use crate::trace_file;
 
 /// A run that has been loaded.
@@ -22,21 +22,21 @@ pub(crate) struct Run {
     /// That of a seed ends with the violation that the user has asked for, or else with its last error.
     pub(crate) trace: Trace,
     /// Whether it is the run in the user's trace file.
-    pub(super) is_file: bool,
+    pub(crate) is_file: bool,
     /// Whether a search has found it, in place of the run that the user has named.
-    pub(super) is_new: bool,
+    pub(crate) is_new: bool,
     /// Whether the trace ends where the user has asked.
     pub(crate) is_cut_on_request: bool,
     /// Whether it is a seed of a description in which no client acquires the lock.
-    pub(super) is_never_acquired: bool,
+    pub(crate) is_never_acquired: bool,
     pub(crate) lock: Option<Description>,
     /// For a seed of a description: those of the whole run, wherever the trace ends.
-    pub(super) findings: Option<Findings>,
+    pub(crate) findings: Option<Findings>,
 }
 
 impl Run {
     /// A run of `lock` that shows the failure which the user has asked for.
-    pub(super) fn showing(name: PathBuf, trace: Trace, lock: &Description) -> Run {
+    pub(crate) fn showing(name: PathBuf, trace: Trace, lock: &Description) -> Run {
         Run {
             name,
             trace,
@@ -67,11 +67,11 @@ pub(crate) struct Source {
     /// Your lock, which says what is an error. Without this, every failure is one, and a seed is
     /// a run of the built-in lock
     #[arg(long, value_name = "FILE", conflicts_with_all = OPTION_NAMES)]
-    pub(super) description: Option<PathBuf>,
+    pub(crate) description: Option<PathBuf>,
 }
 
 impl Source {
-    pub(super) fn seed(&self) -> Option<u64> {
+    pub(crate) fn seed(&self) -> Option<u64> {
         self.name.parse().ok()
     }
 
@@ -114,7 +114,7 @@ impl Source {
     }
 
     /// The commands that repeat a failure of this run on real servers.
-    pub(super) fn on_real_redis(
+    pub(crate) fn on_real_redis(
         &self,
         options: &SeedOptions,
         found: &Found,
@@ -155,7 +155,7 @@ impl Source {
 }
 
 /// Runs a seed of `sim FILE`, and judges it as that does.
-pub(super) fn record(
+pub(crate) fn record(
     name: PathBuf,
     seed: u64,
     (path, description): (&Path, &Description),

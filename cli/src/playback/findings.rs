@@ -12,15 +12,15 @@ use crate::report::{Level, Report};
 /// Where a failure happens first.
 pub(crate) struct Found {
     /// Counted from 1.
-    pub(super) step: usize,
-    pub(super) property: Property,
-    pub(super) named: Named,
-    pub(super) severity: Severity,
-    pub(super) remedy: String,
+    pub(crate) step: usize,
+    pub(crate) property: Property,
+    pub(crate) named: Named,
+    pub(crate) severity: Severity,
+    pub(crate) remedy: String,
 }
 
 impl Found {
-    pub(super) fn level(&self) -> Level {
+    pub(crate) fn level(&self) -> Level {
         match self.severity {
             Severity::Error => Level::Error,
             Severity::Warning => Level::Warning,
@@ -28,7 +28,7 @@ impl Found {
         }
     }
 
-    pub(super) fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         let label = match self.severity {
             Severity::Error | Severity::Warning => "",
             Severity::Allowed => "allowed by the file: ",
@@ -64,7 +64,7 @@ impl Findings {
     }
 
     /// `steps` says where each property of the verdict is violated.
-    pub(super) fn of_verdict(
+    pub(crate) fn of_verdict(
         verdict: &Verdict,
         steps: &[(usize, Property)],
         wanted: Option<Property>,
@@ -79,22 +79,22 @@ impl Findings {
         Findings { all, wanted }
     }
 
-    pub(super) fn shown(&self) -> impl Iterator<Item = &Found> {
+    pub(crate) fn shown(&self) -> impl Iterator<Item = &Found> {
         let all = self.all.iter();
         all.filter(|it| it.severity != Severity::Harmless || Some(it.property) == self.wanted)
     }
 
     /// The violated properties, also the harmless ones.
-    pub(super) fn properties(&self) -> PropertySet {
+    pub(crate) fn properties(&self) -> PropertySet {
         self.all.iter().map(|found| found.property).collect()
     }
 
-    pub(super) fn status(&self) -> ExitStatus {
+    pub(crate) fn status(&self) -> ExitStatus {
         ExitStatus::of(self.all.iter().all(|found| found.severity != Severity::Error), false)
     }
 
     /// The failures that happen in this step.
-    pub(super) fn in_step(&self, number: usize) -> impl Iterator<Item = &Found> {
+    pub(crate) fn in_step(&self, number: usize) -> impl Iterator<Item = &Found> {
         self.shown().filter(move |found| found.step == number)
     }
 
@@ -123,7 +123,7 @@ impl Findings {
         Some(main.or(explained.last().map(|last| last.failure))?.hint())
     }
 
-    pub(super) fn json(&self) -> Value {
+    pub(crate) fn json(&self) -> Value {
         let each = self.all.iter().map(|Found { step, property, named, severity, remedy }| {
             json!({
                 "step": step, "property": property.name(), "failure": named.failure.id(),

@@ -1,5 +1,8 @@
 //! One part of a campaign on many machines, and what its results say about themselves.
 
+pub(crate) mod args;
+pub(crate) mod parts;
+
 use std::fmt;
 use std::ops::Range;
 use std::str::FromStr;
