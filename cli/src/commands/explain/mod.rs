@@ -55,7 +55,7 @@ struct Entry {
     group: &'static str,
     sentence: &'static str,
     remedy: &'static str,
-    steps: &'static [&'static str],
+    steps: Vec<&'static str>,
     found_by: &'static [&'static str],
     language: Option<&'static str>,
     code: Option<&'static str>,
@@ -71,7 +71,7 @@ impl Entry {
             group: fix.map_or(INTERNALS, |fix| fix.kind.title()),
             sentence: failure.sentence(),
             remedy: failure.remedy(),
-            steps,
+            steps: steps.lines().collect(),
             found_by,
             language: fix.map(|fix| fix.language),
             code: fix.map(|fix| fix.code),
@@ -85,7 +85,7 @@ impl Entry {
         report.text(self.sentence);
         report.text(format!("Found by: {}.", self.found_by.join(", ")));
         report.heading(2, "How it happens");
-        for (number, step) in (1..).zip(self.steps) {
+        for (number, step) in (1..).zip(&self.steps) {
             report.text(wrapped(&format!("{number}. {step}"), 3));
         }
         report.heading(2, "The fix");
