@@ -34,11 +34,6 @@ use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
-use commands::{
-    advise, check, compat, completions, conform, diagnose, explain, explore, init, man, merge,
-    replay, shrink, sim,
-};
-
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -53,33 +48,33 @@ struct Cli {
 #[derive(Subcommand, Debug)]
 enum Command {
     /// Explain the lock failures of any program from the output of `redis-cli monitor`
-    Diagnose(Box<diagnose::DiagnoseArgs>),
+    Diagnose(Box<commands::diagnose::DiagnoseArgs>),
     /// Say what a failure or an error in your log means, and how to fix it
-    Explain(explain::ExplainArgs),
+    Explain(commands::explain::ExplainArgs),
     /// Write a description of your lock, for check, sim and advise
-    Init(init::InitArgs),
+    Init(commands::init::InitArgs),
     /// Try every order of events for your lock, and show how it can fail
-    Check(check::CheckArgs),
+    Check(commands::check::CheckArgs),
     /// Check that recorded clients of the library have followed its rules
-    Conform(conform::ConformArgs),
+    Conform(commands::conform::ConformArgs),
     /// Step through a small model of a lock in a browser
-    Explore(explore::ExploreArgs),
+    Explore(commands::explore::ExploreArgs),
     /// Simulate your lock many times, under random faults
-    Sim(sim::SimArgs),
+    Sim(commands::sim::SimArgs),
     /// Join the results of check or sim from many machines
     Merge(shard::args::MergeArgs),
     /// Show a run of check or sim step by step, with the cause of its failure
-    Replay(replay::ReplayArgs),
+    Replay(commands::replay::ReplayArgs),
     /// Reduce a failing run to the steps that cause the failure
-    Shrink(shrink::ShrinkArgs),
+    Shrink(commands::shrink::ShrinkArgs),
     /// Recommend a TTL, a renewal interval and a timeout, so that locks are rarely lost
-    Advise(Box<advise::AdviseArgs>),
+    Advise(Box<commands::advise::AdviseArgs>),
     /// Print the script that completes commands and options in a shell
-    Completions(completions::CompletionsArgs),
+    Completions(commands::completions::CompletionsArgs),
     /// Write the man pages to a folder
-    Man(man::ManArgs),
+    Man(commands::man::ManArgs),
     #[command(flatten)]
-    Compat(compat::Command),
+    Compat(commands::compat::Command),
     #[cfg(servers)]
     #[command(flatten)]
     Servers(commands::for_servers::Command),
@@ -99,7 +94,8 @@ fn parse() -> Result<Cli, ExitCode> {
     let arguments: Vec<_> = std::env::args_os().collect();
     secrets::remember(&arguments);
     let failed = |failure| exit::code(Err(failure));
-    let arguments = compat::translate(explain::mark_words(arguments)).map_err(failed)?;
+    let arguments =
+        commands::compat::translate(commands::explain::mark_words(arguments)).map_err(failed)?;
     let answered = |answer| help::usage(command(), &answer, &arguments);
     let mut command = command();
     let matches = command.try_get_matches_from_mut(&arguments).map_err(answered)?;
@@ -123,21 +119,24 @@ fn main() -> ExitCode {
         }
     };
     match cli.command {
-        Command::Diagnose(args) => exit::code(diagnose::run(&args)),
-        Command::Explain(args) => exit::code(explain::run(&args)),
-        Command::Init(args) => exit::code(init::run(&args)),
-        Command::Check(args) => exit::code(check::run(&args)),
-        Command::Conform(args) => exit::code(conform::run(&args)),
-        Command::Explore(args) => exit::code(explore::run(&args)),
-        Command::Sim(sim::SimArgs { merge: Some(sim::Merge::Merge(args)), .. })
-        | Command::Merge(args) => exit::code(merge::run(&args)),
-        Command::Sim(args) => exit::code(sim::run(&args)),
-        Command::Replay(args) => exit::code(replay::run(&args)),
-        Command::Shrink(args) => exit::code(shrink::run(&args)),
-        Command::Advise(args) => exit::code(advise::run(&args)),
-        Command::Completions(args) => exit::code(Ok(completions::run(&args, command()))),
-        Command::Man(args) => exit::code(man::run(&args, command())),
-        Command::Compat(command) => exit::code(compat::run(&command)),
+        Command::Diagnose(args) => exit::code(commands::diagnose::run(&args)),
+        Command::Explain(args) => exit::code(commands::explain::run(&args)),
+        Command::Init(args) => exit::code(commands::init::run(&args)),
+        Command::Check(args) => exit::code(commands::check::run(&args)),
+        Command::Conform(args) => exit::code(commands::conform::run(&args)),
+        Command::Explore(args) => exit::code(commands::explore::run(&args)),
+        Command::Sim(commands::sim::SimArgs {
+            merge: Some(commands::sim::Merge::Merge(args)),
+            ..
+        })
+        | Command::Merge(args) => exit::code(commands::merge::run(&args)),
+        Command::Sim(args) => exit::code(commands::sim::run(&args)),
+        Command::Replay(args) => exit::code(commands::replay::run(&args)),
+        Command::Shrink(args) => exit::code(commands::shrink::run(&args)),
+        Command::Advise(args) => exit::code(commands::advise::run(&args)),
+        Command::Completions(args) => exit::code(Ok(commands::completions::run(&args, command()))),
+        Command::Man(args) => exit::code(commands::man::run(&args, command())),
+        Command::Compat(command) => exit::code(commands::compat::run(&command)),
         #[cfg(servers)]
         Command::Servers(command) => commands::for_servers::run(command),
         #[cfg(not(servers))]

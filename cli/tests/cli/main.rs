@@ -60,6 +60,7 @@ mod shards;
 mod shrink;
 mod simulator_within_model;
 mod soak;
+mod sources;
 mod status;
 #[cfg(all(feature = "servers", target_os = "linux"))]
 mod terminal;

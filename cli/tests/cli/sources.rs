@@ -1,0 +1,30 @@
+//! Rules about the program's source files that the compiler cannot check.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+fn rust_files(path: PathBuf) -> Vec<PathBuf> {
+    if path.is_dir() {
+        fs::read_dir(path).unwrap().flat_map(|entry| rust_files(entry.unwrap().path())).collect()
+    } else {
+        Vec::from_iter(path.extension().is_some_and(|it| it == "rs").then_some(path))
+    }
+}
+
+#[test]
+fn no_shared_part_imports_a_command() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    let mut shared = rust_files(root.clone());
+    shared.retain(|path| !path.starts_with(root.join("commands")) && *path != root.join("main.rs"));
+    assert!(!shared.is_empty());
+    for path in shared {
+        let text = fs::read_to_string(&path).unwrap();
+        for line in text.lines().filter(|line| !line.trim_start().starts_with("//")) {
+            assert!(
+                !line.contains("commands::") && !line.contains("::commands"),
+                "{} imports a command; move what it needs out of src/commands:\n{line}",
+                path.display()
+            );
+        }
+    }
+}
