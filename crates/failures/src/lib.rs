@@ -2,7 +2,7 @@
 //!
 //! The lock history, `test`, the model and the simulators each find failures in their own way, and
 //! map them to a [`LockFailure`] to talk about them. The long texts of `leasehold explain` are in
-//! `cli/src/failures`, so that editing them rebuilds only the program.
+//! `cli/src/commands/explain`, so that editing them rebuilds only the program.
 
 pub mod log;
 mod table;
