@@ -1,6 +1,6 @@
 //! `leasehold test` on a home-made lock: each mistake is found, and nothing else.
 
-mod store;
+pub(crate) mod store;
 
 use std::collections::BTreeSet;
 

@@ -10,6 +10,8 @@ use leasehold_tests::{eventually, signal};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use crate::test_hazards::store::Store;
+
 const FUNCTIONS: &str = r#"
 r() { redis-cli -u "$REDIS_URL" "$@"; }
 try() { r set lock:job "token-of-$$" nx px "${TTL:-600000}" | grep -q OK; }
@@ -90,6 +92,14 @@ impl Project {
     fn verify(&self, options: &[&str], job: &str) -> Report {
         self.test(&[&VERIFY, options].concat(), job)
     }
+
+    /// A test that `.ci/store-runs` keeps under this name.
+    fn stored(&self, name: &str, options: &[&str], job: &str) -> Report {
+        let Some(store) = Store::if_asked() else { return self.test(options, job) };
+        let report = self.test(&[options, &store.options()].concat(), job);
+        store.save_checked(name, options, report.code, &report.json);
+        report
+    }
 }
 
 impl Report {
@@ -162,7 +172,7 @@ fn a_write_after_the_release_is_shown_side_by_side_and_replayed_until_it_is_fixe
 
 #[test]
 fn a_pass_counts_its_schedules_and_single_requests_are_still_judged() {
-    let report = Project::new().verify(&[], "lock; load; store; r del lock:job");
+    let report = Project::new().stored("plain_del", &VERIFY, "lock; load; store; r del lock:job");
     report.has("verify_failed", "clean", "").has("deleted_by_anothers_release", "found", "").has(
         "works_after_pause",
         "not_checked",
@@ -178,17 +188,19 @@ fn a_pass_counts_its_schedules_and_single_requests_are_still_judged() {
 #[test]
 fn each_race_gets_its_own_remedy() {
     let other = ". ./functions; r set lock:other 1 nx px 9000; load; store; r del lock:other";
-    for (options, job, remedy) in [
-        (&[][..], "load; lock; store; unlock", "Read again under the lock"),
+    for (name, options, job, remedy) in [
+        ("early_read", &[][..], "load; lock; store; unlock", "Read again under the lock"),
         (
+            "check_then_set",
             &[],
             "while r get mutex | grep -q 1; do sleep 0.05; done; r set mutex 1; load; store; r del mutex",
             "SET with NX",
         ),
-        (&["--other", other], CORRECT, "different keys"),
-        (&["--lose-lock"], CORRECT, "fencing token"),
+        ("own_keys", &["--other", other], CORRECT, "different keys"),
+        ("lost_key", &["--lose-lock"], CORRECT, "fencing token"),
     ] {
-        Project::new().verify(options, job).says(1, "FAILED").has("verify_failed", "found", remedy);
+        let report = Project::new().stored(name, &[&VERIFY, options].concat(), job);
+        report.says(1, "FAILED").has("verify_failed", "found", remedy);
     }
 }
 
@@ -202,11 +214,9 @@ fn a_waiter_may_give_up_but_not_go_on() {
         "found",
         "until the waiter gives up",
     );
-    project.verify(&[], &format!("{wait}; wait || exit 0; load; store; unlock")).has(
-        "verify_failed",
-        "clean",
-        "",
-    );
+    project
+        .stored("gives_up", &VERIFY, &format!("{wait}; wait || exit 0; load; store; unlock"))
+        .has("verify_failed", "clean", "");
 }
 
 #[test]
@@ -214,8 +224,9 @@ fn a_hold_beyond_a_timeout_neither_convicts_nor_acquits() {
     let hangs_up = "timeout 1 redis-cli -u $REDIS_URL get a || exit 1";
     let keeps_connection =
         "s=$(date +%s%3N); r get a; test $(($(date +%s%3N) - s)) -lt 1000 || exit 1";
-    for start in [hangs_up, keeps_connection] {
-        let report = Project::new().verify(&[], &format!("{start}; sleep 1.1; r incr count"));
+    for (name, start) in [("hangs_up", hangs_up), ("deadline", keeps_connection)] {
+        let job = format!("{start}; sleep 1.1; r incr count");
+        let report = Project::new().stored(name, &VERIFY, &job);
         report.says(0, "Partly checked").has("verify_failed", "not_checked", "outlasted a timeout");
     }
 }
@@ -240,7 +251,7 @@ fn a_text_may_be_printed_once() {
     let once = ["--once", r"charged \d+"];
     let project = Project::new();
     let charge = "test -n \"$n\" || printf '%0600d charged 7\\n'; store";
-    project.test(&once, &format!("load; lock; {charge}; unlock")).has(
+    project.stored("charged_twice", &once, &format!("load; lock; {charge}; unlock")).has(
         "ran_twice",
         "found",
         "Read again",
@@ -250,7 +261,7 @@ fn a_text_may_be_printed_once() {
         "found",
         "did not overlap",
     );
-    project.test(&once, "echo charged $(r incr next)").says(0, "Passed").has(
+    project.stored("charged_once", &once, "echo charged $(r incr next)").says(0, "Passed").has(
         "ran_twice",
         "clean",
         "",
@@ -336,8 +347,9 @@ kind.verify_request = lambda self, request, _: request.recv(1)
 kind(('127.0.0.1', int(os.environ['LEASEHOLD_PORT'])), lambda *_: os.system('bash handler')).serve_forever()");
     let test = |kind| {
         let server = format!("echo started >>starts; python3 server.py {kind}");
-        project.verify(
-            &["--serve", &server],
+        project.stored(
+            kind,
+            &[&VERIFY[..], &["--serve", &server]].concat(),
             "exec 3<>/dev/tcp/127.0.0.1/$LEASEHOLD_PORT; echo >&3; cat <&3",
         )
     };

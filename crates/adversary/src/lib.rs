@@ -56,6 +56,8 @@ mod runtime;
 mod schedule;
 mod scheduler;
 mod secrets;
+#[cfg(test)]
+mod simulation;
 mod trigger;
 mod verdict;
 mod work;

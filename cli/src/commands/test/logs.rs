@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use leasehold_adversary::{KeptRun, Profile, logs};
+use leasehold_adversary::{KeptRun, Log, Order, Profile, logs};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -49,6 +49,12 @@ impl Keeper {
     pub(super) fn keep(&self, run: &KeptRun) -> Result<(), Failure> {
         let number = self.runs.fetch_add(1, Ordering::Relaxed);
         write_json(&folder_of(&self.folder, number).join(RUN), run)
+    }
+
+    /// For a test with a check, whose runs have no traffic.
+    pub(super) fn keep_whole(&self, order: &Order, log: &Log) -> Result<(), Failure> {
+        let number = self.runs.fetch_add(1, Ordering::Relaxed);
+        write_json(&self.folder.join(format!("{number:03}.json")), &(order, log))
     }
 
     pub(super) fn finish(&self, profile: &Profile) -> Result<(), Failure> {

@@ -192,6 +192,9 @@ impl Player for Workers<'_> {
                 if order.harness.has_server {
                     *idle() = Some(worker);
                 }
+                if let Some(keeper) = self.keeper.filter(|_| order.harness.has_check()) {
+                    keeper.keep_whole(&order, &log)?;
+                }
                 let run = KeptRun { play: order.play, log };
                 keeper.map(|keeper| keeper.keep(&run)).transpose()?;
                 Ok(run.into_log())

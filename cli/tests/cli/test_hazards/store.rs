@@ -9,20 +9,20 @@ use flate2::write::GzEncoder;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-pub(super) struct Store {
+pub(crate) struct Store {
     /// Has a file for each program.
     folder: PathBuf,
     logs: TempDir,
 }
 
 impl Store {
-    pub(super) fn if_asked() -> Option<Store> {
+    pub(crate) fn if_asked() -> Option<Store> {
         let folder = std::env::var_os("LEASEHOLD_STORE_RUNS")?.into();
         Some(Store { folder, logs: tempfile::tempdir().unwrap() })
     }
 
     /// What makes `test` keep its runs.
-    pub(super) fn options(&self) -> Vec<&str> {
+    pub(crate) fn options(&self) -> Vec<&str> {
         vec!["--keep-logs", self.logs.path().to_str().unwrap()]
     }
 
@@ -36,10 +36,34 @@ impl Store {
         let found: Vec<&Value> = found.map(|hazard| &hazard["name"]).collect();
         let stored = json!({ "options": options, "found": found, "runs": runs });
 
-        let path = self.folder.join(format!("{}.json.gz", arguments.replace(' ', "-")));
+        self.write(&arguments.replace(' ', "-"), &stored);
+    }
+
+    /// For a test with a check. `results` is its JSON, and `code` its exit code.
+    pub(crate) fn save_checked(self, name: &str, options: &[&str], code: i32, results: &Value) {
+        let files = (0..).map(|run| self.logs.path().join(format!("{run:03}.json")));
+        let runs = files.map_while(|file| fs::read(file).ok());
+        let runs: Vec<[Value; 2]> = runs.map(|run| serde_json::from_slice(&run).unwrap()).collect();
+        let harness = runs[0][0]["harness"].clone();
+        let runs = runs
+            .into_iter()
+            .map(|[order, log]| json!({ "plan": order["play"]["plan"], "log": log }));
+        let stored = json!({
+            "options": options,
+            "harness": harness,
+            "code": code,
+            "summary": results["summary"],
+            "runs": Vec::from_iter(runs),
+        });
+        fs::create_dir_all(self.folder.join("checked")).unwrap();
+        self.write(&format!("checked/{name}"), &stored);
+    }
+
+    fn write(&self, name: &str, stored: &Value) {
+        let path = self.folder.join(format!("{name}.json.gz"));
         let file = File::create_new(path).unwrap();
         let mut packed = BufWriter::new(GzEncoder::new(file, Compression::best()));
-        serde_json::to_writer(&mut packed, &stored).unwrap();
+        serde_json::to_writer(&mut packed, stored).unwrap();
         packed.into_inner().unwrap().finish().unwrap();
     }
 }

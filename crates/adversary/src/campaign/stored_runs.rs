@@ -5,6 +5,7 @@
 //! `cli/tests/cli/test_{hazards,copies,services}.rs`. `.ci/store-runs` records the runs again; `UPDATE_EXPECT=1`
 //! rewrites only the texts.
 
+mod checked;
 mod wording;
 
 use std::collections::BTreeSet;
@@ -132,12 +133,17 @@ struct Judged {
 }
 
 static TESTS: LazyLock<Vec<Judged>> = LazyLock::new(|| {
-    let folder = fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/runs")).unwrap();
-    let paths = folder.map(|entry| entry.unwrap().path());
-    let paths: BTreeSet<PathBuf> = paths.filter(|path| path.extension().unwrap() == "gz").collect();
-    assert!(!paths.is_empty(), "no runs are stored; run .ci/store-runs");
-    paths.iter().map(|path| Judged::new(path, &unpacked(path))).collect()
+    stored_in("tests/runs").iter().map(|path| Judged::new(path, &unpacked(path))).collect()
 });
+
+fn stored_in(folder: &str) -> BTreeSet<PathBuf> {
+    let folder = fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(folder)).unwrap();
+    let paths = folder.map(|entry| entry.unwrap().path());
+    let paths: BTreeSet<PathBuf> =
+        paths.filter(|path| path.extension() == Some("gz".as_ref())).collect();
+    assert!(!paths.is_empty(), "no runs are stored; run .ci/store-runs");
+    paths
+}
 
 fn unpacked(path: &Path) -> String {
     std::io::read_to_string(GzDecoder::new(File::open(path).unwrap())).unwrap()
@@ -227,14 +233,19 @@ impl Judged {
             }
             lines.extend(judgement.reservations.iter().map(outcome_line));
         }
-        lines.push("\n# Verdicts".to_owned());
-        for ((hazard, _), outcome) in &self.results.outcomes {
-            lines.push(outcome_line(&(*hazard, outcome.clone())));
-            let advice = outcome.finding.as_ref().map_or(&outcome.hint, |found| &found.remedy);
-            lines.extend((!advice.is_empty()).then(|| format!("        {advice}")));
-        }
+        lines.extend(verdict_lines(&self.results));
         lines.join("\n") + "\n"
     }
+}
+
+fn verdict_lines(results: &Results) -> Vec<String> {
+    let mut lines = vec!["\n# Verdicts".to_owned()];
+    for ((hazard, _), outcome) in &results.outcomes {
+        lines.push(outcome_line(&(*hazard, outcome.clone())));
+        let advice = outcome.finding.as_ref().map_or(&outcome.hint, |found| &found.remedy);
+        lines.extend((!advice.is_empty()).then(|| format!("        {advice}")));
+    }
+    lines
 }
 
 fn judged(profile: &Profile, run: StoredRun) -> ((Play, Judgement), Log) {
@@ -380,7 +391,7 @@ fn a_timeout_of_the_delayed_release_is_no_complaint_about_a_renewal() {
 
 #[test]
 fn every_hazard_is_found_in_one_run_and_clean_in_another() {
-    // Schedules are not stored. The hazards that only they show come last.
+    // The hazards that only schedules show come last. `checked` and `simulation` have those.
     for &hazard in Hazard::ALL.iter().filter(|hazard| **hazard < Hazard::ReadBeforeLock) {
         assert!(TESTS.iter().any(|test| test.count_found(hazard) > 0), "{hazard} is never found");
         let is_clean = |test: &Judged| test.count_found(hazard) == 0 && test.has_clean_run(hazard);

@@ -1,0 +1,313 @@
+//! A copy that follows a script, such as `lock, load, store, unlock`.
+//!
+//! | item | meaning |
+//! |---|---|
+//! | `lock`, `try N`, `unlock` | `SET NX` every 50 ms, for ever or so often; a release that compares the token |
+//! | `load`, `store` | reads `count` from Redis; writes what was read, plus 1 |
+//! | `db load`, `db store` | the same at the server of `--via` |
+//! | `db for update`, `db commit` | waits for the row's lock; frees it |
+//! | `key NAME` | the key of later requests on the lock, in place of `lock:job` |
+//! | `print TEXT`, `sleep MS`, `exit CODE`, `again` | `again` goes back to the first item |
+//! | `timeout MS` | from now on, it hangs up and fails if a reply takes longer |
+//! | `deadline MS` | it fails if it has been running for longer, which no server sees |
+//! | `port` | it fails if another copy is running |
+//! | `accept` | a web server waits until it has finished the other request |
+//! | `& ITEM`, `join` | runs an item on another thread and connection; waits for those |
+//! | `if CONDITION ITEM` | `denied`; `unset`, if it has loaded 0; `first`, `early` or a number, for that of the run |
+
+use std::rc::Rc;
+
+use tokio::task::{JoinHandle, spawn_local};
+
+use super::world::{DATABASE, World};
+use crate::log::{
+    Answer, Call, Event, KeyUse, MS, Micros, NEVER, Operation, REDIS, Request, Stored, Token,
+};
+use crate::scheduler::{Decision, Message, Point};
+
+const START_UP: Micros = 10 * MS;
+const POLL: Micros = 50 * MS;
+/// The undisturbed runs and the serial one.
+const EARLY_RUNS: usize = 3;
+
+/// An error ends the process with this exit code.
+type Outcome<T = ()> = Result<T, i32>;
+
+#[derive(Clone)]
+pub(super) struct Thread {
+    world: Rc<World>,
+    id: usize,
+    /// To Redis. That to the database has the next number.
+    connection: u32,
+    started: Micros,
+    timeout: Micros,
+    key: &'static str,
+    token: Token,
+    is_denied: bool,
+    loaded: usize,
+}
+
+impl Thread {
+    pub(super) fn new(world: &Rc<World>, id: usize) -> Thread {
+        let connection = world.connect();
+        Thread {
+            world: Rc::clone(world),
+            id,
+            connection,
+            started: world.now(),
+            timeout: NEVER,
+            key: "lock:job",
+            token: connection,
+            is_denied: false,
+            loaded: 0,
+        }
+    }
+
+    pub(super) async fn main(mut self, script: &'static str) {
+        self.world.sleep(START_UP).await;
+        let code = self.follow(script).await.err().unwrap_or(0);
+        self.world.owners.borrow_mut().retain(|_, owner| *owner != self.id);
+        self.world.exit(self.id, Some(code));
+    }
+
+    async fn follow(&mut self, script: &'static str) -> Outcome {
+        let mut others: Vec<JoinHandle<Outcome>> = Vec::new();
+        let mut items = script.split(", ");
+        while let Some(item) = items.next() {
+            if item == "again" {
+                items = script.split(", ");
+            } else if item == "join" {
+                for other in others.drain(..) {
+                    other.await.unwrap()?;
+                }
+            } else if let Some(item) = item.strip_prefix("& ") {
+                let mut thread = Thread { connection: self.world.connect(), ..self.clone() };
+                others.push(spawn_local(async move { thread.step(item).await }));
+                let threads = &mut self.world.processes.borrow_mut()[self.id].threads;
+                threads.extend(others.last().map(JoinHandle::abort_handle));
+            } else {
+                self.step(item).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn step(&mut self, item: &'static str) -> Outcome {
+        while self.is_stopped() {
+            self.world.sleep(MS).await;
+        }
+        let (verb, rest) = item.split_once(' ').unwrap_or((item, ""));
+        let time = || rest.parse::<Micros>().unwrap() * MS;
+        match verb {
+            "lock" => self.acquire(usize::MAX).await?,
+            "try" => self.acquire(rest.parse().unwrap()).await?,
+            "unlock" => {
+                self.on_lock("script", |key, own| key.filter(|key| key.tokens != own.tokens))
+                    .await?
+            }
+            "load" | "store" => self.on_count(REDIS, verb).await?,
+            "db" => self.on_count(DATABASE, rest).await?,
+            "key" => self.key = rest,
+            "print" => drop(self.world.record(self.proxy(), Event::Line(rest.to_owned()))),
+            "sleep" => self.world.sleep(time()).await,
+            "exit" => return Err(rest.parse().unwrap()),
+            "timeout" => self.timeout = time(),
+            "deadline" if self.world.now() > self.started + time() => return Err(1),
+            "port" if !self.take("port") => return Err(1),
+            "deadline" | "port" => {}
+            "accept" => self.await_ownership("server").await,
+            "if" => {
+                let (condition, item) = rest.split_once(' ').unwrap();
+                if self.holds(condition) {
+                    Box::pin(self.step(item)).await?;
+                }
+            }
+            _ => panic!("{item} is no item of a script"),
+        }
+        Ok(())
+    }
+
+    fn holds(&self, condition: &str) -> bool {
+        match condition {
+            "denied" => self.is_denied,
+            "unset" => self.loaded == 0,
+            "first" => self.world.number == 0,
+            "early" => self.world.number < EARLY_RUNS,
+            number => self.world.number == number.parse::<usize>().unwrap(),
+        }
+    }
+
+    fn is_stopped(&self) -> bool {
+        self.world.processes.borrow()[self.id].is_stopped
+    }
+
+    /// The ID of the copy that its requests are logged for.
+    fn proxy(&self) -> usize {
+        if self.world.order.harness.shares_proxy() { 0 } else { self.id }
+    }
+
+    fn take(&self, resource: &'static str) -> bool {
+        *self.world.owners.borrow_mut().entry(resource).or_insert(self.id) == self.id
+    }
+
+    async fn await_ownership(&self, resource: &'static str) {
+        while !self.take(resource) {
+            self.world.sleep(MS).await;
+        }
+    }
+
+    async fn acquire(&mut self, tries: usize) -> Outcome {
+        for number in 1..=tries {
+            self.on_lock("SET NX", |key, own| key.or(Some(own))).await?;
+            if !self.is_denied || number == tries {
+                break;
+            }
+            self.world.sleep(POLL).await;
+        }
+        Ok(())
+    }
+
+    /// `change` gets what the key has, and what it has if this copy is granted the lock.
+    async fn on_lock(
+        &mut self,
+        signature: &str,
+        change: fn(Option<Stored>, Stored) -> Option<Stored>,
+    ) -> Outcome {
+        let mut request = self.request(self.key, signature);
+        (request.is_conditional, request.token) = (true, Some(self.token));
+        if let Some(play) = &self.world.order.play {
+            let lock = play.profile.lock_acquired_by(self.key, "SET NX");
+            let run = self.world.run.borrow();
+            let ledger = &run.copies[run.number_of(self.proxy())].ledger;
+            request.part =
+                lock.map(|lock| (lock, ledger.role(&play.profile.locks[lock], &request)));
+        }
+        let call = call_to_redis(&request, Operation::Update);
+        let requests = [request.clone()];
+        let is_intercepted = self.send(&call, &requests).await?.0;
+        let (now, token) = (self.world.now(), self.token);
+        let expires = now + self.world.ttl;
+        let own =
+            Stored { tokens: vec![token], content: token.into(), expires, is_deadline: false };
+        {
+            let locks = &mut *self.world.locks.borrow_mut();
+            request.before = locks.remove(self.key).filter(|key| key.expires > now);
+            request.after = change(request.before.clone(), own);
+            locks.extend(request.after.clone().map(|key| (self.key.to_owned(), key)));
+        }
+        self.is_denied = request.after.as_ref().is_some_and(|key| key.tokens != [token]);
+        (request.replied, request.dump) = (Some(now), vec![1]);
+        self.world.record(self.proxy(), Event::Request(Box::new(request)));
+        self.receive(is_intercepted, &call, &requests).await
+    }
+
+    async fn on_count(&mut self, server: &str, verb: &'static str) -> Outcome {
+        let is_write = verb == "store";
+        let request =
+            Request { is_write, ..self.request("count", if is_write { "SET" } else { "GET" }) };
+        let call = if server == REDIS {
+            call_to_redis(&request, if is_write { Operation::Overwrite } else { Operation::Read })
+        } else {
+            let label = match verb {
+                "load" => "select count",
+                "store" => "update count",
+                other => other,
+            };
+            let (server, label) = (server.to_owned(), label.to_owned());
+            Call { server, label, answer: Answer::Pending, ..Call::default() }
+        };
+        let (is_intercepted, entry) = self.send(&call, &[]).await?;
+        if server == REDIS && self.world.order.play.is_none() {
+            self.world.record(self.proxy(), Event::Request(Box::new(request)));
+        }
+        match verb {
+            "load" => self.loaded = self.world.data.borrow().get("count").copied().unwrap_or(0),
+            "store" => drop(self.world.data.borrow_mut().insert("count".into(), self.loaded + 1)),
+            "for update" => self.await_ownership("row").await,
+            _ => drop(self.world.owners.borrow_mut().remove("row")),
+        }
+        if let Some(Event::Call(logged)) =
+            self.world.run.borrow_mut().log.entries.get_mut(entry).map(|entry| &mut entry.event)
+        {
+            logged.answer = Answer::Given;
+        }
+        self.receive(is_intercepted, &call, &[]).await
+    }
+
+    fn request(&self, key: &str, signature: &str) -> Request {
+        Request {
+            key: key.to_owned(),
+            signature: signature.to_owned(),
+            is_write: true,
+            arrived: self.world.now(),
+            ..Request::default()
+        }
+    }
+
+    /// Returns when the request is to run: whether it is intercepted, and its entry.
+    async fn send(&self, call: &Call, requests: &[Request]) -> Outcome<(bool, usize)> {
+        let run = &self.world.run;
+        if run.borrow().copies[run.borrow().number_of(self.proxy())].connected.is_none() {
+            self.world.record(self.proxy(), Event::Connected);
+        }
+        let is_intercepted = self.ask(Point::Arrival, call, requests).await? == Decision::Intercept;
+        let entry = self.world.record(self.proxy(), Event::Call(Box::new(call.clone())));
+        if is_intercepted {
+            self.ask(Point::Sending, call, requests).await?;
+        }
+        Ok((is_intercepted, entry))
+    }
+
+    async fn receive(&self, is_intercepted: bool, call: &Call, requests: &[Request]) -> Outcome {
+        if is_intercepted {
+            self.ask(Point::Reply, call, requests).await?;
+        }
+        self.world.sleep(MS).await;
+        Ok(())
+    }
+
+    async fn ask(&self, point: Point, call: &Call, requests: &[Request]) -> Outcome<Decision> {
+        let since = self.world.now();
+        loop {
+            let has_hung_up = self.world.now() > since + self.timeout && !self.is_stopped();
+            let decision = self.world.update(|scheduler, run| {
+                let message = Message {
+                    point,
+                    copy: run.number_of(self.proxy()),
+                    node: 0,
+                    connection: self.connection + u32::from(call.server != REDIS),
+                    requests,
+                    call: Some(call),
+                    has_queue: false,
+                    entries: &[],
+                    has_hung_up,
+                    behind: Vec::new(),
+                };
+                scheduler.decide(&message, run)
+            });
+            match decision {
+                _ if has_hung_up => return Err(1),
+                Decision::Hold(until) => self.world.sleep(until - self.world.now()).await,
+                Decision::Reset => return Err(1),
+                decision => return Ok(decision),
+            }
+        }
+    }
+}
+
+impl World {
+    /// The number of a new connection to the first server.
+    fn connect(&self) -> u32 {
+        self.connections.replace(self.connections.get() + crate::MAX_NODES as u32)
+    }
+}
+
+fn call_to_redis(request: &Request, operation: Operation) -> Call {
+    Call {
+        server: REDIS.to_owned(),
+        label: format!("{} {}", request.signature, request.key),
+        role: request.role(),
+        uses: vec![KeyUse { key: request.key.clone(), fields: Vec::new(), operation }],
+        answer: Answer::Given,
+    }
+}
