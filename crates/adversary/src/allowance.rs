@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use wildmatch::WildMatch;
 
-use crate::{Hazard, Lock};
+use crate::{Hazard, Lock, Outcome, Scope};
 
 /// A value of `--allow`: `works_after_pause`, or `works_after_pause@cache:*` for some locks only.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,11 +21,17 @@ impl Allowance {
     pub fn names(&self, lock: &Lock) -> bool {
         self.lock.as_ref().is_some_and(|pattern| WildMatch::new(pattern).matches(lock.name()))
     }
+}
 
-    /// Whether it accepts this hazard at every lock.
-    pub fn accepts_everywhere(&self, hazard: Hazard) -> bool {
-        self.hazard == hazard && self.lock.is_none()
-    }
+/// Whether the user accepts an outcome: its hazard at every lock, or at the locks that it is about.
+pub(crate) fn is_allowed(
+    allowed: &[Allowance],
+    (hazard, scope): (Hazard, Scope),
+    outcome: &Outcome,
+) -> bool {
+    scope == Scope::AllowedLocks
+        || outcome.finding.as_ref().is_some_and(|found| found.is_allowed)
+        || allowed.iter().any(|allowance| allowance.hazard == hazard && allowance.lock.is_none())
 }
 
 impl FromStr for Allowance {

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::Hazard;
+use crate::{Disturbance, Hazard};
 
 /// The options that reset, serve and check a program. Their commands stay with whoever runs the processes.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -21,8 +21,9 @@ pub struct Harness {
     pub has_server: bool,
     /// `--port` gives all copies the same address.
     pub has_fixed_port: bool,
-    /// `--lose-lock`.
-    pub loses_lock: bool,
+    /// What the program is claimed to survive.
+    #[serde(default)]
+    pub disturbances: Vec<Disturbance>,
 }
 
 impl Harness {

@@ -3,7 +3,7 @@
 //!
 //! A *run* starts one or more *copies* of the program behind proxies. Undisturbed runs come first, and yield a
 //! [`Profile`]: which keys are locks, and which lines or writes are *steps* of work. Further runs follow a [`Plan`]
-//! of faults, or a [`Schedule`] for the messages of two copies. Most schedules are judged by the checks in the
+//! of faults, or a [`Schedule`] for the messages of several copies. Most schedules are judged by the checks in the
 //! user's [`Harness`], and need neither a known lock nor steps.
 //!
 //! | module | job | uses |
@@ -15,6 +15,7 @@
 //! | `scheduler` | one for each run: holds, changes or delivers each message, and ends the run | oracles, to end early |
 //! | `runtime` | servers and proxies: asks the scheduler and writes the log; the only I/O | scheduler |
 //! | `campaign` | chooses and repeats runs, and gives each [`Hazard`] a [`Verdict`] | all but the runtime |
+//! | `conclusion` | turns the verdicts and the user's policy into a [`Headline`] and an exit code | |
 //!
 //! A run *hits* if it has come to the situation that its plan aims at: its faults have happened, and a second copy, if
 //! it has one, has tried to get the lock. A violation that a stall of the machine may have caused does not count, and
@@ -32,16 +33,18 @@
 //! | opaque lock | one whose leases cannot be followed, so that only the steps of two copies can test it |
 //! | pace | the usual time between two steps |
 //! | signature | what stays the same in a request between runs: a script's digest, or `SET NX` |
-//! | leader, follower | in a schedule: the copy that begins and is held, and the one that runs meanwhile |
+//! | leader, follower | in a schedule: the copy that begins and is held, and one that runs meanwhile |
 //! | rival | an imitation of another holder: the program's key from an undisturbed run, restored |
 //! | service | a command that runs until it gets SIGTERM; a *job* exits by itself |
 //!
-//! `oracles/mod.rs` and `scheduler/mod.rs` say how to add one. `measure` stands apart: it turns runs into server logs
-//! with known answers, to measure `diagnose`.
+//! `oracles/mod.rs` and `disturbances/mod.rs` say how to add one, and `simulation` tests them without servers.
+//! `measure` stands apart: it turns runs into server logs with known answers, to measure `diagnose`.
 
 mod allowance;
 mod analysis;
 mod campaign;
+mod conclusion;
+mod disturbances;
 mod harness;
 mod hazard;
 mod inference;
@@ -65,6 +68,8 @@ mod work;
 pub use allowance::Allowance;
 pub use analysis::timeline::{Moment, MomentKind, Row, Timeline};
 pub use campaign::{Options, Player, Progress, Task, test};
+pub use conclusion::{Assessment, Conclusion, Headline, Policy, Required};
+pub use disturbances::Disturbance;
 pub use harness::Harness;
 pub use hazard::Hazard;
 pub use inference::template::template;

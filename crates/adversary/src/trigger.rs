@@ -2,7 +2,6 @@
 
 use serde::Serialize;
 
-use crate::schedule::Turns;
 use crate::{Fault, Plan, Role, Step};
 
 /// What it takes for a finding to happen. The likeliest comes first.
@@ -32,15 +31,7 @@ impl Plan {
     /// That of its least likely fault, and what that fault stands for, such as "a deployment".
     pub fn trigger(&self) -> (Trigger, &'static str) {
         if let Some(schedule) = &self.schedule {
-            return match schedule.order {
-                _ if schedule.lost_keys.is_some() => (Trigger::Everyday, "a lost key"),
-                _ if schedule.outlasts_waiter => (Trigger::Everyday, "a slow holder"),
-                Turns::Serial => (Trigger::NoFault, "a serial run"),
-                Turns::Lockstep => (Trigger::NoFault, "two copies in lockstep"),
-                Turns::HoldAttempt | Turns::HoldRequest(_) | Turns::HoldReply(_) => {
-                    (Trigger::NoFault, "one message held")
-                }
-            };
+            return schedule.trigger();
         }
         let triggers = self.steps.iter().map(trigger);
         triggers.max_by_key(|(trigger, _)| *trigger).unwrap_or((Trigger::NoFault, "a normal run"))

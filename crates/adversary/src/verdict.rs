@@ -6,8 +6,8 @@ use leasehold_history::Severity;
 use serde::Serialize;
 
 use crate::log::{Deployment, End, Micros};
-use crate::profile::Lock;
-use crate::{Hazard, Plan, Profile, Timeline};
+use crate::profile::{Apart, Lock};
+use crate::{Disturbance, Hazard, Plan, Profile, Timeline};
 
 /// What a test says about a hazard. Of two verdicts for different locks, the earlier one stands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -55,16 +55,8 @@ pub struct Finding {
     pub severity: Severity,
     /// Whether the user accepts the hazard at the lock where it was seen, though not at all locks.
     pub is_allowed: bool,
-}
-
-/// The text of the worse form of [`Hazard::RenewalAfterOwnRelease`].
-pub(crate) const STORED_KEY: &str = "a renewal stored the key again after the release";
-
-impl Finding {
-    /// Whether it is a renewal that has stored the key again after the release.
-    pub fn has_stored_key(&self) -> bool {
-        self.text == STORED_KEY
-    }
+    /// Whether it is the worse form of [`Hazard::RenewalAfterOwnRelease`], in which the renewal stores the key again.
+    pub has_stored_key: bool,
 }
 
 /// A verdict with its grounds.
@@ -107,8 +99,8 @@ impl Outcome {
         Outcome { is_in_doubt: true, ..Outcome::not_checked(reason, hint) }
     }
 
-    pub(crate) fn without_copies(reason: &str) -> Outcome {
-        Outcome::out_of_reach(format!("two copies cannot meet, because {reason}"))
+    pub(crate) fn without_copies(why: Apart) -> Outcome {
+        Outcome::out_of_reach(format!("two copies cannot meet, because {}", why.reason()))
     }
 
     pub(crate) fn out_of_reach(reason: impl Into<String>) -> Outcome {
@@ -174,7 +166,7 @@ pub enum Refusal {
     /// No lock was recognised, and no lines show work that a second copy could wait for.
     NoLock,
     /// No lock was recognised, and two copies cannot meet, for this reason.
-    NoMeeting(String),
+    NoMeeting(&'static str),
     /// No lock was recognised, and a second copy has printed these lines beside the first.
     NoWaiting(String),
     /// No lock was recognised, and the first copy has done the job of the second too.
@@ -198,8 +190,9 @@ pub enum Refusal {
 pub struct Coverage {
     /// The schedules that have counted.
     pub played: usize,
-    /// Those of them in which a key was removed.
-    pub lost_keys: usize,
+    /// How many of them had each disturbance.
+    #[serde(flatten)]
+    pub disturbed: BTreeMap<Disturbance, usize>,
     /// Further ones, whose message only some runs have.
     pub unreached: usize,
     /// The servers whose messages were held.

@@ -55,7 +55,7 @@ pub(crate) fn all(sides: Sides<'_>) -> Vec<Finding> {
 }
 
 fn finding(sides: Sides<'_>, hazard: Hazard, scope: Scope, found: &adversary::Finding) -> Finding {
-    let (rule, (relation, reason)) = match rule(hazard, found.has_stored_key(), sides.file) {
+    let (rule, (relation, reason)) = match rule(hazard, found.has_stored_key, sides.file) {
         Ok(rule) => {
             let relation = relation(sides, &rule, &found.plan);
             (rule, relation)

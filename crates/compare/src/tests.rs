@@ -51,6 +51,7 @@ fn found(hazard: Hazard, faults: &str, text: &str) -> Outcome {
         remedy: String::new(),
         severity: hazard.severity(),
         is_allowed: false,
+        has_stored_key: false,
     };
     Outcome { finding: Some(Box::new(finding)), ..outcome(Seen::Found, text) }
 }
@@ -184,12 +185,13 @@ fn a_violation_that_the_file_accepts_is_not_ruled_out() {
 #[test]
 fn a_renewal_that_stores_the_key_has_other_properties_than_a_complaint() {
     let stray = Hazard::RenewalAfterOwnRelease;
-    let relation = |text| {
-        let case = Case::new(FIXED).violates(Property::NoZombie);
-        case.with(stray, found(stray, "hold renew#1", text)).relation()
+    let relation = |has_stored_key| {
+        let mut seen = found(stray, "hold renew#1", "");
+        seen.finding.as_mut().unwrap().has_stored_key = has_stored_key;
+        Case::new(FIXED).violates(Property::NoZombie).with(stray, seen).relation()
     };
-    assert_eq!(relation("a renewal stored the key again after the release"), Relation::Predicted);
-    assert_eq!(relation("it printed: stored the key"), Relation::Contradicts);
+    assert_eq!(relation(true), Relation::Predicted);
+    assert_eq!(relation(false), Relation::Contradicts);
 }
 
 #[test]

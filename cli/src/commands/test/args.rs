@@ -4,7 +4,9 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use leasehold_adversary::{Allowance, Harness, Hazard, MAX_NODES, check_work_regex};
+use leasehold_adversary::{
+    Allowance, Disturbance, Harness, Hazard, MAX_NODES, Required, check_work_regex,
+};
 
 use crate::duration::positive_duration;
 use crate::help::OUTPUT;
@@ -127,7 +129,7 @@ impl Settings {
             has_other: self.other.is_some(),
             has_server: self.serve.is_some(),
             has_fixed_port: self.port.unwrap_or(0) != 0,
-            loses_lock: self.lose_lock,
+            disturbances: Vec::from_iter(self.lose_lock.then_some(Disturbance::LoseLock)),
         }
     }
 
@@ -259,13 +261,6 @@ pub(crate) struct TestArgs {
     /// A job, service or test suite that takes a lock, and its arguments
     #[arg(last = true, value_name = "COMMAND")]
     pub(super) command: Vec<OsString>,
-}
-
-/// A value of `--require`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Required {
-    All,
-    One(Hazard),
 }
 
 fn parse_required(text: &str) -> Result<Required, String> {

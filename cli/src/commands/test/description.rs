@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use leasehold_adversary::Results;
+use leasehold_adversary::{Headline, Results};
 use leasehold_compare::{Comparison, DescriptionFile, Field, Relation, Standing, compare};
 use leasehold_model::verdict::{Status, Verdict, ensure_checkable};
 use serde::Serialize;
@@ -13,7 +13,7 @@ use serde::Serialize;
 use super::selection::Test;
 use super::summary::Entry;
 use crate::ci::{TestCase, TestResult};
-use crate::exit::{ExitStatus, Failure};
+use crate::exit::Failure;
 use crate::input::read_text;
 use crate::layout::shell_word;
 use crate::lock::parse_description;
@@ -83,11 +83,13 @@ pub(super) type Message = (Level, String, String);
 
 impl Described {
     /// Whoever gives a description expects it to be compared, so one that rules nothing out does not pass.
-    pub(super) fn status(&self) -> ExitStatus {
+    pub(super) fn verdict(&self) -> Headline {
         match self.comparison.check {
-            Status::Passes => ExitStatus::of(!self.is_contradicted(), false),
-            Status::Incomplete => ExitStatus::Truncated,
-            Status::Fails | Status::NotChecked => ExitStatus::Failed,
+            Status::Fails | Status::NotChecked => Headline::Failed,
+            Status::Incomplete => Headline::Inconclusive,
+            Status::Passes if self.is_contradicted() => Headline::Failed,
+            Status::Passes if self.has_gap() => Headline::PartlyChecked,
+            Status::Passes => Headline::Passed,
         }
     }
 
@@ -101,7 +103,7 @@ impl Described {
     }
 
     /// Whether a field is open that another test might observe. Nobody expects that of a replay.
-    pub(super) fn has_gap(&self) -> bool {
+    fn has_gap(&self) -> bool {
         !self.is_replay && self.comparison.fields_with(Standing::NotObserved).next().is_some()
     }
 

@@ -27,9 +27,8 @@ impl Summary<'_> {
             list(coverage.servers.iter().cloned(), usize::MAX)
         );
         held.extend(settings.via.is_empty().then_some(" only (--via adds a database)"));
-        held.extend(
-            (coverage.lost_keys > 0).then(|| format!("; {} had a lost key", coverage.lost_keys)),
-        );
+        let disturbed = coverage.disturbed.iter().filter(|(_, count)| **count > 0);
+        held.extend(disturbed.map(|(by, count)| format!("; {count} had {}", by.words().event)));
         held.extend((coverage.unreached > 0).then(|| {
             format!(
                 "; {} more were not reached, since they do not arise in every run",

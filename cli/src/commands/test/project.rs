@@ -225,8 +225,7 @@ fn test(table: &Field<'_>, root: &Path) -> Result<Test, Invalid> {
     }
     let mut test =
         Test { name: Some(table.name.to_owned()), root: root.to_owned(), ..Test::default() };
-    // The parser resets a flag whenever it reads another option.
-    let mut loses_lock = false;
+    let mut words = Vec::new();
     for field in table.table(EXAMPLE)? {
         match field.name {
             "command" => test.command = command(&field)?.into_iter().map(OsString::from).collect(),
@@ -244,20 +243,13 @@ fn test(table: &Field<'_>, root: &Path) -> Result<Test, Invalid> {
                 let variables = field.table("env = { LOCK_TTL = \"2s\" }")?;
                 test.variables = variables.iter().map(variable).collect::<Result<_, _>>()?;
             }
-            "lose-lock" => {
-                loses_lock = field
-                    .value
-                    .as_bool()
-                    .ok_or_else(|| field.invalid("takes true or false, without quotes"))?
-            }
             name if TOP_FIELDS.contains(&name) => {
                 return Err(field.invalid("is for all tests; move it above the first of them"));
             }
-            _ => set_option(&mut test.settings, &field)?,
+            _ => test.settings = with_option(&mut words, &field)?,
         }
     }
     let settings = &mut test.settings;
-    settings.lose_lock = loses_lock;
     if test.command.first().is_none_or(|program| program.is_empty()) {
         return Err(table.invalid("has no command; add one, such as command = \"python3 job.py\""));
     }
@@ -320,15 +312,25 @@ fn variable(field: &Field<'_>) -> Result<(String, String), Invalid> {
     }
 }
 
-fn set_option(settings: &mut Settings, field: &Field<'_>) -> Result<(), Invalid> {
-    let options = options();
+/// Adds a field to the `words` of a command line, and reads that. Conflicts get a message of their own.
+fn with_option(words: &mut Vec<String>, field: &Field<'_>) -> Result<Settings, Invalid> {
+    let options = options()
+        .mut_args(|option| option.conflicts_with(clap::builder::Resettable::<clap::Id>::Reset));
     let option = options.get_arguments().find(|option| option.get_long() == Some(field.name));
     let option = option.ok_or_else(|| field.unknown(&fields_of_test(&options)))?;
-    let is_list = matches!(option.get_action(), clap::ArgAction::Append);
-    let values = if is_list { field.list()? } else { vec![field.text()?] };
-    let matches =
-        options.try_get_matches_from(values.iter().map(|it| format!("--{}={it}", field.name)));
-    matches.and_then(|matches| settings.update_from_arg_matches(&matches)).map_err(|error| {
+    let values = if !option.get_action().takes_values() {
+        let is_set = field.value.as_bool();
+        let is_set = is_set.ok_or_else(|| field.invalid("takes true or false, without quotes"))?;
+        words.extend(is_set.then(|| format!("--{}", field.name)));
+        Vec::new()
+    } else if matches!(option.get_action(), clap::ArgAction::Append) {
+        field.list()?
+    } else {
+        vec![field.text()?]
+    };
+    words.extend(values.iter().map(|it| format!("--{}={it}", field.name)));
+    let matches = options.try_get_matches_from(&*words);
+    matches.and_then(|matches| Settings::from_arg_matches(&matches)).map_err(|error| {
         let rule = error.source().map_or("write a value".to_owned(), ToString::to_string);
         field.invalid(&format!("is \"{:.100}\": {rule}", values.join(", ")))
     })

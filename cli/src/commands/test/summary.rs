@@ -1,13 +1,16 @@
-//! What the results mean, given the user's options. Text, JSON, JUnit and the page all show this.
+//! The conclusion of a test, in order and in words. Text, JSON, JUnit and the page all show this.
 
+use std::ops::Deref;
 use std::path::{Path, PathBuf};
 
-use leasehold_adversary::{Hazard, Lock, Outcome, Results, Scope, Trigger, Verdict, rounded};
-use leasehold_history::Severity;
+use leasehold_adversary::{
+    Assessment, Conclusion, Hazard, Headline, Lock, Outcome, Policy, Results, Scope, Trigger,
+    Verdict, rounded,
+};
 use leasehold_history::words::{duration, list};
 use leasehold_world::counted;
 
-use super::args::{Required, TestArgs};
+use super::args::TestArgs;
 use super::description::Described;
 use super::other_servers::OtherServer;
 use super::plans::PlanFiles;
@@ -32,34 +35,34 @@ pub(super) struct Summary<'a> {
     pub(super) other_servers: &'a [OtherServer],
     /// With `--description`.
     pub(super) described: Option<&'a Described>,
+    headline: Headline,
     /// Findings come first, the likeliest before the others, and those with the same fix together.
     pub(super) entries: Vec<Entry<'a>>,
 }
 
 /// One hazard.
 pub(super) struct Entry<'a> {
-    pub(super) hazard: Hazard,
-    pub(super) scope: Scope,
-    pub(super) outcome: &'a Outcome,
-    pub(super) is_allowed: bool,
-    pub(super) is_required: bool,
+    assessment: Assessment<'a>,
     pub(super) plan_file: Option<&'a Path>,
     has_namesake: bool,
 }
 
-impl Entry<'_> {
-    pub(super) fn severity(&self) -> Severity {
-        self.outcome.finding.as_ref().map_or(self.hazard.severity(), |found| found.severity)
-    }
+impl<'a> Deref for Entry<'a> {
+    type Target = Assessment<'a>;
 
+    fn deref(&self) -> &Assessment<'a> {
+        &self.assessment
+    }
+}
+
+impl Entry<'_> {
     pub(super) fn level(&self) -> Level {
-        match (self.outcome.verdict, self.severity()) {
-            (Verdict::NotChecked, _) if self.is_required => Level::Error,
-            (Verdict::Clean, _) => Level::Ok,
+        match self.outcome.verdict {
+            _ if self.is_error() => Level::Error,
+            Verdict::Clean => Level::Ok,
             _ if self.is_allowed => Level::Note,
-            (Verdict::Found, Severity::Error) => Level::Error,
-            (Verdict::Found | Verdict::Inconclusive, _) => Level::Warning,
-            (Verdict::NotChecked | Verdict::NotApplicable, _) => Level::Note,
+            Verdict::Found | Verdict::Inconclusive => Level::Warning,
+            Verdict::NotChecked | Verdict::NotApplicable => Level::Note,
         }
     }
 
@@ -133,37 +136,18 @@ impl<'a> Summary<'a> {
         other_servers: &'a [OtherServer],
         described: Option<&'a Described>,
     ) -> Self {
-        let settings = &test.settings;
-        // Whoever gives --work expects the work to be checked, and so it is with each of several plans.
-        let is_expected = |outcome: &Outcome| {
-            (settings.require.contains(&Required::All) && !outcome.is_out_of_reach)
-                || outcome.is_due_to_work_regex
-                || test.plans.len() > 1
-        };
-        let entries = results.outcomes.iter().map(|(&(hazard, scope), outcome)| {
-            let is_allowed = scope == Scope::AllowedLocks
-                || outcome.finding.as_ref().is_some_and(|found| found.is_allowed)
-                || settings.allow.iter().any(|allowance| allowance.accepts_everywhere(hazard));
-            Entry {
-                hazard,
-                scope,
-                outcome,
-                is_allowed,
-                is_required: settings.require.contains(&Required::One(hazard))
-                    || (is_expected(outcome) && !is_allowed),
-                plan_file: plans.get(&(hazard, scope)).map(PathBuf::as_path),
-                has_namesake: results.outcomes.keys().filter(|(other, _)| *other == hazard).count()
-                    > 1,
-            }
+        let (allowed, required) = (&test.settings.allow, &test.settings.require);
+        let policy = Policy { allowed, required, plans: test.plans.len() };
+        let Conclusion { headline, assessments } =
+            Conclusion::of(results, policy, described.map(Described::verdict));
+        let entries = assessments.iter().map(|&assessment| Entry {
+            assessment,
+            plan_file: plans.get(&(assessment.hazard, assessment.scope)).map(PathBuf::as_path),
+            has_namesake: assessments.iter().filter(|it| it.hazard == assessment.hazard).count()
+                > 1,
         });
-        Summary {
-            args,
-            test,
-            results,
-            other_servers,
-            described,
-            entries: in_order(entries.collect()),
-        }
+        let entries = in_order(entries.collect());
+        Summary { args, test, results, other_servers, described, headline, entries }
     }
 
     pub(super) fn with(&self, verdict: Verdict) -> impl Iterator<Item = &Entry<'a>> + Clone {
@@ -174,67 +158,21 @@ impl<'a> Summary<'a> {
         if self.results.coverage.is_some() { ASSUMED_IN_RACES } else { ASSUMED }
     }
 
-    fn has_checked_nothing(&self) -> bool {
-        self.results.refusal.is_some()
-            || self.results.coverage.is_none()
-                && self.entries.iter().all(|entry| {
-                    entry.outcome.verdict > Verdict::Inconclusive
-                        && entry.outcome.verdict != Verdict::Clean
-                })
-    }
-
     pub(super) fn status(&self) -> ExitStatus {
-        let has_error = self.entries.iter().any(|entry| entry.level() == Level::Error);
-        let is_open = self.results.is_interrupted
-            || self.with(Verdict::Inconclusive).any(|entry| !entry.is_allowed)
-            || self.results.explored.is_some_and(|explored| explored.stalled > 0);
-        ExitStatus::of(!has_error && !self.has_checked_nothing(), is_open)
-            .and(self.described.map_or(ExitStatus::Success, Described::status))
+        status(self.headline)
     }
 
-    /// Why a test without errors has not simply passed, with what to add.
+    /// Why a test without errors has not simply passed. Of several reasons, one that says what to add.
     pub(super) fn blind_spot(&self) -> Option<&Outcome> {
-        let is_about_loss = |entry: &Entry<'_>| Hazard::WORK_AFTER_LOSS.contains(&entry.hazard);
-        let has_tested_loss =
-            self.with(Verdict::Clean).chain(self.with(Verdict::Found)).any(is_about_loss);
-        let is_mostly_blind =
-            !self.results.profile.has_work() || self.locks().any(|lock| lock.is_opaque);
-        let matters = |entry: &&Entry<'_>| {
-            if entry.outcome.is_in_doubt {
-                !entry.is_allowed
-            } else if self.results.coverage.is_some() {
-                entry.hazard.is_users_check()
-            } else if entry.hazard == Hazard::TwoHolders {
-                is_mostly_blind || !entry.outcome.is_out_of_reach
-            } else if is_about_loss(entry) {
-                is_mostly_blind || !has_tested_loss
-            } else {
-                matches!(entry.hazard, Hazard::WorksAfterDenial | Hazard::FailsOpen)
-            }
-        };
-        let gaps = self.with(Verdict::NotChecked).filter(matters).map(|entry| entry.outcome);
+        let gaps = self.entries.iter().filter(|it| it.is_blind_spot).map(|entry| entry.outcome);
         let option = self.results.profile.more_evidence();
         gaps.min_by_key(|gap| (gap.hint.is_empty(), !gap.is_in_doubt, gap.hint != option))
-            .filter(|_| self.status() == ExitStatus::Success)
+            .filter(|_| self.headline == Headline::PartlyChecked)
     }
 
     /// The verdict in a word or two.
     pub(super) fn verdict(&self) -> (Level, &'static str) {
-        match self.status() {
-            ExitStatus::Success
-                if self.blind_spot().is_some()
-                    || self.described.is_some_and(Described::has_gap) =>
-            {
-                (Level::Warning, "Partly checked")
-            }
-            ExitStatus::Success => (Level::Ok, "Passed"),
-            ExitStatus::Truncated if self.results.is_interrupted => (Level::Warning, "Interrupted"),
-            ExitStatus::Truncated => (Level::Warning, "Inconclusive"),
-            _ if self.has_checked_nothing() && self.with(Verdict::Found).next().is_none() => {
-                (Level::Error, "Nothing checked")
-            }
-            ExitStatus::Failed | ExitStatus::Unsuitable => (Level::Error, "FAILED"),
-        }
+        (level(self.headline), self.headline.words())
     }
 
     /// The rest of the first line.
@@ -298,7 +236,7 @@ impl<'a> Summary<'a> {
     }
 
     pub(super) fn locks(&self) -> impl Iterator<Item = &Lock> + Clone {
-        self.results.profile.locks.iter().filter(|lock| lock.is_chosen && lock.lease_count() > 0)
+        self.results.profile.tested_locks()
     }
 
     /// What was learned: up to `limit` locks, and the work.
@@ -427,17 +365,35 @@ pub(super) fn share_fix(one: &Entry<'_>, other: &Entry<'_>) -> bool {
         && one.shared_remedy().is_some_and(|remedy| other.shared_remedy() == Some(remedy))
 }
 
+fn status(headline: Headline) -> ExitStatus {
+    match headline.exit_code() {
+        0 => ExitStatus::Success,
+        1 => ExitStatus::Failed,
+        _ => ExitStatus::Truncated,
+    }
+}
+
+fn level(headline: Headline) -> Level {
+    match headline {
+        Headline::Failed | Headline::NothingChecked => Level::Error,
+        Headline::Inconclusive | Headline::Interrupted | Headline::PartlyChecked => Level::Warning,
+        Headline::Passed => Level::Ok,
+    }
+}
+
+fn worst(summaries: &[Summary<'_>]) -> Headline {
+    summaries.iter().map(|summary| summary.headline).min().unwrap_or(Headline::NothingChecked)
+}
+
 pub(super) fn status_of(summaries: &[Summary<'_>]) -> ExitStatus {
-    summaries.iter().map(Summary::status).fold(ExitStatus::Success, ExitStatus::and)
+    status(worst(summaries))
 }
 
 /// The worst verdict of several tests, and how many have it.
 pub(super) fn verdict_of(summaries: &[Summary<'_>]) -> (Level, &'static str, String) {
-    let status = status_of(summaries);
-    let verdicts = summaries.iter().filter(|it| it.status() == status).map(Summary::verdict);
-    let (level, verdict) = verdicts.clone().min().unwrap_or((Level::Error, "Nothing checked"));
-    let count = verdicts.filter(|(_, other)| *other == verdict).count();
-    (level, verdict, format!("{count} of {}", counted(summaries.len(), "test")))
+    let worst = worst(summaries);
+    let count = summaries.iter().filter(|summary| summary.headline == worst).count();
+    (level(worst), worst.words(), format!("{count} of {}", counted(summaries.len(), "test")))
 }
 
 fn describe(lock: &Lock) -> String {

@@ -1,58 +1,85 @@
-//! How the two copies of a schedule have taken turns.
+//! How the copies of a schedule have taken turns, by the log alone.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Run;
 use super::ledger::Lease;
 use super::marks::Marks;
-use crate::Schedule;
+use crate::Disturbance;
 use crate::log::{
-    Call, Entry, Event, Events, Key, KeyUse, Micros, NEVER, Operation, REDIS, Release, Scheduling,
+    Admission, Entry, Event, Events, Held, HoldEnd, Key, KeyUse, Micros, NEVER, Operation, REDIS,
+    Scheduling, Until,
 };
-use crate::schedule::Turns;
 
 /// A run with a schedule. Places in it are indices of the log.
 pub(crate) struct Interleaving<'a> {
     pub(crate) run: &'a Run<'a>,
-    pub(crate) schedule: &'a Schedule,
-    /// Where the hold began, and its request.
-    pub(crate) held: Option<(usize, &'a Call)>,
-    /// Where the follower was let in.
+    pub(crate) admission: Admission,
+    pub(crate) leader: usize,
+    /// See [`Scheduling::Reached`].
+    pub(crate) is_reached: bool,
+    /// Where the first hold began, and its message.
+    pub(crate) held: Option<(usize, &'a Held)>,
+    /// Where the first follower was let in.
     pub(crate) joined: Option<usize>,
-    /// Where the hold ended, and why.
-    pub(crate) released: Option<(usize, Release)>,
+    /// Where that hold ended, and why.
+    pub(crate) hold_end: Option<(usize, HoldEnd)>,
     /// Where the first request after that may have freed a follower that a server of `--via` had blocked.
     unblocked: Option<usize>,
+    /// What was done to which copy.
+    pub(crate) disturbed: Option<(usize, Disturbance)>,
 }
 
 impl<'a> Interleaving<'a> {
     pub(crate) fn of(run: &'a Run<'a>) -> Option<Self> {
-        Some(Interleaving::new(run, run.play.plan.schedule.as_ref()?))
+        run.play.plan.schedule.is_some().then(|| Interleaving::new(run))
     }
 
-    pub(crate) fn new(run: &'a Run<'a>, schedule: &'a Schedule) -> Self {
+    pub(crate) fn new(run: &'a Run<'a>) -> Self {
         let mut turns = Interleaving {
             run,
-            schedule,
+            admission: Admission::Free,
+            leader: 0,
+            is_reached: false,
             held: None,
             joined: None,
-            released: None,
+            hold_end: None,
             unblocked: None,
+            disturbed: None,
         };
-        for (index, Entry { copy, event, .. }) in run.log.entries.iter().enumerate() {
-            if let Event::Scheduled(Scheduling::Held(call)) = event {
-                turns.held = Some((index, call));
-            } else if let Event::Scheduled(Scheduling::Released(why)) = event {
-                turns.released = Some((index, *why));
-            } else if matches!(event, Event::Admitted) && *copy == schedule.follower() {
-                turns.joined = Some(index);
-            } else if matches!(turns.released, Some((_, Release::Blocked)))
-                && event.call().is_some_and(|call| call.server != REDIS)
-            {
-                turns.unblocked.get_or_insert(index);
+        for (index, &Entry { copy, ref event, .. }) in run.log.entries.iter().enumerate() {
+            match event.scheduling() {
+                Some(&Scheduling::Began { admission, leader }) => {
+                    (turns.admission, turns.leader) = (admission, leader);
+                }
+                Some(Scheduling::Reached) => turns.is_reached = true,
+                Some(Scheduling::Held(held)) => _ = turns.held.get_or_insert((index, held)),
+                Some(&Scheduling::HoldEnded(why)) => _ = turns.hold_end.get_or_insert((index, why)),
+                Some(&Scheduling::Disturbed { by, .. }) => turns.disturbed = Some((copy, by)),
+                _ if matches!(event, Event::Admitted) && copy != turns.leader => {
+                    turns.joined.get_or_insert(index);
+                }
+                _ if turns.has_hold_ended(HoldEnd::Blocked)
+                    && event.call().is_some_and(|call| call.server != REDIS) =>
+                {
+                    turns.unblocked.get_or_insert(index);
+                }
+                _ => {}
             }
         }
         turns
+    }
+
+    pub(crate) fn followers(&self) -> impl Iterator<Item = usize> + Clone {
+        (0..self.run.copies.len()).filter(|copy| *copy != self.leader)
+    }
+
+    pub(crate) fn is_held_until(&self, until: Until) -> bool {
+        self.held.is_some_and(|(_, held)| held.until == until)
+    }
+
+    pub(crate) fn has_hold_ended(&self, why: HoldEnd) -> bool {
+        self.hold_end.is_some_and(|(_, own)| own == why)
     }
 
     pub(crate) fn time(&self, index: usize) -> Micros {
@@ -61,7 +88,7 @@ impl<'a> Interleaving<'a> {
 
     /// When the hold began and ended.
     pub(crate) fn hold(&self) -> Option<(Micros, Micros)> {
-        Some((self.time(self.held?.0), self.time(self.released?.0)))
+        Some((self.time(self.held?.0), self.time(self.hold_end?.0)))
     }
 
     /// The copy that an entry belongs to. Behind a shared proxy, that is known only while one of them can act.
@@ -71,13 +98,13 @@ impl<'a> Interleaving<'a> {
         if !(self.run.profile.harness.shares_proxy() && is_shared && *copy == 0) {
             return Some(*copy);
         }
-        match self.released {
-            _ if self.schedule.order == Turns::Lockstep => None,
-            _ if self.joined.is_none_or(|joined| index < joined) => Some(self.schedule.leader()),
-            Some((end, why)) if index > end && self.joined < Some(end) => (why == Release::Ended
-                || Some(index) <= self.unblocked)
-                .then(|| self.schedule.leader()),
-            Some(_) | None => Some(self.schedule.follower()),
+        match self.hold_end {
+            _ if self.admission == Admission::Lockstep => None,
+            _ if self.joined.is_none_or(|joined| index < joined) => Some(self.leader),
+            Some((end, why)) if index > end && self.joined < Some(end) => {
+                (why == HoldEnd::Ended || Some(index) <= self.unblocked).then_some(self.leader)
+            }
+            Some(_) | None => self.followers().next().filter(|_| self.run.copies.len() == 2),
         }
     }
 
@@ -87,26 +114,19 @@ impl<'a> Interleaving<'a> {
         entries.filter(move |(index, _)| self.actor(*index) == Some(copy)).map(|(_, entry)| entry)
     }
 
-    /// Whether the follower has sent a request or has ended during the hold.
+    /// Whether a follower has sent a request, or all have ended, during the hold.
     pub(crate) fn has_follower_acted(&self) -> bool {
-        let Some((joined, (end, why))) = self.joined.zip(self.released) else { return false };
-        why == Release::Ended
-            || self
-                .run
-                .log
-                .entries
-                .iter()
-                .take(end)
-                .skip(joined)
-                .any(|entry| entry.event.call().is_some())
+        let Some((joined, (end, why))) = self.joined.zip(self.hold_end) else { return false };
+        let mut during = self.run.log.entries.iter().take(end).skip(joined);
+        why == HoldEnd::Ended || during.any(|entry| entry.event.call().is_some())
     }
 
-    /// The leases of both copies.
+    /// The leases of all copies.
     pub(crate) fn leases(&self) -> impl Iterator<Item = &'a Lease> + Clone {
         self.run.copies.iter().flat_map(|copy| &copy.ledger.leases)
     }
 
-    /// The leases that the leader has got before the follower was let in.
+    /// The leases that the leader has got before a follower was let in.
     pub(crate) fn early_leases(&self) -> impl Iterator<Item = &'a Lease> + Clone {
         let joined = self.joined.map_or(NEVER, |index| self.time(index));
         self.leases().filter(move |lease| lease.from < joined)
@@ -127,8 +147,7 @@ impl<'a> Interleaving<'a> {
 
     /// Whether the leader has succeeded, and visibly done just what it does alone.
     pub(crate) fn is_leader_as_usual(&self) -> bool {
-        let leader = self.schedule.leader();
-        let usual = &self.run.profile.baselines[leader];
+        let (leader, usual) = (self.leader, self.run.profile.baseline(self.leader));
         let mut counts: BTreeMap<String, usize> = BTreeMap::new();
         let calls = self.entries_of(leader).filter_map(|entry| entry.event.call());
         calls
@@ -140,10 +159,9 @@ impl<'a> Interleaving<'a> {
             && Marks::of(self.entries_of(leader)) == usual.marks
     }
 
-    /// If the follower was denied a lock: what it has done from then until it got any, and what it usually does
+    /// If a follower was denied a lock: what it has done from then until it got any, and what it usually does
     /// under that lock.
-    pub(crate) fn after_denial(&self) -> Option<(Marks, &'a Marks)> {
-        let follower = self.schedule.follower();
+    pub(crate) fn after_denial(&self, follower: usize) -> Option<(Marks, &'a Marks)> {
         let mut own = self.entries_of(follower);
         let (denied, request) = own.find_map(|entry| {
             Some((entry.at, entry.event.request().filter(|it| it.is_denied())?))
@@ -154,13 +172,18 @@ impl<'a> Interleaving<'a> {
             .leases()
             .filter(|lease| lease.from > denied || lease.from > since && lease.key == request.key);
         let granted = leases.map(|lease| lease.from).min().unwrap_or(NEVER);
-        let section = self.run.profile.baselines[follower].sections.get(&request.part?.0)?;
+        let section = self.run.profile.baseline(follower).sections.get(&request.part?.0)?;
         Some((Marks::of(own.take_while(|entry| entry.at < granted)), section))
     }
 
-    /// Whether the follower was denied, and has gone on as it otherwise does under the lock.
+    /// The same for each that was.
+    pub(crate) fn after_denials(&self) -> impl Iterator<Item = (Marks, &'a Marks)> {
+        self.followers().filter_map(|follower| self.after_denial(follower))
+    }
+
+    /// Whether one has gone on as it otherwise does under the lock.
     pub(crate) fn has_ignored_denial(&self) -> bool {
-        self.after_denial().is_some_and(|(done, section)| done.shows(section))
+        self.after_denials().any(|(done, section)| done.shows(section))
     }
 
     /// What the copies have done to Redis keys, each with its place.
@@ -175,7 +198,7 @@ impl<'a> Interleaving<'a> {
         calls.flat_map(|(index, call)| call.uses.iter().map(move |used| (index, used)))
     }
 
-    /// The first key that both copies have read before either wrote it, and that both have then written.
+    /// The first key that several copies have read before any wrote it, and that several have then written.
     pub(crate) fn checked_then_set(&self) -> Option<&'a Key> {
         let mut keys: BTreeMap<&Key, [BTreeSet<usize>; 2]> = BTreeMap::new();
         let mut written = Vec::new();
@@ -188,6 +211,6 @@ impl<'a> Interleaving<'a> {
                 readers.insert(copy);
             }
         }
-        written.into_iter().find(|key| keys[key].iter().all(|copies| copies.len() == 2))
+        written.into_iter().find(|key| keys[key].iter().all(|copies| copies.len() > 1))
     }
 }

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::inference::thresholds::RENEWAL_ROUND;
-use crate::log::{Effect, Event, Hint, Key, Micros, NEVER, Request, Token, tokens};
+use crate::log::{Effect, Event, Hint, Key, Micros, NEVER, Request, Scheduling, Token, tokens};
 use crate::profile::{Lock, Usage};
 use crate::{MAX_NODES, Role};
 
@@ -176,6 +176,8 @@ impl Ledger {
             self.add_rival(*node, key, *database);
         } else if let Event::Flushed { node, database } = event {
             self.flush(locks, at, *node, *database);
+        } else if let Event::Scheduled(Scheduling::Disturbed { key, .. }) = event {
+            (0..MAX_NODES).for_each(|node| self.forget(locks, at, node, key));
         }
     }
 

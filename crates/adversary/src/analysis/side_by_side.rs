@@ -25,13 +25,13 @@ pub(super) fn side_by_side(turns: &Interleaving<'_>, until: Micros, text: &str) 
             Some(line) => once.as_ref().and_then(|once| {
                 Some(format!("prints \"{}\"", shortened(once.find(line)?.as_str())))
             }),
-            None => words(turns, event),
+            None => words(event),
         };
         let Some(text) = text else { continue };
         let copy = turns.actor(index);
         let kind = match copy {
             _ if matches!(event, Event::Scheduled(_)) => MomentKind::Fault,
-            Some(1) => MomentKind::Rival,
+            Some(1..) => MomentKind::Rival,
             _ => MomentKind::Program,
         };
         let stretch =
@@ -59,9 +59,9 @@ pub(super) fn side_by_side(turns: &Interleaving<'_>, until: Micros, text: &str) 
     Timeline { moments, ..Timeline::default() }
 }
 
-fn words(turns: &Interleaving<'_>, event: &Event) -> Option<String> {
+fn words(event: &Event) -> Option<String> {
     if let Event::Scheduled(what) = event {
-        scheduling(turns, what)
+        scheduling(what)
     } else if let Event::Request(request) = event {
         let text = describe(request).replacen("the lock", &shortened(&request.key), 1);
         Some(text.trim_start_matches("it ").to_owned())
@@ -74,15 +74,17 @@ fn words(turns: &Interleaving<'_>, event: &Event) -> Option<String> {
     }
 }
 
-fn scheduling(turns: &Interleaving<'_>, what: &Scheduling) -> Option<String> {
+fn scheduling(what: &Scheduling) -> Option<String> {
     match what {
-        Scheduling::Held(call) if turns.schedule.holds_reply() => {
-            Some(format!("HELD: the reply to {}", name(call)))
+        Scheduling::Held(held) => {
+            let what = if held.is_reply { "the reply to " } else { "" };
+            Some(format!("HELD: {what}{}", name(&held.call)))
         }
-        Scheduling::Held(call) => Some(format!("HELD: {}", name(call))),
-        Scheduling::Released(_) => Some("THE HOLD ENDS".to_owned()),
-        Scheduling::KeyLost(key) => Some(format!("LOST KEY: {}", shortened(key))),
-        Scheduling::Paired | Scheduling::KeptWaiting => None,
+        Scheduling::HoldEnded(_) => Some("THE HOLD ENDS".to_owned()),
+        Scheduling::Disturbed { by, key } => {
+            Some(format!("{}: {}", by.words().moment, shortened(key)))
+        }
+        Scheduling::Began { .. } | Scheduling::Reached | Scheduling::KeptWaiting => None,
     }
 }
 

@@ -6,9 +6,7 @@ use super::Campaign;
 use super::choice::first;
 use super::runner::{Player, in_parallel};
 use super::together::plan;
-use crate::inference::exclusion::{
-    CLEARS, NO_WAITING, WIPES, clears_lock, exclusion, has_passed_on, wipes,
-};
+use crate::inference::exclusion::{clears_lock, exclusion, has_passed_on, wipes};
 use crate::inference::opaque::{learn_blindly, printed_by_waiter};
 use crate::inference::service::{does_more_beside_a_copy, while_waiting};
 use crate::inference::thresholds::SLOW_START;
@@ -16,7 +14,7 @@ use crate::inference::waiter::Waiter;
 use crate::inference::{Hints, with_roles};
 use crate::log::Log;
 use crate::play::Play;
-use crate::profile::Exclusion;
+use crate::profile::{Apart, Exclusion};
 use crate::verdict::Refusal;
 use crate::{Fault, Profile, Role, Step};
 
@@ -57,7 +55,7 @@ impl<P: Player> Campaign<'_, P> {
         let obstacle = self.obstacle(profile, logs);
         in_parallel(&locks, self.options.jobs, |&lock| {
             let (exclusion, waiter) = match obstacle {
-                Some(reason) => (Exclusion::Apart(reason.to_owned()), Waiter::default()),
+                Some(reason) => (Exclusion::Apart(reason), Waiter::default()),
                 None => self.exclusion(profile, lock),
             };
             let is_excluded = exclusion == Exclusion::Excluded;
@@ -75,17 +73,17 @@ impl<P: Player> Campaign<'_, P> {
     }
 
     /// Why copies cannot meet, if the undisturbed runs show that.
-    pub(super) fn obstacle(&self, profile: &Profile, logs: &[Log]) -> Option<&'static str> {
+    pub(super) fn obstacle(&self, profile: &Profile, logs: &[Log]) -> Option<Apart> {
         if !profile.is_suite && logs.iter().any(|log| clears_lock(&with_roles(profile, log))) {
-            return Some(CLEARS);
+            return Some(Apart::Clears);
         }
         if self.options.harness.has_server {
-            return Some("one web server works for both");
+            return Some(Apart::OneServer);
         }
         if !self.runner.has_copies() {
-            return Some("the runs take turns");
+            return Some(Apart::TakeTurns);
         }
-        logs.iter().any(|log| wipes(profile, log)).then_some(WIPES)
+        logs.iter().any(|log| wipes(profile, log)).then_some(Apart::Wipes)
     }
 
     pub(super) fn exclusion(&self, profile: &Profile, lock: usize) -> (Exclusion, Waiter) {
@@ -101,7 +99,7 @@ impl<P: Player> Campaign<'_, P> {
     pub(super) fn meet_blindly(&self, logs: &[Log], hints: Hints<'_>) -> Result<Profile, Refusal> {
         let guess = learn_blindly(logs, hints, &BTreeSet::new()).ok_or(Refusal::NoLock)?;
         if let Some(reason) = self.obstacle(&guess, logs) {
-            return Err(Refusal::NoMeeting(reason.to_owned()));
+            return Err(Refusal::NoMeeting(reason.reason()));
         }
         let whole = self.runner.run(Some(&play(&guess, 0, Fault::Linger, Role::Release)));
         let log = while_waiting(&guess, &whole);
@@ -118,8 +116,8 @@ impl<P: Player> Campaign<'_, P> {
         let is_short = lock.longest(|job| job.last_step - job.first_step) < needed;
         match exclusion {
             Exclusion::Excluded => lock.exclusion = exclusion,
-            Exclusion::Apart(reason) if reason != NO_WAITING => {
-                return Err(Refusal::NoMeeting(reason));
+            Exclusion::Apart(reason) if reason != Apart::NoWaiting => {
+                return Err(Refusal::NoMeeting(reason.reason()));
             }
             _ if is_short => return Err(Refusal::ShortWork(needed)),
             Exclusion::Apart(_) | Exclusion::OwnKeys | Exclusion::Untried => {

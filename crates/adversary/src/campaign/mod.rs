@@ -1,4 +1,4 @@
-//! A whole test: learns the program, and then plays its scenarios or saved plans.
+//! A whole test: learns the program, plays schedules and faults, and gives each hazard a verdict.
 
 mod choice;
 mod exclusion;
@@ -24,10 +24,11 @@ mod without_work;
 
 use crate::inference::service::longest_ttl;
 use crate::inference::{Hints, with_roles};
-use crate::log::Micros;
-use crate::oracles::hit::Hit;
+use crate::log::{Log, Micros};
 use crate::oracles::judgement::judge;
+use crate::oracles::void::Void;
 use crate::play::Play;
+use crate::profile::Apart;
 use crate::verdict::{Outcome, Results, Scope, Verdict};
 use crate::{Allowance, Harness, Hazard, PlanFile, Profile};
 use explore::explore;
@@ -86,44 +87,8 @@ pub enum Task {
 /// The first error of `player`.
 pub fn test<P: Player>(player: &P, options: &Options) -> Result<Results, P::Error> {
     let campaign = Campaign::new(player, options);
-    let mut results = campaign.run();
-    proof::withdraw_guesses(&mut results, &options.allowed);
-    results.is_interrupted = campaign.runner.is_stopped();
-    let rest = if results.is_interrupted {
-        results.refusal = None;
-        interrupted()
-    } else if results.refusal.is_none() && results.profile.locks.iter().all(|lock| !lock.is_chosen)
-    {
-        Outcome::not_checked("no key was recognised as a lock", "")
-    } else {
-        Outcome::not_checked("no scenario could be played", "")
-    };
-    let asked: Vec<(Hazard, Scope)> = if let Task::Replay(files) = &options.task {
-        files.iter().enumerate().map(|(index, file)| (file.hazard, Scope::Plan(index))).collect()
-    } else {
-        Hazard::ALL.iter().map(|hazard| (*hazard, Scope::Program)).collect()
-    };
-    for &(hazard, _) in
-        asked.iter().filter(|(hazard, _)| !options.harness.hazards().contains(hazard))
-    {
-        results.add(
-            hazard
-                .option()
-                .map(|option| (hazard, Outcome::not_applicable(&format!("{option} is not given")))),
-        );
-    }
-    let known: Vec<Hazard> = results.outcomes.keys().map(|(hazard, _)| *hazard).collect();
-    let open = asked.into_iter().filter(|(hazard, _)| !known.contains(hazard));
-    results.outcomes.extend(open.map(|key| (key, rest.clone())));
-    // A program that passed without this warning must not fail because it is undecided.
-    if let Some(outcome) = results.outcomes.get_mut(&(Hazard::ReadBeforeLock, Scope::Program))
-        && outcome.verdict == Verdict::Inconclusive
-        && !results.is_interrupted
-    {
-        *outcome = Outcome::out_of_reach(outcome.reason.clone());
-    }
-    results.runs = campaign.runner.finish()?;
-    Ok(results)
+    let results = campaign.run();
+    Ok(Results { runs: campaign.runner.finish()?, ..results })
 }
 
 pub(crate) struct Campaign<'a, P: Player> {
@@ -138,28 +103,75 @@ impl<'a, P: Player> Campaign<'a, P> {
 
     fn run(&self) -> Results {
         let mut results = Results::default();
-        let (logs, is_ready) = self.learn(&mut results);
+        let mut logs = self.learn(&mut results);
+        // The user's checks come first: they need no proven lock, and they stand if there is none.
+        let contended = self.schedules(&logs, &mut results);
+        self.settle_locks(&mut logs, &contended, &mut results);
+        self.faults(&logs, &mut results);
+        self.conclude(&mut results);
+        results
+    }
+
+    fn faults(&self, logs: &[Log], results: &mut Results) {
         let profile = results.profile.clone();
         let mut tally = Tally::default();
         let has_locks = profile.locks.iter().any(|lock| lock.lease_count() > 0);
         if has_locks {
             let play = Play::undisturbed(&profile);
-            for log in &logs {
+            for log in logs {
                 tally.add(&play.plan, judge(&play, &with_roles(&profile, log)));
             }
         }
+        if results.refusal.is_some() || self.runner.is_stopped() {
+            return results.add(tally.findings());
+        }
         match &self.options.task {
-            _ if !is_ready => results.add(tally.findings()),
-            Task::Replay(files) => self.replay(files, &tally, &mut results),
+            Task::Replay(files) => self.replay(files, &tally, results),
             _ if !has_locks => {}
-            Task::Scenarios | Task::Explore(_) => self.scenarios(&profile, tally, &mut results),
+            Task::Scenarios | Task::Explore(_) => self.scenarios(&profile, tally, results),
         }
-        if let Task::Explore(depth) = self.options.task
-            && is_ready
+        if let Task::Explore(depth) = self.options.task {
+            explore(self, &profile, depth, results);
+        }
+    }
+
+    /// Gives a verdict to each hazard that was asked for and has none. [`Conclusion`](crate::Conclusion) sums them up.
+    fn conclude(&self, results: &mut Results) {
+        let Options { task, allowed, harness, .. } = self.options;
+        proof::withdraw_guesses(results, allowed);
+        results.is_interrupted = self.runner.is_stopped();
+        let rest = if results.is_interrupted {
+            results.refusal = None;
+            interrupted()
+        } else if results.refusal.is_none() && results.profile.locks.iter().all(|it| !it.is_chosen)
         {
-            explore(self, &profile, depth, &mut results);
+            Outcome::not_checked("no key was recognised as a lock", "")
+        } else {
+            Outcome::not_checked("no scenario could be played", "")
+        };
+        let asked: Vec<(Hazard, Scope)> = if let Task::Replay(files) = task {
+            files
+                .iter()
+                .enumerate()
+                .map(|(index, file)| (file.hazard, Scope::Plan(index)))
+                .collect()
+        } else {
+            Hazard::ALL.iter().map(|hazard| (*hazard, Scope::Program)).collect()
+        };
+        for &(hazard, _) in asked.iter().filter(|(hazard, _)| !harness.hazards().contains(hazard)) {
+            let reason = hazard.option().map(|option| format!("{option} is not given"));
+            results.add(reason.map(|reason| (hazard, Outcome::not_applicable(&reason))));
         }
-        results
+        let known: Vec<Hazard> = results.outcomes.keys().map(|(hazard, _)| *hazard).collect();
+        let open = asked.into_iter().filter(|(hazard, _)| !known.contains(hazard));
+        results.outcomes.extend(open.map(|key| (key, rest.clone())));
+        // A program that passed without this warning must not fail because it is undecided.
+        if let Some(outcome) = results.outcomes.get_mut(&(Hazard::ReadBeforeLock, Scope::Program))
+            && outcome.verdict == Verdict::Inconclusive
+            && !results.is_interrupted
+        {
+            *outcome = Outcome::out_of_reach(outcome.reason.clone());
+        }
     }
 
     pub(crate) fn hints(&self) -> Hints<'_> {
@@ -196,7 +208,7 @@ impl<'a, P: Player> Campaign<'a, P> {
             let aims = dropped
                 .aims
                 .into_iter()
-                .map(|(hazard, _)| (hazard, Outcome::without_copies("the runs take turns")));
+                .map(|(hazard, _)| (hazard, Outcome::without_copies(Apart::TakeTurns)));
             results.add_for(dropped.lock, aims);
         }
         scenarios.sort_by_key(|scenario| scenario.turn(profile));
@@ -211,10 +223,10 @@ impl<'a, P: Player> Campaign<'a, P> {
                 {
                     self.repeat(&Play::undisturbed(profile), MORE_UNDISTURBED, &mut undisturbed);
                 }
-                while undisturbed.count(Hit::Yes) < 2 && undisturbed.hits.len() < 2 + ROUNDS {
+                while undisturbed.count(None) < 2 && undisturbed.voids.len() < 2 + ROUNDS {
                     self.repeat(&Play::undisturbed(profile), 1, &mut undisturbed);
                 }
-                self.confirm(profile, &mut undisturbed, |_| true);
+                self.confirm(profile, &mut undisturbed, ROUNDS, |_| true);
             });
             in_parallel(
                 &scenarios,
@@ -260,7 +272,7 @@ impl<'a, P: Player> Campaign<'a, P> {
                 "two copies worked at once, but only for causes that have names of their own"
                     .into();
         }
-        if undisturbed.count(Hit::Yes) == 0 {
+        if undisturbed.count(None) == 0 {
             let hazards = [Hazard::ExpiresDespiteRenewals, Hazard::RenewerNeverStops];
             results.add(
                 hazards.map(|hazard| {
@@ -289,7 +301,8 @@ impl<'a, P: Player> Campaign<'a, P> {
             )
         };
         // An extra makes nothing clean. But if the machine has spoilt all its runs, it may have missed a hazard.
-        let is_spoilt = scenario.aims.is_empty() && tally.count(Hit::Stalled) == tally.hits.len();
+        let is_spoilt =
+            scenario.aims.is_empty() && tally.count(Some(Void::Stalled)) == tally.voids.len();
         let missed = is_spoilt.then(|| (Hazard::WorksAfterExpiry, Outcome::clean()));
         tally.findings().chain(scenario.aims.iter().chain(&missed).map(unseen)).collect()
     }
@@ -313,7 +326,7 @@ impl<'a, P: Player> Campaign<'a, P> {
                     !scenario.aims_at(hazard)
                         && !found.iter().any(|(known, after)| *known == hazard && *after <= trigger)
                 };
-                scope.spawn(move || self.confirm(profile, tally, is_open));
+                scope.spawn(move || self.confirm(profile, tally, ROUNDS, is_open));
             }
         });
     }

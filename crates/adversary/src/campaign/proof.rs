@@ -9,6 +9,7 @@ use super::Campaign;
 use super::choice::first;
 use super::runner::{Player, both, in_parallel};
 use super::together::plan;
+use crate::allowance::is_allowed;
 use crate::inference::exclusion::works_once_free;
 use crate::inference::service::is_minor;
 use crate::inference::thresholds::{GUESSES, TRIALS};
@@ -98,15 +99,13 @@ pub(super) fn unreleased_guess(guesses: &Profile, settled: &Profile) -> Option<(
 /// Takes back what was found at keys that are only guessed to be locks. If that was an error, nothing passes either.
 pub(super) fn withdraw_guesses(results: &mut Results, allowed: &[Allowance]) {
     let mut has_error = false;
-    for ((hazard, _), outcome) in &mut results.outcomes {
+    for (key @ (hazard, _), outcome) in &mut results.outcomes {
         let Some(finding) = outcome.finding.as_ref().filter(|_| !hazard.is_users_check()) else {
             continue;
         };
         let lock = &results.profile.locks[finding.lock];
         if !lock.is_confirmed() {
-            let is_allowed =
-                finding.is_allowed || allowed.iter().any(|it| it.accepts_everywhere(*hazard));
-            has_error |= finding.severity == Severity::Error && !is_allowed;
+            has_error |= finding.severity == Severity::Error && !is_allowed(allowed, *key, outcome);
             let reason = format!("{} may be a lock, but nothing has shown that", lock.name());
             *outcome = Outcome::not_checked(reason, "if it is one, name it with --key");
             outcome.is_out_of_reach = true;

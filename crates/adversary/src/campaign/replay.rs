@@ -8,7 +8,6 @@ use super::runner::{Player, Progress, both, in_parallel};
 use super::scenarios::agenda;
 use super::tally::{ROUNDS, Tally};
 use crate::log::Events;
-use crate::oracles::hit::Hit;
 use crate::oracles::judgement::judge;
 use crate::play::Play;
 use crate::profile::Exclusion;
@@ -78,12 +77,9 @@ impl<P: Player> Campaign<'_, P> {
     /// Plays on until the hazard is seen, or the faults have hit.
     fn finish(&self, play: &Play, hazard: Hazard, mut tally: Tally) -> Outcome {
         let needed = needed_hits(play);
-        let seen = |tally: &Tally| {
-            tally.seen.iter().find(|(seen, _)| seen.is_like(hazard)).map(|(_, seen)| seen.clone())
-        };
-        while seen(&tally).is_none()
-            && tally.count(Hit::Yes) < needed
-            && tally.hits.len() < needed + ROUNDS
+        while tally.replayed(hazard).is_none()
+            && tally.count(None) < needed
+            && tally.voids.len() < needed + ROUNDS
         {
             self.repeat(play, 1, &mut tally);
         }
@@ -99,10 +95,9 @@ impl<P: Player> Campaign<'_, P> {
             && tally.seen.contains_key(&Hazard::WorksAfterExpiry)
             && !self.options.allowed.iter().any(|it| it.hazard == Hazard::WorksAfterExpiry);
         let is_stale = tally.has_passed_rival && play.target().exclusion == Exclusion::Excluded;
-        match seen(&tally) {
+        match tally.replayed(hazard) {
             _ if is_stale && rests_on_rival(&play.plan, hazard) => stale_rival(),
-            // It was seen when the plan was saved.
-            Some((finding, count)) => Outcome::seen(finding, count + 1, tally.hits.len()),
+            Some(outcome) => outcome,
             None if is_renamed => {
                 Outcome::doubt("the plan shows works_after_expiry in its place", "fix that first")
             }
@@ -134,7 +129,7 @@ fn play_of(profile: &Profile, file: &PlanFile) -> Result<Play, Outcome> {
             let reason = format!("the program has no lock {}", file.lock);
             Outcome::not_checked(reason, "change `lock` in the plan, or delete the plan")
         })?;
-    if let Exclusion::Apart(reason) = &profile.locks[lock].exclusion
+    if let Exclusion::Apart(reason) = profile.locks[lock].exclusion
         && file.copies > 1
     {
         return Err(Outcome::without_copies(reason));

@@ -6,7 +6,6 @@ use super::scenarios::Scenario;
 use super::tally::Tally;
 use crate::analysis::Run;
 use crate::inference::thresholds::{PACES_AT_WORK, STEPS};
-use crate::oracles::hit::Hit;
 use crate::oracles::judgement::judge;
 use crate::play::Play;
 use crate::profile::{Exclusion, Profile};
@@ -75,7 +74,7 @@ fn has_yielded(run: &Run<'_>) -> bool {
     let was_watched = (first.exit().is_some()
         || lease.let_go.is_some() && run.contention.intrusion.is_none())
         || run.log.until > awake + run.profile.work.time_to_notice();
-    judge(run.play, run.log).hit == Hit::Yes
+    judge(run.play, run.log).void.is_none()
         && was_watched
         && has_work_left
         && was_at_work

@@ -23,13 +23,14 @@ use super::rivals::rests_on_rival;
 use super::scenarios::{Agenda, agenda};
 use super::tally::Tally;
 use crate::inference::with_roles;
-use crate::oracles::hit::Hit;
 use crate::oracles::judgement::{Judgement, judge};
+use crate::oracles::void::Void;
+use crate::profile::Exclusion;
 use crate::scheduler::faults::goal::is_decided;
 use crate::verdict::{Outcome, Results};
 use crate::{
-    End, Harness, Hazard, Lock, Log, Options, Order, Plan, Play, Player, Profile, Progress, SECOND,
-    Task, Verdict,
+    Conclusion, End, Harness, Hazard, Headline, Lock, Log, Options, Order, Plan, Play, Player,
+    Policy, Profile, Progress, SECOND, Task, Verdict,
 };
 
 /// One test on real servers.
@@ -130,6 +131,7 @@ struct Judged {
     logs: Vec<Log>,
     /// What a whole campaign says, given [`FirstRuns`].
     results: Results,
+    headline: Headline,
 }
 
 static TESTS: LazyLock<Vec<Judged>> = LazyLock::new(|| {
@@ -156,7 +158,8 @@ impl Judged {
         let options = stored.options();
         let campaign = Campaign::new(&stored, &options);
         let mut results = Results::default();
-        let (learned_from, _) = campaign.learn(&mut results);
+        let mut learned_from = campaign.learn(&mut results);
+        campaign.settle_locks(&mut learned_from, &[], &mut results);
         let profile = results.profile.clone();
         let chosen = (0..profile.locks.len()).filter(|lock| profile.locks[*lock].is_chosen);
         let agendas =
@@ -166,16 +169,26 @@ impl Judged {
 
         let learned_from = learned_from.into_iter().map(|log| StoredRun { play: None, log });
         let runs = Vec::from_iter(learned_from.chain(stored.runs.into_inner().unwrap()));
-        Campaign::new(&FirstRuns(&runs), &options).scenarios(
-            &profile,
-            Tally::default(),
-            &mut results,
-        );
+        let player = FirstRuns(&runs);
+        let campaign = Campaign::new(&player, &options);
+        campaign.scenarios(&profile, Tally::default(), &mut results);
+        let mut whole = results.clone();
+        campaign.conclude(&mut whole);
+        let headline = Conclusion::of(&whole, Policy::default(), None).headline;
         let mut runs: Vec<_> = runs.into_iter().map(|run| judged(&profile, run)).collect();
         runs.sort_by_cached_key(|((play, _), _)| (!play.plan.is_plain(), plan_text(&play.plan)));
         let (runs, logs) = runs.into_iter().unzip();
         let found_on_servers = stored.found;
-        Judged { path: path.to_owned(), found_on_servers, profile, agendas, runs, logs, results }
+        Judged {
+            path: path.to_owned(),
+            found_on_servers,
+            profile,
+            agendas,
+            runs,
+            logs,
+            results,
+            headline,
+        }
     }
 
     /// The runs with a finding of this hazard, apart from those that rest on a stale rival.
@@ -204,7 +217,7 @@ impl Judged {
                 .reservations
                 .iter()
                 .any(|(other, outcome)| *other == hazard && outcome.verdict != Verdict::Clean);
-            is_aimed && judgement.hit == Hit::Yes && !shows(judgement, hazard) && !has_reservation
+            is_aimed && judgement.void.is_none() && !shows(judgement, hazard) && !has_reservation
         })
     }
 
@@ -219,7 +232,12 @@ impl Judged {
         for ((play, judgement), log) in self.runs.iter().zip(&self.logs) {
             let decided = decided_at(play, log).map(|at| format!(" | decided by {}", duration(at)));
             let plan = plan_text(&play.plan);
-            lines.push(format!("{plan} | hit: {:?}{}", judgement.hit, decided.unwrap_or_default()));
+            let hit = match judgement.void {
+                None => "Yes".to_owned(),
+                Some(Void::NotReached) => "No".to_owned(),
+                Some(void) => format!("{void:?}"),
+            };
+            lines.push(format!("{plan} | hit: {hit}{}", decided.unwrap_or_default()));
             for (hazard, finding) in &judgement.findings {
                 lines.push(format!("    {hazard}: found: {}", finding.text));
                 if with_timeline.insert(hazard) {
@@ -234,8 +252,13 @@ impl Judged {
             lines.extend(judgement.reservations.iter().map(outcome_line));
         }
         lines.extend(verdict_lines(&self.results));
+        lines.push(conclusion_lines(self.headline));
         lines.join("\n") + "\n"
     }
+}
+
+fn conclusion_lines(headline: Headline) -> String {
+    format!("\n# Conclusion\n{}, exit code {}", headline.words(), headline.exit_code())
 }
 
 fn verdict_lines(results: &Results) -> Vec<String> {
@@ -281,6 +304,12 @@ fn flags(all: &[(bool, &str)]) -> String {
 
 fn lock_lines(lock: &Lock) -> Vec<String> {
     let time = |time: Option<i64>| time.map_or("none".to_owned(), duration);
+    let exclusion = match &lock.exclusion {
+        Exclusion::Apart(why) => format!("Apart({:?})", why.reason()),
+        other @ (Exclusion::Untried | Exclusion::Excluded | Exclusion::OwnKeys) => {
+            format!("{other:?}")
+        }
+    };
     let traits = flags(&[
         (lock.is_chosen, "chosen"),
         (lock.is_confirmed(), "confirmed"),
@@ -288,7 +317,7 @@ fn lock_lines(lock: &Lock) -> Vec<String> {
         (lock.is_concurrent, "concurrent"),
         (lock.renews_after_stall, "renews after a stall"),
         (lock.is_opaque, "opaque"),
-        (true, &format!("{:?}", lock.exclusion)),
+        (true, &exclusion),
     ]);
     let steps: Vec<usize> = lock.leases().map(|lease| lease.steps).collect();
     let mut lines = vec![

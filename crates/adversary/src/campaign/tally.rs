@@ -1,4 +1,4 @@
-//! Repeats runs until they can be trusted: a fault must hit, and a finding must recur.
+//! Repeats runs until they can be trusted: a run must count, and a finding must recur.
 
 use std::collections::BTreeMap;
 
@@ -6,8 +6,8 @@ use super::Campaign;
 use super::runner::{Player, in_parallel};
 use super::scenarios::Scenario;
 use crate::inference::with_roles;
-use crate::oracles::hit::Hit;
 use crate::oracles::judgement::{Judgement, judge};
+use crate::oracles::void::Void;
 use crate::play::Play;
 use crate::verdict::{Finding, Outcome, Verdict};
 use crate::{Hazard, Plan, Profile};
@@ -15,13 +15,14 @@ use crate::{Hazard, Plan, Profile};
 /// How often a scenario is played until it hits, and how often a finding gets to recur.
 pub(crate) const ROUNDS: usize = 4;
 
-/// What the runs of one scenario have shown.
+/// What the runs of one scenario or schedule have shown.
 #[derive(Clone, Default)]
 pub(crate) struct Tally {
     /// The first finding of each hazard, and in how many runs with its plan it was seen.
     pub(crate) seen: BTreeMap<Hazard, (Finding, usize)>,
     plans: Vec<Plan>,
-    pub(crate) hits: Vec<Hit>,
+    /// For each run.
+    pub(crate) voids: Vec<Option<Void>>,
     /// Of the runs that have hit.
     reservations: BTreeMap<Hazard, Outcome>,
     /// The reservations of the other runs.
@@ -34,11 +35,11 @@ pub(crate) struct Tally {
 impl Tally {
     pub(crate) fn add(&mut self, plan: &Plan, judgement: Judgement) {
         self.plans.push(plan.clone());
-        self.hits.push(judgement.hit);
+        self.voids.push(judgement.void);
         self.has_overlap |= judgement.has_overlap;
         self.has_passed_rival |= judgement.has_passed_rival;
         let reservations =
-            if judgement.hit == Hit::Yes { &mut self.reservations } else { &mut self.obstacles };
+            if judgement.void.is_none() { &mut self.reservations } else { &mut self.obstacles };
         for (hazard, outcome) in judgement.reservations {
             if reservations.get(&hazard).is_none_or(|known| outcome.verdict <= known.verdict) {
                 reservations.insert(hazard, outcome);
@@ -64,12 +65,25 @@ impl Tally {
 
     /// Whether the program, and not chance, has kept the faults from hitting.
     fn is_obstructed(&self) -> bool {
-        self.count(Hit::No) > 1
+        self.misses() > 1
             && self.obstacles.values().any(|obstacle| obstacle.verdict == Verdict::NotChecked)
     }
 
-    pub(crate) fn count(&self, hit: Hit) -> usize {
-        self.hits.iter().filter(|other| **other == hit).count()
+    /// How many runs were void for this reason, or with `None` have counted.
+    pub(crate) fn count(&self, void: Option<Void>) -> usize {
+        self.voids.iter().filter(|other| **other == void).count()
+    }
+
+    /// How many were void for a reason that another plan may avoid.
+    fn misses(&self) -> usize {
+        let is_miss = |void: &&Void| !matches!(void, Void::Stalled | Void::BlockedWork);
+        self.voids.iter().flatten().filter(is_miss).count()
+    }
+
+    /// The outcome of a replay that has shown this hazard. It was seen once more when its plan was saved.
+    pub(crate) fn replayed(&self, hazard: Hazard) -> Option<Outcome> {
+        let (_, (finding, count)) = self.seen.iter().find(|(seen, _)| seen.is_like(hazard))?;
+        Some(Outcome::seen(finding.clone(), count + 1, self.voids.len()))
     }
 
     pub(crate) fn findings(&self) -> impl Iterator<Item = (Hazard, Outcome)> {
@@ -90,13 +104,14 @@ impl<P: Player> Campaign<'_, P> {
         let wanted: Vec<Hazard> = scenario.aims.iter().map(|(hazard, _)| *hazard).collect();
         let mut tally = Tally::default();
         let mut plans = scenario.plans.iter().cycle().peekable();
-        let enough =
-            |tally: &Tally| tally.count(Hit::Yes) + tally.count(Hit::BlockedWork) >= scenario.hits;
+        let enough = |tally: &Tally| {
+            tally.count(None) + tally.count(Some(Void::BlockedWork)) >= scenario.hits
+        };
         for round in 0..ROUNDS {
             let is_shown = if scenario.plans[0].schedule.is_some() {
                 round > 1 || !tally.seen.is_empty()
             } else if wanted.is_empty() {
-                tally.hits.iter().any(|hit| *hit != Hit::Stalled)
+                tally.count(Some(Void::Stalled)) < tally.voids.len()
             } else {
                 wanted.iter().all(|hazard| tally.seen.contains_key(hazard))
                     || (round >= scenario.plans.len() && tally.is_obstructed())
@@ -115,14 +130,14 @@ impl<P: Player> Campaign<'_, P> {
             };
             let is_eager = (scenario.is_slow || round > 1) && !self.runner.is_serial();
             let copies =
-                scenario.hits.saturating_sub(tally.count(Hit::Yes)).max(1 + usize::from(is_eager));
-            let misses = tally.count(Hit::No);
+                scenario.hits.saturating_sub(tally.count(None)).max(1 + usize::from(is_eager));
+            let misses = tally.misses();
             self.repeat(&play, copies, &mut tally);
-            if tally.count(Hit::No) - misses == copies {
+            if tally.misses() - misses == copies {
                 plans.next();
             }
         }
-        self.confirm(profile, &mut tally, |hazard| wanted.contains(&hazard));
+        self.confirm(profile, &mut tally, ROUNDS, |hazard| wanted.contains(&hazard));
         tally
     }
 
@@ -134,8 +149,8 @@ impl<P: Player> Campaign<'_, P> {
         tally: &Tally,
         needed: usize,
     ) -> Outcome {
-        let runs = tally.hits.len();
-        if tally.count(Hit::Yes) >= needed {
+        let runs = tally.voids.len();
+        if tally.count(None) >= needed {
             let reservation = tally
                 .reservations
                 .get(&hazard)
@@ -143,27 +158,18 @@ impl<P: Player> Campaign<'_, P> {
             reservation.unwrap_or(usual).clone()
         } else if self.runner.is_stopped() {
             interrupted()
-        } else if tally.count(Hit::BlockedWork) > 0 {
-            let reason = "the work shares the lock's connection, so it stops with it";
-            Outcome::not_checked(reason, "give the lock a connection of its own")
+        } else if tally.count(Some(Void::BlockedWork)) > 0 {
+            Outcome::not_checked(Void::BlockedWork.reason(), Void::BlockedWork.hint())
         } else if let Some(obstacle) =
             tally.obstacles.get(&hazard).filter(|obstacle| obstacle.verdict == Verdict::NotChecked)
         {
             obstacle.clone()
-        } else if tally.count(Hit::Stalled) > 0 {
-            let reason =
-                format!("the machine stalled in {} of {runs} runs", tally.count(Hit::Stalled));
-            Outcome::new(
-                Verdict::Inconclusive,
-                reason,
-                if self.runner.is_serial() {
-                    "use a longer TTL in the test"
-                } else {
-                    "lower --jobs, or use a longer TTL in the test"
-                },
-            )
+        } else if let stalls @ 1.. = tally.count(Some(Void::Stalled)) {
+            let reason = format!("{} in {stalls} of {runs} runs", Void::Stalled.reason());
+            let jobs = if self.runner.is_serial() { "" } else { "lower --jobs, or " };
+            Outcome::new(Verdict::Inconclusive, reason, &format!("{jobs}{}", Void::Stalled.hint()))
         } else {
-            let reason = format!("the fault hit in {} of {runs} runs", tally.count(Hit::Yes));
+            let reason = format!("the fault hit in {} of {runs} runs", tally.count(None));
             Outcome::new(
                 Verdict::Inconclusive,
                 reason,
@@ -184,14 +190,15 @@ impl<P: Player> Campaign<'_, P> {
         }
     }
 
-    /// Repeats the plans of the findings that were seen once, and are `open`.
+    /// Repeats the plans of the findings that were seen once and are `open`, for up to so many `rounds`.
     pub(crate) fn confirm(
         &self,
         profile: &Profile,
         tally: &mut Tally,
+        rounds: usize,
         is_open: impl Fn(Hazard) -> bool,
     ) {
-        for round in 1..ROUNDS {
+        for round in 1..rounds {
             let mut plays: Vec<Play> = Vec::new();
             for (hazard, (finding, _)) in
                 tally.seen.iter().filter(|(hazard, (_, count))| *count == 1 && is_open(**hazard))

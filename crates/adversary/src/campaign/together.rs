@@ -2,9 +2,10 @@
 
 use super::choice::{Choice, at_work, choose, first};
 use super::scenarios::{Planner, Scenario};
+use crate::log::Admission;
 use crate::oracles::requirements::{Aim, ONLY_COPIES, open};
 use crate::profile::{Exclusion, Sample};
-use crate::schedule::Turns;
+use crate::schedule::Target;
 use crate::verdict::Outcome;
 use crate::{Fault, Hazard, Plan, Role, Schedule, Step};
 
@@ -14,11 +15,10 @@ pub(super) fn plan(choice: Choice, steps: &[Step]) -> Plan {
 
 impl Planner<'_> {
     pub(super) fn together(&mut self) {
-        let scheduled = |order| Plan::scheduled(Schedule::new(order, 0));
         self.aim_at(
             Hazard::ReadBeforeLock,
             self.program.aim(Hazard::ReadBeforeLock),
-            scheduled(Turns::HoldAttempt),
+            Plan::scheduled(Schedule::hold(Target::Attempt, 0)),
         );
         if self.lock.exclusion == Exclusion::Untried {
             // Another lock of the program stands for this one.
@@ -36,7 +36,7 @@ impl Planner<'_> {
             );
         }
         if overlap.is_ok() && self.profile.work.pace > 0 {
-            self.add_extra(scheduled(Turns::Lockstep));
+            self.add_extra(Plan::scheduled(Schedule::new(Admission::Lockstep, 0)));
             self.disturb_holder();
             self.disturb_waiters();
         }

@@ -21,31 +21,41 @@ use crate::verdict::{Refusal, Results};
 use crate::{Fault, Lock, Plan, Profile, Role, Step};
 
 impl<P: Player> Campaign<'_, P> {
-    /// Puts the profile or a refusal into `results`. Returns the undisturbed runs, and whether faults can be played.
-    pub(super) fn learn(&self, results: &mut Results) -> (Vec<Log>, bool) {
+    /// Puts a first profile or a refusal into `results`, and returns the undisturbed runs.
+    pub(super) fn learn(&self, results: &mut Results) -> Vec<Log> {
         self.runner.player.show(Progress::Phase("undisturbed runs", 2));
-        let mut logs = self.undisturbed(results);
+        let logs = self.undisturbed(results);
         results.profile = learn(&logs, self.hints(), &BTreeSet::new());
-        results.refusal =
-            refusal::of_runs(&logs).or_else(|| self.check_and_settle(results, &mut logs).err());
-        results.profile.hidden_output =
-            hidden_output(&self.options.command, &results.profile, &logs);
-        if results.refusal.is_some() && results.output.is_empty() {
-            results.output = telling_output(&logs);
-        }
-        (logs, results.refusal.is_none() && !self.runner.is_stopped())
+        results.refusal = refusal::of_runs(&logs);
+        logs
     }
 
-    /// The user's checks come first: they need no proven lock, and they stand if there is none.
-    fn check_and_settle(&self, results: &mut Results, logs: &mut Vec<Log>) -> Result<(), Refusal> {
-        let is_checked = match &self.options.task {
-            Task::Replay(files) => files.iter().any(|file| file.hazard.is_users_check()),
-            Task::Scenarios | Task::Explore(_) => self.options.harness.has_check(),
-        };
-        let contended = if is_checked { self.schedules(logs, results)? } else { Vec::new() };
+    /// Faults are played only against keys that are shown to be locks. The `contended` ones have turned a copy away.
+    pub(super) fn settle_locks(
+        &self,
+        logs: &mut Vec<Log>,
+        contended: &[String],
+        results: &mut Results,
+    ) {
+        if results.refusal.is_none() {
+            results.refusal = self.prove_locks(logs, contended, results).err();
+        }
+        results.profile.hidden_output =
+            hidden_output(&self.options.command, &results.profile, logs);
+        if results.refusal.is_some() && results.output.is_empty() {
+            results.output = telling_output(logs);
+        }
+    }
+
+    fn prove_locks(
+        &self,
+        logs: &mut Vec<Log>,
+        contended: &[String],
+        results: &mut Results,
+    ) -> Result<(), Refusal> {
         let guesses = results.profile.clone();
         let settled = if guesses.ignores_work {
-            self.settle_without_work(&mut results.profile, logs, &contended)
+            self.settle_without_work(&mut results.profile, logs, contended)
         } else {
             self.settle(&mut results.profile, logs)
         };

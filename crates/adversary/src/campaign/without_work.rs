@@ -32,7 +32,7 @@ impl<P: Player> Campaign<'_, P> {
         let obstacle = self.obstacle(profile, logs);
         for lock in &mut profile.locks {
             lock.exclusion = match obstacle {
-                Some(reason) => Exclusion::Apart(reason.to_owned()),
+                Some(reason) => Exclusion::Apart(reason),
                 None if lock.has_fresh_keys && !contended.contains(&lock.pattern) => {
                     Exclusion::OwnKeys
                 }

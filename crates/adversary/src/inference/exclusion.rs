@@ -10,32 +10,26 @@ use crate::Role;
 use crate::analysis::Run;
 use crate::log::{Event, Events, Hint, Log, Micros};
 use crate::play::Play;
-use crate::profile::{Exclusion, Profile};
-
-pub(crate) const WIPES: &str = "one flushes or deletes the keys of the other";
-pub(crate) const CLEARS: &str = "the program deletes its lock at the start, whoever holds it";
-pub(crate) const NO_WAITING: &str = "neither waited for the other";
-const FAILS: &str = "one fails beside the other, and not because of the lock";
-pub(crate) const NO_ATTEMPT: &str = "the second never tried to get the lock";
+use crate::profile::{Apart, Exclusion, Profile};
 
 /// Reads a run in which the first copy has kept the lock until the second had tried to get it.
 pub(crate) fn exclusion(play: &Play, log: &Log) -> (Exclusion, Waiter) {
     let run = Run::new(play, log);
-    let apart = |reason: &str| (Exclusion::Apart(reason.to_owned()), Waiter::default());
+    let apart = |reason| (Exclusion::Apart(reason), Waiter::default());
     let Some(attempt) = run.attempt() else {
         let failure = log.time_of(|event| matches!(event, Event::Exited(code) if *code != Some(0)));
-        return apart(if failure.is_some() { FAILS } else { NO_ATTEMPT });
+        return apart(if failure.is_some() { Apart::Fails } else { Apart::NoAttempt });
     };
     if run.contention.has_wiped {
-        apart(WIPES)
+        apart(Apart::Wipes)
     } else if has_waited(&run, attempt) {
         (Exclusion::Excluded, Waiter::new(&run, attempt))
     } else if run.own_keys().is_some() {
         (Exclusion::OwnKeys, Waiter::default())
     } else if !run.contention.shared.is_empty() {
-        apart("the server lets both hold the lock")
+        apart(Apart::SharedLock)
     } else {
-        apart(NO_WAITING)
+        apart(Apart::NoWaiting)
     }
 }
 

@@ -1,4 +1,4 @@
-//! What schedules add to a log: the requests to all servers, and what the scheduler has done with them.
+//! What schedules add to a log: the requests to all servers, and the result of the check.
 
 use serde::{Deserialize, Serialize};
 
@@ -92,38 +92,6 @@ impl Operation {
             _ => Some(Operation::Update),
         }
     }
-}
-
-/// What the scheduler of a schedule has done.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum Scheduling {
-    /// It holds this request, or its reply.
-    Held(Box<Call>),
-    /// It has ended the hold, for this reason.
-    Released(Release),
-    /// It has removed the key of a lock.
-    KeyLost(Key),
-    /// In lockstep, it has let a request of each copy go at once.
-    Paired,
-    /// It has kept the first request of this copy back for long enough to upset a client.
-    KeptWaiting,
-}
-
-/// Why a hold has ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Release {
-    /// The follower has ended.
-    Ended,
-    /// It waits for the lock with this index.
-    Denied(usize),
-    /// It waits for the answer of a server of `--via`, as for a locked row.
-    Blocked,
-    /// It is silent, or repeats a request.
-    Waits,
-    /// It has begun its locked section without the lock.
-    GoesOn,
-    /// The hold has had its time.
-    TimeUp,
 }
 
 /// What `--verify` has said.

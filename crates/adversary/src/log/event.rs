@@ -122,6 +122,10 @@ impl Event {
         if let Event::Call(call) = self { Some(call) } else { None }
     }
 
+    pub(crate) fn scheduling(&self) -> Option<&Scheduling> {
+        if let Event::Scheduled(what) = self { Some(what) } else { None }
+    }
+
     pub(crate) fn line(&self) -> Option<&str> {
         if let Event::Line(line) = self { Some(line) } else { None }
     }

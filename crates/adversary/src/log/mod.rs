@@ -5,18 +5,18 @@ mod call;
 mod event;
 mod query;
 mod request;
+mod scheduling;
 
 use serde::{Deserialize, Serialize};
 
 use crate::{Hazard, Traffic};
 pub use call::Verified;
-pub(crate) use call::{
-    Answer, Call, ENCRYPTED, KeyUse, Operation, REDIS, Release, Scheduling, is_readable,
-};
+pub(crate) use call::{Answer, Call, ENCRYPTED, KeyUse, Operation, REDIS, is_readable};
 pub use event::Deployment;
 pub(crate) use event::{Event, Resource};
 pub(crate) use query::{CopyLog, Events};
 pub(crate) use request::{Effect, Hint, Request, Stored, tokens};
+pub(crate) use scheduling::{Admission, Held, HoldEnd, Scheduling, Until};
 
 /// Microseconds; an instant counts from the start of the run.
 pub type Micros = i64;
@@ -147,6 +147,10 @@ impl Log {
     /// Whether a job has exited with 0, or a service has run until its time was up.
     pub fn has_succeeded(&self) -> bool {
         matches!(self.end, End::Exited(Some(0)) | End::Stopped)
+    }
+
+    pub(crate) fn has_failed_verify(&self) -> bool {
+        self.verified.as_ref().is_some_and(|verified| verified.code != 0)
     }
 
     /// How far it reaches without the shutdown of a service.

@@ -1,38 +1,20 @@
-//! Whether a run has created the situation that its plan aims at. Only such a run can make a hazard clean.
+//! Whether the faults of a run have created the situation that they aim at.
 
-use super::void::void;
+use super::void::Void;
 use crate::analysis::Run;
 use crate::analysis::activity::Activity;
-use crate::analysis::interleaving::Interleaving;
-use crate::inference::exclusion::WIPES;
 use crate::inference::thresholds::{ASSUMED_TTL, JOIN, LONGEST_TAIL, OUTPUT_LAG, PAUSE_SETTLING};
 use crate::log::{Effect, End, Event, Events, Log, Micros, Request};
-use crate::profile::Lock;
+use crate::profile::{Apart, Lock};
 use crate::verdict::Outcome;
 use crate::work::Work;
 use crate::{Fault, Role};
 
-/// Whether the faults of a run have created the situation that they aim at.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Hit {
-    Yes,
-    No,
-    /// The machine has stalled, which is a fault that is not in the plan.
-    Stalled,
-    /// The fault has also stopped the work.
-    BlockedWork,
-}
-
-/// An error says what in the program has kept the run from hitting.
-pub(super) fn hit(run: &Run<'_>) -> Result<Hit, Outcome> {
+/// An error says what in the program has kept them from hitting.
+pub(super) fn missed_faults(run: &Run<'_>) -> Result<Option<Void>, Outcome> {
     let (log, steps) = (run.log, &run.play.plan.steps);
-    if let Some(turns) = Interleaving::of(run) {
-        return void(&turns).map_or(Ok(Hit::Yes), |void| {
-            Err(Outcome::out_of_reach(format!("{}: {}", turns.schedule, void.reason())))
-        });
-    }
     if run.contention.has_wiped {
-        return Err(Outcome::without_copies(WIPES));
+        return Err(Outcome::without_copies(Apart::Wipes));
     }
     if let Some(obstacle) = escaped_pause(log) {
         return Err(obstacle);
@@ -41,17 +23,17 @@ pub(super) fn hit(run: &Run<'_>) -> Result<Hit, Outcome> {
         let is_hit = (0..steps.len()).all(|index| log.fired(index).is_some())
             && super::two_holders::reach(run)?
             && matches!(log.end, End::CutOff | End::Decided);
-        return Ok(if is_hit { Hit::Yes } else { Hit::No });
+        return Ok((!is_hit).then_some(Void::NotReached));
     };
     let has_had_time = log.end.is_complete() || log.end == End::Decided;
     Ok(if !has_had_time || !(0..steps.len()).all(|index| has_step_hit(run, copy, index)) {
-        Hit::No
+        Some(Void::NotReached)
     } else if log.time_of(|event| matches!(event, Event::WriteBlocked)).is_some() {
-        Hit::BlockedWork
+        Some(Void::BlockedWork)
     } else if is_spoilt_by_any_stall(run) && has_stalled(run, run.lock, log.until) {
-        Hit::Stalled
+        Some(Void::Stalled)
     } else {
-        Hit::Yes
+        None
     })
 }
 

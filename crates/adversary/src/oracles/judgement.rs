@@ -1,7 +1,7 @@
 //! Asks all oracles about a run, and keeps the violations that count.
 
-use super::hit::{Hit, escaped_pause, has_stalled, hit, is_spoilt_by_any_stall};
-use super::void::void;
+use super::hit::{escaped_pause, has_stalled, is_spoilt_by_any_stall};
+use super::void::{Void, void};
 use super::{Basis, ORACLES, Violation, oracle_of};
 use crate::analysis::Run;
 use crate::analysis::activity::Activity;
@@ -15,7 +15,7 @@ use crate::{Fault, Hazard};
 /// What one run proves.
 #[derive(Debug)]
 pub(crate) struct Judgement {
-    pub(crate) hit: Hit,
+    pub(crate) void: Option<Void>,
     /// The violations that count: one for each hazard.
     pub(crate) findings: Vec<(Hazard, Finding)>,
     /// The hazards that the run aims at and that are unknown, or have held with a remark.
@@ -29,13 +29,13 @@ pub(crate) struct Judgement {
 /// Judges a run that has ended.
 pub(crate) fn judge(play: &Play, log: &Log) -> Judgement {
     let run = Run::new(play, log);
-    let hit = hit(&run);
+    let (void, obstacle) = void(&run).unzip();
     let reservations = play.wanted.iter().filter_map(|&hazard| {
-        Some((hazard, hit.clone().err().or_else(|| reservation(hazard, &run))?))
+        Some((hazard, obstacle.clone().flatten().or_else(|| reservation(hazard, &run))?))
     });
     let mut judgement = Judgement {
         reservations: reservations.collect(),
-        hit: hit.unwrap_or(Hit::No),
+        void,
         findings: Vec::new(),
         has_overlap: run.overlaps.first.is_some(),
         // A busy rival leaves by itself.
@@ -78,12 +78,13 @@ impl Judgement {
         // A finding names the lock that its replay must disturb.
         let index = if plan.steps.is_empty() { seen_at } else { run.play.lock };
         let lock = &profile.locks[index];
-        let Violation { hazard, at, key, text, remedy, severity, basis } = violation;
+        let Violation { hazard, at, key, text, remedy, severity, basis, has_stored_key } =
+            violation;
         if !matches!(basis, Basis::Requests | Basis::Schedule) && has_stalled(run, lock, at) {
             if plan.schedule.is_some() {
-                self.hit = Hit::No;
+                self.void = Some(Void::NotReached);
             } else if !is_spoilt_by_any_stall(run) {
-                self.hit = Hit::Stalled;
+                self.void = Some(Void::Stalled);
             }
             return;
         }
@@ -98,8 +99,16 @@ impl Judgement {
         }
         if self.findings.iter().all(|(known, _)| !known.is_like(hazard)) {
             let (plan, timeline) = (plan.clone(), timeline(run, at, &key, &text));
-            let finding =
-                Finding { lock: index, plan, text, timeline, remedy, severity, is_allowed };
+            let finding = Finding {
+                lock: index,
+                plan,
+                text,
+                timeline,
+                remedy,
+                severity,
+                is_allowed,
+                has_stored_key,
+            };
             self.findings.push((hazard, finding));
         }
     }
@@ -110,7 +119,7 @@ fn counts(run: &Run<'_>, hazard: Hazard, basis: Basis) -> bool {
     let Play { plan, wanted, .. } = run.play;
     match basis {
         Basis::Requests | Basis::Copies => true,
-        Basis::Schedule => Interleaving::of(run).is_some_and(|turns| void(&turns).is_none()),
+        Basis::Schedule => void(run).is_none(),
         Basis::Work => escaped_pause(run.log).is_none(),
         Basis::Plan => {
             let last_fault = plan.steps.len().checked_sub(1);

@@ -21,7 +21,7 @@ impl Oracle for KeyPerInstance {
     }
 
     fn requires(&self, _: Hazard, program: Program<'_>) -> Aim {
-        match &program.lock.exclusion {
+        match program.lock.exclusion {
             Exclusion::OwnKeys | Exclusion::Untried => open(),
             Exclusion::Apart(reason) if program.lock.has_fresh_keys => {
                 Err(Outcome::without_copies(reason))
@@ -52,7 +52,7 @@ mod tests {
         case.profile.locks[0].exclusion = Exclusion::OwnKeys;
         case.violated("0 acquire key=job:17, 10 b acquire key=job:18", "job:17, job:18");
         case.held("0 acquire key=job:17, 5 release key=job:17, 10 b acquire key=job:17");
-        case.profile.locks[0].exclusion = Exclusion::Apart("the runs take turns".to_owned());
+        case.profile.locks[0].exclusion = Exclusion::Apart(crate::profile::Apart::TakeTurns);
         case.unknown("0 acquire", "the runs take turns");
     }
 }

@@ -1,7 +1,7 @@
 //! One file for each property. An oracle reads a run, and says that its property is violated, unknown or held.
 //!
-//! To add one, copy `failed_release.rs`, list it below, and name its [`Hazard`]. `judgement` asks all oracles, `hit`
-//! and `void` say whether a run counts, and `requirements` has what oracles need of a program.
+//! To add one, copy `failed_release.rs`, list it below, and name its [`Hazard`]. `judgement` asks all oracles, `void`
+//! says whether a run counts, and `requirements` has what oracles need of a program.
 
 pub(crate) mod hit;
 pub(crate) mod judgement;
@@ -131,6 +131,7 @@ pub(crate) struct Violation {
     remedy: String,
     severity: Severity,
     pub(crate) basis: Basis,
+    has_stored_key: bool,
 }
 
 /// What a violation rests on. That decides in which runs it counts.
@@ -159,6 +160,7 @@ impl Violation {
             remedy: hazard.remedy(),
             severity: hazard.severity(),
             basis: Basis::Plan,
+            has_stored_key: false,
         }
     }
 
@@ -198,7 +200,11 @@ mod tests {
             {
                 let path = file.unwrap().path();
                 let text = fs::read_to_string(&path).unwrap();
-                for module in ["campaign", "scheduler", "runtime", "tokio"] {
+                // The tests of the oracles make up a schedule.
+                let schedule = (!path.ends_with("test_case.rs")).then_some("schedule");
+                for module in
+                    ["campaign", "scheduler", "runtime", "tokio"].into_iter().chain(schedule)
+                {
                     assert!(
                         !text.contains(&format!("{module}::")),
                         "{} uses {module}",

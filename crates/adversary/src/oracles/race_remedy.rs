@@ -1,16 +1,14 @@
-//! What to change after a failed check, as far as the schedule shows it. No verdict depends on this.
+//! What to change after a failed check, as far as the run shows it. No verdict depends on this.
 
 use std::collections::BTreeSet;
 
 use crate::Role;
 use crate::analysis::interleaving::Interleaving;
-use crate::schedule::Turns;
+use crate::log::{Admission, Until};
 use crate::work::shortened;
 
 const SERIAL: &str = "The copies did not overlap. Correct the check, let --setup reset all data, or let the \
     program see that its work is already done: a lock alone does not make a job run once.";
-const FENCE: &str = "Let the write itself fail after a lost key: compare a fencing token or a version in the \
-    same statement, or use a unique constraint or an idempotency key.";
 const ONLY_GRANTED: &str =
     "Do not go on unless the lock was granted, also when the wait for it times out.";
 const GAVE_UP: &str = "One copy was denied the lock, and never got it. Let it wait, or stop without any work. If \
@@ -32,22 +30,23 @@ pub(super) fn one_request(key: &str) -> String {
 }
 
 pub(super) fn race_remedy(turns: &Interleaving<'_>) -> Option<String> {
-    let schedule = turns.schedule;
-    let remedy = if schedule.order == Turns::Serial {
+    let remedy = if let Some((_, disturbance)) = turns.disturbed {
+        disturbance.words().remedy
+    } else if turns.admission == Admission::Serial {
         SERIAL
-    } else if schedule.lost_keys.is_some() {
-        FENCE
     } else if turns.leases().next().is_none() {
         return turns.checked_then_set().map(|key| one_request(key));
-    } else if schedule.outlasts_waiter || turns.has_ignored_denial() {
+    } else if turns.is_held_until(Until::WaitersGiveUp) || turns.has_ignored_denial() {
         ONLY_GRANTED
-    } else if turns.after_denial().is_some() && turns.leases().count() == 1 {
+    } else if turns.after_denials().next().is_some() && turns.leases().count() == 1 {
         GAVE_UP
     } else if has_own_keys(turns) {
         SAME_KEY
     } else if turns.held.is_none() || turns.holds_owner() {
         return None;
-    } else if turns.early_leases().next().is_none() || turns.held?.1.role == Some(Role::Acquire) {
+    } else if turns.early_leases().next().is_none()
+        || turns.held?.1.call.role == Some(Role::Acquire)
+    {
         READ_AGAIN
     } else {
         COMMIT_FIRST

@@ -3,11 +3,11 @@
 use leasehold_history::words::duration;
 
 use super::oracle_of;
-use crate::Hazard;
 use crate::inference::thresholds::{STEPS, TTLS_IN_A_RUN};
 use crate::log::{Micros, SECOND};
 use crate::profile::{Lock, Profile};
 use crate::verdict::Outcome;
+use crate::{Disturbance, Hazard};
 
 pub(crate) const ONLY_COPIES: &str = "only copies can test this form of lock";
 
@@ -132,7 +132,8 @@ impl Program<'_> {
             return ends_too_soon(needed);
         }
         let harness = &self.profile.harness;
-        let hint = match (harness.has_check(), harness.loses_lock || self.profile.is_service()) {
+        let loses_lock = harness.disturbances.contains(&Disturbance::LoseLock);
+        let hint = match (harness.has_check(), loses_lock || self.profile.is_service()) {
             (true, false) => "if your data must survive a lost lock, add --lose-lock",
             _ => self.profile.more_evidence(),
         };

@@ -11,9 +11,8 @@ use super::requirements::{Aim, ONLY_COPIES, Program, open};
 use super::{Basis, Oracle, Violation};
 use crate::Hazard;
 use crate::analysis::interleaving::Interleaving;
-use crate::log::{Key, KeyUse, Operation};
+use crate::log::{Key, KeyUse, Operation, Until};
 use crate::profile::Exclusion;
-use crate::schedule::Turns;
 use crate::verdict::Outcome;
 use crate::work::shortened;
 
@@ -25,7 +24,7 @@ impl Oracle for StaleRead {
     }
 
     fn requires(&self, _: Hazard, Program { lock, .. }: Program<'_>) -> Aim {
-        match &lock.exclusion {
+        match lock.exclusion {
             _ if lock.is_opaque => Err(Outcome::out_of_reach(ONLY_COPIES)),
             _ if !lock.has_early_read => Err(Outcome::clean()),
             Exclusion::Apart(reason) => Err(Outcome::without_copies(reason)),
@@ -34,7 +33,7 @@ impl Oracle for StaleRead {
     }
 
     fn race(&self, turns: &Interleaving<'_>) -> Option<Violation> {
-        let (held, _) = turns.held.filter(|_| turns.schedule.order == Turns::HoldAttempt)?;
+        let (held, _) = turns.held.filter(|_| turns.is_held_until(Until::OthersHadLock))?;
         let lease = turns.run.first().leases(turns.run.play.lock).next()?;
         let is_own = |index| turns.actor(index) == Some(0);
         let mut by_key: BTreeMap<&Key, Vec<(usize, &KeyUse)>> = BTreeMap::new();

@@ -14,7 +14,7 @@ use crate::inference::words::{COMPLAINTS, TIMEOUTS, is_about_lease};
 use crate::log::{Effect, Entry, Events, Log, Micros, NEVER, Request};
 use crate::profile::Profile;
 use crate::secrets::masked;
-use crate::verdict::{Outcome, STORED_KEY};
+use crate::verdict::Outcome;
 use crate::work::{Recogniser, shortened};
 use crate::{Fault, Hazard, Role};
 
@@ -91,7 +91,11 @@ fn prompt_harm(profile: &Profile, copy: &Activity<'_>) -> Option<Violation> {
         if let Some(stray) = strays.next_if(|stray| stray.entry == index) {
             last_stray = at;
             if stray.request.effect() == Effect::Added {
-                return found(at, &stray.request.key, STORED_KEY);
+                let text = "a renewal stored the key again after the release";
+                return Some(Violation {
+                    has_stored_key: true,
+                    ..found(at, &stray.request.key, text)?
+                });
             }
             if let Some(release) = release_before(copy, stray).filter(|_| is_refused(&stray)) {
                 listening = Some((&release.key, release.replied.unwrap_or(NEVER)));

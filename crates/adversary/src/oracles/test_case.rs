@@ -11,7 +11,7 @@
 //! | `steal renew#1` | a fault, as in a plan |
 //! | `resume`, `stall`, `flush` | a pause ends, the machine has stalled, the program empties its server |
 //! | `read KEY`, `write KEY`, `update KEY` | a call on data; `KEY.1` is a field of a hash |
-//! | `hold`, `unhold`, `hang_up`, `verify CODE` | in a schedule: its hold, a timeout, and the end of the run |
+//! | `hold`, `hold long`, `unhold`, `hang_up`, `verify CODE` | in a schedule: its hold, a timeout, and the end of the run |
 //! | `exit CODE` | the end of the run; otherwise it is cut off after its last item |
 //!
 //! A request may have `key=NAME`, `ttl=MS` or `ttl=none`, `sent=MS` and `replied=MS`. It is `futile` if it changes
@@ -19,18 +19,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::hit::Hit;
 use super::judgement::judge;
 use super::requirements::{Aim, Program};
 use crate::inference::baseline::Baseline;
 use crate::inference::{Hints, learn};
 use crate::log::{
-    Call, End, Entry, Event, Events, Key, KeyUse, Log, Logged, MS, Micros, NEVER, Operation,
-    Release, Request, SECOND, Scheduling, Stored, Token, Verified, tokens,
+    Admission, Call, End, Entry, Event, Events, Held, HoldEnd, Key, KeyUse, Log, Logged, MS,
+    Micros, NEVER, Operation, Request, SECOND, Scheduling, Stored, Token, Until, Verified, tokens,
 };
 use crate::play::Play;
 use crate::profile::{Exclusion, Profile};
-use crate::schedule::Turns;
+use crate::schedule::Target;
 use crate::verdict::{Outcome, Verdict};
 use crate::{Fault, Hazard, Plan, Role, Schedule, Step};
 
@@ -71,7 +70,7 @@ impl Case {
     /// A silent program that reads and writes `n` under its lock, in a schedule with a hold.
     pub(super) fn with_hold(hazard: Hazard) -> Case {
         let mut case =
-            Case { schedule: Some(Schedule::new(Turns::HoldAttempt, 0)), ..Case::silent(hazard) };
+            Case { schedule: Some(Schedule::hold(Target::Attempt, 0)), ..Case::silent(hazard) };
         let alone = Script::read(1, "0 acquire, 1 read n, 2 write n, 3 release").log;
         case.profile.baselines.fill(Baseline::new(&case.profile.locks, &alone, &alone));
         case.profile.locks[0].has_early_read = true;
@@ -120,7 +119,7 @@ impl Case {
         Ok(match (finding, reservation) {
             (Some((_, finding)), _) => Outcome::new(Verdict::Found, &finding.text, ""),
             (None, Some(unknown)) if unknown.verdict != Verdict::Clean => unknown,
-            _ if judgement.hit == Hit::Yes => usual,
+            _ if judgement.void.is_none() => usual,
             _ => Outcome::new(Verdict::Inconclusive, "", ""),
         })
     }
@@ -185,8 +184,15 @@ impl Script {
             ("read", key) => call(item, key, Operation::Read),
             ("write", key) => call(item, key, Operation::Overwrite),
             ("update", key) => call(item, key, Operation::Update),
-            ("hold", _) => Event::Scheduled(Scheduling::Held(Box::default())),
-            ("unhold", _) => Event::Scheduled(Scheduling::Released(Release::Ended)),
+            ("hold", how) => {
+                let until = if how == "long" { Until::WaitersGiveUp } else { Until::OthersHadLock };
+                let held = Box::new(Held { call: Call::default(), is_reply: false, until });
+                let began = Scheduling::Began { admission: Admission::Free, leader: 0 };
+                return [began, Scheduling::Held(held), Scheduling::Reached]
+                    .map(Event::Scheduled)
+                    .to_vec();
+            }
+            ("unhold", _) => Event::Scheduled(Scheduling::HoldEnded(HoldEnd::Ended)),
             ("hang_up", _) => Event::GaveUp,
             ("verify", code) => {
                 self.log.end = End::Decided;

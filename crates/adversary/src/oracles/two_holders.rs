@@ -26,10 +26,8 @@ use super::{Basis, Oracle, Violation};
 use crate::analysis::Run;
 use crate::analysis::interleaving::Interleaving;
 use crate::analysis::overlap::{Overlap, Overlaps, Stretch};
-use crate::inference::exclusion::{CLEARS, NO_ATTEMPT};
-use crate::log::{Events, Micros};
-use crate::profile::{Exclusion, Sample};
-use crate::schedule::Turns;
+use crate::log::{Admission, Events, Micros};
+use crate::profile::{Apart, Exclusion, Sample};
 use crate::verdict::Outcome;
 use crate::work::quoted;
 use crate::{Fault, Hazard};
@@ -55,14 +53,14 @@ impl Oracle for TwoHolders {
             };
             Outcome { hint, is_out_of_reach: profile.is_suite || profile.is_service(), ..doubt }
         });
-        match &lock.exclusion {
-            Exclusion::Apart(reason) if reason == CLEARS => Err(Outcome::doubt(reason, KEEP_KEY)),
+        match lock.exclusion {
+            Exclusion::Apart(why @ Apart::Clears) => Err(Outcome::doubt(why.reason(), KEEP_KEY)),
             // Two copies never compete: for example, the lock is a shared one, or they flush each other's keys.
             Exclusion::Apart(reason) => Err(Outcome {
                 is_out_of_reach: true,
                 ..after_release.unwrap_or(Outcome::without_copies(reason))
             }),
-            Exclusion::OwnKeys => Err(Outcome::without_copies("each has keys of its own")),
+            Exclusion::OwnKeys => Err(Outcome::without_copies(Apart::OwnKeys)),
             _ if !lock.has_work() && !work.trails => {
                 Err(after_release.unwrap_or(program.no_work()))
             }
@@ -97,7 +95,7 @@ impl Oracle for TwoHolders {
             .overlaps
             .first
             .as_ref()
-            .filter(|_| turns.schedule.order == Turns::Lockstep && !run.contention.has_wiped)?;
+            .filter(|_| turns.admission == Admission::Lockstep && !run.contention.has_wiped)?;
         let remedy =
             turns.checked_then_set().filter(|_| run.lock.is_opaque).map(|key| one_request(key));
         Some(violation(run, overlap).advising(remedy))
@@ -198,7 +196,7 @@ pub(super) fn reach(run: &Run<'_>) -> Result<bool, Outcome> {
     let is_paused = run.play.plan.has(Fault::Pause);
     let is_cut_off = run.play.plan.has(Fault::Partition);
     if run.attempt().is_none() {
-        Err(Outcome::without_copies(NO_ATTEMPT))
+        Err(Outcome::without_copies(Apart::NoAttempt))
     } else if let Overlaps { first: None, of_other_jobs: Some(overlap) } = &run.overlaps {
         // Only if the key is unknown, so that nothing but the lines tells the job.
         let doubt = "their lines name different things, so those may be different jobs";

@@ -8,7 +8,7 @@ use super::race_remedy::race_remedy;
 use super::{Basis, Oracle, Violation};
 use crate::Hazard;
 use crate::analysis::interleaving::Interleaving;
-use crate::log::Verified;
+use crate::log::{Until, Verified};
 use crate::secrets::masked;
 
 pub(super) struct Verify;
@@ -22,7 +22,7 @@ impl Oracle for Verify {
         let log = turns.run.log;
         let Verified { code, output } =
             log.verified.as_ref().filter(|verified| verified.code != 0)?;
-        if turns.schedule.outlasts_waiter && !turns.has_ignored_denial() {
+        if turns.is_held_until(Until::WaitersGiveUp) && !turns.has_ignored_denial() {
             return None;
         }
         let said: Vec<String> =
@@ -64,10 +64,11 @@ mod tests {
 
     #[test]
     fn a_long_hold_convicts_only_a_waiter_that_goes_on() {
-        let mut case = Case::with_hold(Hazard::VerifyFailed);
-        case.schedule.as_mut().unwrap().outlasts_waiter = true;
+        let case = Case::with_hold(Hazard::VerifyFailed);
         let run = |waiter| {
-            format!("0 acquire, 1 hold, 2 b acquire, {waiter}, 10 unhold, 11 release, 20 verify 1")
+            format!(
+                "0 acquire, 1 hold long, 2 b acquire, {waiter}, 10 unhold, 11 release, 20 verify 1"
+            )
         };
         case.violated(&run("3 b read n, 4 b write n"), "");
         case.held(&run("3 b read n, 4 b write audit"));

@@ -1,14 +1,20 @@
-//! Whether a schedule counts. A void one neither convicts nor acquits.
+//! Whether a run counts. Only one that does can make a hazard clean, or convict by the user's check.
 
+use super::hit::missed_faults;
+use crate::analysis::Run;
 use crate::analysis::interleaving::Interleaving;
 use crate::analysis::ledger::Lease;
-use crate::log::{End, Event, Events, Release, Scheduling};
-use crate::schedule::Turns;
+use crate::log::{Admission, End, Event, Events, HoldEnd, Scheduling};
+use crate::verdict::Outcome;
 
-/// Why a schedule is void.
+/// Why a run does not count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Void {
+    /// It has not come to the situation that its plan aims at.
     NotReached,
+    /// A stall is a fault that is not in the plan.
+    Stalled,
+    BlockedWork,
     Lease,
     Timeout,
     Unfinished,
@@ -20,6 +26,8 @@ impl Void {
     pub(crate) fn reason(self) -> &'static str {
         match self {
             Void::NotReached => "it was not reached",
+            Void::Stalled => "the machine stalled",
+            Void::BlockedWork => "the work shares the lock's connection, so it stops with it",
             Void::Lease => "the hold outlasted the lease",
             Void::Timeout => "the hold outlasted a timeout of the program",
             Void::Unfinished => "a copy did not end",
@@ -36,6 +44,8 @@ impl Void {
             Void::FollowerFailed => {
                 "let two copies run side by side, each on its own $LEASEHOLD_PORT"
             }
+            Void::Stalled => "use a longer TTL in the test",
+            Void::BlockedWork => "give the lock a connection of its own",
             Void::Lease => "use a longer TTL in the test, such as 60s",
             Void::Timeout => {
                 "give the program's requests a longer timeout in the test, such as 10s"
@@ -47,51 +57,51 @@ impl Void {
     }
 }
 
-/// For a run that has ended.
-pub(crate) fn void(turns: &Interleaving<'_>) -> Option<Void> {
-    let (log, schedule) = (turns.run.log, turns.schedule);
-    let is_reached = match schedule.order {
-        Turns::Serial => true,
-        Turns::Lockstep => {
-            log.time_of(|event| matches!(event, Event::Scheduled(Scheduling::Paired))).is_some()
-        }
-        Turns::HoldAttempt | Turns::HoldRequest(_) | Turns::HoldReply(_) => turns.held.is_some(),
+/// For a run that has ended. The outcome is that of the hazards which it aims at, if the cause lies in the program.
+pub(super) fn void(run: &Run<'_>) -> Option<(Void, Option<Outcome>)> {
+    let Some(schedule) = &run.play.plan.schedule else {
+        return match missed_faults(run) {
+            Ok(void) => Some((void?, None)),
+            Err(obstacle) => Some((Void::NotReached, Some(obstacle))),
+        };
     };
-    let is_cut_short =
-        matches!(turns.released, Some((_, Release::TimeUp))) && schedule.control.is_none();
-    if has_timed_out(turns) || (0..2).any(|copy| has_failed_after_waiting(turns, copy)) {
+    let void = of_schedule(&Interleaving::new(run))?;
+    Some((void, Some(Outcome::out_of_reach(format!("{schedule}: {}", void.reason())))))
+}
+
+fn of_schedule(turns: &Interleaving<'_>) -> Option<Void> {
+    let overlaps = turns.admission != Admission::Serial;
+    let mut copies = 0..turns.run.copies.len();
+    if has_timed_out(turns) || copies.any(|copy| has_failed_after_waiting(turns, copy)) {
         Some(Void::Timeout)
-    } else if !is_reached {
+    } else if !turns.is_reached {
         Some(Void::NotReached)
-    } else if has_follower_failed(turns) {
+    } else if turns.followers().any(|copy| has_failed_at_start(turns, copy)) {
         Some(Void::FollowerFailed)
-    } else if schedule.order != Turns::Serial && has_outlasted_lease(turns) {
+    } else if (overlaps || turns.held.is_some()) && has_outlasted_lease(turns) {
         Some(Void::Lease)
     } else {
-        (log.end != End::Decided || is_cut_short).then_some(Void::Unfinished)
+        let is_cut_short = overlaps && turns.has_hold_ended(HoldEnd::TimeUp);
+        (turns.run.log.end != End::Decided || is_cut_short).then_some(Void::Unfinished)
     }
 }
 
 /// A timeout shows if the client closes its connection, or fails while it is held. The campaign finds other
-/// timeouts with a control run.
+/// timeouts with a run in which no other copy meets the hold.
 fn has_timed_out(turns: &Interleaving<'_>) -> bool {
-    let exit = turns.exit(turns.schedule.leader());
-    let has_failed = exit
-        .zip(turns.hold())
-        .is_some_and(|((at, code), (_, until))| at < until && code != Some(0));
-    has_failed || turns.run.log.time_of(|event| matches!(event, Event::GaveUp)).is_some()
+    let exit = turns.exit(turns.leader).zip(turns.hold());
+    exit.is_some_and(|((at, code), (_, until))| at < until && code != Some(0))
+        || turns.run.log.time_of(|event| matches!(event, Event::GaveUp)).is_some()
 }
 
-/// Whether a copy has waited long for its turn, and has then failed without a denial or a lost key. A late start
+/// Whether a copy has waited long for its turn, and has then failed without a denial or a disturbance. A late start
 /// spares it that wait. Lockstep has none, but the holds stand for it if it has only missed something.
 fn has_failed_after_waiting(turns: &Interleaving<'_>, copy: usize) -> bool {
-    let (log, schedule) = (turns.run.log, turns.schedule);
-    let own = log.of_copy(copy);
-    let matters = schedule.call().is_some()
-        || log.verified.as_ref().is_some_and(|verified| verified.code != 0);
-    let has_lost_key = schedule.lost_keys.is_some() && copy == schedule.leader();
-    matters
-        && !has_lost_key
+    let (log, own) = (turns.run.log, turns.run.log.of_copy(copy));
+    let is_explained =
+        turns.disturbed.is_some_and(|(hit, by)| hit == copy && by.behaviour().explains_failure());
+    (turns.admission != Admission::Lockstep || log.has_failed_verify())
+        && !is_explained
         && !turns.run.profile.is_service()
         && own.time_of(|event| matches!(event, Event::Scheduled(Scheduling::KeptWaiting))).is_some()
         && turns.exit(copy).is_some_and(|(_, code)| code != Some(0))
@@ -99,11 +109,10 @@ fn has_failed_after_waiting(turns: &Interleaving<'_>, copy: usize) -> bool {
 }
 
 /// Whether it has failed during the hold without any of its usual requests, as it would at a port that is in use.
-fn has_follower_failed(turns: &Interleaving<'_>) -> bool {
-    let follower = turns.schedule.follower();
-    matches!(turns.released, Some((_, Release::Ended)))
+fn has_failed_at_start(turns: &Interleaving<'_>, follower: usize) -> bool {
+    turns.has_hold_ended(HoldEnd::Ended)
         && turns.exit(follower).is_some_and(|(_, code)| code != Some(0))
-        && !turns.run.profile.baselines[follower].counts.is_empty()
+        && !turns.run.profile.baseline(follower).counts.is_empty()
         && turns.entries_of(follower).all(|entry| entry.event.call().is_none())
 }
 

@@ -1,7 +1,7 @@
 //! Decides which message is held, changed or released, and when a run ends. No I/O.
 //!
-//! A run has one [`Scheduler`] for all its copies, so that it can order their messages. To add one, copy
-//! `undisturbed.rs`, and choose it in [`Order::scheduler`].
+//! A run has one [`Scheduler`] for all its copies, so that it can order their messages. There are three: for
+//! undisturbed runs, for faults and for schedules.
 
 pub(crate) mod faults;
 mod message;
@@ -86,9 +86,7 @@ impl Order {
 
     /// Whether a copy is started only by [`Control::Restart`].
     pub fn defers(&self, copy: usize) -> bool {
-        self.schedule().is_some_and(|schedule| {
-            copy == schedule.follower() && schedule.defers_follower(&self.harness)
-        })
+        self.schedule().is_some_and(|schedule| schedule.defers(copy, &self.harness))
     }
 
     /// Whether the user's checks judge the run.
@@ -116,7 +114,7 @@ impl Order {
                 length: self.length,
                 has_server: self.harness.has_server,
             }),
-            (Some(play), Some(schedule)) => schedules::scheduler(play, schedule),
+            (Some(play), Some(schedule)) => Box::new(schedules::Interleaver::new(play, schedule)),
             (Some(play), None) => Box::new(faults::Faults::new(play.clone(), self.keeps_traffic)),
         }
     }

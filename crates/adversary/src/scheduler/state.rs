@@ -1,9 +1,9 @@
 //! A run in progress: what a scheduler can see of it, and ask of the runtime.
 
-use crate::MAX_NODES;
-use crate::analysis::ledger::Ledger;
-use crate::log::{End, Entry, Event, Key, Log, MS, Micros, Request};
+use crate::analysis::ledger::{Lease, Ledger};
+use crate::log::{End, Entry, Event, Key, Log, MS, Micros, Request, Scheduling};
 use crate::profile::Lock;
+use crate::{Disturbance, MAX_NODES};
 
 /// How often a scheduler looks whether what it waits for has happened.
 const POLL: Micros = 4 * MS;
@@ -132,6 +132,16 @@ impl RunState {
         self.log.entries.len() - 1
     }
 
+    /// Logs what the scheduler has done.
+    pub(crate) fn note(&mut self, copy: usize, what: Scheduling) {
+        self.record(copy, Event::Scheduled(what));
+    }
+
+    /// Those of all copies.
+    pub(crate) fn leases(&self) -> impl Iterator<Item = &Lease> {
+        self.copies.iter().flat_map(|copy| &copy.ledger.leases)
+    }
+
     /// Changes the requests that were recorded at these indices.
     pub(crate) fn amend(&mut self, entries: &[usize], change: impl Fn(&mut Request)) {
         for index in entries {
@@ -184,8 +194,9 @@ impl RunState {
         self.actions.push(Action::Outage { id: self.copies[copy].id, node, outage });
     }
 
-    /// Deletes the key of a logged call at all servers.
-    pub(crate) fn remove_key(&mut self, key: Key) {
+    /// Deletes the key of a logged call at all servers, which ends the lease that this copy has on it.
+    pub(crate) fn remove_key(&mut self, copy: usize, by: Disturbance, key: Key) {
+        self.note(copy, Scheduling::Disturbed { by, key: key.clone() });
         self.actions.push(Action::RemoveKey(key));
     }
 

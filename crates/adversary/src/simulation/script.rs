@@ -13,7 +13,7 @@
 //! | `port` | it fails if another copy is running |
 //! | `accept` | a web server waits until it has finished the other request |
 //! | `& ITEM`, `join` | runs an item on another thread and connection; waits for those |
-//! | `if CONDITION ITEM` | `denied`; `unset`, if it has loaded 0; `first`, `early` or a number, for that of the run |
+//! | `if CONDITION ITEM` | `denied`, `waited`; `unset`, if it has loaded 0; `first`, `early` or a number, for that of the run |
 
 use std::rc::Rc;
 
@@ -44,6 +44,7 @@ pub(super) struct Thread {
     key: &'static str,
     token: Token,
     is_denied: bool,
+    has_waited: bool,
     loaded: usize,
 }
 
@@ -59,6 +60,7 @@ impl Thread {
             key: "lock:job",
             token: connection,
             is_denied: false,
+            has_waited: false,
             loaded: 0,
         }
     }
@@ -130,6 +132,7 @@ impl Thread {
     fn holds(&self, condition: &str) -> bool {
         match condition {
             "denied" => self.is_denied,
+            "waited" => self.has_waited,
             "unset" => self.loaded == 0,
             "first" => self.world.number == 0,
             "early" => self.world.number < EARLY_RUNS,
@@ -162,6 +165,7 @@ impl Thread {
             if !self.is_denied || number == tries {
                 break;
             }
+            self.has_waited = true;
             self.world.sleep(POLL).await;
         }
         Ok(())
@@ -285,12 +289,11 @@ impl Thread {
                 };
                 scheduler.decide(&message, run)
             });
-            match decision {
-                _ if has_hung_up => return Err(1),
-                Decision::Hold(until) => self.world.sleep(until - self.world.now()).await,
-                Decision::Reset => return Err(1),
-                decision => return Ok(decision),
+            if has_hung_up || decision == Decision::Reset {
+                return Err(1);
             }
+            let Decision::Hold(until) = decision else { return Ok(decision) };
+            self.world.sleep(until - self.world.now()).await;
         }
     }
 }

@@ -5,12 +5,14 @@
 
 use std::fmt::Write;
 
-use expect_test::expect_file;
+use expect_test::{expect, expect_file};
 
 use super::Program;
-use crate::log::{Entry, Event, Log, MS, SECOND, Scheduling};
+use crate::log::{Admission, Entry, Event, Log, MS, SECOND, Scheduling};
+use crate::oracles::judgement::judge;
+use crate::schedule::{CallId, Target};
 use crate::verdict::{Outcome, Refusal, Results, Scope, Verdict};
-use crate::{Hazard, Order, PlanFile, Task};
+use crate::{Disturbance, Hazard, Order, Plan, PlanFile, Player, Schedule, Task};
 
 const CORRECT: &str = "lock, load, store, unlock";
 const LATE_WRITE: &str = "lock, load, unlock, store";
@@ -32,6 +34,17 @@ impl Program {
         Tested { results, runs }
     }
 
+    /// The story of one more schedule after a whole test, and whether the check has failed in it.
+    fn play(self, schedule: Schedule) -> String {
+        crate::test(&self, &self.options).unwrap();
+        let runs = std::mem::take(&mut *self.runs.lock().unwrap());
+        let (mut order, _) = runs.into_iter().rfind(|(order, _)| order.is_checked()).unwrap();
+        order.play.as_mut().unwrap().plan = Plan::scheduled(schedule);
+        let log = Player::play(&self, &order, &mut || ()).unwrap();
+        assert_eq!(judge(order.play.as_ref().unwrap(), &log).void, None);
+        story(&(order, log)).unwrap()
+    }
+
     fn replaying(self, plan: PlanFile) -> Program {
         let plan = plan.to_string().parse().unwrap();
         self.with(|program| program.options.task = Task::Replay(vec![plan]))
@@ -42,7 +55,7 @@ impl Program {
     }
 
     fn losing_lock(self) -> Program {
-        self.with(|program| program.options.harness.loses_lock = true)
+        self.with(|program| program.options.harness.disturbances = vec![Disturbance::LoseLock])
     }
 
     fn once(self, expression: &str) -> Program {
@@ -55,18 +68,19 @@ impl Program {
 
 fn story((order, log): &(Order, Log)) -> Option<String> {
     let mut line = format!("{}:", order.schedule()?);
+    let is_in_step = order.schedule()?.admission == Admission::Lockstep;
     for Entry { at, copy, event } in &log.entries {
-        let words = match event {
-            Event::Admitted => "in".to_owned(),
-            Event::GaveUp => "hangs up".to_owned(),
-            Event::Shutdown => "SIGTERM".to_owned(),
-            Event::Exited(Some(code)) => format!("exits {code}"),
-            Event::Exited(None) => "is killed".to_owned(),
-            Event::Scheduled(Scheduling::Held(_)) => "held".to_owned(),
-            Event::Scheduled(Scheduling::Released(why)) => format!("let go ({why:?})"),
-            Event::Scheduled(Scheduling::KeyLost(key)) => format!("loses {key}"),
-            Event::Scheduled(Scheduling::Paired) => "paired".to_owned(),
-            Event::Scheduled(Scheduling::KeptWaiting) => "kept waiting".to_owned(),
+        let words = match (event, event.scheduling()) {
+            (Event::Admitted, _) => "in".to_owned(),
+            (Event::GaveUp, _) => "hangs up".to_owned(),
+            (Event::Shutdown, _) => "SIGTERM".to_owned(),
+            (Event::Exited(Some(code)), _) => format!("exits {code}"),
+            (Event::Exited(None), _) => "is killed".to_owned(),
+            (_, Some(Scheduling::Held(_))) => "held".to_owned(),
+            (_, Some(Scheduling::HoldEnded(why))) => format!("let go ({why:?})"),
+            (_, Some(Scheduling::Disturbed { key, .. })) => format!("loses {key}"),
+            (_, Some(Scheduling::Reached)) if is_in_step => "paired".to_owned(),
+            (_, Some(Scheduling::KeptWaiting)) => "kept waiting".to_owned(),
             _ => continue,
         };
         write!(line, " {} {} {words},", at / MS, ["A", "B", "C", "D"][*copy]).unwrap();
@@ -340,4 +354,40 @@ fn a_run_without_a_match_does_not_count() {
             .once("paid")
             .test("no_match");
     tested.is_refused("nothing matched --once");
+}
+
+fn hold(request: &str, copy: usize) -> Schedule {
+    let id = CallId { server: "Redis".to_owned(), request: request.to_owned(), number: 1 };
+    Schedule::hold(Target::Request(id), copy)
+}
+
+#[test]
+fn any_number_of_copies_take_turns_go_in_step_and_wait_for_a_hold() {
+    let play = |schedule| Program::new(CORRECT).play(Schedule { copies: 4, ..schedule });
+    let schedules = [
+        Schedule::new(Admission::Serial, 0),
+        Schedule::new(Admission::Lockstep, 0),
+        hold("SET count", 0),
+        Schedule { admission: Admission::Late, ..hold("SET NX lock:job", 2) },
+    ];
+    expect![[r#"
+        one copy after the other: 0 A in, 14 A exits 0, 20 B in, 34 B exits 0, 40 C in, 54 C exits 0, 60 D in, 74 D exits 0, 80 Decided
+        lockstep: 10 A in, 10 B in, 10 C in, 10 D in, 10 A paired, 32 A exits 0, 69 B exits 0, 120 C exits 0, 171 D exits 0, 180 Decided
+        hold "SET count" #1 at Redis: 10 A in, 16 A held, 60 B in, 60 C in, 60 D in, 120 A let go (Denied(0)), 122 A exits 0, 168 B exits 0, 219 C exits 0, 270 D exits 0, 280 Decided
+        hold "SET NX lock:job" #1 at Redis: 0 C in, 10 C held, 60 A in, 60 B in, 60 D in, 74 A exits 0, 125 B exits 0, 176 D exits 0, 180 C let go (Ended), 186 C exits 0, 200 Decided
+    "#]].assert_eq(&schedules.map(play).concat());
+}
+
+#[test]
+fn a_second_rule_holds_one_waiter_while_the_rest_run() {
+    let rules = [hold("SET count", 0).rules, hold("SET count", 1).rules].concat();
+    let schedule = Schedule { copies: 3, rules, ..Schedule::new(Admission::Gated, 0) };
+    // A waiter only waits for its turn, and then works without the lock.
+    let faulty = "lock, if waited unlock, load, store, unlock";
+    let stories = [CORRECT, faulty].map(|script| Program::new(script).play(schedule.clone()));
+    assert_eq!(stories.each_ref().map(|story| story.contains("check fails")), [false, true]);
+    expect![[r#"
+        hold "SET count" #1 at Redis, then hold "SET count" #1 at Redis: 10 A in, 16 A held, 60 B in, 60 C in, 120 A let go (Denied(0)), 122 A exits 0, 166 B held, 260 B let go (Denied(0)), 264 B exits 0, 306 C exits 0, 320 Decided
+        hold "SET count" #1 at Redis, then hold "SET count" #1 at Redis: 10 A in, 16 A held, 60 B in, 60 C in, 120 A let go (Denied(0)), 122 A exits 0, 167 B held, 205 C exits 0, 220 B let go (Ended), 225 B exits 0, 240 Decided, check fails
+    "#]].assert_eq(&stories.concat());
 }

@@ -49,6 +49,7 @@ pub(super) struct World {
 }
 
 impl World {
+    #[expect(clippy::disallowed_methods, reason = "the clock is paused")]
     pub(super) fn play(program: &Program, order: &Order, number: usize) -> Log {
         let mut builder = tokio::runtime::Builder::new_current_thread();
         let runtime = builder.enable_time().start_paused(true).build().unwrap();

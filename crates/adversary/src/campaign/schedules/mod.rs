@@ -14,11 +14,11 @@ use super::runner::{Player, Progress};
 use super::tally::{ROUNDS, interrupted};
 use super::{Campaign, Task};
 use crate::inference::baseline::{Baseline, calls, solo};
-use crate::log::{End, Event, Events, Log, REDIS, is_readable};
+use crate::log::{Admission, End, Event, Events, Log, REDIS, is_readable};
 use crate::oracles::once::once_matches;
 use crate::oracles::void::Void;
 use crate::profile::Lock;
-use crate::schedule::{CallId, Turns};
+use crate::schedule::CallId;
 use crate::verdict::{Outcome, Refusal, Results, Scope};
 use crate::{Hazard, PlanFile, Schedule};
 use points::{HoldPoint, points};
@@ -27,43 +27,48 @@ use search::Search;
 impl<P: Player> Campaign<'_, P> {
     /// Adds the outcomes of the user's checks to `results`, whose profile has all keys that may be locks. Returns the
     /// patterns of those that have turned a copy away.
-    pub(super) fn schedules(
-        &self,
-        logs: &[Log],
-        results: &mut Results,
-    ) -> Result<Vec<String>, Refusal> {
-        let [first, .., second] = logs else { return Ok(Vec::new()) };
+    pub(super) fn schedules(&self, logs: &[Log], results: &mut Results) -> Vec<String> {
+        let is_checked = match &self.options.task {
+            Task::Replay(files) => files.iter().any(|file| file.hazard.is_users_check()),
+            Task::Scenarios | Task::Explore(_) => self.options.harness.has_check(),
+        };
+        let ([first, .., second], true, None) = (logs, is_checked, &results.refusal) else {
+            return Vec::new();
+        };
         if results.profile.locks.is_empty() {
             // A play and a finding have a lock, but a schedule needs none.
             results.profile.locks.push(Lock { is_opaque: true, ..Lock::default() });
         }
-        let mut search = Search::new(&self.runner, results.profile.clone());
-        let points = self.serial_runs(&mut search, first, second, &mut results.output)?;
-        let lost_keys = self.options.harness.loses_lock.then_some(&self.options.keys[..]);
-        if let Task::Replay(files) = &self.options.task {
-            for (index, file) in
-                files.iter().enumerate().filter(|(_, file)| file.hazard.is_users_check())
-            {
-                let outcome = self.replay_schedule(&mut search, file, &points, lost_keys)?;
-                results.outcomes.insert((file.hazard, Scope::Plan(index)), outcome);
-            }
-            // A fix for one check may have broken the other.
-            search.seen.retain(|hazard, _| files.iter().all(|file| file.hazard != *hazard));
-            results.add(search.seen);
-        } else {
+        let mut search = Search::new(self, results.profile.clone());
+        let points = self.serial_runs(&mut search, first, second, &mut results.output);
+        results.refusal = points.and_then(|it| self.decide(&mut search, &it, results)).err();
+        results.coverage = results.refusal.is_none().then_some(search.coverage);
+        search.contended.iter().map(|lock| search.profile.locks[*lock].pattern.clone()).collect()
+    }
+
+    fn decide(
+        &self,
+        search: &mut Search<'_, P>,
+        points: &[HoldPoint],
+        results: &mut Results,
+    ) -> Result<(), Refusal> {
+        let Task::Replay(files) = &self.options.task else {
             if !search.is_over() {
-                search.play_all(&points, lost_keys);
+                search.play_all(points, &self.options.harness.disturbances, &self.options.keys);
             }
             for hazard in self.options.harness.hazards() {
-                results.add([(hazard, self.outcome_of(&search, hazard)?)]);
+                results.add([(hazard, self.outcome_of(search, hazard)?)]);
             }
+            return Ok(());
+        };
+        for (index, file) in files.iter().enumerate().filter(|(_, it)| it.hazard.is_users_check()) {
+            let outcome = self.replay_schedule(search, file, points)?;
+            results.outcomes.insert((file.hazard, Scope::Plan(index)), outcome);
         }
-        results.coverage = Some(search.coverage);
-        Ok(search
-            .contended
-            .iter()
-            .map(|lock| search.profile.locks[*lock].pattern.clone())
-            .collect())
+        // A fix for one check may have broken the other.
+        search.seen.retain(|hazard, _| files.iter().all(|file| file.hazard != *hazard));
+        results.add(search.seen.clone());
+        Ok(())
     }
 
     /// Learns what each command does alone, and returns its holds. After a refusal, `output` has the lines that tell.
@@ -83,10 +88,10 @@ impl<P: Player> Campaign<'_, P> {
         search.profile.baselines.fill(Baseline::new(&search.profile.locks, second, second));
         let mut all = Vec::new();
         for leader in leaders.rev() {
-            let serial = Schedule::new(Turns::Serial, leader);
+            let serial = Schedule::new(Admission::Serial, leader);
             let earlier = (leader == 1).then(|| search.run(serial.clone()).log);
             let earlier = earlier.as_ref().unwrap_or(second);
-            let trial = search.play(&serial);
+            let mut trial = search.play(&serial);
             if let Some(end) = failure(&trial.log, leader) {
                 *output =
                     telling_output(&[Log { entries: solo(&trial.log).to_vec(), ..trial.log }]);
@@ -113,7 +118,7 @@ impl<P: Player> Campaign<'_, P> {
                     void.hint(),
                 ));
             }
-            search.confirm(&trial, ROUNDS);
+            search.confirm(&mut trial, ROUNDS);
             all.extend(points(leader, earlier, &trial.log));
             self.runner.player.show(Progress::Done);
         }
@@ -124,11 +129,11 @@ impl<P: Player> Campaign<'_, P> {
         search.coverage.notes.extend(unused.map(|variable| {
             format!("no request went through {variable}; does the program read that variable?")
         }));
-        all.sort_by_key(|point| (point.rank, point.schedule.leader()));
+        all.sort_by_key(|point| (point.rank, point.schedule.leader));
         if search.profile.is_service() {
             // Each of its runs takes all of --for.
             let mut leaders = BTreeSet::new();
-            all.retain(|point| leaders.insert(point.schedule.leader()));
+            all.retain(|point| leaders.insert(point.schedule.leader));
             search
                 .coverage
                 .notes
@@ -163,26 +168,22 @@ impl<P: Player> Campaign<'_, P> {
         search: &mut Search<'_, P>,
         file: &PlanFile,
         points: &[HoldPoint],
-        lost_keys: Option<&[String]>,
     ) -> Result<Outcome, Refusal> {
         let Some(schedule) = file.plan().schedule.filter(|_| !search.is_over()) else {
             return self.outcome_of(search, file.hazard);
         };
         let is_there = |id: &CallId| points.iter().any(|point| point.schedule.call() == Some(id));
         if schedule.call().is_none_or(is_there) {
-            let trial = search.play(&schedule);
-            // It was seen when the plan was saved.
-            if let Some((_, finding)) =
-                trial.findings.iter().find(|(hazard, _)| *hazard == file.hazard)
-            {
-                return Ok(Outcome::seen(finding.clone(), 2, 2));
+            let mut trial = search.play(&schedule);
+            if let Some(outcome) = trial.tally.replayed(file.hazard) {
+                return Ok(outcome);
             }
-            search.confirm(&trial, ROUNDS);
+            search.confirm(&mut trial, ROUNDS);
             let is_readable = schedule.call().is_some_and(|id| is_readable(&id.request));
             if trial.void.is_none()
                 && trial.has_follower_acted
                 && is_readable
-                && trial.has_lost_key() == schedule.lost_keys.is_some()
+                && trial.disturbance == schedule.disturbance()
             {
                 return self.outcome_of(search, file.hazard);
             }
@@ -190,7 +191,10 @@ impl<P: Player> Campaign<'_, P> {
         search.coverage.notes.insert(
             "the plan alone could not decide this, so all schedules were played".to_owned(),
         );
-        search.play_all(points, schedule.lost_keys.as_deref().or(lost_keys));
+        match schedule.disturbance() {
+            Some(disturbance) => search.play_all(points, &[disturbance], &schedule.keys),
+            None => search.play_all(points, &self.options.harness.disturbances, &self.options.keys),
+        }
         self.outcome_of(search, file.hazard)
     }
 }

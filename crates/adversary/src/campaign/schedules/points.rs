@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::inference::baseline::{calls, solo};
 use crate::log::{Answer, Call, Log, REDIS};
-use crate::schedule::{CallId, Turns};
+use crate::schedule::{CallId, Target};
 use crate::{Role, Schedule};
 
 /// A hold to play.
@@ -43,17 +43,17 @@ pub(super) fn points(leader: usize, earlier: &Log, latest: &Log) -> Vec<HoldPoin
         }
         let id = CallId { server: call.server.clone(), request: request.to_owned(), number };
         let is_regular = before > 0 && (number == 1 || is_random);
-        let mut add = |order, rank| {
-            points.push(HoldPoint { schedule: Schedule::new(order, leader), is_regular, rank })
+        let mut add = |target, rank| {
+            points.push(HoldPoint { schedule: Schedule::hold(target, leader), is_regular, rank })
         };
         let rank = if has_used_redis { 2 } else { 3 };
         add(
-            Turns::HoldRequest(id.clone()),
+            Target::Request(id.clone()),
             if call.role == Some(Role::Acquire) && number == 1 { 0 } else { rank },
         );
         if call.server == REDIS {
             add(
-                Turns::HoldReply(id),
+                Target::Reply(id),
                 if call.role == Some(Role::Release) && number == total { 1 } else { rank },
             );
         }

@@ -7,21 +7,21 @@ use leasehold_history::words::duration;
 use super::points::HoldPoint;
 use super::trial::Trial;
 use crate::analysis::marks::Marks;
-use crate::campaign::runner::{Player, Progress, Runner};
+use crate::campaign::Campaign;
+use crate::campaign::runner::{Player, Progress};
 use crate::campaign::tally::ROUNDS;
-use crate::log::{Event, Events, REDIS, Release, rounded};
+use crate::log::{Admission, Events, HoldEnd, REDIS, Until, rounded};
 use crate::oracles::void::Void;
 use crate::play::Play;
 use crate::profile::Profile;
-use crate::schedule::Turns;
 use crate::verdict::{Coverage, Outcome, Verdict};
-use crate::{Hazard, Plan, Schedule};
+use crate::{Disturbance, Hazard, Plan, Schedule};
 
 /// Further holds are left out, and the result says so.
 const MOST_HOLDS: usize = 200;
 
 pub(super) struct Search<'a, P: Player> {
-    runner: &'a Runner<'a, P>,
+    campaign: &'a Campaign<'a, P>,
     pub(super) profile: Profile,
     /// The hazards that were seen, also only once.
     pub(super) seen: BTreeMap<Hazard, Outcome>,
@@ -30,21 +30,26 @@ pub(super) struct Search<'a, P: Player> {
     pub(super) gaps: Vec<(String, &'static str)>,
     /// The locks that have turned a copy away.
     pub(super) contended: BTreeSet<usize>,
-    /// Whether a late start has rescued a schedule, so that the next ones begin with it.
+    /// Whether a late start has rescued a hold, so that the next ones begin with it.
     starts_late: bool,
 }
 
 impl<'a, P: Player> Search<'a, P> {
-    pub(super) fn new(runner: &'a Runner<'a, P>, profile: Profile) -> Self {
+    pub(super) fn new(campaign: &'a Campaign<'a, P>, profile: Profile) -> Self {
+        let disturbed = Disturbance::ALL.iter().map(|disturbance| (*disturbance, 0)).collect();
         Search {
-            runner,
+            campaign,
             profile,
             seen: BTreeMap::new(),
-            coverage: Coverage::default(),
+            coverage: Coverage { disturbed, ..Coverage::default() },
             gaps: Vec::new(),
             contended: BTreeSet::new(),
             starts_late: false,
         }
+    }
+
+    fn show(&self, progress: Progress<'_>) {
+        self.campaign.runner.player.show(progress);
     }
 
     fn is_found(&self, hazard: Hazard) -> bool {
@@ -52,7 +57,7 @@ impl<'a, P: Player> Search<'a, P> {
     }
 
     pub(super) fn is_over(&self) -> bool {
-        self.runner.is_stopped()
+        self.campaign.runner.is_stopped()
             || self.profile.harness.hazards().into_iter().all(|hazard| self.is_found(hazard))
     }
 
@@ -60,37 +65,40 @@ impl<'a, P: Player> Search<'a, P> {
         let wanted = self.profile.harness.hazards();
         let play =
             Play { wanted, ..Play::new(&self.profile, 0, Plan::scheduled(schedule.clone())) };
-        let log = self.runner.run(Some(&play));
+        let log = self.campaign.runner.run(Some(&play));
         let denials = log.requests().filter(|(_, request)| request.is_denied());
         self.contended.extend(denials.filter_map(|(_, request)| Some(request.part?.0)));
         Trial::new(&play, schedule, log)
     }
 
-    /// A void schedule gets a second run, with the other way to start the follower.
+    /// A void schedule gets a second run, with the other way to let the followers in.
     pub(super) fn play(&mut self, schedule: &Schedule) -> Trial {
-        let is_hold = schedule.call().is_some();
-        let starts_late = schedule.starts_late || self.starts_late && is_hold;
-        let mut trial = self.run(Schedule { starts_late, ..schedule.clone() });
+        let ways = match schedule.admission {
+            Admission::Gated if !self.starts_late => [Admission::Gated, Admission::Late],
+            Admission::Gated | Admission::Late => [Admission::Late, Admission::Gated],
+            Admission::Serial | Admission::Lockstep | Admission::Free => [schedule.admission; 2],
+        };
+        let [first, second] = ways.map(|admission| Schedule { admission, ..schedule.clone() });
+        let mut trial = self.run(first);
         let has_taken_long = trial.void == Some(Void::Unfinished)
-            || schedule.outlasts_waiter && trial.release == Some(Release::TimeUp);
+            || schedule.outlasts_waiters() && trial.hold_end == Some(HoldEnd::TimeUp);
         if trial.void.is_some() && !has_taken_long {
-            trial = self.run(Schedule { starts_late: is_hold && !starts_late, ..schedule.clone() });
-            if is_hold && trial.void.is_none() {
-                self.starts_late = trial.schedule.starts_late;
+            trial = self.run(second);
+            if ways[0] != ways[1] && trial.void.is_none() {
+                self.starts_late = ways[1] == Admission::Late;
             }
         }
-        if trial.findings.iter().any(|(hazard, _)| !self.is_found(*hazard))
+        if trial.tally.seen.keys().any(|hazard| !self.is_found(*hazard))
             && self.is_due_to_delay(&trial)
         {
-            trial.findings.clear();
+            trial.tally.seen.clear();
             trial.void = Some(Void::Timeout);
         }
         // A later hold can show the race that one which was left out would have explained.
-        if !self.gaps.is_empty() && schedule.lost_keys.is_none() && !schedule.outlasts_waiter {
-            trial
-                .findings
-                .iter_mut()
-                .for_each(|(hazard, finding)| finding.remedy = hazard.remedy());
+        if !self.gaps.is_empty() && trial.disturbance.is_none() && !schedule.outlasts_waiters() {
+            for (hazard, (finding, _)) in &mut trial.tally.seen {
+                finding.remedy = hazard.remedy();
+            }
         }
         if trial.void.is_none() {
             self.coverage.played += 1;
@@ -102,64 +110,53 @@ impl<'a, P: Player> Search<'a, P> {
     /// A timeout need not show on the wire. If the same hold upsets the leader and fails the check although no other
     /// copy runs meanwhile, then it has shown no race.
     fn is_due_to_delay(&mut self, trial: &Trial) -> bool {
-        if trial.schedule.call().is_none()
-            || trial.schedule.outlasts_waiter
-            || trial.is_leader_as_usual
-        {
+        let schedule = &trial.schedule;
+        if schedule.call().is_none() || schedule.outlasts_waiters() || trial.is_leader_as_usual {
             return false;
         }
-        let control = self.run(Schedule {
-            control: Some(trial.hold),
-
-            lost_keys: None,
-            ..trial.schedule.clone()
+        let held = schedule.with(|rule| {
+            (rule.until, rule.disturbance) = (Until::Elapsed(trial.hold), None);
         });
-        let fails = control.has_failed_verify()
-            || !control.findings.is_empty()
-            || control.void == Some(Void::Unfinished);
-        fails && !control.is_leader_as_usual
+        let alone = self.run(Schedule { admission: Admission::Serial, keys: Vec::new(), ..held });
+        let fails = alone.log.has_failed_verify()
+            || !alone.tally.seen.is_empty()
+            || alone.void == Some(Void::Unfinished);
+        fails && !alone.is_leader_as_usual
     }
 
-    /// Repeats a run until its findings recur, up to so many `runs` in all.
-    pub(super) fn confirm(&mut self, trial: &Trial, runs: usize) {
-        let mut open = trial.findings.clone();
-        for run in 2..=runs {
-            open.retain(|(hazard, _)| !self.is_found(*hazard));
-            if open.is_empty() {
-                return;
-            }
-            let again = self.run(trial.schedule.clone());
-            for (hazard, finding) in &open {
-                self.seen.insert(
-                    *hazard,
-                    Outcome::seen(finding.clone(), 1 + usize::from(again.shows(*hazard)), run),
-                );
-                if again.shows(*hazard) {
-                    self.runner.player.show(Progress::Found(*hazard));
-                }
+    /// See [`Campaign::confirm`].
+    pub(super) fn confirm(&mut self, trial: &mut Trial, rounds: usize) {
+        let is_open = |hazard| !self.is_found(hazard);
+        self.campaign.confirm(&self.profile, &mut trial.tally, rounds, is_open);
+        for (hazard, outcome) in trial.tally.findings() {
+            if !self.is_found(hazard) {
+                (outcome.verdict == Verdict::Found).then(|| self.show(Progress::Found(hazard)));
+                self.seen.insert(hazard, outcome);
             }
         }
     }
 
-    /// `lost_keys` has the patterns for [`Schedule::lost_keys`].
-    pub(super) fn play_all(&mut self, points: &[HoldPoint], lost_keys: Option<&[String]>) {
+    /// `keys` has the patterns for [`Schedule::keys`].
+    pub(super) fn play_all(
+        &mut self,
+        points: &[HoldPoint],
+        disturbances: &[Disturbance],
+        keys: &[String],
+    ) {
         let (points, rest) = points.split_at(points.len().min(MOST_HOLDS));
-        let too_many = |point: &HoldPoint| {
-            (
-                format!("there are more than {MOST_HOLDS} holds ({})", point.schedule),
-                "test a smaller part of the program",
-            )
-        };
-        self.gaps.extend(rest.iter().map(too_many));
-        self.runner.player.show(Progress::Phase("schedules", points.len() + 1));
-        let lockstep = self.play(&Schedule::new(Turns::Lockstep, 0));
-        self.runner.player.show(Progress::Done);
+        self.gaps.extend(rest.iter().map(|point| {
+            let reason = format!("there are more than {MOST_HOLDS} holds ({})", point.schedule);
+            (reason, "test a smaller part of the program")
+        }));
+        self.show(Progress::Phase("schedules", points.len() + 1));
+        let mut lockstep = self.play(&Schedule::new(Admission::Lockstep, 0));
+        self.show(Progress::Done);
         // Copies cannot go in step if something else than Redis makes them take turns.
         self.note_gap(&lockstep, false);
         let mut trials =
             self.holds(points.iter().map(|point| (point.schedule.clone(), point.is_regular)));
         // A hold explains more than lockstep, and is repeated more surely.
-        for trial in [&lockstep].into_iter().chain(&trials) {
+        for trial in [&mut lockstep].into_iter().chain(&mut trials) {
             self.confirm(trial, ROUNDS);
         }
         trials.retain(|trial| trial.void.is_none());
@@ -169,8 +166,10 @@ impl<'a, P: Player> Search<'a, P> {
         {
             self.note_lack_of_overlap(&lockstep);
         }
-        if let Some(patterns) = lost_keys.filter(|_| !self.is_over()) {
-            self.lose_keys(&trials, patterns);
+        for disturbance in disturbances {
+            if !self.is_over() {
+                self.disturb(*disturbance, &trials, keys);
+            }
         }
         self.outlast_waiters(&trials);
     }
@@ -202,9 +201,9 @@ impl<'a, P: Player> Search<'a, P> {
             }
             let mut trial = self.play(&schedule);
             self.note_gap(&trial, is_regular);
-            self.confirm(&trial, 2);
-            self.runner.player.show(Progress::Done);
-            trial.log.entries.retain(|entry| matches!(entry.event, Event::Scheduled(_)));
+            self.confirm(&mut trial, 2);
+            self.show(Progress::Done);
+            trial.log.entries = Vec::new();
             trials.push(trial);
         }
         trials
@@ -224,30 +223,23 @@ impl<'a, P: Player> Search<'a, P> {
         }
     }
 
-    fn lose_keys(&mut self, trials: &[Trial], patterns: &[String]) {
-        let knows_leases = self.profile.locks.iter().any(|lock| lock.is_chosen);
-        let owners = trials
-            .iter()
-            .filter(|trial| if knows_leases { trial.holds_owner } else { !patterns.is_empty() });
-        let schedules = owners.map(|trial| {
-            (Schedule { lost_keys: Some(patterns.to_vec()), ..trial.schedule.clone() }, false)
-        });
-        self.runner
-            .player
-            .show(Progress::Phase("schedules with a lost key", schedules.clone().count()));
-        let trials = self.holds(schedules);
-        trials.iter().for_each(|trial| self.confirm(trial, ROUNDS));
-        self.coverage.lost_keys =
-            trials.iter().filter(|trial| trial.void.is_none() && trial.has_lost_key()).count();
-        if self.coverage.lost_keys == 0 {
-            self.gaps.push((
-                "--lose-lock found no key to remove".to_owned(),
-                if patterns.is_empty() {
-                    "name the lock with --key"
-                } else {
-                    "check the pattern of --key"
-                },
-            ));
+    fn disturb(&mut self, disturbance: Disturbance, trials: &[Trial], keys: &[String]) {
+        let behaviour = disturbance.behaviour();
+        let chosen =
+            trials.iter().filter(|it| behaviour.applies(it.holds_owner, &self.profile, keys));
+        let schedules = Vec::from_iter(chosen.map(|trial| {
+            let schedule = trial.schedule.with(|rule| rule.disturbance = Some(disturbance));
+            (Schedule { keys: keys.to_vec(), ..schedule }, false)
+        }));
+        let phase = format!("schedules with {}", disturbance.words().event);
+        self.show(Progress::Phase(&phase, schedules.len()));
+        let mut trials = self.holds(schedules.into_iter());
+        trials.iter_mut().for_each(|trial| self.confirm(trial, ROUNDS));
+        trials.retain(|trial| trial.void.is_none() && trial.disturbance.is_some());
+        self.coverage.disturbed.insert(disturbance, trials.len());
+        if trials.is_empty() {
+            let (reason, hint) = behaviour.without_effect(keys);
+            self.gaps.push((reason.to_owned(), hint));
         }
     }
 
@@ -256,11 +248,11 @@ impl<'a, P: Player> Search<'a, P> {
     fn outlast_waiters(&mut self, trials: &[Trial]) {
         let mut groups: BTreeMap<(usize, usize), Vec<&Schedule>> = BTreeMap::new();
         for trial in trials.iter().filter(|trial| trial.holds_owner) {
-            if let Some(Release::Denied(lock)) = trial.release {
-                groups.entry((lock, trial.schedule.leader())).or_default().push(&trial.schedule);
+            if let Some(HoldEnd::Denied(lock)) = trial.hold_end {
+                groups.entry((lock, trial.schedule.leader)).or_default().push(&trial.schedule);
             }
         }
-        if groups.is_empty() && trials.iter().any(|trial| trial.release == Some(Release::Waits)) {
+        if groups.is_empty() && trials.iter().any(|trial| trial.hold_end == Some(HoldEnd::Waits)) {
             self.coverage.notes.insert(
                 "a copy waited, but not for a known lock; what it does when it \
                  gives up was not tested"
@@ -283,10 +275,10 @@ impl<'a, P: Player> Search<'a, P> {
 
     /// Returns whether the waiter may have gone on.
     fn outlast_waiter(&mut self, lock: usize, schedule: &Schedule) -> bool {
-        self.runner.player.show(Progress::Phase("holds until the waiter gives up", 1));
-        let trial = self.play(&Schedule { outlasts_waiter: true, ..schedule.clone() });
-        self.confirm(&trial, ROUNDS);
-        if trial.release == Some(Release::TimeUp) {
+        self.show(Progress::Phase("holds until the waiter gives up", 1));
+        let mut trial = self.play(&schedule.with(|rule| rule.until = Until::WaitersGiveUp));
+        self.confirm(&mut trial, ROUNDS);
+        if trial.hold_end == Some(HoldEnd::TimeUp) {
             self.coverage.played += usize::from(trial.void != Some(Void::Timeout));
             let time = duration(rounded(trial.hold));
             self.coverage.notes.insert(format!(
@@ -295,15 +287,12 @@ impl<'a, P: Player> Search<'a, P> {
             return false;
         }
         self.note_gap(&trial, true);
-        if self.profile.baselines[schedule.follower()]
-            .sections
-            .get(&lock)
-            .is_none_or(Marks::is_empty)
-        {
+        let waiter = self.profile.baseline(usize::from(schedule.leader == 0));
+        if waiter.sections.get(&lock).is_none_or(Marks::is_empty) {
             let note = "not checked: whether a waiter that gives up goes on, since nothing \
                  is sent or printed under the lock";
             self.coverage.notes.insert(note.to_owned());
-        } else if trial.has_failed_verify() && trial.findings.is_empty() {
+        } else if trial.log.has_failed_verify() && trial.tally.seen.is_empty() {
             let note = "--verify failed after a waiter had given up, but that was not seen to go on without the lock";
             self.coverage.notes.insert(note.to_owned());
         }

@@ -2,23 +2,24 @@
 
 use crate::analysis::Run;
 use crate::analysis::interleaving::Interleaving;
-use crate::log::{Event, Events, Log, Micros, Release, Scheduling};
+use crate::campaign::tally::Tally;
+use crate::log::{HoldEnd, Log, Micros};
 use crate::oracles::judgement::judge;
-use crate::oracles::void::{Void, void};
+use crate::oracles::void::Void;
 use crate::play::Play;
-use crate::verdict::Finding;
-use crate::{Hazard, Schedule};
+use crate::{Disturbance, Schedule};
 
 pub(super) struct Trial {
     pub(super) schedule: Schedule,
     pub(super) log: Log,
     pub(super) void: Option<Void>,
-    pub(super) findings: Vec<(Hazard, Finding)>,
-    /// Why the hold has ended.
-    pub(super) release: Option<Release>,
-    /// How long it has lasted.
+    /// Its findings, and the runs that have repeated it.
+    pub(super) tally: Tally,
+    pub(super) hold_end: Option<HoldEnd>,
+    /// How long the hold has lasted.
     pub(super) hold: Micros,
-    /// See [`Interleaving`] for these three.
+    /// See [`Interleaving`] for these four.
+    pub(super) disturbance: Option<Disturbance>,
     pub(super) has_follower_acted: bool,
     pub(super) holds_owner: bool,
     pub(super) is_leader_as_usual: bool,
@@ -29,36 +30,26 @@ pub(super) struct Trial {
 impl Trial {
     pub(super) fn new(play: &Play, schedule: Schedule, log: Log) -> Trial {
         let run = Run::new(play, &log);
-        let turns = Interleaving::new(&run, &schedule);
+        let turns = Interleaving::new(&run);
         let judgement = judge(play, &log);
         let is_unknown = judgement.findings.is_empty() && !judgement.reservations.is_empty();
+        let void = judgement.void.or(is_unknown.then_some(Void::NoMatch));
+        let mut tally = Tally::default();
+        tally.add(&play.plan, judgement);
+        let may_have_gone_on =
+            turns.after_denials().any(|(done, section)| !done.common(section).is_empty());
         Trial {
-            void: void(&turns).or(is_unknown.then_some(Void::NoMatch)),
-            findings: judgement.findings,
-            release: turns.released.map(|(_, why)| why),
+            void,
+            tally,
+            hold_end: turns.hold_end.map(|(_, why)| why),
             hold: turns.hold().map_or(0, |(from, until)| until - from),
+            disturbance: turns.disturbed.map(|(_, disturbance)| disturbance),
             has_follower_acted: turns.has_follower_acted(),
             holds_owner: turns.holds_owner(),
             is_leader_as_usual: turns.is_leader_as_usual(),
-            may_have_gone_on: turns
-                .after_denial()
-                .is_some_and(|(done, section)| !done.common(section).is_empty()),
+            may_have_gone_on,
             schedule,
             log,
         }
-    }
-
-    pub(super) fn shows(&self, hazard: Hazard) -> bool {
-        self.findings.iter().any(|(found, _)| *found == hazard)
-    }
-
-    pub(super) fn has_lost_key(&self) -> bool {
-        self.log
-            .time_of(|event| matches!(event, Event::Scheduled(Scheduling::KeyLost(_))))
-            .is_some()
-    }
-
-    pub(super) fn has_failed_verify(&self) -> bool {
-        self.log.verified.as_ref().is_some_and(|verified| verified.code != 0)
     }
 }

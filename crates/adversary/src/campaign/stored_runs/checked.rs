@@ -5,13 +5,16 @@ use std::sync::Mutex;
 use expect_test::expect_file;
 use serde::Deserialize;
 
-use super::{StoredTest, plan_text, stored_in, unpacked, verdict_lines};
-use crate::{Harness, Log, Options, Order, Plan, Player, Progress, Results};
+use super::{StoredTest, conclusion_lines, plan_text, stored_in, unpacked, verdict_lines};
+use crate::{Conclusion, Harness, Log, Options, Order, Plan, Player, Policy, Progress, Results};
 
 #[derive(Deserialize)]
 struct CheckedTest {
     options: Vec<String>,
     harness: Harness,
+    /// What the command has exited with, and its first line.
+    code: u8,
+    summary: String,
     runs: Mutex<Vec<CheckedRun>>,
     /// The schedules that were asked for.
     #[serde(skip)]
@@ -65,6 +68,9 @@ impl CheckedTest {
             lines.extend(found.timeline.moments.iter().map(|moment| moment.sentence()));
         }
         lines.extend(verdict_lines(results));
+        let Conclusion { headline, .. } = Conclusion::of(results, Policy::default(), None);
+        assert!(headline.exit_code() == self.code && self.summary.starts_with(headline.words()));
+        lines.push(conclusion_lines(headline));
         lines.join("\n") + "\n"
     }
 }

@@ -1,287 +1,212 @@
-//! One request or reply of the leader is held, until the follower has ended or waits.
+//! One rule: it finds its message, and holds that while the other copies run.
 //!
-//! Only its connection stands still. A forgotten `await` shows if the release overtakes a held query.
+//! Only the connection stands still. A forgotten `await` shows if the release overtakes a held query.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use wildmatch::WildMatch;
-
-use super::QUIET;
-use super::follower::Follower;
-use super::pair::{Pair, SLOWDOWN};
+use super::copies::Copies;
+use super::waiting::Watch;
+use super::{QUIET, SETTLING, SLOWDOWN};
+use crate::Role;
 use crate::analysis::Run;
 use crate::analysis::interleaving::Interleaving;
-use crate::inference::baseline::calls;
-use crate::log::{
-    Call, End, Event, Key, MS, Micros, Operation, REDIS, Release, SECOND, Scheduling,
-};
-use crate::schedule::CallId;
-use crate::scheduler::{Decision, HEAD_START, Message, Point, RunState, Scheduler};
-
-/// The time for what the leader does without waiting for the held message.
-pub(super) const SETTLING: Micros = 30 * MS;
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Phase {
-    /// Each copy waits at its first request for the other, so that no start-up counts against a lease.
-    Gathering,
-    /// The leader has been on its way to the message since this time.
-    Leading(Micros),
-    Holding(Micros),
-    Free(Micros),
-}
+use crate::log::{Call, Entry, Event, Held, HoldEnd, Micros, REDIS, Scheduling, Until};
+use crate::schedule::{Rule, Target};
+use crate::scheduler::{Decision, Message, Point, RunState};
 
 pub(super) struct Hold {
-    pair: Pair,
-    target: CallId,
-    phase: Phase,
-    /// How many requests of the target's kind the leader has sent.
+    pub(super) rule: Rule,
+    is_last: bool,
+    /// Since when the rule has applied.
+    since: Micros,
+    /// How many requests of the target's kind its copy has sent.
     count: usize,
     /// For each server, the connection that is held. A client may send one request to all servers at once, and go
     /// on with a majority.
-    held: BTreeMap<usize, u32>,
+    connections: BTreeMap<usize, u32>,
+    began: Option<Micros>,
+    /// When the other copies were let in.
+    pub(super) joined: Option<Micros>,
+    pub(super) end: Option<HoldEnd>,
     has_hung_up: bool,
-    follower: Follower,
-    last_tick: Micros,
+    /// For each of the other copies.
+    watches: BTreeMap<usize, Watch>,
 }
 
 impl Hold {
-    pub(super) fn new(pair: Pair, target: CallId) -> Hold {
+    pub(super) fn new(rule: Rule, is_last: bool, since: Micros) -> Hold {
         Hold {
-            pair,
-            target,
-            phase: Phase::Gathering,
+            rule,
+            is_last,
+            since,
             count: 0,
-            held: BTreeMap::new(),
+            connections: BTreeMap::new(),
+            began: None,
+            joined: None,
+            end: None,
             has_hung_up: false,
-            follower: Follower::default(),
-            last_tick: 0,
+            watches: BTreeMap::new(),
         }
     }
 
-    fn lead(&mut self, run: &mut RunState) {
-        self.pair.admit(self.pair.schedule.leader(), run);
-        self.phase = Phase::Leading(run.now());
-    }
-
-    /// Keeps the first request of a copy back until its turn.
-    fn at_gate(&mut self, message: &Message<'_>, run: &mut RunState) -> Decision {
-        self.pair.arrive(message.copy, run);
-        if message.has_hung_up {
-            run.record(message.copy, Event::GaveUp);
-            run.end(End::CutOff);
-            return Decision::Reset;
+    pub(super) fn decide(
+        &mut self,
+        copies: &mut Copies,
+        message: &Message<'_>,
+        call: &Call,
+        run: &mut RunState,
+    ) -> Decision {
+        let is_reply = matches!(self.rule.target, Target::Reply(_));
+        match message.point {
+            _ if !self.is_target(copies, message, call) => return Decision::Deliver,
+            Point::Arrival if is_reply => return Decision::Intercept,
+            Point::Sending => return Decision::Deliver,
+            Point::Arrival | Point::Reply => {}
         }
-        if self.phase == Phase::Gathering && self.pair.arrived.iter().all(Option::is_some) {
-            self.lead(run);
-        }
-        Decision::Hold(run.soon())
-    }
-
-    fn joined(&self) -> Option<Micros> {
-        self.pair.admitted[self.pair.schedule.follower()]
-    }
-
-    fn keep(&mut self, message: &Message<'_>, call: &Call, run: &mut RunState) -> Decision {
-        let leader = self.pair.schedule.leader();
-        let Phase::Holding(since) = self.phase else {
-            self.phase = Phase::Holding(run.now());
-            run.record(leader, Event::Scheduled(Scheduling::Held(Box::new(call.clone()))));
+        let Some(began) = self.began else {
+            let held = Held { call: call.clone(), is_reply, until: self.rule.until };
+            self.begin(copies, message.copy, held, run);
             return Decision::Hold(run.soon());
         };
-        self.follower.is_queued = message.has_queue && self.pair.harness().shares_proxy();
+        let is_queued = message.has_queue && copies.harness().shares_proxy();
+        self.watches.values_mut().for_each(|watch| watch.is_queued = is_queued);
         // A client that leaves at once has wanted no answer. Only those of Redlock have timeouts as short as that.
-        let has_waited = run.now() > since + SETTLING
-            || call.server == REDIS && self.pair.play.profile.servers > 1;
+        let has_waited =
+            run.now() > began + SETTLING || call.server == REDIS && copies.play.profile.servers > 1;
         if message.has_hung_up && !std::mem::replace(&mut self.has_hung_up, true) && has_waited {
-            run.record(leader, Event::GaveUp);
-            self.release(Release::TimeUp, run);
+            run.record(self.rule.copy, Event::GaveUp);
+            self.end = Some(HoldEnd::TimeUp);
         }
         Decision::Hold(run.soon())
     }
 
-    fn let_follower_in(&mut self, run: &mut RunState) {
-        let (leader, follower) = (self.pair.schedule.leader(), self.pair.schedule.follower());
-        for key in self.keys_to_lose(run) {
-            run.record(leader, Event::Scheduled(Scheduling::KeyLost(key.clone())));
-            run.remove_key(key);
-        }
-        if self.pair.schedule.outlasts_waiter && !self.pair.harness().has_server {
-            self.pair.stop(leader, run);
-        }
-        let start_up =
-            if self.pair.defers_follower() { self.pair.baseline(follower).lead } else { 0 };
-        self.follower = Follower::new(run.now(), start_up);
-        self.pair.admit(follower, run);
-    }
-
-    /// The known locks among the named keys. If there are none, a named key has a form whose leases are unknown.
-    fn keys_to_lose(&self, run: &RunState) -> BTreeSet<Key> {
-        let Some(patterns) = &self.pair.schedule.lost_keys else { return BTreeSet::new() };
-        let is_named =
-            |key: &&Key| patterns.iter().any(|pattern| WildMatch::new(pattern).matches(key));
-        let leased = run.copies.iter().flat_map(|copy| &copy.ledger.leases).map(|lease| &lease.key);
-        let locks: BTreeSet<Key> =
-            leased.filter(|key| patterns.is_empty() || is_named(key)).cloned().collect();
-        if !locks.is_empty() {
-            return locks;
-        }
-        let written = calls(&run.log.entries)
-            .flat_map(|call| &call.uses)
-            .filter(|used| used.operation != Operation::Read);
-        written.map(|used| &used.key).filter(is_named).cloned().collect()
-    }
-
-    fn reason_to_release(&self, joined: Micros, run: &mut RunState) -> Option<Release> {
-        let follower = self.pair.schedule.follower();
-        if self.pair.await_end(follower, joined, run) {
-            Some(Release::Ended)
-        } else if self.pair.schedule.outlasts_waiter {
-            self.end_of_long_hold(joined, run)
-        } else if run.now() > joined + self.pair.time_limit() {
-            Some(Release::TimeUp)
-        } else if self.pair.play.profile.is_service() {
-            let has_done_job =
-                run.copies[follower].ledger.leases.iter().any(|lease| lease.let_go.is_some());
-            has_done_job.then_some(Release::Ended)
-        } else {
-            self.follower.wait(self.pair.baseline(follower), run)
-        }
-    }
-
-    /// The leader must still be able to finish within its lease.
-    fn end_of_long_hold(&self, joined: Micros, run: &RunState) -> Option<Release> {
-        let analysed = Run::new(&self.pair.play, &run.log);
-        let turns = Interleaving::of(&analysed)?;
-        if let Some((done, section)) = turns.after_denial()
-            && !done.common(section).is_empty()
-        {
-            let gap = self.pair.baseline(self.pair.schedule.follower()).gap;
-            let is_blocked = run.now() > self.follower.last_seen + QUIET + SLOWDOWN * gap;
-            // A section without requests can only be raced by running beside it.
-            if section.calls.is_empty() || is_blocked && self.follower.awaits_answer(run) {
-                return Some(Release::GoesOn);
-            }
-        }
-        let rest_of_job = SLOWDOWN * self.pair.baseline(self.pair.schedule.leader()).length + QUIET;
-        let ends = turns
-            .early_leases()
-            .filter(|lease| lease.covers(joined))
-            .map(|lease| lease.until - rest_of_job);
-        (run.now() > ends.fold(joined + self.pair.play.profile.patience + QUIET, Micros::min))
-            .then_some(Release::TimeUp)
-    }
-
-    fn release(&mut self, why: Release, run: &mut RunState) {
-        run.record(self.pair.schedule.leader(), Event::Scheduled(Scheduling::Released(why)));
-        run.wake_at(run.soon() + HEAD_START);
-        self.phase = Phase::Free(run.now());
-        // The run is void. Only a web server must finish its requests, because it lives on.
-        if why == Release::TimeUp
-            && self.pair.schedule.control.is_none()
-            && !(self.pair.harness().has_server && self.joined().is_some())
-        {
-            run.end(End::CutOff);
-        }
-    }
-}
-
-impl Scheduler for Hold {
-    fn start(&mut self, run: &mut RunState) {
-        if self.pair.defers_follower() {
-            self.lead(run);
-        }
-    }
-
-    fn decide(&mut self, message: &Message<'_>, run: &mut RunState) -> Decision {
-        let Some(call) = message.call.filter(|_| !matches!(self.phase, Phase::Free(_))) else {
-            return Decision::Deliver;
+    fn is_target(&mut self, copies: &Copies, message: &Message<'_>, call: &Call) -> bool {
+        let is_own = message.copy == self.rule.copy || copies.harness().shares_proxy();
+        let Some(id) = self.rule.target.call() else {
+            let attempt = Some((copies.play.lock, Role::Acquire));
+            return (is_own || self.began.is_none())
+                && message.requests.iter().any(|request| request.part == attempt);
         };
-        if !self.pair.harness().shares_proxy() {
-            if self.pair.admitted[message.copy].is_none() {
-                return self.at_gate(message, run);
-            } else if message.copy != self.pair.schedule.leader() {
-                return Decision::Deliver;
-            }
-        }
-        if self.joined().is_none()
-            && !self.held.contains_key(&message.node)
-            && self.target.matches(call)
-        {
+        let is_open = self.joined.is_none() && !self.connections.contains_key(&message.node);
+        if is_own && is_open && id.matches(call) {
             self.count += 1;
-            self.held.extend(
-                (self.count >= self.target.number).then_some((message.node, message.connection)),
-            );
+            let connection = (message.node, message.connection);
+            self.connections.extend((self.count >= id.number).then_some(connection));
         }
-        match (message.point, self.pair.schedule.holds_reply()) {
-            _ if self.held.get(&message.node) != Some(&message.connection) => Decision::Deliver,
-            (Point::Arrival, true) => Decision::Intercept,
-            (Point::Sending, _) => Decision::Deliver,
-            (Point::Arrival, false) | (Point::Reply, _) => self.keep(message, call, run),
+        is_own && self.connections.get(&message.node) == Some(&message.connection)
+    }
+
+    fn begin(&mut self, copies: &mut Copies, sender: usize, held: Held, run: &mut RunState) {
+        self.began = Some(run.now());
+        if self.rule.target == Target::Attempt {
+            run.note_start(sender);
+            run.swap_numbers(sender, self.rule.copy);
+            copies.stop(self.rule.copy, run);
+            self.let_others_in(copies, run);
+        }
+        run.note(self.rule.copy, Scheduling::Held(Box::new(held)));
+        if self.is_last {
+            run.note(0, Scheduling::Reached);
         }
     }
 
-    fn logged(&mut self, entry: usize, run: &mut RunState) {
-        let entry = &run.log.entries[entry];
-        let follower = self.pair.schedule.follower();
-        let is_own = entry.copy == follower || self.pair.harness().shares_proxy();
-        self.follower.see(entry, is_own, self.pair.baseline(follower));
-    }
-
-    fn wake(&mut self, run: &mut RunState) {
-        self.pair.resume(run);
-    }
-
-    fn tick(&mut self, run: &mut RunState, may_analyse: bool) -> Option<End> {
-        let (now, schedule) = (run.now(), &self.pair.schedule);
-        // A stall of the machine is no silence of the follower.
-        if now - std::mem::replace(&mut self.last_tick, now) > QUIET / 2 {
-            self.follower.last_seen = self.follower.last_seen.max(now);
+    fn let_others_in(&mut self, copies: &mut Copies, run: &mut RunState) {
+        let Rule { copy: held, until, disturbance, .. } = self.rule;
+        self.joined = Some(run.now());
+        disturbance.inspect(|it| it.behaviour().strike(held, &copies.schedule, run));
+        if until == Until::WaitersGiveUp && !copies.harness().has_server {
+            copies.stop(held, run);
         }
-        let has_left_gate =
-            |copy: usize| self.pair.admitted[copy].is_none() && run.copies[copy].exit.is_some();
-        // A copy at the gate may have a lock of the database, for which the other waits.
-        let usual = self
-            .pair
-            .play
-            .profile
-            .baselines
-            .iter()
-            .map(|usual| usual.lead + usual.length)
-            .max()
-            .unwrap_or(0);
-        let limit = if self.pair.defers_follower() {
-            self.pair.time_limit()
-        } else {
-            SLOWDOWN * usual + SECOND
+        for copy in copies.all().filter(|copy| *copy != held) {
+            self.watches.insert(copy, Watch::new(run.now(), copies.admit(copy, run)));
+        }
+    }
+
+    pub(super) fn see(&mut self, copies: &Copies, entry: &Entry) {
+        for (copy, watch) in &mut self.watches {
+            let is_own = entry.copy == *copy || copies.harness().shares_proxy();
+            watch.see(entry, is_own, copies.play.profile.baseline(*copy));
+        }
+    }
+
+    /// Whether its message has not come within `limit`, or can no longer come.
+    pub(super) fn is_out_of_reach(
+        &self,
+        copies: &Copies,
+        limit: Micros,
+        run: &mut RunState,
+    ) -> bool {
+        let mut has_ended = || match self.rule.target {
+            Target::Attempt => run.copies.iter().all(|copy| copy.exit.is_some()),
+            Target::Request(_) | Target::Reply(_) => {
+                copies.await_end(self.rule.copy, self.since, run)
+            }
         };
-        match (self.phase, self.joined(), schedule.control) {
-            _ if (0..2).any(has_left_gate) => {
-                // It has timed out, unless it needs no server at all.
-                if self.pair.arrived.iter().all(Option::is_some) {
-                    run.record(0, Event::GaveUp);
-                }
-                return Some(End::CutOff);
+        self.began.is_none() && (has_ended() || run.now() > self.since + limit)
+    }
+
+    pub(super) fn tick(&mut self, copies: &mut Copies, run: &mut RunState, may_analyse: bool) {
+        let (Some(began), now) = (self.began, run.now()) else { return };
+        self.watches.values_mut().for_each(|watch| watch.tick(now));
+        match (self.rule.until, self.joined) {
+            (Until::Elapsed(time), _) => self.end = (now > began + time).then_some(HoldEnd::TimeUp),
+            (_, None) if now > began + SETTLING => self.let_others_in(copies, run),
+            (until, Some(joined)) if may_analyse || until != Until::WaitersGiveUp => {
+                self.end = self.reason_to_end(copies, joined, run);
             }
-            (Phase::Gathering, ..) => return (now > limit).then_some(End::CutOff),
-            (Phase::Leading(since), ..) => {
-                return (now > since + limit || self.pair.await_end(schedule.leader(), since, run))
-                    .then_some(End::CutOff);
-            }
-            (Phase::Holding(since), _, Some(time)) if now > since + time => {
-                self.release(Release::TimeUp, run)
-            }
-            (Phase::Holding(since), None, None) if now > since + SETTLING => {
-                self.let_follower_in(run)
-            }
-            (Phase::Holding(_), Some(joined), None) if may_analyse || !schedule.outlasts_waiter => {
-                let why = self.reason_to_release(joined, run)?;
-                self.release(why, run);
-            }
-            (Phase::Holding(_), ..) => {}
-            (Phase::Free(since), _, Some(_)) => return self.pair.take_turns(since, run),
-            (Phase::Free(since), _, None) => return self.pair.finish(since, run),
+            _ => {}
         }
-        None
+    }
+
+    fn reason_to_end(
+        &self,
+        copies: &Copies,
+        joined: Micros,
+        run: &mut RunState,
+    ) -> Option<HoldEnd> {
+        let profile = &copies.play.profile;
+        let mut running = Vec::from_iter(&self.watches);
+        running.retain(|(copy, _)| !copies.await_end(**copy, joined, run));
+        if running.is_empty() {
+            return Some(HoldEnd::Ended);
+        } else if self.rule.until == Until::WaitersGiveUp {
+            return self.end_of_long_hold(copies, joined, run);
+        } else if run.now() > joined + copies.time_limit() {
+            return Some(HoldEnd::TimeUp);
+        }
+        let reasons = running.into_iter().map(|(copy, watch)| {
+            let mut leases = run.copies[*copy].ledger.leases.iter();
+            if self.rule.until == Until::OthersHadLock {
+                None
+            } else if profile.is_service() {
+                leases.any(|lease| lease.let_go.is_some()).then_some(HoldEnd::Ended)
+            } else {
+                watch.wait(profile.baseline(*copy), run)
+            }
+        });
+        reasons.collect::<Option<Vec<_>>>()?.first().copied()
+    }
+
+    /// The held copy must still be able to finish within its lease.
+    fn end_of_long_hold(&self, copies: &Copies, joined: Micros, run: &RunState) -> Option<HoldEnd> {
+        let profile = &copies.play.profile;
+        let analysed = Run::new(&copies.play, &run.log);
+        let turns = Interleaving::of(&analysed)?;
+        let goes_on = self.watches.iter().any(|(copy, watch)| {
+            let Some((done, section)) = turns.after_denial(*copy) else { return false };
+            let gap = profile.baseline(*copy).gap;
+            let is_silent = run.now() > watch.last_seen + QUIET + SLOWDOWN * gap;
+            // A section without requests can only be raced by running beside it.
+            !done.common(section).is_empty()
+                && (section.calls.is_empty() || is_silent && watch.awaits_answer(run))
+        });
+        if goes_on {
+            return Some(HoldEnd::GoesOn);
+        }
+        let rest_of_job = SLOWDOWN * profile.baseline(self.rule.copy).length + QUIET;
+        let leases = turns.early_leases().filter(|lease| lease.covers(joined));
+        let ends = leases.map(|lease| lease.until - rest_of_job);
+        (run.now() > ends.fold(joined + profile.patience + QUIET, Ord::min))
+            .then_some(HoldEnd::TimeUp)
     }
 }

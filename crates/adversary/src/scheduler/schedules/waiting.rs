@@ -1,21 +1,21 @@
-//! Whether the copy that runs during a hold has come to wait.
+//! Whether a copy that runs during a hold has come to wait.
 
 use std::collections::BTreeMap;
 
-use super::QUIET;
-use super::pair::SLOWDOWN;
+use super::{QUIET, SLOWDOWN};
 use crate::inference::baseline::{Baseline, calls};
 use crate::inference::template::digest;
-use crate::log::{Answer, Effect, Entry, Key, Micros, Release, Request, SECOND};
+use crate::log::{Answer, Effect, Entry, HoldEnd, Key, Micros, Request, SECOND};
 use crate::scheduler::RunState;
 
 /// Takes the place of [`QUIET`] if nothing explains the silence, because the machine may only be busy.
 const UNEXPLAINED: Micros = SECOND;
 
-/// What the follower has done since it was let in.
+/// What a copy has done since it was let in.
 #[derive(Default)]
-pub(super) struct Follower {
+pub(super) struct Watch {
     since: Micros,
+    last_tick: Micros,
     /// Its latest progress, or when its first request is overdue.
     pub(super) last_seen: Micros,
     counts: BTreeMap<String, usize>,
@@ -27,12 +27,20 @@ pub(super) struct Follower {
     pub(super) is_queued: bool,
 }
 
-impl Follower {
-    pub(super) fn new(now: Micros, start_up: Micros) -> Follower {
-        Follower { since: now, last_seen: now + SLOWDOWN * start_up, ..Follower::default() }
+impl Watch {
+    pub(super) fn new(now: Micros, start_up: Micros) -> Watch {
+        let last_seen = now + SLOWDOWN * start_up;
+        Watch { since: now, last_tick: now, last_seen, ..Watch::default() }
     }
 
-    /// Takes an entry of either copy into account.
+    /// A stall of the machine is no silence of the copy.
+    pub(super) fn tick(&mut self, now: Micros) {
+        if now - std::mem::replace(&mut self.last_tick, now) > QUIET / 2 {
+            self.last_seen = self.last_seen.max(now);
+        }
+    }
+
+    /// Takes an entry of any copy into account.
     pub(super) fn see(&mut self, Entry { at, event, .. }: &Entry, is_own: bool, usual: &Baseline) {
         if let Some(request @ Request { part: Some((lock, _)), key, node, .. }) = event.request() {
             if is_own && request.is_denied() {
@@ -59,10 +67,10 @@ impl Follower {
         calls(run.log.between(self.since, run.now())).any(|call| call.answer == Answer::Pending)
     }
 
-    pub(super) fn wait(&self, usual: &Baseline, run: &RunState) -> Option<Release> {
+    pub(super) fn wait(&self, usual: &Baseline, run: &RunState) -> Option<HoldEnd> {
         let silence = run.now() - self.last_seen;
-        let leases = run.copies.iter().flat_map(|copy| &copy.ledger.leases);
-        let new: Vec<&Key> = leases
+        let new: Vec<&Key> = run
+            .leases()
             .filter(|lease| lease.from > self.since && lease.covers(run.now()))
             .map(|lease| &lease.key)
             .collect();
@@ -72,11 +80,11 @@ impl Follower {
         if let Some((lock, count)) = denial
             && (count > 1 || new.is_empty() && silence > QUIET)
         {
-            return Some(Release::Denied(lock));
+            return Some(HoldEnd::Denied(lock));
         }
         let is_blocked = self.awaits_answer(run);
         let is_explained = is_blocked || self.is_queued || self.polls && new.is_empty();
         let limit = if is_explained { QUIET } else { UNEXPLAINED } + usual.gap * 3 / 2;
-        (silence > limit).then_some(if is_blocked { Release::Blocked } else { Release::Waits })
+        (silence > limit).then_some(if is_blocked { HoldEnd::Blocked } else { HoldEnd::Waits })
     }
 }

@@ -1,0 +1,59 @@
+//! `--lose-lock`: the key vanishes under its holder, as in a failover.
+
+use std::collections::BTreeSet;
+
+use wildmatch::WildMatch;
+
+use super::{Behaviour, Disturbance, Words};
+use crate::inference::baseline::calls;
+use crate::log::{Key, Operation};
+use crate::scheduler::RunState;
+use crate::{Profile, Schedule};
+
+pub(super) struct LoseLock;
+
+impl Behaviour for LoseLock {
+    fn words(&self) -> Words {
+        Words {
+            event: "a lost key",
+            action: "remove the lock's key",
+            moment: "LOST KEY",
+            remedy: "Let the write itself fail after a lost key: compare a fencing token or a version in the \
+                     same statement, or use a unique constraint or an idempotency key.",
+        }
+    }
+
+    fn applies(&self, has_lease: bool, profile: &Profile, keys: &[String]) -> bool {
+        if profile.locks.iter().any(|lock| lock.is_chosen) { has_lease } else { !keys.is_empty() }
+    }
+
+    fn strike(&self, copy: usize, schedule: &Schedule, run: &mut RunState) {
+        for key in keys_to_lose(&schedule.keys, run) {
+            run.remove_key(copy, Disturbance::LoseLock, key);
+        }
+    }
+
+    fn explains_failure(&self) -> bool {
+        true
+    }
+
+    fn without_effect(&self, keys: &[String]) -> (&'static str, &'static str) {
+        let hint =
+            if keys.is_empty() { "name the lock with --key" } else { "check the pattern of --key" };
+        ("--lose-lock found no key to remove", hint)
+    }
+}
+
+/// The known locks among the named keys. If there are none, a named key has a form whose leases are unknown.
+fn keys_to_lose(patterns: &[String], run: &RunState) -> BTreeSet<Key> {
+    let is_named = |key: &&Key| patterns.iter().any(|pattern| WildMatch::new(pattern).matches(key));
+    let leased = run.leases().map(|lease| &lease.key);
+    let locks: BTreeSet<Key> =
+        leased.filter(|key| patterns.is_empty() || is_named(key)).cloned().collect();
+    if !locks.is_empty() {
+        return locks;
+    }
+    let uses = calls(&run.log.entries).flat_map(|call| &call.uses);
+    let written = uses.filter(|used| used.operation != Operation::Read);
+    written.map(|used| &used.key).filter(is_named).cloned().collect()
+}

@@ -1,0 +1,77 @@
+//! What the scheduler of a schedule has done. Oracles read this, and never the schedule.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Call, Key, Micros};
+use crate::Disturbance;
+
+/// One step of the scheduler.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum Scheduling {
+    /// It lets the copies in like this, and the `leader` first.
+    Began { admission: Admission, leader: usize },
+    /// It holds a message of this copy.
+    Held(Box<Held>),
+    /// It has ended the hold, for this reason.
+    HoldEnded(HoldEnd),
+    /// It has removed the key of this copy's lock.
+    Disturbed { by: Disturbance, key: Key },
+    /// The run has come to what the schedule aims at: its last rule, or the first round of lockstep.
+    Reached,
+    /// It has kept the first request of this copy back for long enough to upset a client.
+    KeptWaiting,
+}
+
+/// How the copies are let in.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Admission {
+    /// Each is started when the one before it has ended.
+    Serial,
+    /// Each request waits for one of every other copy.
+    Lockstep,
+    /// All run from the start.
+    Free,
+    /// The followers wait at their first request until the leader is held. That keeps the hold short, but may run
+    /// into their timeouts.
+    Gated,
+    /// The followers are started when the leader is held.
+    Late,
+}
+
+/// A message that is held.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Held {
+    pub(crate) call: Call,
+    pub(crate) is_reply: bool,
+    pub(crate) until: Until,
+}
+
+/// How long a message is held.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Until {
+    /// Each other copy has ended or waits.
+    OthersWait,
+    /// Those that wait for the lock have given up. The held copy is stopped meanwhile.
+    WaitersGiveUp,
+    /// Each other copy has had the lock. The held copy is stopped meanwhile.
+    OthersHadLock,
+    /// For this long, and no other copy is let in.
+    Elapsed(Micros),
+}
+
+/// Why a hold has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum HoldEnd {
+    /// The other copies have ended.
+    Ended,
+    /// One waits for the lock with this index.
+    Denied(usize),
+    /// It waits for the answer of a server of `--via`, as for a locked row.
+    Blocked,
+    /// It is silent, or repeats a request.
+    Waits,
+    /// It has begun its locked section without the lock.
+    GoesOn,
+    /// The hold has had its time.
+    TimeUp,
+}

@@ -1,0 +1,161 @@
+//! Schedules: orders in which the messages of several copies are delivered. A network may produce any of them.
+
+pub(crate) mod file;
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::log::{Admission, Call, REDIS, Until};
+use crate::work::shortened;
+use crate::{Disturbance, Harness, Trigger};
+
+/// How the copies take turns in one run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Schedule {
+    pub(crate) copies: usize,
+    /// The copy that begins. The others follow.
+    pub(crate) leader: usize,
+    pub(crate) admission: Admission,
+    /// Each applies once, and counts requests from the end of the one before it.
+    pub(crate) rules: Vec<Rule>,
+    /// For disturbances: the patterns of the lock's keys. Without any, the learned locks are meant.
+    pub(crate) keys: Vec<String>,
+}
+
+/// What happens at one message of one copy.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Rule {
+    pub(crate) copy: usize,
+    pub(crate) target: Target,
+    /// How long the message is held.
+    pub(crate) until: Until,
+    /// Happens during the hold, before the other copies go on.
+    pub(crate) disturbance: Option<Disturbance>,
+}
+
+/// The message of a rule.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Target {
+    Request(CallId),
+    Reply(CallId),
+    /// The first attempt on the lock. Whichever copy sends it becomes the leader.
+    Attempt,
+}
+
+/// Finds a request again in another run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct CallId {
+    /// See [`Call::server`].
+    pub(crate) server: String,
+    /// Its [`Call::label`], or only its verb if the rest differs between runs.
+    pub(crate) request: String,
+    /// Which of those, counted from 1.
+    pub(crate) number: usize,
+}
+
+impl CallId {
+    /// Whether a request is of this kind.
+    pub(crate) fn matches(&self, call: &Call) -> bool {
+        self.server == call.server && (self.request == call.label || self.request == call.verb())
+    }
+}
+
+impl Target {
+    pub(crate) fn call(&self) -> Option<&CallId> {
+        if let Target::Request(id) | Target::Reply(id) = self { Some(id) } else { None }
+    }
+}
+
+impl Schedule {
+    /// For two copies, without a rule.
+    pub(crate) fn new(admission: Admission, leader: usize) -> Schedule {
+        Schedule { copies: 2, leader, admission, rules: Vec::new(), keys: Vec::new() }
+    }
+
+    /// Holds a message of the leader while the others run.
+    pub(crate) fn hold(target: Target, leader: usize) -> Schedule {
+        let (admission, until) = match target {
+            Target::Attempt => (Admission::Free, Until::OthersHadLock),
+            Target::Request(_) | Target::Reply(_) => (Admission::Gated, Until::OthersWait),
+        };
+        let rules = vec![Rule { copy: leader, target, until, disturbance: None }];
+        Schedule { rules, ..Schedule::new(admission, leader) }
+    }
+
+    /// The same with a change to its last rule.
+    pub(crate) fn with(&self, change: impl FnOnce(&mut Rule)) -> Schedule {
+        let mut changed = self.clone();
+        changed.rules.last_mut().map(change);
+        changed
+    }
+
+    /// Whether a copy is started only when its turn comes. Behind a shared proxy, nothing else can keep it back.
+    pub(crate) fn defers(&self, copy: usize, harness: &Harness) -> bool {
+        copy != self.leader
+            && match self.admission {
+                Admission::Serial | Admission::Late => true,
+                Admission::Gated => harness.shares_proxy(),
+                Admission::Lockstep | Admission::Free => false,
+            }
+    }
+
+    /// The request of its last rule.
+    pub(crate) fn call(&self) -> Option<&CallId> {
+        self.rules.last()?.target.call()
+    }
+
+    pub(crate) fn disturbance(&self) -> Option<Disturbance> {
+        self.rules.iter().find_map(|rule| rule.disturbance)
+    }
+
+    pub(crate) fn outlasts_waiters(&self) -> bool {
+        self.rules.iter().any(|rule| rule.until == Until::WaitersGiveUp)
+    }
+
+    /// An option that its replay lacks.
+    pub(crate) fn missing_option(&self, harness: &Harness) -> Option<String> {
+        let mut servers = self.rules.iter().filter_map(|rule| Some(&rule.target.call()?.server));
+        let server = servers.find(|server| *server != REDIS && !harness.via.contains(server));
+        let other = (self.leader == 1 && !harness.has_other).then(|| "--other".to_owned());
+        server.map(|variable| format!("--via {variable:.100}")).or(other)
+    }
+
+    /// See [`Plan::trigger`](crate::Plan::trigger).
+    pub(crate) fn trigger(&self) -> (Trigger, &'static str) {
+        match (self.disturbance(), self.admission) {
+            (Some(disturbance), _) => (Trigger::Everyday, disturbance.words().event),
+            _ if self.outlasts_waiters() => (Trigger::Everyday, "a slow holder"),
+            (_, Admission::Serial) => (Trigger::NoFault, "a serial run"),
+            (_, Admission::Lockstep) => (Trigger::NoFault, "two copies in lockstep"),
+            _ => (Trigger::NoFault, "one message held"),
+        }
+    }
+}
+
+impl fmt::Display for Schedule {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let rules = Vec::from_iter(self.rules.iter().map(Rule::to_string));
+        match (self.admission, &rules[..]) {
+            (Admission::Lockstep, _) => f.write_str("lockstep"),
+            (_, []) => f.write_str("one copy after the other"),
+            _ => f.write_str(&rules.join(", then ")),
+        }
+    }
+}
+
+impl fmt::Display for Rule {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (what, CallId { server, request, number }) = match &self.target {
+            Target::Attempt => return f.write_str("hold the first attempt"),
+            Target::Request(id) => ("", id),
+            Target::Reply(id) => ("the reply to ", id),
+        };
+        write!(f, "hold {what}\"{}\" #{number} at {server}", shortened(request))?;
+        if self.until == Until::WaitersGiveUp {
+            f.write_str(" until the waiter gives up")?;
+        }
+        self.disturbance.iter().try_for_each(|it| write!(f, ", and {}", it.words().action))
+    }
+}
