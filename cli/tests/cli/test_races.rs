@@ -4,6 +4,7 @@ use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::path::Path;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use leasehold_tests::command::{Ended, command, leasehold};
 use leasehold_tests::{eventually, signal};
@@ -181,7 +182,10 @@ fn a_pass_counts_its_schedules_and_single_requests_are_still_judged() {
     // Serial, lockstep, four requests, their replies, and the long hold.
     assert_eq!(
         report.json["schedules"],
-        json!({ "played": 11, "lost_keys": 0, "unreached": 0, "servers": ["Redis"] })
+        json!({
+            "played": 11, "lost_keys": 0, "crashes": 0, "failed_requests": 0, "unreached": 0,
+            "servers": ["Redis"], "control": "lockstep",
+        })
     );
 }
 
@@ -217,6 +221,107 @@ fn a_waiter_may_give_up_but_not_go_on() {
     project
         .stored("gives_up", &VERIFY, &format!("{wait}; wait || exit 0; load; store; unlock"))
         .has("verify_failed", "clean", "");
+}
+
+#[test]
+fn the_control_lets_each_renewal_and_release_succeed() {
+    // A control that only removed the key would fail this check, and so call it strict enough.
+    let owns = r#"test "$(r get lock:job)" = "token-of-$$" || exit 1"#;
+    Project::new()
+        .test(
+            &["--verify", r#"test "$LEASEHOLD_EXITS" = "0 0""#],
+            &format!("lock; load; {owns}; unlock"),
+        )
+        .says(0, "Partly checked")
+        .has("verify_failed", "clean", "also passed");
+}
+
+#[test]
+fn a_hold_outlasts_a_copy_that_is_busy_for_longer_than_usual() {
+    // As under load, the work takes far longer once the write is held. It sends and prints nothing.
+    let work = "end=$(($(date +%s%3N) + 1000)); while kill -0 $! 2>&- && test $(date +%s%3N) -lt $end; do :; done";
+    let job = format!("lock; load; store & {work}; unlock; wait");
+    Project::new().verify(&[], &job).has("verify_failed", "found", "SET count");
+}
+
+#[test]
+fn a_crash_is_replayed_until_the_job_can_be_repeated() {
+    let project = Project::new();
+    project.write(
+        "leasehold.toml",
+        "version = 1\n[test.job]\ncommand = 'false'\ncrash = true\npatience = '2s'",
+    );
+    let check = ["job", "--verify", "test $(redis-cli -u $REDIS_URL get charges) = 1"];
+    let job = |charge| format!("lock; load; test -n \"$n\" || r {charge}; store; unlock");
+    let report = project.test(&check, &job("incr charges"));
+    report.says(1, "FAILED").has("verify_failed", "found", "STARTS AGAIN");
+    let replay = [&check[..], &["--replay", "counterexamples/job/verify_failed.toml"]].concat();
+    project.test(&replay, &job("incr charges")).says(1, "FAILED");
+    let fixed = project.test(&replay, &job("set charges 1"));
+    assert!(
+        fixed.has("verify_failed", "clean", "").json["schedules"]["crashes"].as_u64() > Some(8)
+    );
+}
+
+#[test]
+fn a_request_can_fail_after_it_has_run() {
+    static CHARGES: AtomicUsize = AtomicUsize::new(0);
+    let project = Project::with_mock(|line| match line {
+        "reset" => {
+            CHARGES.store(0, Ordering::SeqCst);
+            b"\n"
+        }
+        "charge" => {
+            CHARGES.fetch_add(1, Ordering::SeqCst);
+            b"\n"
+        }
+        _ if CHARGES.load(Ordering::SeqCst) == 1 => b"once\n",
+        _ => b"wrong\n",
+    });
+    project
+        .write("ask", r"exec 3<>/dev/tcp/${PAY/://}; echo $1 >&3; read answer <&3 && echo $answer");
+    let options = [
+        "job",
+        "--fail-requests",
+        "--setup",
+        "bash ask reset",
+        "--verify",
+        "bash ask count | grep once",
+    ];
+    let job = "lock; trap unlock EXIT; load; test -n \"$n\" || bash ask charge || exit 1; store";
+    project.test(&options, job).has("verify_failed", "found", "CONNECTION LOST AT: the reply");
+}
+
+#[test]
+fn waiters_that_go_on_together_are_shown_in_three_columns() {
+    let project = Project::new();
+    let check = [
+        "--verify",
+        "test $(redis-cli -u $REDIS_URL get count) = $(ls $LEASEHOLD_LOGS/*.out | wc -l)",
+    ];
+    let job =
+        "try || while r exists lock:job | grep -q 1; do sleep 0.05; done; load; store; unlock";
+    let (code, text) = project.run(&[&check[..], &["--copies", "3"]].concat(), job).quiet();
+    assert!(code == 1 && text.contains("| copy 3"), "{text}");
+    // The plan has the number of copies.
+    let replay = [&check[..], &["--replay", "counterexamples/verify_failed.toml"]].concat();
+    project.test(&replay, job).says(1, "FAILED");
+    project.test(&replay, CORRECT).says(0, "Passed");
+}
+
+#[test]
+fn two_locks_in_opposite_orders_are_a_deadlock() {
+    let job = |first, second| {
+        let take = |key| {
+            format!("until r set lock:{key} $$ nx px 600000 | grep -q OK; do sleep 0.05; done")
+        };
+        format!("{}; {}; r del lock:{second}; r del lock:{first}", take(first), take(second))
+    };
+    let other = format!(". ./functions; {}", job("b", "a"));
+    Project::new()
+        .stored("deadlock", &["--verify", "true", "--other", &other], &job("a", "b"))
+        .says(1, "FAILED")
+        .has("lock_order_deadlock", "found", "lock:a and lock:b");
 }
 
 #[test]
@@ -261,17 +366,17 @@ fn a_text_may_be_printed_once() {
         "found",
         "did not overlap",
     );
-    project.stored("charged_once", &once, "echo charged $(r incr next)").says(0, "Passed").has(
-        "ran_twice",
-        "clean",
-        "",
-    );
+    project
+        .stored("charged_once", &once, "echo charged $(r incr next)")
+        .says(0, "Partly checked")
+        .has("ran_twice", "clean", "no lock was recognised");
 }
 
 #[test]
 fn a_test_without_work_checks_nothing() {
     for (options, job, reason) in [
         (["--once", "charged"], CORRECT, "--once matches no line"),
+        (["--once", "charged"], "lock; echo charged; echo charged; unlock", "--once cannot tell"),
         (
             ["--once", "charged"],
             "lock; test -e done || echo charged; touch done; unlock",
@@ -290,8 +395,9 @@ fn a_test_without_work_checks_nothing() {
     }
     let job = "lock; test -e done || echo charged; touch done; unlock";
     Project::new()
-        .test(&["--setup", "true", "--verify", "true"], job)
-        .says(1, "Nothing checked: later runs");
+        .test(&["--setup", "true", "--verify", "true", "--require", "verify_failed"], job)
+        .says(0, "Partly checked")
+        .has("verify_failed", "clean", "also passed when the lock let every copy in");
 }
 
 #[test]
@@ -378,6 +484,11 @@ fn a_broken_option_is_an_error() {
         (&["--via", "PATH"], "has no address"),
         (&["--via", "postgres://localhost:1"], "the name of a variable"),
         (&["--lose-lock"], "needs a check"),
+        (&["--crash"], "--crash needs a check"),
+        (&["--copies", "3"], "--copies needs a check"),
+        (&["--copies", "5"], "5"),
+        (&["--verify", "true", "--fail-requests"], "name its variable with --via"),
+        (&["--verify", "true", "--crash", "--serve", "true"], "--serve excludes --crash"),
         (&["--require", "ran_twice"], "add --once"),
     ] {
         let ended = Project::new().run(options, CORRECT);

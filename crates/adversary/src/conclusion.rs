@@ -74,7 +74,7 @@ pub struct Assessment<'a> {
     pub is_allowed: bool,
     /// Whether it fails the test unless it is checked.
     pub is_required: bool,
-    /// Whether it was not checked, and a pass means little without it.
+    /// Whether it is in doubt, or was not checked although a pass means little without it.
     pub is_blind_spot: bool,
 }
 
@@ -152,15 +152,18 @@ fn assessment<'a>(
     let is_expected = policy.required.contains(&Required::All) && !outcome.is_out_of_reach
         || outcome.is_due_to_work_regex
         || policy.plans > 1;
-    let matters =
-        if outcome.is_in_doubt { !is_allowed } else { is_central(results, hazard, outcome) };
+    let is_blind_spot = match outcome.verdict {
+        Verdict::NotChecked | Verdict::Clean if outcome.is_in_doubt => !is_allowed,
+        Verdict::NotChecked => is_central(results, hazard, outcome),
+        Verdict::Found | Verdict::Inconclusive | Verdict::Clean | Verdict::NotApplicable => false,
+    };
     Assessment {
         hazard,
         scope,
         outcome,
         is_allowed,
         is_required: policy.required.contains(&Required::One(hazard)) || is_expected && !is_allowed,
-        is_blind_spot: outcome.verdict == Verdict::NotChecked && matters,
+        is_blind_spot,
     }
 }
 

@@ -24,9 +24,17 @@ pub struct Harness {
     /// What the program is claimed to survive.
     #[serde(default)]
     pub disturbances: Vec<Disturbance>,
+    /// The value of `--copies`.
+    #[serde(default)]
+    pub copies: Option<usize>,
 }
 
 impl Harness {
+    /// How many copies run in each schedule that the user's checks judge.
+    pub fn copies(&self) -> usize {
+        self.copies.unwrap_or(2)
+    }
+
     /// The hazards that the user's own checks decide.
     pub fn hazards(&self) -> Vec<Hazard> {
         let verify = self.has_verify.then_some(Hazard::VerifyFailed);
@@ -43,7 +51,7 @@ impl Harness {
         self.has_check() || self.has_setup || self.has_server
     }
 
-    /// Whether the requests of both copies come through one proxy. They are then all logged for the first.
+    /// Whether the requests of all copies come through one proxy. They are then all logged for the first.
     pub fn shares_proxy(&self) -> bool {
         self.has_server || self.has_fixed_port
     }

@@ -91,5 +91,7 @@ pub use work::{Work, check_work_regex, shortened};
 
 /// The most servers of a run.
 pub const MAX_NODES: usize = 9;
-/// The most copies of the program in a run.
+/// The most copies of the program in a run with faults.
 pub const MAX_COPIES: usize = 3;
+/// The most in a run with a schedule.
+pub const MAX_SCHEDULED_COPIES: usize = 4;

@@ -72,7 +72,8 @@ pub struct Outcome {
     pub is_due_to_work_regex: bool,
     /// Whether it cannot be checked in such a command: its copies cannot meet, it never exits, or its key may be data.
     pub is_out_of_reach: bool,
-    /// Whether it was not checked although a run has shown something that may be it. The test has then not simply passed.
+    /// Whether a run has shown something that may be it, or nothing has shown that it would have been seen. The test has
+    /// then not simply passed, even if it is clean.
     pub is_in_doubt: bool,
     /// If it was seen, also only once.
     pub finding: Option<Box<Finding>>,
@@ -180,7 +181,9 @@ pub enum Refusal {
     /// No line matches `--once`.
     NoMatch,
     /// Later runs find the work done, because they do this.
-    WorkDone(String),
+    WorkDone(&'static str),
+    /// A single copy prints a match of `--once` twice, as this sentence says.
+    RepeatedAlone(String),
     /// No hold has counted: an example with its reason, and what to do.
     NoSchedule(String, &'static str),
 }
@@ -197,6 +200,8 @@ pub struct Coverage {
     pub unreached: usize,
     /// The servers whose messages were held.
     pub servers: BTreeSet<String>,
+    /// The schedule in which the checks have failed once the lock let every copy in.
+    pub control: Option<String>,
     /// What they have left open.
     #[serde(skip)]
     pub notes: BTreeSet<String>,

@@ -105,7 +105,10 @@ pub(crate) fn rule(
         Hazard::RenewerNeverStops => {
             return Err("a description cannot say that the program forgets to stop");
         }
-        Hazard::KeyPerInstance | Hazard::KeyLeft | Hazard::CrashBlocksLock => {
+        Hazard::KeyPerInstance
+        | Hazard::KeyLeft
+        | Hazard::CrashBlocksLock
+        | Hazard::LockOrderDeadlock => {
             return Err("a description has one key and one TTL, and its client always releases");
         }
         Hazard::ReleaseFailsJob => {

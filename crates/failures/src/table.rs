@@ -176,6 +176,9 @@ failures! {
     RanTwice "ran_twice" []
         "Something that must happen once was done twice."
         "Under the lock, check whether the work is done, and record that it is before the release.";
+    LockOrderDeadlock "lock_order_deadlock" []
+        "Clients that each held a lock waited for each other's."
+        "Take several locks in the same order everywhere, such as that of their sorted keys.";
 
     // Found in the model: `check`, `sim`, `replay` and `shrink`.
     TwoHolders "two_holders" ["window exclusion", "overlap"]

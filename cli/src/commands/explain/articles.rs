@@ -261,6 +261,11 @@ pub(super) fn article(failure: LockFailure) -> Article {
             steps: include_str!("articles/ran_twice.txt"),
             fix: Some(TRANSACTION),
         },
+        LockFailure::LockOrderDeadlock => Article {
+            found_by: TEST,
+            steps: include_str!("articles/lock_order_deadlock.txt"),
+            fix: None,
+        },
         LockFailure::TwoHolders => Article {
             found_by: &["test", "fake", "check", "sim", "sim --client", "soak"],
             steps: include_str!("articles/two_holders.txt"),

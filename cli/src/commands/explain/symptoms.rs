@@ -94,6 +94,7 @@ pub(super) const STUCK: Symptom = Symptom {
         (F::ReleaseRefused, "The release has the wrong token."),
         (F::UnbalancedReentry, "The holder locked more often than it unlocked."),
         (F::RenewedByWaiters, "Each denied attempt sets the TTL again."),
+        (F::LockOrderDeadlock, "Two clients take two locks in opposite orders."),
     ],
     next_steps: &[
         ("See whether the key will expire:", "leasehold status --node redis://HOST --key KEY"),

@@ -5,7 +5,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use leasehold_adversary::{
-    Allowance, Disturbance, Harness, Hazard, MAX_NODES, Required, check_work_regex,
+    Allowance, Disturbance, Harness, Hazard, MAX_NODES, MAX_SCHEDULED_COPIES, Required,
+    check_work_regex,
 };
 
 use crate::duration::positive_duration;
@@ -49,7 +50,7 @@ pub(super) struct Settings {
     /// rules out for it
     #[arg(long, value_name = "FILE")]
     pub(super) description: Option<PathBuf>,
-    /// A shell command that checks the data after two copies have run, and fails if it is wrong
+    /// A shell command that checks the data after the copies have run, and fails if it is wrong
     #[arg(long, value_name = "COMMAND", value_parser = parse_command, help_heading = RACES)]
     pub(super) verify: Option<String>,
 
@@ -77,6 +78,20 @@ pub(super) struct Settings {
     /// Also remove the lock's key at each hold, to test fencing or idempotence
     #[arg(long, help_heading = RACES)]
     pub(super) lose_lock: bool,
+
+    /// Also kill a copy before and after each request, let its leases expire, and start it once more
+    #[arg(long, help_heading = RACES)]
+    pub(super) crash: bool,
+
+    /// Also close the connection of each request to a server of --via, before and after it has run.
+    /// A copy that then fails is started once more
+    #[arg(long, help_heading = RACES)]
+    pub(super) fail_requests: bool,
+
+    /// The number of copies that run before each check, up to 4 [default: 2]
+    #[arg(long, value_name = "N", help_heading = RACES)]
+    #[arg(value_parser = clap::value_parser!(u8).range(2..=MAX_SCHEDULED_COPIES as i64))]
+    pub(super) copies: Option<u8>,
 
     /// Let the command use this other server without a question: HOST:PORT, HOST, or a variable that has its address. Repeat for each
     #[arg(long, value_name = "ADDRESS|VARIABLE", value_parser = super::other_servers::parse_allowed, help_heading = "Runs")]
@@ -121,6 +136,11 @@ impl Settings {
     }
 
     pub(super) fn harness(&self) -> Harness {
+        let flags = [
+            (Disturbance::LoseLock, self.lose_lock),
+            (Disturbance::Crash, self.crash),
+            (Disturbance::FailRequests, self.fail_requests),
+        ];
         Harness {
             has_setup: self.setup.is_some(),
             has_verify: self.verify.is_some(),
@@ -129,7 +149,12 @@ impl Settings {
             has_other: self.other.is_some(),
             has_server: self.serve.is_some(),
             has_fixed_port: self.port.unwrap_or(0) != 0,
-            disturbances: Vec::from_iter(self.lose_lock.then_some(Disturbance::LoseLock)),
+            disturbances: flags
+                .into_iter()
+                .filter(|(_, is_set)| *is_set)
+                .map(|(it, _)| it)
+                .collect(),
+            copies: self.copies.map(usize::from),
         }
     }
 
@@ -156,15 +181,23 @@ impl Settings {
             ("--for", self.service_time.is_some()),
             ("--work", self.work.is_some()),
             ("--explore", self.explore.is_some()),
+            ("--crash", self.crash),
         ];
+        let options = harness.disturbances.iter().map(|disturbance| disturbance.words().option);
+        let needs_check = options.chain(self.copies.map(|_| "copies")).next();
         if let Some((option, _)) =
             not_for_servers.iter().find(|(_, is_given)| *is_given && harness.has_server)
         {
             Some(format!("--serve excludes {option}; leave one of them out"))
         } else if self.lose_lock && self.service_time.is_some() {
             Some("--lose-lock excludes --for; test a single job of the service".to_owned())
-        } else if self.lose_lock && !harness.has_check() {
-            Some("--lose-lock needs a check; add --verify or --once".to_owned())
+        } else if let Some(option) = needs_check.filter(|_| !harness.has_check()) {
+            Some(format!("--{option} needs a check; add --verify or --once"))
+        } else if self.fail_requests && self.via.is_empty() {
+            Some(
+                "--fail-requests needs a database or a mock; name its variable with --via"
+                    .to_owned(),
+            )
         } else if self.explore.is_some() && harness.has_check() && self.work.is_none() {
             Some(
                 "beside --verify or --once, --explore needs steps of work; name them with --work"
@@ -211,6 +244,9 @@ impl Settings {
             serve: self.serve.or(file.serve),
             via: or(self.via, file.via),
             lose_lock: self.lose_lock || file.lose_lock,
+            crash: self.crash || file.crash,
+            fail_requests: self.fail_requests || file.fail_requests,
+            copies: self.copies.or(file.copies),
             allow_server: [self.allow_server, file.allow_server].concat(),
             master_name: self.master_name.or(file.master_name),
             jobs: self.jobs.or(file.jobs),

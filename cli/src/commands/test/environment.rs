@@ -7,7 +7,7 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use leasehold_adversary::{Endpoints, Harness};
+use leasehold_adversary::{Endpoints, Harness, MAX_SCHEDULED_COPIES};
 use tempfile::TempDir;
 
 use super::variables::{SPRING, expand, is_spring};
@@ -16,7 +16,7 @@ use crate::servers::command;
 use crate::servers::job::Job;
 
 /// The copies, in the names of their logs.
-pub(super) const COPIES: [&str; 3] = ["A", "B", "C"];
+pub(super) const COPIES: [&str; MAX_SCHEDULED_COPIES] = ["A", "B", "C", "D"];
 /// Tells whose a process is, where the address of its proxy cannot.
 const OWNER: &str = "LEASEHOLD_OWNER";
 
@@ -68,7 +68,7 @@ impl Environment {
     pub(super) fn clear(&self) -> io::Result<()> {
         empty(&self.path("state"))?;
         empty(&self.path("logs"))?;
-        (0..2).try_for_each(|copy| self.log_of(copy).map(drop))
+        (0..self.harness.copies()).try_for_each(|copy| self.log_of(copy).map(drop))
     }
 
     /// The file in which `--verify` finds the output of a copy.

@@ -14,6 +14,7 @@ use tokio::sync::mpsc::Sender;
 use tokio::time::{Instant, MissedTickBehavior, interval, interval_at};
 
 use super::environment::{COPIES, Environment, Launch};
+use super::load::{self, Load};
 use super::terminal::Terminal;
 use super::termination::Termination;
 use super::worker::system;
@@ -100,8 +101,13 @@ impl Instance {
         let mut termination: Option<Termination> = None;
         let mut poll = interval(POLL);
         poll.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let (mut load, mut sampling) = (Load::default(), interval(load::INTERVAL));
+        sampling.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
+                _ = sampling.tick(), if self.log.is_some() => {
+                    self.job.iter().for_each(|job| handle.was_busy(load.busy_time(job)));
+                }
                 Ok(bytes) = self.terminal.read() => self.output(&mut handle, &bytes),
                 Some(status) = async { Some(self.job.as_mut()?.command_ended().await) }, if self.status.is_none() => {
                     self.status = Some(status);

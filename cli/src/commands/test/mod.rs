@@ -7,6 +7,7 @@ mod hooks;
 mod instance;
 mod json;
 mod live_output;
+mod load;
 mod logs;
 mod notes;
 mod other_servers;

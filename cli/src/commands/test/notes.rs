@@ -39,13 +39,26 @@ impl Summary<'_> {
             "only Redis and $LEASEHOLD_STATE were reset between runs; other data needs --setup"
                 .to_owned()
         });
-        [held].into_iter().chain(unreset).chain(coverage.notes.iter().cloned()).collect()
+        let control = coverage.control.as_ref().map(|schedule| {
+            format!("the check can fail: it did when the lock let every copy in ({schedule})")
+        });
+        let untried = coverage.disturbed.iter().filter(|(_, count)| **count == 0);
+        let untried = untried.map(|(by, _)| format!("--{}", by.words().option));
+        let untried = list(
+            untried.chain((settings.harness().copies() == 2).then(|| "--copies 3".to_owned())),
+            usize::MAX,
+        );
+        let untried = (!untried.is_empty()).then(|| format!("not tried: {untried}"));
+        let notes = [held].into_iter().chain(control).chain(untried).chain(unreset);
+        notes.chain(coverage.notes.iter().cloned()).collect()
     }
 
     /// What else the user should know.
     pub(super) fn notes(&self) -> Vec<String> {
         let mut remarks: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-        for entry in self.with(Verdict::Clean).filter(|entry| !entry.outcome.reason.is_empty()) {
+        let is_said = |outcome| self.blind_spot().is_some_and(|gap| std::ptr::eq(gap, outcome));
+        let clean = self.with(Verdict::Clean).filter(|entry| !is_said(entry.outcome));
+        for entry in clean.filter(|entry| !entry.outcome.reason.is_empty()) {
             remarks.entry(&entry.outcome.reason).or_default().push(entry.hazard.name());
         }
         let remarks =

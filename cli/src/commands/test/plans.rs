@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use leasehold_adversary::{Hazard, PlanFile, Results, Scope};
+use leasehold_adversary::{Disturbance, Hazard, PlanFile, Results, Scope};
 
 use super::args::Settings;
 use super::selection::Test;
@@ -34,9 +34,16 @@ impl SavedPlan {
             );
             return Err(Failure::Input { path: self.path.clone(), reason });
         }
+        let disturbance = self.file.plan().schedule.and_then(|schedule| schedule.disturbance());
         let reason = match settings.nodes {
             Some(other) if usize::from(other) != nodes => {
                 format!("--nodes {other} differs from the plan, which has {nodes}; leave it out")
+            }
+            _ if settings.copies.is_some_and(|other| usize::from(other) != copies) && self.file.hazard.is_users_check() => {
+                format!("the plan has {copies} copies, unlike --copies; give that number, or leave it out")
+            }
+            _ if settings.serve.is_some() && disturbance == Some(Disturbance::Crash) => {
+                "the plan kills a copy, which --serve excludes; replay it with the options of its test".to_owned()
             }
             _ if copies > settings.jobs() && !self.file.hazard.is_users_check() => {
                 let option = settings

@@ -1,37 +1,48 @@
-//! The story of a schedule, with the two copies side by side.
+//! The story of a schedule, with the copies side by side.
 
 use leasehold_adversary::{Moment, MomentKind, Timeline};
 
 use super::text::shown;
 use crate::page::{element, escaped};
 
-const HEADINGS: [&str; 2] = ["copy 1", "copy 2"];
-/// For a moment of a web server that may belong to either of its clients.
+/// For a moment of a web server that may belong to any of its clients.
 const UNKNOWN: &str = "either copy:";
+
+/// One for each copy.
+fn headings(timeline: &Timeline) -> Vec<String> {
+    let last = timeline.moments.iter().filter_map(|moment| moment.copy).fold(1, usize::max);
+    (0..=last).map(|copy| format!("copy {}", copy + 1)).collect()
+}
 
 /// The finding itself is said elsewhere.
 fn moments(timeline: &Timeline) -> impl Iterator<Item = &Moment> {
     timeline.moments.iter().filter(|moment| moment.kind != MomentKind::Finding)
 }
 
-/// Two columns, which are at most `width` wide together.
+/// A column for each copy. They are at most `width` wide together.
 pub(super) fn columns(timeline: &Timeline, width: usize) -> String {
-    let half = (width - 3) / 2;
-    let row = |left: &str, right: &str| {
-        let padding = " ".repeat(half.saturating_sub(textwrap::core::display_width(left)));
-        format!("{left}{padding} | {right}").trim_end().to_owned() + "\n"
+    let headings = headings(timeline);
+    let count = headings.len();
+    let each = (width.saturating_sub(3 * (count - 1)) / count).max(1);
+    let padded = |text: &str| {
+        text.to_owned() + &" ".repeat(each.saturating_sub(textwrap::core::display_width(text)))
     };
+    let row = |cells: Vec<String>| cells.join(" | ").trim_end().to_owned() + "\n";
     let wrapped = |text: &str, width| {
         textwrap::fill(text, textwrap::Options::new(width).subsequent_indent("  "))
     };
-    let mut table = row(HEADINGS[0], HEADINGS[1]) + &format!("{0}-+-{0}\n", "-".repeat(half));
+    let mut table = row(headings.iter().map(|heading| padded(heading)).collect());
+    table += &(vec!["-".repeat(each); count].join("-+-") + "\n");
     for moment in moments(timeline) {
         // The library takes an ellipsis for two columns.
         let text = shown(&moment.text).replace('…', "...");
-        match moment.copy {
-            Some(0) => table.extend(wrapped(&text, half).lines().map(|line| row(line, ""))),
-            Some(_) => table.extend(wrapped(&text, half).lines().map(|line| row("", line))),
-            None => table += &(wrapped(&format!("{UNKNOWN} {text}"), width) + "\n"),
+        let Some(copy) = moment.copy else {
+            table += &(wrapped(&format!("{UNKNOWN} {text}"), width) + "\n");
+            continue;
+        };
+        for line in wrapped(&text, each).lines() {
+            table +=
+                &row((0..count).map(|it| padded(if it == copy { line } else { "" })).collect());
         }
     }
     table
@@ -39,6 +50,8 @@ pub(super) fn columns(timeline: &Timeline, width: usize) -> String {
 
 /// The same as HTML, with the times and the finding.
 pub(super) fn table(timeline: &Timeline) -> String {
+    let headings = headings(timeline);
+    let count = headings.len();
     let rows = timeline.moments.iter().map(|moment| {
         let text = escaped(&moment.text);
         let class = match moment.kind {
@@ -47,19 +60,21 @@ pub(super) fn table(timeline: &Timeline) -> String {
             MomentKind::Fault => "fault",
             MomentKind::Finding => "found",
         };
+        let empty = |cells| "<td></td>".repeat(cells);
         let cells = match moment.copy {
-            Some(0) => format!("<td class=\"{class}\">{text}</td><td></td>"),
-            Some(_) => format!("<td></td><td class=\"{class}\">{text}</td>"),
+            Some(copy) => format!(
+                "{}<td class=\"{class}\">{text}</td>{}",
+                empty(copy),
+                empty(count - copy - 1)
+            ),
             None if moment.kind == MomentKind::Finding => {
-                format!("<td class=\"{class}\" colspan=\"2\">{text}</td>")
+                format!("<td class=\"{class}\" colspan=\"{count}\">{text}</td>")
             }
-            None => format!("<td class=\"note\" colspan=\"2\">{UNKNOWN} {text}</td>"),
+            None => format!("<td class=\"note\" colspan=\"{count}\">{UNKNOWN} {text}</td>"),
         };
         format!("<tr><th>{:.3}s</th>{cells}</tr>\n", moment.at as f64 / 1e6)
     });
-    let headings = HEADINGS.map(|heading| element("th", heading)).concat();
-    format!(
-        "<table class=\"race\"><tr><th></th>{headings}</tr>\n{}</table>",
-        rows.collect::<String>()
-    )
+    let rows: String = rows.collect();
+    let headings: String = headings.iter().map(|heading| element("th", heading)).collect();
+    format!("<table class=\"race\"><tr><th></th>{headings}</tr>\n{rows}</table>")
 }

@@ -160,6 +160,13 @@ impl Summary<'_> {
                     },
                 ));
             }
+            Refusal::RepeatedAlone(what) => {
+                return Some((
+                    format!("--once cannot tell, because {what} by one copy that ran alone"),
+                    "if its logger repeats lines, let the expression match only one of them; otherwise that copy does \
+                     the work twice",
+                ));
+            }
             Refusal::NoSchedule(gap, advice) => {
                 return Some((format!("no schedule could be judged, because {gap}"), advice));
             }

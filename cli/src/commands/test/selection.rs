@@ -161,8 +161,11 @@ impl Test {
             let work = self.settings.work.clone().or(plan.file.work.clone());
             let saved_time = plan.file.service_time.filter(|_| self.settings.serve.is_none());
             let service_time = self.settings.service_time.or(saved_time);
-            let test = tests.entry((nodes, work.clone(), service_time)).or_insert_with(|| Test {
-                settings: Settings { nodes, work, service_time, ..self.settings.clone() },
+            let has_more = plan.file.hazard.is_users_check() && plan.file.copies > 2;
+            let copies = self.settings.copies.or(has_more.then_some(plan.file.copies as u8));
+            let key = (nodes, work.clone(), service_time, copies);
+            let test = tests.entry(key).or_insert_with(|| Test {
+                settings: Settings { nodes, work, service_time, copies, ..self.settings.clone() },
                 ..self.clone()
             });
             test.plans.push(plan);

@@ -115,7 +115,11 @@ impl Session {
             return Ok(None);
         }
         let (hooks, jobs) = self.hooks(runtime);
-        let Some(verified) = hooks.verify("0 0", jobs).await? else { return Ok(None) };
+        let Some(verified) =
+            hooks.verify(&vec!["0"; order.harness.copies()].join(" "), jobs).await?
+        else {
+            return Ok(None);
+        };
         // A check may create what it looks for.
         runtime.flush().await?;
         self.reset(runtime).await?;
@@ -162,8 +166,10 @@ impl Session {
             }
             Ok(())
         });
+        let server = self.server.as_ref().filter(|_| order.is_checked());
         tokio::select! {
             result = &mut ended => return result,
+            Some(()) = async { server?.report_load().await } => {}
             _ = self.interruption.changed() => runtime.interrupt(),
         }
         ended.await

@@ -25,7 +25,7 @@ use crate::servers::command;
 const ASSUMED: &str = "Clean means that the fault hit a lease and the hazard did not show. \
     Other leases, other orders of events, and code that the command does not run were not tested.";
 
-const ASSUMED_IN_RACES: &str = "Clean means that your check passed with two copies and one held message at a time. \
+const ASSUMED_IN_RACES: &str = "Clean means that your check passed in each schedule that was played. \
     What the check does not look at, and code that the command does not run, were not tested.";
 
 pub(super) struct Summary<'a> {

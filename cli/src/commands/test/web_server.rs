@@ -14,6 +14,7 @@ use tokio::time::{sleep, timeout};
 
 use super::environment::{Environment, Launch, shell};
 use super::hooks::{TAIL, ending, failure};
+use super::load::{self, Load};
 use super::terminal::Terminal;
 use super::worker::system;
 use crate::exit::Failure;
@@ -86,6 +87,16 @@ impl WebServer {
             "--serve ended with {end}; it must listen on $LEASEHOLD_PORT until the test is over"
         );
         Err(failure(&text, &self.output.borrow().tail))
+    }
+
+    /// Tells the run how busy it is, for as long as there is one.
+    pub(super) async fn report_load(&self) -> Option<()> {
+        let mut load = Load::default();
+        loop {
+            let time = load.busy_time(&self.job);
+            self.output.borrow().run.as_ref()?.0.was_busy(time);
+            sleep(load::INTERVAL).await;
+        }
     }
 
     /// From now on, its output belongs to this run, or to none.

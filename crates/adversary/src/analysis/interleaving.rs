@@ -6,9 +6,11 @@ use super::Run;
 use super::ledger::Lease;
 use super::marks::Marks;
 use crate::Disturbance;
+use crate::inference::baseline::calls;
+use crate::inference::template::digest;
 use crate::log::{
-    Admission, Entry, Event, Events, Held, HoldEnd, Key, KeyUse, Micros, NEVER, Operation, REDIS,
-    Scheduling, Until,
+    Admission, Effect, Entry, Event, Events, Held, HoldEnd, Key, KeyUse, Micros, NEVER, Operation,
+    REDIS, Scheduling, Until,
 };
 
 /// A run with a schedule. Places in it are indices of the log.
@@ -53,7 +55,11 @@ impl<'a> Interleaving<'a> {
                     (turns.admission, turns.leader) = (admission, leader);
                 }
                 Some(Scheduling::Reached) => turns.is_reached = true,
-                Some(Scheduling::Held(held)) => _ = turns.held.get_or_insert((index, held)),
+                Some(Scheduling::Held(held)) => {
+                    turns.held.get_or_insert((index, held));
+                    let by = held.disturbance.filter(|_| held.until == Until::Lost);
+                    turns.disturbed = by.map(|by| (copy, by));
+                }
                 Some(&Scheduling::HoldEnded(why)) => _ = turns.hold_end.get_or_insert((index, why)),
                 Some(&Scheduling::Disturbed { by, .. }) => turns.disturbed = Some((copy, by)),
                 _ if matches!(event, Event::Admitted) && copy != turns.leader => {
@@ -121,6 +127,29 @@ impl<'a> Interleaving<'a> {
         why == HoldEnd::Ended || during.any(|entry| entry.event.call().is_some())
     }
 
+    /// Whether several copies were under way at once. A web server may also send requests that belong to none.
+    pub(crate) fn have_met(&self) -> bool {
+        let Run { log, profile, .. } = self.run;
+        if !profile.harness.shares_proxy() {
+            return self.has_follower_acted()
+                || self.admission == Admission::Lockstep && self.is_reached;
+        }
+        let has_overtaken = self.has_hold_ended(HoldEnd::Ended)
+            && self.hold().zip(self.exit(self.leader)).is_some_and(|((_, end), (at, _))| at > end);
+        // Of the requests that each copy sends once, one has come again before another has come at all.
+        let mut places: BTreeMap<String, Vec<usize>> = BTreeMap::new();
+        for (index, call) in calls(&log.entries).enumerate() {
+            places.entry(call.kind()).or_default().push(index);
+        }
+        places.retain(|kind, places| {
+            places.len() == self.run.copies.len()
+                && profile.baselines.iter().all(|usual| usual.counts.get(kind) == Some(&1))
+        });
+        let are_mixed =
+            places.values().map(|it| it[0]).max() > places.values().map(|it| it[1]).min();
+        has_overtaken || are_mixed || log.requests().any(|(_, request)| request.is_denied())
+    }
+
     /// The leases of all copies.
     pub(crate) fn leases(&self) -> impl Iterator<Item = &'a Lease> + Clone {
         self.run.copies.iter().flat_map(|copy| &copy.ledger.leases)
@@ -147,16 +176,36 @@ impl<'a> Interleaving<'a> {
 
     /// Whether the leader has succeeded, and visibly done just what it does alone.
     pub(crate) fn is_leader_as_usual(&self) -> bool {
-        let (leader, usual) = (self.leader, self.run.profile.baseline(self.leader));
+        matches!(self.exit(self.leader), Some((_, Some(0))))
+            && !self.has_retried()
+            && Marks::of(self.entries_of(self.leader))
+                == self.run.profile.baseline(self.leader).marks
+    }
+
+    fn has_retried(&self) -> bool {
         let mut counts: BTreeMap<String, usize> = BTreeMap::new();
-        let calls = self.entries_of(leader).filter_map(|entry| entry.event.call());
-        calls
-            .filter(|call| call.role.is_none())
-            .for_each(|call| *counts.entry(call.kind()).or_default() += 1);
-        let has_retried = counts.iter().any(|(kind, count)| Some(count) > usual.counts.get(kind));
-        matches!(self.exit(leader), Some((_, Some(0))))
-            && !has_retried
-            && Marks::of(self.entries_of(leader)) == usual.marks
+        let calls = self.entries_of(self.leader).filter_map(|entry| entry.event.call());
+        for call in calls.filter(|call| call.role.is_none()) {
+            *counts.entry(call.kind()).or_default() += 1;
+        }
+        let usual = &self.run.profile.baseline(self.leader).counts;
+        counts.iter().any(|(kind, count)| Some(count) > usual.get(kind))
+    }
+
+    /// Whether it has gone on without its held message, and all that it did until the hold ended is usual. A timeout
+    /// would have shown by then, or have skipped or repeated a request.
+    pub(crate) fn has_overtaken_itself(&self) -> bool {
+        let Some((from, until)) = self.hold() else { return false };
+        let usual = self.run.profile.baseline(self.leader);
+        let own = self.entries_of(self.leader);
+        let mut during = own.clone().filter(|entry| entry.at > from && entry.at < until);
+        let first = during.clone().find(|entry| entry.event.call().is_some());
+        first.is_some_and(|entry| entry.at <= from + usual.longest_silence())
+            && during.all(|entry| {
+                entry.event.line().is_none_or(|line| usual.marks.lines.contains(&digest(line)))
+            })
+            && !self.has_retried()
+            && Marks::of(own).calls == usual.marks.calls
     }
 
     /// If a follower was denied a lock: what it has done from then until it got any, and what it usually does
@@ -181,9 +230,24 @@ impl<'a> Interleaving<'a> {
         self.followers().filter_map(|follower| self.after_denial(follower))
     }
 
-    /// Whether one has gone on as it otherwise does under the lock.
+    /// Whether one has gone on as it otherwise does under the lock, or has changed data that it uses there.
     pub(crate) fn has_ignored_denial(&self) -> bool {
-        self.after_denials().any(|(done, section)| done.shows(section))
+        self.after_denials().any(|(done, section)| done.shows(section) || done.writes_to(section))
+    }
+
+    /// Whether one has deleted or replaced the leader's key during the hold. A deadline in the key may allow that.
+    pub(crate) fn has_broken_lock(&self) -> bool {
+        let Some((_, until)) = self.hold() else { return false };
+        let mut own = self.followers().flat_map(|copy| self.entries_of(copy));
+        own.any(|Entry { at, event, .. }| {
+            event.request().is_some_and(|request| {
+                let is_leaders = |lease: &Lease| lease.key == request.key && lease.covers(*at);
+                *at < until
+                    && matches!(request.effect(), Effect::Removed | Effect::Replaced)
+                    && request.before.as_ref().is_some_and(|key| !key.is_deadline)
+                    && self.early_leases().any(is_leaders)
+            })
+        })
     }
 
     /// What the copies have done to Redis keys, each with its place.

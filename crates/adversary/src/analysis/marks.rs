@@ -14,6 +14,9 @@ pub(crate) struct Marks {
     pub(crate) lines: BTreeSet<u64>,
     /// A readable kind counts once. Of the others, only their number tells anything.
     pub(crate) calls: BTreeMap<String, usize>,
+    /// The [subjects](crate::log::Call::subjects) of the requests, and whether one may change each.
+    #[serde(default)]
+    subjects: BTreeMap<String, bool>,
 }
 
 impl Marks {
@@ -26,6 +29,9 @@ impl Marks {
             {
                 let count = marks.calls.entry(call.kind()).or_default();
                 *count = if call.is_readable() { 1 } else { *count + 1 };
+                for (subject, is_write) in call.subjects() {
+                    *marks.subjects.entry(subject).or_default() |= is_write;
+                }
             }
         }
         marks
@@ -37,11 +43,18 @@ impl Marks {
             .calls
             .iter()
             .filter_map(|(kind, count)| Some((kind.clone(), *other.calls.get(kind)?.min(count))));
-        Marks { lines: &self.lines & &other.lines, calls: calls.collect() }
+        let mut subjects = self.subjects.clone();
+        subjects.retain(|subject, _| other.subjects.contains_key(subject));
+        Marks { lines: &self.lines & &other.lines, calls: calls.collect(), subjects }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
         self.lines.is_empty() && self.calls.is_empty()
+    }
+
+    /// Whether it changes anything that the other uses.
+    pub(crate) fn writes_to(&self, other: &Marks) -> bool {
+        self.common(other).subjects.into_values().any(|is_write| is_write)
     }
 
     /// Whether it has all requests of a locked section, or one of its lines if that has no requests.

@@ -78,13 +78,13 @@ fn scheduling(what: &Scheduling) -> Option<String> {
     match what {
         Scheduling::Held(held) => {
             let what = if held.is_reply { "the reply to " } else { "" };
-            Some(format!("HELD: {what}{}", name(&held.call)))
+            let how = held.disturbance.map_or("HELD", |by| by.words().moment);
+            Some(format!("{how}: {what}{}", name(&held.call)))
         }
         Scheduling::HoldEnded(_) => Some("THE HOLD ENDS".to_owned()),
-        Scheduling::Disturbed { by, key } => {
-            Some(format!("{}: {}", by.words().moment, shortened(key)))
-        }
-        Scheduling::Began { .. } | Scheduling::Reached | Scheduling::KeptWaiting => None,
+        Scheduling::Disturbed { key, .. } => Some(format!("LOST KEY: {}", shortened(key))),
+        Scheduling::Restarted => Some("STARTS AGAIN".to_owned()),
+        Scheduling::Began { .. } | Scheduling::Reached | Scheduling::KeptWaiting(_) => None,
     }
 }
 

@@ -124,6 +124,13 @@ fn a_blind_spot_is_no_plain_pass() {
 }
 
 #[test]
+fn a_check_that_is_clean_but_in_doubt_changes_only_the_headline() {
+    let doubt =
+        results([(Hazard::VerifyFailed, Outcome { is_in_doubt: true, ..Outcome::clean() })]);
+    assert_eq!(requiring(Required::One(Hazard::VerifyFailed), &doubt), PartlyChecked);
+}
+
+#[test]
 fn a_description_can_only_make_it_worse() {
     let with =
         |results, compared| Conclusion::of(results, Policy::default(), Some(compared)).headline;

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 
 use wildmatch::WildMatch;
 
-use super::{Behaviour, Disturbance, Words};
+use super::{Behaviour, Disturbance, Obstacle, Words};
 use crate::inference::baseline::calls;
 use crate::log::{Key, Operation};
+use crate::schedule::Target;
 use crate::scheduler::RunState;
 use crate::{Profile, Schedule};
 
@@ -15,16 +16,25 @@ pub(super) struct LoseLock;
 impl Behaviour for LoseLock {
     fn words(&self) -> Words {
         Words {
+            option: "lose-lock",
             event: "a lost key",
             action: "remove the lock's key",
-            moment: "LOST KEY",
+            moment: "HELD",
             remedy: "Let the write itself fail after a lost key: compare a fencing token or a version in the \
                      same statement, or use a unique constraint or an idempotency key.",
         }
     }
 
-    fn applies(&self, has_lease: bool, profile: &Profile, keys: &[String]) -> bool {
-        if profile.locks.iter().any(|lock| lock.is_chosen) { has_lease } else { !keys.is_empty() }
+    fn targets(
+        &self,
+        held: &Target,
+        has_lease: bool,
+        profile: &Profile,
+        keys: &[String],
+    ) -> Vec<Target> {
+        let knows_leases = profile.locks.iter().any(|lock| lock.is_chosen);
+        let applies = if knows_leases { has_lease } else { !keys.is_empty() };
+        Vec::from_iter(applies.then(|| held.clone()))
     }
 
     fn strike(&self, copy: usize, schedule: &Schedule, run: &mut RunState) {
@@ -33,11 +43,7 @@ impl Behaviour for LoseLock {
         }
     }
 
-    fn explains_failure(&self) -> bool {
-        true
-    }
-
-    fn without_effect(&self, keys: &[String]) -> (&'static str, &'static str) {
+    fn without_effect(&self, keys: &[String]) -> Obstacle {
         let hint =
             if keys.is_empty() { "name the lock with --key" } else { "check the pattern of --key" };
         ("--lose-lock found no key to remove", hint)

@@ -2,11 +2,16 @@
 //!
 //! To add one, copy `lose_lock.rs`, list it below, and give it an option.
 
+mod crash;
+mod fail_requests;
 mod lose_lock;
 
 use serde::{Deserialize, Serialize};
 
-use crate::scheduler::RunState;
+use crate::analysis::interleaving::Interleaving;
+use crate::log::Until;
+use crate::schedule::Target;
+use crate::scheduler::{Decision, RunState};
 use crate::{Profile, Schedule};
 
 /// A way to disturb a schedule. Its name in JSON is that of its count.
@@ -15,15 +20,24 @@ pub enum Disturbance {
     /// `--lose-lock`.
     #[serde(rename = "lost_keys")]
     LoseLock,
+    /// `--crash`.
+    #[serde(rename = "crashes")]
+    Crash,
+    /// `--fail-requests`.
+    #[serde(rename = "failed_requests")]
+    FailRequests,
 }
 
 impl Disturbance {
     /// All of them.
-    pub const ALL: &[Disturbance] = &[Disturbance::LoseLock];
+    pub const ALL: &[Disturbance] =
+        &[Disturbance::LoseLock, Disturbance::Crash, Disturbance::FailRequests];
 
     pub(crate) fn behaviour(self) -> &'static dyn Behaviour {
         match self {
             Disturbance::LoseLock => &lose_lock::LoseLock,
+            Disturbance::Crash => &crash::Crash,
+            Disturbance::FailRequests => &fail_requests::FailRequests,
         }
     }
 
@@ -31,32 +45,67 @@ impl Disturbance {
     pub fn words(self) -> Words {
         self.behaviour().words()
     }
+
+    /// How long its message is held.
+    pub(crate) fn until(self) -> Until {
+        if self.behaviour().loss().is_some() { Until::Lost } else { Until::AllWait }
+    }
 }
 
 /// The wording of a disturbance.
 #[derive(Clone, Copy, Debug)]
 pub struct Words {
+    /// Without its dashes.
+    pub option: &'static str,
     /// What it stands for, such as "a lost key".
     pub event: &'static str,
     /// What a schedule does, such as "remove the lock's key".
     pub(crate) action: &'static str,
-    /// In a timeline.
+    /// Before its message in a timeline.
     pub(crate) moment: &'static str,
     pub(crate) remedy: &'static str,
 }
 
+/// Why a run or a whole disturbance has checked nothing, and what to do.
+pub(crate) type Obstacle = (&'static str, &'static str);
+
+/// A disturbance explains that its copy fails, so that is not taken for a timeout.
 pub(crate) trait Behaviour {
     fn words(&self) -> Words;
 
-    /// Whether to try it at a hold that has counted. `keys` are the patterns of `--key`.
-    fn applies(&self, has_lease: bool, profile: &Profile, keys: &[String]) -> bool;
+    /// The messages at which to try it, for a hold that has counted. `keys` are the patterns of `--key`.
+    fn targets(
+        &self,
+        held: &Target,
+        has_lease: bool,
+        profile: &Profile,
+        keys: &[String],
+    ) -> Vec<Target>;
 
-    /// Does it to a copy whose message is held, and logs that.
-    fn strike(&self, copy: usize, schedule: &Schedule, run: &mut RunState);
+    /// How its message is lost, while the copies run in turn. `None`: it is held, and the others run meanwhile.
+    fn loss(&self) -> Option<Decision> {
+        None
+    }
 
-    /// Whether it explains that the copy fails. Otherwise, that may be due to a wait which the scheduler has caused.
-    fn explains_failure(&self) -> bool;
+    /// What else it does to the copy at that message.
+    fn strike(&self, _copy: usize, _: &Schedule, _: &mut RunState) {}
 
-    /// Why nothing is checked if it has never happened, and what to do.
-    fn without_effect(&self, keys: &[String]) -> (&'static str, &'static str);
+    /// The copy has ended, with this code unless by a signal. Returns whether it is started once more.
+    fn prepare_restart(&self, _code: Option<i32>, _: &mut RunState) -> bool {
+        false
+    }
+
+    /// Why a run in which it has happened proves nothing.
+    fn obstacle(&self, _: &Interleaving<'_>) -> Option<Obstacle> {
+        None
+    }
+
+    /// If it has never happened.
+    fn without_effect(&self, keys: &[String]) -> Obstacle;
+}
+
+/// A request and its reply. The hold of a reply adds nothing to that of its request.
+fn before_and_after(held: &Target) -> Vec<Target> {
+    let Target::Request(id) = held else { return Vec::new() };
+    vec![held.clone(), Target::Reply(id.clone())]
 }

@@ -6,8 +6,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::analysis::ledger::Ledger;
 use crate::analysis::marks::Marks;
-use crate::log::{Call, Entry, Event, Log, Micros};
+use crate::log::{Call, Entry, Event, Log, MS, Micros};
 use crate::profile::Lock;
+
+/// By how much a silence varies between runs, beside its share.
+const JITTER: Micros = 100 * MS;
 
 /// From two runs of one command.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -60,6 +63,11 @@ impl Baseline {
             baseline.sections.entry(lease.lock).or_insert_with(section);
         }
         baseline
+    }
+
+    /// A copy that has been silent for longer waits for something.
+    pub(crate) fn longest_silence(&self) -> Micros {
+        self.gap * 3 / 2 + JITTER
     }
 
     fn add_times(&mut self, entries: &[Entry]) {

@@ -187,6 +187,7 @@ fn lock(pattern: &str, group: &Group<'_>, logs: &[Log], scripts: &[&String]) -> 
         is_likely,
         nodes: nodes.max_by_key(BTreeSet::len)?,
         rival: rival.dump.clone(),
+        has_deadline: rival.after.as_ref().is_some_and(|stored| stored.is_deadline),
         usages,
         ..Lock::default()
     })

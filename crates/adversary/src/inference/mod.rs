@@ -90,6 +90,9 @@ pub(crate) fn learn(logs: &[Log], hints: Hints<'_>, background: &BTreeSet<String
     let mut data_times = Vec::new();
     for log in logs {
         let keys = lock_keys(&profile, log);
+        if profile.harness.has_setup {
+            profile.planted_keys.extend(keys.keys().filter_map(|key| planted(log, key)));
+        }
         let of_locks = keys_of_locks(log, &keys);
         let data = log.requests().filter(|(_, request)| !of_locks.contains(&*request.key));
         data_times.push(data.clone().map(|(at, _)| at).collect());
@@ -121,6 +124,13 @@ pub(crate) fn learn(logs: &[Log], hints: Hints<'_>, background: &BTreeSet<String
         });
     }
     profile
+}
+
+/// The database and the name of a key, if it was there before the first request on it.
+fn planted(log: &Log, key: &str) -> Option<(u32, String)> {
+    let (_, first) = log.requests().find(|(_, request)| request.key == key)?;
+    let name = key.strip_suffix(&format!(" (db {})", first.database)).unwrap_or(key);
+    first.before.as_ref().map(|_| (first.database, name.to_owned()))
 }
 
 fn connected(log: &Log) -> Micros {

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Key;
 use crate::Role;
+use crate::inference::template::mask;
 
 /// The name of all private servers.
 pub(crate) const REDIS: &str = "Redis";
@@ -32,6 +33,22 @@ impl Call {
 
     pub(crate) fn is_readable(&self) -> bool {
         is_readable(&self.label)
+    }
+
+    /// The keys, the table or the path that it names, each with whether it may change that.
+    pub(crate) fn subjects(&self) -> Vec<(String, bool)> {
+        let label = self.label.to_lowercase();
+        let mut words = label.split([' ', '(']);
+        let verb = words.clone().next().unwrap_or_default();
+        let path = words.clone().nth(1).filter(|word| word.starts_with('/'));
+        let table = words.find(|word| ["from", "into", "update"].contains(word)).and(words.next());
+        let name = path.or(table).filter(|_| self.server != REDIS);
+        let is_write = ["insert", "update", "delete", "replace", "merge", "post", "put", "patch"]
+            .contains(&verb);
+        let keys =
+            self.uses.iter().map(|used| (mask(&used.key, '*'), used.operation != Operation::Read));
+        let subjects = keys.chain(name.map(|name| (name.to_owned(), is_write)));
+        subjects.map(|(name, is_write)| (format!("{} {name}", self.server), is_write)).collect()
     }
 
     /// Its server and its label.

@@ -18,8 +18,10 @@ pub enum Scheduling {
     Disturbed { by: Disturbance, key: Key },
     /// The run has come to what the schedule aims at: its last rule, or the first round of lockstep.
     Reached,
-    /// It has kept the first request of this copy back for long enough to upset a client.
-    KeptWaiting,
+    /// It has kept the first request of this copy back for this long.
+    KeptWaiting(Micros),
+    /// It has started this copy once more.
+    Restarted,
 }
 
 /// How the copies are let in.
@@ -44,12 +46,15 @@ pub struct Held {
     pub(crate) call: Call,
     pub(crate) is_reply: bool,
     pub(crate) until: Until,
+    pub(crate) disturbance: Option<Disturbance>,
 }
 
 /// How long a message is held.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Until {
-    /// Each other copy has ended or waits.
+    /// Each copy has ended or waits, the held one too.
+    AllWait,
+    /// Each other copy has. That is shorter, but misses what the held one does without waiting for its message.
     OthersWait,
     /// Those that wait for the lock have given up. The held copy is stopped meanwhile.
     WaitersGiveUp,
@@ -57,6 +62,8 @@ pub(crate) enum Until {
     OthersHadLock,
     /// For this long, and no other copy is let in.
     Elapsed(Micros),
+    /// It never arrives, and no other copy is let in.
+    Lost,
 }
 
 /// Why a hold has ended.

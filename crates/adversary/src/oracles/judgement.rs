@@ -7,7 +7,7 @@ use crate::analysis::Run;
 use crate::analysis::activity::Activity;
 use crate::analysis::interleaving::Interleaving;
 use crate::analysis::timeline::timeline;
-use crate::log::{Effect, Events, Log};
+use crate::log::{Effect, End, Events, Log};
 use crate::play::Play;
 use crate::verdict::{Finding, Outcome, Verdict};
 use crate::{Fault, Hazard};
@@ -119,7 +119,10 @@ fn counts(run: &Run<'_>, hazard: Hazard, basis: Basis) -> bool {
     let Play { plan, wanted, .. } = run.play;
     match basis {
         Basis::Requests | Basis::Copies => true,
-        Basis::Schedule => void(run).is_none(),
+        // Copies that have run to their ends have shown a real order, even if not the one that was meant.
+        Basis::Schedule => {
+            run.log.end == End::Decided && matches!(void(run), None | Some((Void::NotReached, _)))
+        }
         Basis::Work => escaped_pause(run.log).is_none(),
         Basis::Plan => {
             let last_fault = plan.steps.len().checked_sub(1);

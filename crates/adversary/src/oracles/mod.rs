@@ -15,6 +15,7 @@ pub(crate) mod void;
 mod availability;
 mod busy_wait;
 mod crash_recovery;
+mod deadlock;
 mod endless_renewer;
 pub(crate) mod expired_lease;
 mod failed_release;
@@ -33,7 +34,7 @@ mod script_cache;
 mod stale_read;
 mod stray_renewal;
 mod two_holders;
-mod verify;
+pub(crate) mod verify;
 mod work_needs_lease;
 
 use leasehold_history::Severity;
@@ -71,6 +72,7 @@ pub(crate) const ORACLES: &[&dyn Oracle] = &[
     &stale_read::StaleRead,
     &verify::Verify,
     &once::Once,
+    &deadlock::Deadlock,
 ];
 
 /// Judges one property. That has held if a run hits, and the oracle neither reports a violation nor calls it unknown.

@@ -27,11 +27,7 @@ impl Oracle for Once {
 
     fn race(&self, turns: &Interleaving<'_>) -> Option<Violation> {
         let log = turns.run.log;
-        let mut printed = BTreeSet::new();
-        let twice = once_matches(&turns.run.profile.harness, &log.entries)
-            .into_iter()
-            .find(|text| !printed.insert(*text))?;
-        let text = format!("\"{}\" was printed twice", shortened(twice));
+        let text = printed_twice(&turns.run.profile.harness, &log.entries)?;
         Some(
             Violation::new(Hazard::RanTwice, log.until, "", text)
                 .on(Basis::Schedule)
@@ -43,6 +39,13 @@ impl Oracle for Once {
         let is_silent = once_matches(&run.profile.harness, &run.log.entries).is_empty();
         is_silent.then(|| Outcome::not_checked(Void::NoMatch.reason(), Void::NoMatch.hint()))
     }
+}
+
+/// Says which text that matches `--once` has come again, if one has.
+pub(crate) fn printed_twice(harness: &Harness, entries: &[Entry]) -> Option<String> {
+    let mut printed = BTreeSet::new();
+    let twice = once_matches(harness, entries).into_iter().find(|text| !printed.insert(*text))?;
+    Some(format!("\"{}\" was printed twice", shortened(twice)))
 }
 
 /// The texts that match `--once`. A line of JSON may repeat its message, so each counts once for a line.

@@ -42,7 +42,8 @@ impl Oracle for Ownership {
 
     fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
         let mut requests: Vec<&LockRequest<'_>> = Vec::new();
-        for ran in run.alone().iter().flat_map(|copy| &copy.requests) {
+        let all = run.alone().into_iter().flat_map(|copy| &copy.requests);
+        for ran in all.filter(|ran| !clears_stale_key(run, ran)) {
             if requests.iter().all(|known| kind(known) != kind(ran)) {
                 requests.push(ran);
             }
@@ -53,6 +54,13 @@ impl Oracle for Ownership {
             .chain(run.contention.intrusion.map(of_copy))
             .collect()
     }
+}
+
+/// Whether a waiter has removed a key whose deadline has passed, as that of a rival from an earlier run may have.
+fn clears_stale_key(run: &Run<'_>, ran: &LockRequest<'_>) -> bool {
+    ran.role == Role::Cleanup
+        && run.profile.locks[ran.lock].has_deadline
+        && ran.request.before.as_ref().is_some_and(|key| !key.is_deadline)
 }
 
 /// Only the first request of each kind is reported.
@@ -96,6 +104,16 @@ mod tests {
         case.violated("0 acquire, 100 b acquire, 200 b del", "copy 2 deleted the key of copy 1");
         case.held("0 acquire, 900 steal release#1, 900 release");
         case.missed("0 acquire, 800 stall, 900 steal release#1, 900 release");
+    }
+
+    #[test]
+    fn a_waiter_may_clear_a_rival_whose_deadline_has_passed() {
+        let mut case = Case::new(Hazard::DeletedByAnothersRelease);
+        let clears = "0 steal acquire#1, 0 acquire, 10 clear";
+        case.violated(clears, "deleted a rival's key");
+        case.profile.locks[0].has_deadline = true;
+        case.held(clears);
+        case.violated("0 acquire, 900 steal release#1, 900 del", "deleted a rival's key");
     }
 
     #[test]

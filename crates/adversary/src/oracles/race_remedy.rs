@@ -11,6 +11,10 @@ const SERIAL: &str = "The copies did not overlap. Correct the check, let --setup
     program see that its work is already done: a lock alone does not make a job run once.";
 const ONLY_GRANTED: &str =
     "Do not go on unless the lock was granted, also when the wait for it times out.";
+const BROKEN: &str = "Do not delete or overwrite the key of another holder, however long the wait: it may only be \
+    slow. Let the TTL free the lock after a crash.";
+const OWN_THREADS: &str = "One copy went on while a request of its own was still on its way. Await every request, \
+    and join every thread that sends one, before the release.";
 const GAVE_UP: &str = "One copy was denied the lock, and never got it. Let it wait, or stop without any work. If \
     it may give up, let the check accept that; $LEASEHOLD_EXITS has the exit codes.";
 const SAME_KEY: &str =
@@ -36,12 +40,16 @@ pub(super) fn race_remedy(turns: &Interleaving<'_>) -> Option<String> {
         SERIAL
     } else if turns.leases().next().is_none() {
         return turns.checked_then_set().map(|key| one_request(key));
+    } else if turns.has_broken_lock() && turns.after_denials().next().is_some() {
+        BROKEN
     } else if turns.is_held_until(Until::WaitersGiveUp) || turns.has_ignored_denial() {
         ONLY_GRANTED
     } else if turns.after_denials().next().is_some() && turns.leases().count() == 1 {
         GAVE_UP
     } else if has_own_keys(turns) {
         SAME_KEY
+    } else if turns.holds_owner() && turns.has_overtaken_itself() {
+        OWN_THREADS
     } else if turns.held.is_none() || turns.holds_owner() {
         return None;
     } else if turns.early_leases().next().is_none()

@@ -6,7 +6,7 @@
 //! | item | meaning |
 //! |---|---|
 //! | `acquire`, `renew`, `release`, `cleanup` | correct requests on the key `job`, with a TTL of 2 s |
-//! | `expire`, `set`, `del` | two renewals and a release that do not compare the token |
+//! | `expire`, `set`, `del`, `clear` | two renewals, a release and a clean-up that do not compare the token |
 //! | `work`, `print TEXT` | a step of work, and any other line |
 //! | `steal renew#1` | a fault, as in a plan |
 //! | `resume`, `stall`, `flush` | a pause ends, the machine has stalled, the program empties its server |
@@ -186,7 +186,12 @@ impl Script {
             ("update", key) => call(item, key, Operation::Update),
             ("hold", how) => {
                 let until = if how == "long" { Until::WaitersGiveUp } else { Until::OthersHadLock };
-                let held = Box::new(Held { call: Call::default(), is_reply: false, until });
+                let held = Box::new(Held {
+                    call: Call::default(),
+                    is_reply: false,
+                    until,
+                    disturbance: None,
+                });
                 let began = Scheduling::Began { admission: Admission::Free, leader: 0 };
                 return [began, Scheduling::Held(held), Scheduling::Reached]
                     .map(Event::Scheduled)
@@ -257,6 +262,7 @@ impl Script {
             ),
             "release" => (Role::Release, is_own, None),
             "del" => (Role::Release, true, None),
+            "clear" => (Role::Cleanup, true, None),
             "cleanup" => (Role::Cleanup, is_own, None),
             _ => panic!("{verb} is no item of a script"),
         };

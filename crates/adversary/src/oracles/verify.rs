@@ -1,14 +1,15 @@
 //! The user's `--verify` succeeds after every schedule.
 //!
 //! - **Violated** if it fails after a schedule that is not void. If the hold has outlasted a waiter's patience, that
-//!   waiter must also have gone on without the lock: a check may rightly miss the work of one that gave up.
+//!   waiter must also have used the data without the lock, or have broken the lock: a check may rightly miss the work
+//!   of one that gave up.
 //! - **Held** if it succeeds.
 
 use super::race_remedy::race_remedy;
 use super::{Basis, Oracle, Violation};
 use crate::Hazard;
 use crate::analysis::interleaving::Interleaving;
-use crate::log::{Until, Verified};
+use crate::log::{Log, Until, Verified};
 use crate::secrets::masked;
 
 pub(super) struct Verify;
@@ -19,24 +20,24 @@ impl Oracle for Verify {
     }
 
     fn race(&self, turns: &Interleaving<'_>) -> Option<Violation> {
-        let log = turns.run.log;
-        let Verified { code, output } =
-            log.verified.as_ref().filter(|verified| verified.code != 0)?;
-        if turns.is_held_until(Until::WaitersGiveUp) && !turns.has_ignored_denial() {
-            return None;
-        }
-        let said: Vec<String> =
-            output.iter().map(|line| format!("{:.200}", masked(line).trim())).collect();
-        let text = match &said[..] {
-            [] => format!("--verify ended with exit code {code}"),
-            _ => format!("--verify said: {}", said.join(" / ")),
-        };
-        Some(
-            Violation::new(Hazard::VerifyFailed, log.until, "", text)
+        let text = failure(turns.run.log)?;
+        let has_gone_on = turns.has_ignored_denial() || turns.has_broken_lock();
+        (has_gone_on || !turns.is_held_until(Until::WaitersGiveUp)).then(|| {
+            Violation::new(Hazard::VerifyFailed, turns.run.log.until, "", text)
                 .on(Basis::Schedule)
-                .advising(race_remedy(turns)),
-        )
+                .advising(race_remedy(turns))
+        })
     }
+}
+
+/// What it has said, if it has failed.
+pub(crate) fn failure(log: &Log) -> Option<String> {
+    let Verified { code, output } = log.verified.as_ref().filter(|it| it.code != 0)?;
+    let said = Vec::from_iter(output.iter().map(|line| format!("{:.200}", masked(line).trim())));
+    Some(match &said[..] {
+        [] => format!("--verify ended with exit code {code}"),
+        _ => format!("--verify said: {}", said.join(" / ")),
+    })
 }
 
 #[cfg(test)]
@@ -58,8 +59,9 @@ mod tests {
             );
             case.unknown(&format!("{run}, 3 hang_up, 4 unhold, 5 verify {code}"), "timeout");
             case.unknown(&format!("{run}, 3 exit 1, 4 unhold, 5 verify {code}"), "timeout");
-            case.unknown(&format!("0 acquire, 1 b acquire, 2 verify {code}"), "not reached");
         }
+        case.unknown("0 acquire, 1 b acquire, 2 verify 0", "not reached");
+        case.violated("0 acquire, 1 b acquire, 2 verify 1", "");
     }
 
     #[test]
@@ -71,6 +73,9 @@ mod tests {
             )
         };
         case.violated(&run("3 b read n, 4 b write n"), "");
+        case.violated(&run("3 b update n"), "");
+        case.violated(&run("3 b del, 4 b acquire"), "");
+        case.held(&run("3 b cleanup"));
         case.held(&run("3 b read n, 4 b write audit"));
         case.held(&run("12 b acquire, 13 b read n, 14 b write n"));
     }

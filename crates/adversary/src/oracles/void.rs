@@ -4,8 +4,11 @@ use super::hit::missed_faults;
 use crate::analysis::Run;
 use crate::analysis::interleaving::Interleaving;
 use crate::analysis::ledger::Lease;
-use crate::log::{Admission, End, Event, Events, HoldEnd, Scheduling};
+use crate::log::{Admission, End, Event, Events, HoldEnd, MS, Micros, Scheduling};
 use crate::verdict::Outcome;
+
+/// A wait for its turn that is shorter than this upsets hardly any copy.
+const HARMLESS_WAIT: Micros = 200 * MS;
 
 /// Why a run does not count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,6 +23,8 @@ pub(crate) enum Void {
     Unfinished,
     FollowerFailed,
     NoMatch,
+    /// A disturbance has its own reason, and its own advice.
+    Other(&'static str, &'static str),
 }
 
 impl Void {
@@ -33,6 +38,7 @@ impl Void {
             Void::Unfinished => "a copy did not end",
             Void::FollowerFailed => "the second copy failed before its first request",
             Void::NoMatch => "nothing matched --once",
+            Void::Other(reason, _) => reason,
         }
     }
 
@@ -44,6 +50,7 @@ impl Void {
             Void::FollowerFailed => {
                 "let two copies run side by side, each on its own $LEASEHOLD_PORT"
             }
+            Void::Other(_, hint) => hint,
             Void::Stalled => "use a longer TTL in the test",
             Void::BlockedWork => "give the lock a connection of its own",
             Void::Lease => "use a longer TTL in the test, such as 60s",
@@ -51,7 +58,7 @@ impl Void {
                 "give the program's requests a longer timeout in the test, such as 10s"
             }
             Void::Unfinished => {
-                "if it is slow, raise --patience; otherwise look for a deadlock or a missing release"
+                "if it is slow, raise --patience; otherwise look for a missing release"
             }
         }
     }
@@ -71,18 +78,24 @@ pub(super) fn void(run: &Run<'_>) -> Option<(Void, Option<Outcome>)> {
 
 fn of_schedule(turns: &Interleaving<'_>) -> Option<Void> {
     let overlaps = turns.admission != Admission::Serial;
-    let mut copies = 0..turns.run.copies.len();
-    if has_timed_out(turns) || copies.any(|copy| has_failed_after_waiting(turns, copy)) {
+    let has_ended = turns.run.log.end == End::Decided;
+    let copies = || 0..turns.run.copies.len();
+    if has_timed_out(turns) || copies().any(|copy| has_failed_after_waiting(turns, copy)) {
         Some(Void::Timeout)
-    } else if !turns.is_reached {
+    } else if !turns.is_reached && !has_ended {
         Some(Void::NotReached)
-    } else if turns.followers().any(|copy| has_failed_at_start(turns, copy)) {
+    } else if copies().any(|copy| has_failed_at_start(turns, copy)) {
         Some(Void::FollowerFailed)
     } else if (overlaps || turns.held.is_some()) && has_outlasted_lease(turns) {
         Some(Void::Lease)
+    } else if !has_ended || overlaps && turns.has_hold_ended(HoldEnd::TimeUp) {
+        Some(Void::Unfinished)
+    } else if let Some((reason, hint)) =
+        turns.disturbed.and_then(|(_, by)| by.behaviour().obstacle(turns))
+    {
+        Some(Void::Other(reason, hint))
     } else {
-        let is_cut_short = overlaps && turns.has_hold_ended(HoldEnd::TimeUp);
-        (turns.run.log.end != End::Decided || is_cut_short).then_some(Void::Unfinished)
+        (!turns.is_reached).then_some(Void::NotReached)
     }
 }
 
@@ -94,26 +107,31 @@ fn has_timed_out(turns: &Interleaving<'_>) -> bool {
         || turns.run.log.time_of(|event| matches!(event, Event::GaveUp)).is_some()
 }
 
-/// Whether a copy has waited long for its turn, and has then failed without a denial or a disturbance. A late start
-/// spares it that wait. Lockstep has none, but the holds stand for it if it has only missed something.
+/// Whether a copy has waited for its turn, and has then failed without a denial or a disturbance. A late start spares
+/// it that wait, so no finding rests on how short a wait is harmless. Lockstep has no late start, but the holds stand
+/// for it if it has only missed something.
 fn has_failed_after_waiting(turns: &Interleaving<'_>, copy: usize) -> bool {
     let (log, own) = (turns.run.log, turns.run.log.of_copy(copy));
-    let is_explained =
-        turns.disturbed.is_some_and(|(hit, by)| hit == copy && by.behaviour().explains_failure());
-    (turns.admission != Admission::Lockstep || log.has_failed_verify())
-        && !is_explained
+    let harmless = match (turns.admission == Admission::Lockstep, log.has_failed_verify()) {
+        (true, false) => return false,
+        (false, true) => 0,
+        (true, true) | (false, false) => HARMLESS_WAIT,
+    };
+    let is_wait = |event: &Event| matches!(event.scheduling(), Some(Scheduling::KeptWaiting(time)) if *time > harmless);
+    turns.disturbed.is_none_or(|(hit, _)| hit != copy)
         && !turns.run.profile.is_service()
-        && own.time_of(|event| matches!(event, Event::Scheduled(Scheduling::KeptWaiting))).is_some()
+        && own.time_of(is_wait).is_some()
         && turns.exit(copy).is_some_and(|(_, code)| code != Some(0))
         && !own.requests().any(|(_, request)| request.is_denied())
 }
 
-/// Whether it has failed during the hold without any of its usual requests, as it would at a port that is in use.
-fn has_failed_at_start(turns: &Interleaving<'_>, follower: usize) -> bool {
-    turns.has_hold_ended(HoldEnd::Ended)
-        && turns.exit(follower).is_some_and(|(_, code)| code != Some(0))
-        && !turns.run.profile.baseline(follower).counts.is_empty()
-        && turns.entries_of(follower).all(|entry| entry.event.call().is_none())
+/// Whether it has failed beside another without any of its usual requests, as it would at a port that is in use.
+fn has_failed_at_start(turns: &Interleaving<'_>, copy: usize) -> bool {
+    let is_unpaired = turns.admission == Admission::Lockstep && !turns.is_reached;
+    (is_unpaired || copy != turns.leader && turns.has_hold_ended(HoldEnd::Ended))
+        && turns.exit(copy).is_some_and(|(_, code)| code != Some(0))
+        && !turns.run.profile.baseline(copy).counts.is_empty()
+        && turns.entries_of(copy).all(|entry| entry.event.call().is_none())
 }
 
 /// Without a known lease, any key that has expired may have been one.

@@ -11,6 +11,7 @@ use tokio::task::spawn_local;
 
 use super::MAX_EVENTS;
 use super::node::Node;
+use super::parking::Parking;
 use crate::log::{End, Event, Events, Key, MS, Micros, SECOND};
 use crate::scheduler::{Action, Control, Outage, RunState, Scheduler};
 
@@ -34,6 +35,7 @@ pub(super) struct Driver {
     pub(super) nodes: Rc<Vec<Node>>,
     /// The database and the name of each key of a logged call.
     pub(super) keys: RefCell<BTreeMap<Key, (u32, Vec<u8>)>>,
+    pub(super) parking: RefCell<Parking>,
 }
 
 impl Driver {

@@ -2,11 +2,12 @@
 
 use std::net::SocketAddr;
 use std::rc::Rc;
+use std::time::Duration;
 
 use tokio::sync::mpsc;
 
 use super::proxy::Proxy;
-use crate::log::Event;
+use crate::log::{Event, Micros};
 use crate::scheduler::{Control, Exit};
 
 const MAX_LINE: usize = 500;
@@ -79,6 +80,11 @@ impl CopyHandle {
                 self.proxy.record(Event::Line(line.trim_end().to_owned()));
             }
         }
+    }
+
+    /// For this long since the last call, one of its threads has been running or ready to run.
+    pub fn was_busy(&self, time: Duration) {
+        self.proxy.update(|_, run, copy| run.copies[copy].busy += time.as_micros() as Micros);
     }
 
     /// Its command has ended, with this code unless by a signal. Processes that it has left may still work.

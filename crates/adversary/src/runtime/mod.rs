@@ -6,6 +6,7 @@ mod handle;
 mod history;
 mod link;
 mod node;
+mod parking;
 mod permanence;
 mod proxy;
 mod request;
@@ -81,7 +82,7 @@ impl Runtime {
             let admin = Upstream::open(&server.socket()).await.map_err(system)?;
             nodes.push(Node { server, admin: Mutex::new(admin) });
         }
-        let copies = if order.harness.has_server { 2 } else { order.copies() };
+        let copies = if order.harness.has_server { order.harness.copies() } else { order.copies() };
         let driver = Rc::new(Driver {
             run: RefCell::new(RunState::new(copies, Vec::new())),
             scheduler: RefCell::new(Box::new(Idle)),
@@ -92,6 +93,7 @@ impl Runtime {
             began: Cell::new(leasehold_rig::now()),
             nodes: Rc::new(nodes),
             keys: RefCell::default(),
+            parking: RefCell::default(),
         });
         let tap = if order.keeps_traffic { Tap::new(servers.count) } else { Tap::default() };
         let mut proxies: Vec<(Rc<Proxy>, Endpoints)> = Vec::new();
@@ -156,7 +158,17 @@ impl Runtime {
         for text in &scripts {
             self.ask_all(&[b"SCRIPT", b"LOAD", text]).await?;
         }
+        // Faults aim at the first attempt, which such a key would turn away.
+        let planted = profile.iter().flat_map(|profile| &profile.planted_keys);
+        for (database, name) in planted.filter(|_| !order.is_checked()) {
+            for node in self.driver.nodes.iter() {
+                let words: [&[u8]; 2] = [b"DEL", name.as_bytes()];
+                node.admin.lock().await.ask_in(*database, &words).await.map_err(system)?;
+            }
+        }
         let driver = &self.driver;
+        let open_locks = order.schedule().map(|schedule| schedule.open_locks.clone());
+        driver.parking.replace(parking::Parking::new(open_locks.unwrap_or_default()));
         let locks = profile.map(|profile| profile.locks.clone()).unwrap_or_default();
         let (controls, receivers): (_, Vec<_>) =
             (0..order.copies()).map(|_| mpsc::unbounded_channel()).unzip();

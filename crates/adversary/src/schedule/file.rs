@@ -1,14 +1,17 @@
-//! A schedule in a plan file of version 3, which has two copies and at most one rule.
+//! A schedule in a plan file. Version 3 has a name for each kind of schedule, and version 4 adds a list of rules.
 
 use std::fmt;
 
 use serde::Deserialize;
 
-use super::{CallId, Schedule, Target};
+use super::{CallId, Rule, Schedule, Target};
 use crate::log::{Admission, Until};
 use crate::plan::quoted;
 use crate::secrets::masked;
 use crate::{Disturbance, Hazard};
+
+/// The action of a rule without a disturbance.
+const HOLD: &str = "hold";
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -21,6 +24,9 @@ pub(crate) struct Table {
     #[serde(default)]
     outlasts_waiter: bool,
     lost_keys: Option<Vec<String>>,
+    /// They follow the hold in `order`, if that has one.
+    #[serde(default)]
+    rules: Vec<RuleTable>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
@@ -33,25 +39,73 @@ enum Turns {
     HoldReply(CallId),
 }
 
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RuleTable {
+    /// Counted from 1.
+    copy: usize,
+    request: CallId,
+    #[serde(default)]
+    at_reply: bool,
+    /// [`HOLD`], or the option of a disturbance.
+    action: String,
+}
+
+impl RuleTable {
+    fn of(rule: &Rule) -> Option<RuleTable> {
+        Some(RuleTable {
+            copy: rule.copy + 1,
+            request: rule.target.call()?.clone(),
+            at_reply: matches!(rule.target, Target::Reply(_)),
+            action: rule.disturbance.map_or(HOLD, |it| it.words().option).to_owned(),
+        })
+    }
+
+    fn rule(&self) -> Option<Rule> {
+        let mut all = Disturbance::ALL.iter().copied();
+        let disturbance =
+            all.find(|it| it.words().option == self.action && it.until() == Until::Lost);
+        let target = if self.at_reply { Target::Reply } else { Target::Request };
+        Some(Rule {
+            copy: self
+                .copy
+                .checked_sub(1)
+                .filter(|_| disturbance.is_some() || self.action == HOLD)?,
+            target: target(self.request.clone()),
+            until: disturbance.map_or(Until::AllWait, Disturbance::until),
+            disturbance,
+        })
+    }
+}
+
 impl Table {
     pub(crate) fn of(schedule: &Schedule) -> Table {
-        let order = match schedule.rules.first().map(|rule| rule.target.clone()) {
+        let hold = schedule.rules.first().filter(|rule| rule.until != Until::Lost);
+        let order = match hold.map(|rule| rule.target.clone()) {
             Some(Target::Request(id)) => Turns::HoldRequest(id),
             Some(Target::Reply(id)) => Turns::HoldReply(id),
             Some(Target::Attempt) => Turns::HoldAttempt,
             None if schedule.admission == Admission::Lockstep => Turns::Lockstep,
             None => Turns::Serial,
         };
+        let rules = schedule.rules.iter().skip(usize::from(hold.is_some()));
         Table {
             order,
             other_leads: schedule.leader == 1,
             starts_late: schedule.admission == Admission::Late,
             outlasts_waiter: schedule.outlasts_waiters(),
-            lost_keys: schedule.disturbance().map(|_| schedule.keys.clone()),
+            lost_keys: hold.and_then(|rule| rule.disturbance).map(|_| schedule.keys.clone()),
+            rules: rules.filter_map(RuleTable::of).collect(),
         }
     }
 
-    pub(crate) fn schedule(&self) -> Schedule {
+    pub(crate) fn schedule(&self, copies: usize) -> Schedule {
+        let mut schedule = Schedule { copies, ..self.order() };
+        schedule.rules.extend(self.rules.iter().filter_map(RuleTable::rule));
+        schedule
+    }
+
+    fn order(&self) -> Schedule {
         let leader = usize::from(self.other_leads);
         let target = match self.order.clone() {
             Turns::Serial => return Schedule::new(Admission::Serial, leader),
@@ -68,12 +122,25 @@ impl Table {
         Schedule { admission, keys: self.lost_keys.clone().unwrap_or_default(), ..schedule }
     }
 
-    pub(crate) fn can_show(&self, hazard: Hazard) -> bool {
-        match self.order {
-            Turns::HoldAttempt => hazard == Hazard::ReadBeforeLock,
-            Turns::Lockstep => hazard.is_users_check() || hazard == Hazard::TwoHolders,
-            Turns::Serial | Turns::HoldRequest(_) | Turns::HoldReply(_) => hazard.is_users_check(),
+    /// Whether `test` could have written it for this hazard and so many copies.
+    pub(crate) fn fits(&self, hazard: Hazard, copies: usize) -> bool {
+        let leader = usize::from(self.other_leads);
+        let rules: Option<Vec<Rule>> = self.rules.iter().map(RuleTable::rule).collect();
+        match (&self.order, rules.as_deref()) {
+            (Turns::HoldAttempt, Some([])) => hazard == Hazard::ReadBeforeLock && copies == 2,
+            (Turns::Lockstep, Some([])) if hazard == Hazard::TwoHolders => copies == 2,
+            _ if !hazard.is_users_check() || copies < 2 => false,
+            (_, Some([])) => true,
+            (Turns::Serial, Some([rule])) => rule.until == Until::Lost && rule.copy == leader,
+            (Turns::HoldRequest(_) | Turns::HoldReply(_), Some([rule])) => {
+                rule.disturbance.is_none() && rule.copy != leader && rule.copy < copies
+            }
+            _ => false,
         }
+    }
+
+    pub(crate) fn has_rules(&self) -> bool {
+        !self.rules.is_empty()
     }
 }
 
@@ -103,6 +170,10 @@ impl fmt::Display for Table {
             let keys: Vec<String> = keys.iter().map(|key| quoted(&masked(key))).collect();
             writeln!(f, "lost_keys = [{}]", keys.join(", "))?;
         }
+        for RuleTable { copy, request, at_reply, action } in &self.rules {
+            writeln!(f, "\n[[schedule.rules]]\ncopy = {copy}\nrequest = {}", fields(request))?;
+            writeln!(f, "at_reply = {at_reply}\naction = {}", quoted(action))?;
+        }
         Ok(())
     }
 }
@@ -127,6 +198,48 @@ starts_late = true
 outlasts_waiter = true
 lost_keys = ["lock:*"]
 "#;
+
+    /// The same for version 4.
+    const CRASH: &str = r#"# leasehold test --replay FILE -- COMMAND
+version = 4
+hazard = "ran_twice"
+nodes = 1
+lock = ""
+copies = 4
+faults = []
+
+[schedule]
+order = "serial"
+
+[[schedule.rules]]
+copy = 1
+request = { server = "PAY", request = "POST /charges", number = 1 }
+at_reply = true
+action = "crash"
+"#;
+
+    #[test]
+    fn rules_are_read_as_they_were_written_and_must_fit_their_order() {
+        let hold = r#"order.hold_request = { server = "Redis", request = "DEL a", number = 1 }"#;
+        let waiter = CRASH.replace("order = \"serial\"", hold).replace("copy = 1", "copy = 3");
+        let waiter = waiter.replace("crash", "hold");
+        for plan in [CRASH, &CRASH.replace("crash", "fail-requests"), &waiter] {
+            let file: PlanFile = plan.parse().unwrap();
+            assert_eq!(PlanFile::new(file.hazard, 1, "", None, &file.plan()).to_string(), plan);
+        }
+        for (plan, right, wrong) in [
+            (CRASH, "crash", "crush"),
+            (CRASH, "crash", "hold"),
+            (CRASH, "copy = 1", "copy = 0"),
+            (CRASH, "copy = 1", "copy = 2"),
+            (CRASH, "copies = 4", "copies = 5"),
+            (CRASH, "serial", "lockstep"),
+            (CRASH, "ran_twice", "no_ttl"),
+            (&waiter, "copy = 3", "copy = 5"),
+        ] {
+            assert!(plan.replace(right, wrong).parse::<PlanFile>().is_err(), "{wrong}");
+        }
+    }
 
     #[test]
     fn a_plan_is_read_as_it_was_written_and_must_fit_its_hazard() {

@@ -21,6 +21,8 @@ pub struct Schedule {
     pub(crate) rules: Vec<Rule>,
     /// For disturbances: the patterns of the lock's keys. Without any, the learned locks are meant.
     pub(crate) keys: Vec<String>,
+    /// In a control run: the indices of the locks whose every acquisition, renewal and release succeeds.
+    pub(crate) open_locks: Vec<usize>,
 }
 
 /// What happens at one message of one copy.
@@ -30,7 +32,7 @@ pub(crate) struct Rule {
     pub(crate) target: Target,
     /// How long the message is held.
     pub(crate) until: Until,
-    /// Happens during the hold, before the other copies go on.
+    /// Happens during the hold, before the other copies go on, or with the loss of the message.
     pub(crate) disturbance: Option<Disturbance>,
 }
 
@@ -71,14 +73,21 @@ impl Target {
 impl Schedule {
     /// For two copies, without a rule.
     pub(crate) fn new(admission: Admission, leader: usize) -> Schedule {
-        Schedule { copies: 2, leader, admission, rules: Vec::new(), keys: Vec::new() }
+        Schedule {
+            copies: 2,
+            leader,
+            admission,
+            rules: Vec::new(),
+            keys: Vec::new(),
+            open_locks: Vec::new(),
+        }
     }
 
     /// Holds a message of the leader while the others run.
     pub(crate) fn hold(target: Target, leader: usize) -> Schedule {
         let (admission, until) = match target {
             Target::Attempt => (Admission::Free, Until::OthersHadLock),
-            Target::Request(_) | Target::Reply(_) => (Admission::Gated, Until::OthersWait),
+            Target::Request(_) | Target::Reply(_) => (Admission::Gated, Until::AllWait),
         };
         let rules = vec![Rule { copy: leader, target, until, disturbance: None }];
         Schedule { rules, ..Schedule::new(admission, leader) }
@@ -106,7 +115,8 @@ impl Schedule {
         self.rules.last()?.target.call()
     }
 
-    pub(crate) fn disturbance(&self) -> Option<Disturbance> {
+    /// That of its rules, if one has any.
+    pub fn disturbance(&self) -> Option<Disturbance> {
         self.rules.iter().find_map(|rule| rule.disturbance)
     }
 
@@ -128,7 +138,9 @@ impl Schedule {
             (Some(disturbance), _) => (Trigger::Everyday, disturbance.words().event),
             _ if self.outlasts_waiters() => (Trigger::Everyday, "a slow holder"),
             (_, Admission::Serial) => (Trigger::NoFault, "a serial run"),
+            (_, Admission::Lockstep) if self.copies > 2 => (Trigger::NoFault, "copies in lockstep"),
             (_, Admission::Lockstep) => (Trigger::NoFault, "two copies in lockstep"),
+            _ if self.rules.len() > 1 => (Trigger::NoFault, "two messages held"),
             _ => (Trigger::NoFault, "one message held"),
         }
     }
@@ -136,7 +148,10 @@ impl Schedule {
 
 impl fmt::Display for Schedule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let rules = Vec::from_iter(self.rules.iter().map(Rule::to_string));
+        let rules = Vec::from_iter(self.rules.iter().map(|rule| match rule.copy {
+            copy if copy == self.leader => rule.to_string(),
+            copy => format!("{rule} in copy {}", copy + 1),
+        }));
         match (self.admission, &rules[..]) {
             (Admission::Lockstep, _) => f.write_str("lockstep"),
             (_, []) => f.write_str("one copy after the other"),
@@ -152,7 +167,11 @@ impl fmt::Display for Rule {
             Target::Request(id) => ("", id),
             Target::Reply(id) => ("the reply to ", id),
         };
-        write!(f, "hold {what}\"{}\" #{number} at {server}", shortened(request))?;
+        let message = format!("{what}\"{}\" #{number} at {server}", shortened(request));
+        if let (Until::Lost, Some(disturbance)) = (self.until, self.disturbance) {
+            return write!(f, "{} {message}", disturbance.words().action);
+        }
+        write!(f, "hold {message}")?;
         if self.until == Until::WaitersGiveUp {
             f.write_str(" until the waiter gives up")?;
         }

@@ -77,6 +77,8 @@ pub(crate) struct CopyState {
     pub(crate) shutdown: Option<Micros>,
     /// Until it is started again.
     pub(crate) exit: Option<Exit>,
+    /// For how long one of its threads has been running or ready to run, if the system tells.
+    pub(crate) busy: Micros,
     pub(crate) outages: [Option<Outage>; MAX_NODES],
 }
 

@@ -4,6 +4,7 @@
 //! `world` has the servers and does what the scheduler asks, and `script` runs a copy. Runs with faults are not
 //! simulated, and never hit.
 
+mod earned;
 mod script;
 mod tests;
 mod world;
@@ -21,6 +22,9 @@ pub(crate) struct Program {
     /// `--verify`, which gets the data and the exit codes.
     pub(crate) verify: fn(&Data, &[i32]) -> bool,
     pub(crate) ttl: Micros,
+    /// Whether its web server keeps writing to the database.
+    pub(crate) has_heartbeat: bool,
+    pub(crate) releases_on_error: bool,
     pub(crate) options: Options,
     /// Those that were simulated so far.
     pub(crate) runs: Mutex<Vec<(Order, Log)>>,
@@ -48,6 +52,8 @@ impl Program {
             scripts: [script; 2],
             verify: |data, exits| data.get("count") == Some(&exits.len()),
             ttl: 60_000 * MS,
+            has_heartbeat: false,
+            releases_on_error: false,
             options,
             runs: Mutex::default(),
         }

@@ -6,6 +6,9 @@
 //! | `load`, `store` | reads `count` from Redis; writes what was read, plus 1 |
 //! | `db load`, `db store` | the same at the server of `--via` |
 //! | `db for update`, `db commit` | waits for the row's lock; frees it |
+//! | `renew`, `break` | fails if the key is not its own; deletes the lock's key, whoever has it |
+//! | `db charge`, `db charge once`, `db note` | adds 1 to `charges`; sets that to 1; writes to another table |
+//! | `compute MS` | is busy. After the serial run, the machine is so loaded that this takes ten times as long |
 //! | `key NAME` | the key of later requests on the lock, in place of `lock:job` |
 //! | `print TEXT`, `sleep MS`, `exit CODE`, `again` | `again` goes back to the first item |
 //! | `timeout MS` | from now on, it hangs up and fails if a reply takes longer |
@@ -45,6 +48,7 @@ pub(super) struct Thread {
     token: Token,
     is_denied: bool,
     has_waited: bool,
+    has_key: bool,
     loaded: usize,
 }
 
@@ -61,6 +65,7 @@ impl Thread {
             token: connection,
             is_denied: false,
             has_waited: false,
+            has_key: false,
             loaded: 0,
         }
     }
@@ -68,8 +73,19 @@ impl Thread {
     pub(super) async fn main(mut self, script: &'static str) {
         self.world.sleep(START_UP).await;
         let code = self.follow(script).await.err().unwrap_or(0);
+        if self.has_key && code != 0 && self.world.releases_on_error {
+            self.step("unlock").await.unwrap();
+        }
         self.world.owners.borrow_mut().retain(|_, owner| *owner != self.id);
         self.world.exit(self.id, Some(code));
+    }
+
+    /// A thread of a web server that belongs to no request.
+    pub(super) async fn beat(mut self) -> Outcome {
+        loop {
+            self.step("db note").await?;
+            self.world.sleep(POLL).await;
+        }
     }
 
     async fn follow(&mut self, script: &'static str) -> Outcome {
@@ -106,6 +122,22 @@ impl Thread {
             "unlock" => {
                 self.on_lock("script", |key, own| key.filter(|key| key.tokens != own.tokens))
                     .await?
+            }
+            "renew" => {
+                self.on_lock("renewal", |key, own| {
+                    key.map(|key| if key.tokens == own.tokens { own } else { key })
+                })
+                .await?;
+                if !self.has_key {
+                    return Err(1);
+                }
+            }
+            "break" => self.on_lock("DEL", |_, _| None).await?,
+            "compute" => {
+                for _ in 0..time() / MS * if self.holds("early") { 1 } else { 10 } {
+                    self.world.sleep(MS).await;
+                    self.world.update(|_, run| run.copies[self.proxy()].busy += MS);
+                }
             }
             "load" | "store" => self.on_count(REDIS, verb).await?,
             "db" => self.on_count(DATABASE, rest).await?,
@@ -190,16 +222,20 @@ impl Thread {
         let requests = [request.clone()];
         let is_intercepted = self.send(&call, &requests).await?.0;
         let (now, token) = (self.world.now(), self.token);
-        let expires = now + self.world.ttl;
+        let expires = (now + self.world.ttl).min(NEVER);
         let own =
             Stored { tokens: vec![token], content: token.into(), expires, is_deadline: false };
         {
             let locks = &mut *self.world.locks.borrow_mut();
-            request.before = locks.remove(self.key).filter(|key| key.expires > now);
+            // In a control run, each holder has the key to itself.
+            let is_open = self.world.order.schedule().is_some_and(|it| !it.open_locks.is_empty());
+            let name = if is_open { format!("{} {token}", self.key) } else { self.key.to_owned() };
+            request.before = locks.remove(&name).filter(|key| key.expires > now);
             request.after = change(request.before.clone(), own);
-            locks.extend(request.after.clone().map(|key| (self.key.to_owned(), key)));
+            locks.extend(request.after.clone().map(|key| (name, key)));
         }
         self.is_denied = request.after.as_ref().is_some_and(|key| key.tokens != [token]);
+        self.has_key = request.after.is_some() && !self.is_denied;
         (request.replied, request.dump) = (Some(now), vec![1]);
         self.world.record(self.proxy(), Event::Request(Box::new(request)));
         self.receive(is_intercepted, &call, &requests).await
@@ -213,8 +249,10 @@ impl Thread {
             call_to_redis(&request, if is_write { Operation::Overwrite } else { Operation::Read })
         } else {
             let label = match verb {
-                "load" => "select count",
+                "load" => "select n from count",
                 "store" => "update count",
+                "charge" | "charge once" => "POST /charges",
+                "note" => "insert into notes",
                 other => other,
             };
             let (server, label) = (server.to_owned(), label.to_owned());
@@ -227,6 +265,9 @@ impl Thread {
         match verb {
             "load" => self.loaded = self.world.data.borrow().get("count").copied().unwrap_or(0),
             "store" => drop(self.world.data.borrow_mut().insert("count".into(), self.loaded + 1)),
+            "charge" => *self.world.data.borrow_mut().entry("charges".into()).or_default() += 1,
+            "charge once" => drop(self.world.data.borrow_mut().insert("charges".into(), 1)),
+            "note" => {}
             "for update" => self.await_ownership("row").await,
             _ => drop(self.world.owners.borrow_mut().remove("row")),
         }
@@ -289,6 +330,9 @@ impl Thread {
                 };
                 scheduler.decide(&message, run)
             });
+            if decision == Decision::Ignore {
+                std::future::pending::<()>().await;
+            }
             if has_hung_up || decision == Decision::Reset {
                 return Err(1);
             }

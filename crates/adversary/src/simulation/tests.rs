@@ -14,19 +14,19 @@ use crate::schedule::{CallId, Target};
 use crate::verdict::{Outcome, Refusal, Results, Scope, Verdict};
 use crate::{Disturbance, Hazard, Order, Plan, PlanFile, Player, Schedule, Task};
 
-const CORRECT: &str = "lock, load, store, unlock";
-const LATE_WRITE: &str = "lock, load, unlock, store";
-const EARLY_READ: &str = "load, lock, store, unlock";
+pub(super) const CORRECT: &str = "lock, load, store, unlock";
+pub(super) const LATE_WRITE: &str = "lock, load, unlock, store";
+pub(super) const EARLY_READ: &str = "load, lock, store, unlock";
 
-struct Tested {
-    results: Results,
+pub(super) struct Tested {
+    pub(super) results: Results,
     /// A line for each schedule.
     runs: String,
 }
 
 impl Program {
     #[track_caller]
-    fn test(self, name: &str) -> Tested {
+    pub(super) fn test(self, name: &str) -> Tested {
         let results = crate::test(&self, &self.options).unwrap();
         let runs: String = self.runs.into_inner().unwrap().iter().filter_map(story).collect();
         let file = format!("{}/tests/simulated/{name}.txt", env!("CARGO_MANIFEST_DIR"));
@@ -45,20 +45,20 @@ impl Program {
         story(&(order, log)).unwrap()
     }
 
-    fn replaying(self, plan: PlanFile) -> Program {
+    pub(super) fn replaying(self, plan: PlanFile) -> Program {
         let plan = plan.to_string().parse().unwrap();
         self.with(|program| program.options.task = Task::Replay(vec![plan]))
     }
 
-    fn served(self) -> Program {
+    pub(super) fn served(self) -> Program {
         self.with(|program| program.options.harness.has_server = true)
     }
 
-    fn losing_lock(self) -> Program {
+    pub(super) fn losing_lock(self) -> Program {
         self.with(|program| program.options.harness.disturbances = vec![Disturbance::LoseLock])
     }
 
-    fn once(self, expression: &str) -> Program {
+    pub(super) fn once(self, expression: &str) -> Program {
         self.with(|program| {
             program.options.harness.has_verify = false;
             program.options.harness.once = Some(expression.to_owned());
@@ -67,7 +67,8 @@ impl Program {
 }
 
 fn story((order, log): &(Order, Log)) -> Option<String> {
-    let mut line = format!("{}:", order.schedule()?);
+    let control = if order.schedule()?.open_locks.is_empty() { "" } else { "control, " };
+    let mut line = format!("{control}{}:", order.schedule()?);
     let is_in_step = order.schedule()?.admission == Admission::Lockstep;
     for Entry { at, copy, event } in &log.entries {
         let words = match (event, event.scheduling()) {
@@ -80,7 +81,10 @@ fn story((order, log): &(Order, Log)) -> Option<String> {
             (_, Some(Scheduling::HoldEnded(why))) => format!("let go ({why:?})"),
             (_, Some(Scheduling::Disturbed { key, .. })) => format!("loses {key}"),
             (_, Some(Scheduling::Reached)) if is_in_step => "paired".to_owned(),
-            (_, Some(Scheduling::KeptWaiting)) => "kept waiting".to_owned(),
+            (_, Some(Scheduling::KeptWaiting(time))) if *time > 200 * MS => {
+                "kept waiting".to_owned()
+            }
+            (_, Some(Scheduling::Restarted)) => "starts again".to_owned(),
             _ => continue,
         };
         write!(line, " {} {} {words},", at / MS, ["A", "B", "C", "D"][*copy]).unwrap();
@@ -114,18 +118,18 @@ fn verdicts(results: &Results) -> String {
 }
 
 impl Tested {
-    fn outcome(&self, hazard: Hazard) -> &Outcome {
+    pub(super) fn outcome(&self, hazard: Hazard) -> &Outcome {
         let of_scope = |scope| self.results.outcomes.get(&(hazard, scope));
         of_scope(Scope::Plan(0)).or(of_scope(Scope::Program)).unwrap()
     }
 
     /// That of the user's check.
-    fn check(&self) -> &Outcome {
+    pub(super) fn check(&self) -> &Outcome {
         self.outcome(self.results.profile.harness.hazards()[0])
     }
 
     #[track_caller]
-    fn is(&self, verdict: Verdict, reason: &str) -> &Self {
+    pub(super) fn is(&self, verdict: Verdict, reason: &str) -> &Self {
         let outcome = self.check();
         assert_eq!(self.results.refusal, None);
         assert!(outcome.verdict == verdict && outcome.reason.contains(reason), "{outcome:?}");
@@ -134,7 +138,7 @@ impl Tested {
 
     /// The check has failed in this schedule, and the remedy has these words.
     #[track_caller]
-    fn is_found(&self, schedule: &str, remedy: &str) -> &Self {
+    pub(super) fn is_found(&self, schedule: &str, remedy: &str) -> &Self {
         let finding = self.is(Verdict::Found, "").check().finding.as_ref().unwrap();
         assert_eq!(finding.plan.schedule.as_ref().unwrap().to_string(), schedule);
         assert!(finding.remedy.contains(remedy), "{}", finding.remedy);
@@ -142,7 +146,7 @@ impl Tested {
     }
 
     #[track_caller]
-    fn is_refused(&self, reason: &str) {
+    pub(super) fn is_refused(&self, reason: &str) {
         let refusal = &self.results.refusal;
         assert!(
             matches!(refusal, Some(Refusal::NoSchedule(it, _)) if it.contains(reason)),
@@ -152,15 +156,18 @@ impl Tested {
 
     /// A run of this schedule has all these words.
     #[track_caller]
-    fn has_run(&self, schedule: &str, words: &[&str]) -> &Self {
+    pub(super) fn has_run(&self, schedule: &str, words: &[&str]) -> &Self {
         let mut runs = self.runs.lines().filter(|line| line.starts_with(schedule));
         assert!(runs.any(|line| words.iter().all(|word| line.contains(word))), "{}", self.runs);
         self
     }
 
-    fn plan(&self) -> PlanFile {
-        let finding = self.check().finding.as_ref().unwrap();
-        PlanFile::new(Hazard::VerifyFailed, 1, "", None, &finding.plan)
+    pub(super) fn plan(&self) -> PlanFile {
+        let mut outcomes = self.results.outcomes.iter().filter(|((it, _), _)| it.is_users_check());
+        let found =
+            outcomes.find_map(|((hazard, _), outcome)| Some((hazard, outcome.finding.as_ref()?)));
+        let (hazard, finding) = found.unwrap();
+        PlanFile::new(*hazard, 1, "", None, &finding.plan)
     }
 }
 
@@ -291,7 +298,7 @@ fn a_plan_is_replayed_until_the_race_is_fixed() {
     let plan = || Program::new(LATE_WRITE).test("late_write").plan();
     Program::new(LATE_WRITE).replaying(plan()).test("replayed").is(Verdict::Found, "");
     let fixed = Program::new(CORRECT).replaying(plan()).test("replayed_fix");
-    assert_eq!(fixed.is(Verdict::Clean, "").runs.lines().count(), 2);
+    assert_eq!(fixed.is(Verdict::Clean, "").results.coverage.as_ref().unwrap().played, 2);
     // The plan's message is gone, and the race is not.
     let other_key = "key lock:new, lock, load, unlock, store";
     Program::new(other_key).replaying(plan()).test("replayed_wrong_fix").is(Verdict::Found, "");
@@ -373,7 +380,7 @@ fn any_number_of_copies_take_turns_go_in_step_and_wait_for_a_hold() {
     expect![[r#"
         one copy after the other: 0 A in, 14 A exits 0, 20 B in, 34 B exits 0, 40 C in, 54 C exits 0, 60 D in, 74 D exits 0, 80 Decided
         lockstep: 10 A in, 10 B in, 10 C in, 10 D in, 10 A paired, 32 A exits 0, 69 B exits 0, 120 C exits 0, 171 D exits 0, 180 Decided
-        hold "SET count" #1 at Redis: 10 A in, 16 A held, 60 B in, 60 C in, 60 D in, 120 A let go (Denied(0)), 122 A exits 0, 168 B exits 0, 219 C exits 0, 270 D exits 0, 280 Decided
+        hold "SET count" #1 at Redis: 10 A in, 16 A held, 60 B in, 60 C in, 60 D in, 140 A let go (Denied(0)), 142 A exits 0, 168 B exits 0, 188 C exits 0, 239 D exits 0, 240 Decided
         hold "SET NX lock:job" #1 at Redis: 0 C in, 10 C held, 60 A in, 60 B in, 60 D in, 74 A exits 0, 125 B exits 0, 176 D exits 0, 180 C let go (Ended), 186 C exits 0, 200 Decided
     "#]].assert_eq(&schedules.map(play).concat());
 }
@@ -387,7 +394,7 @@ fn a_second_rule_holds_one_waiter_while_the_rest_run() {
     let stories = [CORRECT, faulty].map(|script| Program::new(script).play(schedule.clone()));
     assert_eq!(stories.each_ref().map(|story| story.contains("check fails")), [false, true]);
     expect![[r#"
-        hold "SET count" #1 at Redis, then hold "SET count" #1 at Redis: 10 A in, 16 A held, 60 B in, 60 C in, 120 A let go (Denied(0)), 122 A exits 0, 166 B held, 260 B let go (Denied(0)), 264 B exits 0, 306 C exits 0, 320 Decided
-        hold "SET count" #1 at Redis, then hold "SET count" #1 at Redis: 10 A in, 16 A held, 60 B in, 60 C in, 120 A let go (Denied(0)), 122 A exits 0, 167 B held, 205 C exits 0, 220 B let go (Ended), 225 B exits 0, 240 Decided, check fails
+        hold "SET count" #1 at Redis, then hold "SET count" #1 at Redis in copy 2: 10 A in, 16 A held, 60 B in, 60 C in, 140 A let go (Denied(0)), 142 A exits 0, 166 B held, 280 B let go (Denied(0)), 284 B exits 0, 306 C exits 0, 320 Decided
+        hold "SET count" #1 at Redis, then hold "SET count" #1 at Redis in copy 2: 10 A in, 16 A held, 60 B in, 60 C in, 140 A let go (Denied(0)), 142 A exits 0, 167 B held, 205 C exits 0, 280 B let go (Ended), 285 B exits 0, 300 Decided, check fails
     "#]].assert_eq(&stories.concat());
 }

@@ -35,6 +35,7 @@ pub(super) struct World {
     /// Counted from 0 in each test.
     pub(super) number: usize,
     pub(super) ttl: Micros,
+    pub(super) releases_on_error: bool,
     scripts: [&'static str; 2],
     began: Instant,
     pub(super) run: RefCell<RunState>,
@@ -59,6 +60,7 @@ impl World {
                 order: order.clone(),
                 number,
                 ttl: program.ttl,
+                releases_on_error: program.releases_on_error,
                 scripts: program.scripts,
                 began: Instant::now(),
                 run: RefCell::new(RunState::new(order.copies(), locks.unwrap_or_default())),
@@ -71,6 +73,9 @@ impl World {
             });
             world.update(|scheduler, run| scheduler.start(run));
             (0..order.copies()).filter(|id| !order.defers(*id)).for_each(|id| world.start(id));
+            if program.has_heartbeat {
+                spawn_local(Thread::new(&world, 0).beat());
+            }
             world.tick().await;
             world.finish(program)
         })

@@ -1,26 +1,27 @@
-//! The part of a test that the user's own checks decide: serial runs, and then a `search` of the `points`.
+//! The part of a test that the user's own checks decide: serial runs, the `stages` of a `search` through the `points`,
+//! and a `control`.
 
+mod control;
 mod points;
 mod repeatable;
 mod search;
+mod stages;
 mod trial;
+mod waiters;
 
 use std::collections::BTreeSet;
 
-use leasehold_world::counted;
-
 use super::refusal::telling_output;
 use super::runner::{Player, Progress};
-use super::tally::{ROUNDS, interrupted};
+use super::tally::ROUNDS;
 use super::{Campaign, Task};
 use crate::inference::baseline::{Baseline, calls, solo};
 use crate::log::{Admission, End, Event, Events, Log, REDIS, is_readable};
-use crate::oracles::once::once_matches;
 use crate::oracles::void::Void;
 use crate::profile::Lock;
 use crate::schedule::CallId;
 use crate::verdict::{Outcome, Refusal, Results, Scope};
-use crate::{Hazard, PlanFile, Schedule};
+use crate::{Disturbance, PlanFile, Schedule};
 use points::{HoldPoint, points};
 use search::Search;
 
@@ -52,21 +53,45 @@ impl<P: Player> Campaign<'_, P> {
         points: &[HoldPoint],
         results: &mut Results,
     ) -> Result<(), Refusal> {
+        let harness = &self.options.harness;
+        // A lost key lets the copies meet in their sections, as the control does.
+        let needs_control =
+            |search: &Search<'_, P>| search.coverage.disturbed[&Disturbance::LoseLock] == 0;
         let Task::Replay(files) = &self.options.task else {
             if !search.is_over() {
-                search.play_all(points, &self.options.harness.disturbances, &self.options.keys);
+                search.play_all(points, &harness.disturbances, &self.options.keys);
             }
-            for hazard in self.options.harness.hazards() {
-                results.add([(hazard, self.outcome_of(search, hazard)?)]);
+            if needs_control(search) {
+                search.control(points, harness.hazards());
             }
+            for hazard in harness.hazards() {
+                results.add([(hazard, search.outcome(hazard)?)]);
+            }
+            results.add(search.seen.clone());
             return Ok(());
         };
-        for (index, file) in files.iter().enumerate().filter(|(_, it)| it.hazard.is_users_check()) {
-            let outcome = self.replay_schedule(search, file, points)?;
-            results.outcomes.insert((file.hazard, Scope::Plan(index)), outcome);
+        let mut files = Vec::from_iter(files.iter().enumerate());
+        files.retain(|(_, file)| file.hazard.is_users_check());
+        let mut open = Vec::new();
+        for &(index, file) in &files {
+            match self.replay_schedule(search, file, points) {
+                Some(found) => {
+                    drop(results.outcomes.insert((file.hazard, Scope::Plan(index)), found))
+                }
+                None => open.push((file.hazard, Scope::Plan(index))),
+            }
+        }
+        let checks = Vec::from_iter(
+            harness.hazards().into_iter().filter(|it| open.iter().any(|(open, _)| open == it)),
+        );
+        if needs_control(search) && !checks.is_empty() {
+            search.control(points, checks);
+        }
+        for key @ (hazard, _) in open {
+            results.outcomes.insert(key, search.outcome(hazard)?);
         }
         // A fix for one check may have broken the other.
-        search.seen.retain(|hazard, _| files.iter().all(|file| file.hazard != *hazard));
+        search.seen.retain(|hazard, _| files.iter().all(|(_, file)| file.hazard != *hazard));
         results.add(search.seen.clone());
         Ok(())
     }
@@ -86,7 +111,7 @@ impl<P: Player> Campaign<'_, P> {
         let leaders = 0..=usize::from(harness.has_other);
         self.runner.player.show(Progress::Phase("serial runs", leaders.clone().count()));
         search.profile.baselines.fill(Baseline::new(&search.profile.locks, second, second));
-        let mut all = Vec::new();
+        let (mut all, mut used) = (Vec::new(), BTreeSet::new());
         for leader in leaders.rev() {
             let serial = Schedule::new(Admission::Serial, leader);
             let earlier = (leader == 1).then(|| search.run(serial.clone()).log);
@@ -97,18 +122,11 @@ impl<P: Player> Campaign<'_, P> {
                     telling_output(&[Log { entries: solo(&trial.log).to_vec(), ..trial.log }]);
                 return Err(Refusal::Failed(end));
             }
-            if leader == 0
-                && let Some(sign) =
-                    repeatable::work_already_done(harness, first, [second, &trial.log])
-            {
-                return Err(Refusal::WorkDone(sign));
-            }
-            if leader == 0
-                && harness.once.is_some()
-                && once_matches(harness, &trial.log.entries).is_empty()
-            {
-                return Err(Refusal::NoMatch);
-            }
+            let refusal = match leader {
+                0 => repeatable::refusal(harness, first, [second, &trial.log]),
+                _ => repeatable::repetition(harness, [earlier, &trial.log]),
+            };
+            refusal.map_or(Ok(()), Err)?;
             let baseline = Baseline::new(&search.profile.locks, earlier, &trial.log);
             search.profile.baselines[leader..=if harness.has_other { leader } else { 1 }]
                 .fill(baseline);
@@ -119,84 +137,75 @@ impl<P: Player> Campaign<'_, P> {
                 ));
             }
             search.confirm(&mut trial, ROUNDS);
-            all.extend(points(leader, earlier, &trial.log));
+            search.coverage.notes.extend(later_failure(&trial.log));
+            used.extend(calls(&trial.log.entries).map(|call| call.server.clone()));
+            all.extend(points(
+                leader,
+                solo(earlier),
+                solo(&trial.log),
+                search.profile.is_service(),
+            ));
             self.runner.player.show(Progress::Done);
         }
-        let is_used = |variable: &&String| {
-            all.iter().filter_map(|point| point.schedule.call()).any(|id| id.server == **variable)
-        };
-        let unused = harness.via.iter().filter(|variable| !is_used(variable));
-        search.coverage.notes.extend(unused.map(|variable| {
-            format!("no request went through {variable}; does the program read that variable?")
+        search.gaps.extend(harness.via.iter().filter(|it| !used.contains(*it)).map(|variable| {
+            let hint =
+                "let the program take the address from that variable, or leave out its --via";
+            (format!("no request went through {variable}"), hint)
         }));
         all.sort_by_key(|point| (point.rank, point.schedule.leader));
         if search.profile.is_service() {
-            // Each of its runs takes all of --for.
-            let mut leaders = BTreeSet::new();
-            all.retain(|point| leaders.insert(point.schedule.leader));
-            search
-                .coverage
-                .notes
-                .insert("a service is held only before its first attempt".to_owned());
+            search.coverage.notes.insert("a service is held only in its first round".to_owned());
         }
         Ok(all)
     }
 
-    fn outcome_of(&self, search: &Search<'_, P>, hazard: Hazard) -> Result<Outcome, Refusal> {
-        if let Some(outcome) = search.seen.get(&hazard) {
-            return Ok(outcome.clone());
-        }
-        match &search.gaps[..] {
-            _ if self.runner.is_stopped() => Ok(interrupted()),
-            [] if search.coverage.servers.is_empty() => {
-                Err(Refusal::NoSchedule("no hold was reached".to_owned(), Void::NotReached.hint()))
-            }
-            [] => Ok(Outcome::clean()),
-            [(gap, hint), ..] if search.coverage.servers.is_empty() && search.seen.is_empty() => {
-                Err(Refusal::NoSchedule(gap.clone(), hint))
-            }
-            gaps @ [(gap, hint), ..] => Ok(Outcome::not_checked(
-                format!("{} left out, the first because {gap}", counted(gaps.len(), "schedule")),
-                hint,
-            )),
-        }
-    }
-
-    /// A fix changes the requests. So a plan acquits by itself only if its message is readable, and is still there.
+    /// Returns the outcome if the plan has shown its hazard again. A fix changes the requests, so a plan acquits by
+    /// itself only if its message is readable, and is still there.
     fn replay_schedule(
         &self,
         search: &mut Search<'_, P>,
         file: &PlanFile,
         points: &[HoldPoint],
-    ) -> Result<Outcome, Refusal> {
-        let Some(schedule) = file.plan().schedule.filter(|_| !search.is_over()) else {
-            return self.outcome_of(search, file.hazard);
-        };
+    ) -> Option<Outcome> {
+        let schedule = file.plan().schedule.filter(|_| !search.is_over())?;
         let is_there = |id: &CallId| points.iter().any(|point| point.schedule.call() == Some(id));
-        if schedule.call().is_none_or(is_there) {
+        if schedule.rules.iter().take(1).filter_map(|rule| rule.target.call()).all(is_there) {
             let mut trial = search.play(&schedule);
             if let Some(outcome) = trial.tally.replayed(file.hazard) {
-                return Ok(outcome);
+                return Some(outcome);
             }
             search.confirm(&mut trial, ROUNDS);
-            let is_readable = schedule.call().is_some_and(|id| is_readable(&id.request));
             if trial.void.is_none()
+                && trial.have_met
                 && trial.has_follower_acted
-                && is_readable
+                && schedule.rules.len() == 1
+                && schedule.call().is_some_and(|id| is_readable(&id.request))
                 && trial.disturbance == schedule.disturbance()
             {
-                return self.outcome_of(search, file.hazard);
+                search.coverage.disturbed.extend(trial.disturbance.map(|by| (by, 1)));
+                return None;
             }
         }
-        search.coverage.notes.insert(
-            "the plan alone could not decide this, so all schedules were played".to_owned(),
-        );
+        let note = "the plan alone could not decide this, so all schedules were played";
+        search.coverage.notes.insert(note.to_owned());
         match schedule.disturbance() {
             Some(disturbance) => search.play_all(points, &[disturbance], &schedule.keys),
             None => search.play_all(points, &self.options.harness.disturbances, &self.options.keys),
         }
-        self.outcome_of(search, file.hazard)
+        None
     }
+}
+
+/// Says so if a copy has failed that ran after another.
+fn later_failure(serial: &Log) -> Option<String> {
+    serial.entries.iter().skip(solo(serial).len()).find_map(|entry| {
+        let Event::Exited(code @ (None | Some(1..))) = entry.event else { return None };
+        let is_stopped =
+            serial.of_copy(entry.copy).time_of(|it| matches!(it, Event::Shutdown)).is_some();
+        let end = code.map_or("a signal".to_owned(), |code| format!("exit code {code}"));
+        (!is_stopped)
+            .then(|| format!("copy {} ended with {end} when it ran after another", entry.copy + 1))
+    })
 }
 
 /// How the leader of a serial run has ended, unless it has succeeded.

@@ -1,33 +1,43 @@
 //! Which messages to hold.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
-use crate::inference::baseline::{calls, solo};
-use crate::log::{Answer, Call, Log, REDIS};
+use crate::inference::baseline::calls;
+use crate::log::{Answer, Call, Entry, REDIS};
 use crate::schedule::{CallId, Target};
 use crate::{Role, Schedule};
 
 /// A hold to play.
+#[derive(Clone)]
 pub(super) struct HoldPoint {
     pub(super) schedule: Schedule,
     /// Whether every run sends its request. Only then is something missing if it is not reached.
     pub(super) is_regular: bool,
+    /// Whether its message comes between an acquisition and a release.
+    pub(super) is_locked: bool,
     /// Those that explain a race best, and show it most surely, come first.
     pub(super) rank: u8,
 }
 
-/// The holds for a command that has led these two runs: each request, and each reply of Redis. Of a repeated request,
-/// the first two and the last will do, unless it is unreadable.
-pub(super) fn points(leader: usize, earlier: &Log, latest: &Log) -> Vec<HoldPoint> {
-    let [earlier_counts, totals] = [earlier, latest].map(|log| {
+/// The holds for a command that has sent the `earlier` and the `latest` entries in two runs: each request, and each
+/// reply of Redis. Equal labels do not show that two requests do the same, so none that recurs is left out.
+pub(super) fn points(
+    leader: usize,
+    earlier: &[Entry],
+    latest: &[Entry],
+    is_service: bool,
+) -> Vec<HoldPoint> {
+    let [earlier_counts, totals] = [earlier, latest].map(|entries| {
         let mut counts = Counts::default();
-        calls(solo(log)).for_each(|call| counts.add(call));
+        calls(entries).for_each(|call| counts.add(call));
         counts
     });
+    let chosen = if is_service { first_round(latest) } else { 0..usize::MAX };
     let mut so_far = Counts::default();
     let mut points = Vec::new();
-    let mut has_used_redis = false;
-    for call in calls(solo(latest)) {
+    let (mut has_used_redis, mut is_locked) = (false, false);
+    for (index, call) in calls(latest).enumerate() {
         so_far.add(call);
         has_used_redis |= call.server == REDIS;
         // A random name is found again by its place among the requests with its verb.
@@ -36,29 +46,45 @@ pub(super) fn points(leader: usize, earlier: &Log, latest: &Log) -> Vec<HoldPoin
         let request = if is_random { call.verb() } else { &call.label };
         let (number, total, before) =
             (so_far.of(call, request), totals.of(call, request), earlier_counts.of(call, request));
-        let is_chosen =
-            number <= 2 || number == total || number == before || is_random || !call.is_readable();
-        if !is_chosen || call.answer == Answer::Unwanted {
-            continue;
-        }
         let id = CallId { server: call.server.clone(), request: request.to_owned(), number };
-        let is_regular = before > 0 && (number == 1 || is_random);
-        let mut add = |target, rank| {
-            points.push(HoldPoint { schedule: Schedule::hold(target, leader), is_regular, rank })
+        // The later ticks of a timer and the later tries of a waiter come only in some runs.
+        let is_regular = before > 0 && (number == 1 || is_random || before == total);
+        let recurs = number <= before || before == 0 || number == total;
+        let mut add = |target, rank, is_locked| {
+            if chosen.contains(&index) && recurs && call.answer != Answer::Unwanted {
+                let schedule = Schedule::hold(target, leader);
+                points.push(HoldPoint { schedule, is_regular, is_locked, rank });
+            }
         };
         let rank = if has_used_redis { 2 } else { 3 };
+        let is_attempt = call.role == Some(Role::Acquire);
+        let is_last_release = call.role == Some(Role::Release) && (number == total || is_service);
         add(
             Target::Request(id.clone()),
-            if call.role == Some(Role::Acquire) && number == 1 { 0 } else { rank },
+            if is_attempt && number == 1 { 0 } else { rank },
+            is_locked,
         );
+        is_locked = (is_locked || is_attempt) && !is_last_release;
         if call.server == REDIS {
-            add(
-                Target::Reply(id),
-                if call.role == Some(Role::Release) && number == total { 1 } else { rank },
-            );
+            add(Target::Reply(id), if is_last_release { 1 } else { rank }, is_locked);
         }
     }
     points
+}
+
+/// The places among the requests of a service, from before its first attempt until after its release. Those between
+/// that release and the next attempt may end one round or begin the next, so as many are taken before the first.
+fn first_round(entries: &[Entry]) -> Range<usize> {
+    let next = |role, from: usize| {
+        Some(from + calls(entries).skip(from).position(|call| call.role == Some(role))?)
+    };
+    let round = || {
+        let attempt = next(Role::Acquire, 0)?;
+        let release = next(Role::Release, attempt).unwrap_or(attempt);
+        let end = next(Role::Acquire, release + 1)?;
+        Some(attempt.saturating_sub(end - release - 1)..end)
+    };
+    round().unwrap_or(0..usize::MAX)
 }
 
 /// How often each label and each verb has come, for each server.
@@ -79,24 +105,45 @@ impl<'a> Counts<'a> {
 
 #[cfg(test)]
 mod tests {
+    use crate::Role;
     use crate::log::{Call, Event, Log};
 
-    fn held(earlier: &str, latest: &str) -> String {
+    fn held_in(is_service: bool, earlier: &str, latest: &str) -> String {
         let [earlier, latest] = [earlier, latest].map(|labels| {
             Log::of(labels.split(", ").map(|label| {
-                (0, Event::Call(Box::new(Call { label: label.to_owned(), ..Call::default() })))
+                let role = Role::ALL.iter().copied().find(|role| role.word() == label);
+                (
+                    0,
+                    Event::Call(Box::new(Call {
+                        label: label.to_owned(),
+                        role,
+                        ..Call::default()
+                    })),
+                )
             }))
         });
-        let points = super::points(0, &earlier, &latest);
+        let points = super::points(0, &earlier.entries, &latest.entries, is_service);
         let ids = points.iter().filter_map(|point| point.schedule.call());
         ids.map(|id| format!("{} #{}", id.request, id.number)).collect::<Vec<_>>().join(", ")
     }
 
+    fn held(earlier: &str, latest: &str) -> String {
+        held_in(false, earlier, latest)
+    }
+
     #[test]
-    fn only_readable_repetitions_are_left_out() {
-        let same = |labels| held(labels, labels);
-        assert_eq!(same("a, a, a, b, a, a"), "a #1, a #2, b #1, a #5");
-        assert_eq!(same("(x), (x), (x), (x)"), "(x) #1, (x) #2, (x) #3, (x) #4");
+    fn no_repetition_is_left_out() {
+        assert_eq!(held("a, a, b, a, a", "a, a, b, a, a"), "a #1, a #2, b #1, a #3, a #4");
+    }
+
+    #[test]
+    fn a_service_is_held_in_one_round() {
+        let run = "a, b, c, read, acquire, x, release, y, read, acquire, x, release, y, read";
+        assert_eq!(
+            held_in(true, run, run),
+            "c #1, read #1, acquire #1, x #1, release #1, y #1, read #2"
+        );
+        assert_eq!(held_in(true, "a, acquire, x", "a, acquire, x"), "a #1, acquire #1, x #1");
     }
 
     #[test]

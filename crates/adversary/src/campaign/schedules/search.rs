@@ -1,24 +1,23 @@
-//! Plays schedules until the user's checks have failed twice in one, or none is left.
+//! Plays one schedule until it counts, and keeps account of what has been seen and what has been left out.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use leasehold_history::words::duration;
+use leasehold_world::counted;
 
 use super::points::HoldPoint;
 use super::trial::Trial;
-use crate::analysis::marks::Marks;
 use crate::campaign::Campaign;
 use crate::campaign::runner::{Player, Progress};
-use crate::campaign::tally::ROUNDS;
-use crate::log::{Admission, Events, HoldEnd, REDIS, Until, rounded};
+use crate::campaign::tally::interrupted;
+use crate::log::{Admission, Events, HoldEnd, Until};
 use crate::oracles::void::Void;
 use crate::play::Play;
 use crate::profile::Profile;
-use crate::verdict::{Coverage, Outcome, Verdict};
+use crate::verdict::{Coverage, Outcome, Refusal, Verdict};
 use crate::{Disturbance, Hazard, Plan, Schedule};
 
-/// Further holds are left out, and the result says so.
-const MOST_HOLDS: usize = 200;
+/// What has happened, and what the user can do about it.
+pub(super) type Remark = (String, &'static str);
 
 pub(super) struct Search<'a, P: Player> {
     campaign: &'a Campaign<'a, P>,
@@ -26,8 +25,12 @@ pub(super) struct Search<'a, P: Player> {
     /// The hazards that were seen, also only once.
     pub(super) seen: BTreeMap<Hazard, Outcome>,
     pub(super) coverage: Coverage,
-    /// What was left out, with what the user can do about it.
-    pub(super) gaps: Vec<(String, &'static str)>,
+    /// The schedules that were left out. With any, the checks are "not checked".
+    pub(super) left_out: Vec<Remark>,
+    /// What else makes them so.
+    pub(super) gaps: Vec<Remark>,
+    /// Why a check that is clean has not simply passed. One without a hazard concerns each.
+    pub(super) doubts: Vec<(Option<Hazard>, Remark)>,
     /// The locks that have turned a copy away.
     pub(super) contended: BTreeSet<usize>,
     /// Whether a late start has rescued a hold, so that the next ones begin with it.
@@ -42,13 +45,15 @@ impl<'a, P: Player> Search<'a, P> {
             profile,
             seen: BTreeMap::new(),
             coverage: Coverage { disturbed, ..Coverage::default() },
+            left_out: Vec::new(),
             gaps: Vec::new(),
+            doubts: Vec::new(),
             contended: BTreeSet::new(),
             starts_late: false,
         }
     }
 
-    fn show(&self, progress: Progress<'_>) {
+    pub(super) fn show(&self, progress: Progress<'_>) {
         self.campaign.runner.player.show(progress);
     }
 
@@ -56,12 +61,16 @@ impl<'a, P: Player> Search<'a, P> {
         self.seen.get(&hazard).is_some_and(|outcome| outcome.verdict == Verdict::Found)
     }
 
+    /// After a deadlock, each further schedule might take all of the patience.
     pub(super) fn is_over(&self) -> bool {
         self.campaign.runner.is_stopped()
+            || self.is_found(Hazard::LockOrderDeadlock)
             || self.profile.harness.hazards().into_iter().all(|hazard| self.is_found(hazard))
     }
 
+    /// Runs it once, with as many copies as the user's checks expect.
     pub(super) fn run(&mut self, schedule: Schedule) -> Trial {
+        let schedule = Schedule { copies: self.profile.harness.copies(), ..schedule };
         let wanted = self.profile.harness.hazards();
         let play =
             Play { wanted, ..Play::new(&self.profile, 0, Plan::scheduled(schedule.clone())) };
@@ -71,31 +80,30 @@ impl<'a, P: Player> Search<'a, P> {
         Trial::new(&play, schedule, log)
     }
 
-    /// A void schedule gets a second run, with the other way to let the followers in.
-    pub(super) fn play(&mut self, schedule: &Schedule) -> Trial {
+    /// The two ways to let the followers in, the more promising first.
+    pub(super) fn ways(&self, schedule: &Schedule) -> [Schedule; 2] {
         let ways = match schedule.admission {
             Admission::Gated if !self.starts_late => [Admission::Gated, Admission::Late],
             Admission::Gated | Admission::Late => [Admission::Late, Admission::Gated],
             Admission::Serial | Admission::Lockstep | Admission::Free => [schedule.admission; 2],
         };
-        let [first, second] = ways.map(|admission| Schedule { admission, ..schedule.clone() });
-        let mut trial = self.run(first);
-        let has_taken_long = trial.void == Some(Void::Unfinished)
-            || schedule.outlasts_waiters() && trial.hold_end == Some(HoldEnd::TimeUp);
-        if trial.void.is_some() && !has_taken_long {
-            trial = self.run(second);
-            if ways[0] != ways[1] && trial.void.is_none() {
-                self.starts_late = ways[1] == Admission::Late;
-            }
-        }
-        if trial.tally.seen.keys().any(|hazard| !self.is_found(*hazard))
-            && self.is_due_to_delay(&trial)
+        ways.map(|admission| Schedule { admission, ..schedule.clone() })
+    }
+
+    /// Plays it until it counts. If the hold is too long for a lease or a timeout, a shorter one is better than none.
+    pub(super) fn play(&mut self, schedule: &Schedule) -> Trial {
+        let mut trial = self.play_both_ways(schedule);
+        if let Some(void @ (Void::Lease | Void::Timeout)) = trial.void
+            && trial.tally.seen.is_empty()
+            && schedule.rules.last().is_some_and(|rule| rule.until == Until::AllWait)
         {
-            trial.tally.seen.clear();
-            trial.void = Some(Void::Timeout);
+            trial = self.play_both_ways(&schedule.with(|rule| rule.until = Until::OthersWait));
+            let reason = format!("{}, so a shorter one was tried ({schedule})", void.reason());
+            self.doubts.push((None, (reason, void.hint())));
         }
         // A later hold can show the race that one which was left out would have explained.
-        if !self.gaps.is_empty() && trial.disturbance.is_none() && !schedule.outlasts_waiters() {
+        if !self.left_out.is_empty() && trial.disturbance.is_none() && !schedule.outlasts_waiters()
+        {
             for (hazard, (finding, _)) in &mut trial.tally.seen {
                 finding.remedy = hazard.remedy();
             }
@@ -107,21 +115,62 @@ impl<'a, P: Player> Search<'a, P> {
         trial
     }
 
+    fn play_both_ways(&mut self, schedule: &Schedule) -> Trial {
+        let [first, second] = self.ways(schedule);
+        let differ = first != second;
+        let trial = self.play_once(first);
+        let has_taken_long = trial.void == Some(Void::Unfinished)
+            || schedule.outlasts_waiters() && trial.hold_end == Some(HoldEnd::TimeUp);
+        if trial.void.is_none() || has_taken_long || !trial.tally.seen.is_empty() {
+            return trial;
+        }
+        let trial = self.play_once(second);
+        if differ && trial.void.is_none() {
+            self.starts_late = trial.schedule.admission == Admission::Late;
+        }
+        trial
+    }
+
+    /// A failed check that is no finding is never forgotten.
+    fn play_once(&mut self, schedule: Schedule) -> Trial {
+        let mut trial = self.run(schedule);
+        if trial.tally.seen.keys().any(|hazard| !self.is_found(*hazard))
+            && self.is_due_to_delay(&trial)
+        {
+            trial.tally.seen.clear();
+            trial.void = Some(Void::Timeout);
+        }
+        for (hazard, said) in
+            trial.failures.iter().filter(|(it, _)| !trial.tally.seen.contains_key(it))
+        {
+            let (cause, hint) = trial.void.map_or(
+                (
+                    "a waiter had given up",
+                    "if it may, let the check accept that; $LEASEHOLD_EXITS has the exit codes",
+                ),
+                |void| (void.reason(), void.hint()),
+            );
+            let reason =
+                format!("the check failed in a run in which {cause} ({}): {said}", trial.schedule);
+            self.doubts.push((Some(*hazard), (reason, hint)));
+        }
+        trial
+    }
+
     /// A timeout need not show on the wire. If the same hold upsets the leader and fails the check although no other
-    /// copy runs meanwhile, then it has shown no race.
+    /// copy runs meanwhile, then it has shown no race. Unless the leader has not waited for that message at all.
     fn is_due_to_delay(&mut self, trial: &Trial) -> bool {
-        let schedule = &trial.schedule;
-        if schedule.call().is_none() || schedule.outlasts_waiters() || trial.is_leader_as_usual {
+        let [rule] = &trial.schedule.rules[..] else { return false };
+        if !matches!(rule.until, Until::AllWait | Until::OthersWait) || trial.is_leader_as_usual {
             return false;
         }
-        let held = schedule.with(|rule| {
+        let held = trial.schedule.with(|rule| {
             (rule.until, rule.disturbance) = (Until::Elapsed(trial.hold), None);
         });
         let alone = self.run(Schedule { admission: Admission::Serial, keys: Vec::new(), ..held });
-        let fails = alone.log.has_failed_verify()
-            || !alone.tally.seen.is_empty()
-            || alone.void == Some(Void::Unfinished);
-        fails && !alone.is_leader_as_usual
+        let fails = !alone.failures.is_empty() || alone.void == Some(Void::Unfinished);
+        let is_own_race = alone.void.is_none() && alone.has_overtaken_itself;
+        fails && !alone.is_leader_as_usual && !is_own_race
     }
 
     /// See [`Campaign::confirm`].
@@ -136,71 +185,16 @@ impl<'a, P: Player> Search<'a, P> {
         }
     }
 
-    /// `keys` has the patterns for [`Schedule::keys`].
-    pub(super) fn play_all(
-        &mut self,
-        points: &[HoldPoint],
-        disturbances: &[Disturbance],
-        keys: &[String],
-    ) {
-        let (points, rest) = points.split_at(points.len().min(MOST_HOLDS));
-        self.gaps.extend(rest.iter().map(|point| {
-            let reason = format!("there are more than {MOST_HOLDS} holds ({})", point.schedule);
-            (reason, "test a smaller part of the program")
-        }));
-        self.show(Progress::Phase("schedules", points.len() + 1));
-        let mut lockstep = self.play(&Schedule::new(Admission::Lockstep, 0));
-        self.show(Progress::Done);
-        // Copies cannot go in step if something else than Redis makes them take turns.
-        self.note_gap(&lockstep, false);
-        let mut trials =
-            self.holds(points.iter().map(|point| (point.schedule.clone(), point.is_regular)));
-        // A hold explains more than lockstep, and is repeated more surely.
-        for trial in [&mut lockstep].into_iter().chain(&mut trials) {
-            self.confirm(trial, ROUNDS);
-        }
-        trials.retain(|trial| trial.void.is_none());
-        if self.profile.harness.has_server
-            && !trials.is_empty()
-            && !trials.iter().any(|trial| trial.has_follower_acted)
-        {
-            self.note_lack_of_overlap(&lockstep);
-        }
-        for disturbance in disturbances {
-            if !self.is_over() {
-                self.disturb(*disturbance, &trials, keys);
-            }
-        }
-        self.outlast_waiters(&trials);
-    }
-
-    /// No hold has let the second request of a web server go on. If the two could go in step, they share a connection.
-    /// That hides no race on the data behind it, but one on any other.
-    fn note_lack_of_overlap(&mut self, lockstep: &Trial) {
-        if lockstep.void.is_some() {
-            self.coverage.servers.clear();
-            let advice =
-                "let it handle two at a time, with two threads or workers and two connections";
-            self.gaps
-                .insert(0, ("the web server handles one request at a time".to_owned(), advice));
-            return;
-        }
-        let shared = "both requests share one connection, so a hold stops them both".to_owned();
-        if self.profile.baselines[0].marks.calls.is_empty() {
-            self.gaps.push((shared, "hold the requests to its database too, with --via"));
-        } else {
-            self.coverage.notes.insert(shared);
-        }
-    }
-
-    fn holds(&mut self, schedules: impl Iterator<Item = (Schedule, bool)>) -> Vec<Trial> {
+    /// Plays each, and repeats it once if it has a finding. The trials have no entries.
+    pub(super) fn play_each(&mut self, phase: &str, points: &[HoldPoint]) -> Vec<Trial> {
+        self.show(Progress::Phase(phase, points.len()));
         let mut trials = Vec::new();
-        for (schedule, is_regular) in schedules {
+        for point in points {
             if self.is_over() {
                 break;
             }
-            let mut trial = self.play(&schedule);
-            self.note_gap(&trial, is_regular);
+            let mut trial = Trial { is_regular: point.is_regular, ..self.play(&point.schedule) };
+            self.account_for(&trial);
             self.confirm(&mut trial, 2);
             self.show(Progress::Done);
             trial.log.entries = Vec::new();
@@ -209,93 +203,52 @@ impl<'a, P: Player> Search<'a, P> {
         trials
     }
 
-    pub(super) fn note_gap(&mut self, trial: &Trial, is_regular: bool) {
+    /// Notes it as left out if it is void.
+    pub(super) fn account_for(&mut self, trial: &Trial) {
         match trial.void {
-            Some(Void::NotReached) if !is_regular => self.coverage.unreached += 1,
+            Some(Void::NotReached | Void::FollowerFailed) if !trial.is_regular => {
+                self.coverage.unreached += 1
+            }
             // Once an earlier hold has let it run, it may just have found the work done.
             Some(Void::FollowerFailed) if !self.coverage.servers.is_empty() => {
                 self.coverage.unreached += 1
             }
             Some(void) => {
-                self.gaps.push((format!("{} ({})", void.reason(), trial.schedule), void.hint()))
+                let said = trial.failures.iter().map(|(_, said)| format!("; in that run, {said}"));
+                let said: String = said.collect();
+                self.left_out
+                    .push((format!("{} ({}){said}", void.reason(), trial.schedule), void.hint()));
             }
             None => {}
         }
     }
 
-    fn disturb(&mut self, disturbance: Disturbance, trials: &[Trial], keys: &[String]) {
-        let behaviour = disturbance.behaviour();
-        let chosen =
-            trials.iter().filter(|it| behaviour.applies(it.holds_owner, &self.profile, keys));
-        let schedules = Vec::from_iter(chosen.map(|trial| {
-            let schedule = trial.schedule.with(|rule| rule.disturbance = Some(disturbance));
-            (Schedule { keys: keys.to_vec(), ..schedule }, false)
-        }));
-        let phase = format!("schedules with {}", disturbance.words().event);
-        self.show(Progress::Phase(&phase, schedules.len()));
-        let mut trials = self.holds(schedules.into_iter());
-        trials.iter_mut().for_each(|trial| self.confirm(trial, ROUNDS));
-        trials.retain(|trial| trial.void.is_none() && trial.disturbance.is_some());
-        self.coverage.disturbed.insert(disturbance, trials.len());
-        if trials.is_empty() {
-            let (reason, hint) = behaviour.without_effect(keys);
-            self.gaps.push((reason.to_owned(), hint));
-        }
+    /// Whether a check would be clean if the search ended now.
+    pub(super) fn is_clean(&self, hazard: Hazard) -> bool {
+        self.outcome(hazard).is_ok_and(|outcome| outcome.verdict == Verdict::Clean)
     }
 
-    /// One long hold for each lock and each command that waits for it. Only if the waiter goes on is the owner held
-    /// at its other messages too, because the damage may show at just one.
-    fn outlast_waiters(&mut self, trials: &[Trial]) {
-        let mut groups: BTreeMap<(usize, usize), Vec<&Schedule>> = BTreeMap::new();
-        for trial in trials.iter().filter(|trial| trial.holds_owner) {
-            if let Some(HoldEnd::Denied(lock)) = trial.hold_end {
-                groups.entry((lock, trial.schedule.leader)).or_default().push(&trial.schedule);
+    pub(super) fn outcome(&self, hazard: Hazard) -> Result<Outcome, Refusal> {
+        if let Some(outcome) = self.seen.get(&hazard) {
+            return Ok(outcome.clone());
+        } else if self.campaign.runner.is_stopped() {
+            return Ok(interrupted());
+        } else if self.coverage.servers.is_empty() && self.seen.is_empty() {
+            let none = ("no hold was reached".to_owned(), Void::NotReached.hint());
+            let (reason, hint) = self.left_out.first().cloned().unwrap_or(none);
+            return Err(Refusal::NoSchedule(reason, hint));
+        }
+        let mut doubts = self.doubts.iter().filter(|(of, _)| of.is_none_or(|of| of == hazard));
+        Ok(match (self.gaps.first(), &self.left_out[..], doubts.next()) {
+            (Some((reason, hint)), ..) => Outcome::not_checked(reason, hint),
+            (None, all @ [(first, hint), ..], _) => {
+                let count = counted(all.len(), "schedule");
+                Outcome::not_checked(format!("{count} left out, the first because {first}"), hint)
             }
-        }
-        if groups.is_empty() && trials.iter().any(|trial| trial.hold_end == Some(HoldEnd::Waits)) {
-            self.coverage.notes.insert(
-                "a copy waited, but not for a known lock; what it does when it \
-                 gives up was not tested"
-                    .to_owned(),
-            );
-        }
-        for ((lock, _), mut schedules) in groups {
-            if self.profile.harness.has_server {
-                // It cannot be stopped, and its queries tend to have longer timeouts than its requests to Redis.
-                schedules
-                    .sort_by_key(|schedule| schedule.call().is_some_and(|id| id.server == REDIS));
+            (None, [], Some((_, (reason, hint)))) => {
+                Outcome { verdict: Verdict::Clean, ..Outcome::doubt(reason, hint) }
             }
-            for (index, schedule) in schedules.into_iter().enumerate() {
-                if self.is_over() || !self.outlast_waiter(lock, schedule) && index == 0 {
-                    break;
-                }
-            }
-        }
-    }
-
-    /// Returns whether the waiter may have gone on.
-    fn outlast_waiter(&mut self, lock: usize, schedule: &Schedule) -> bool {
-        self.show(Progress::Phase("holds until the waiter gives up", 1));
-        let mut trial = self.play(&schedule.with(|rule| rule.until = Until::WaitersGiveUp));
-        self.confirm(&mut trial, ROUNDS);
-        if trial.hold_end == Some(HoldEnd::TimeUp) {
-            self.coverage.played += usize::from(trial.void != Some(Void::Timeout));
-            let time = duration(rounded(trial.hold));
-            self.coverage.notes.insert(format!(
-                "a denied copy still waited after {time}; what it does later was not tested"
-            ));
-            return false;
-        }
-        self.note_gap(&trial, true);
-        let waiter = self.profile.baseline(usize::from(schedule.leader == 0));
-        if waiter.sections.get(&lock).is_none_or(Marks::is_empty) {
-            let note = "not checked: whether a waiter that gives up goes on, since nothing \
-                 is sent or printed under the lock";
-            self.coverage.notes.insert(note.to_owned());
-        } else if trial.log.has_failed_verify() && trial.tally.seen.is_empty() {
-            let note = "--verify failed after a waiter had given up, but that was not seen to go on without the lock";
-            self.coverage.notes.insert(note.to_owned());
-        }
-        trial.may_have_gone_on
+            (None, [], None) => Outcome::clean(),
+        })
     }
 }

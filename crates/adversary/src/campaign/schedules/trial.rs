@@ -5,9 +5,11 @@ use crate::analysis::interleaving::Interleaving;
 use crate::campaign::tally::Tally;
 use crate::log::{HoldEnd, Log, Micros};
 use crate::oracles::judgement::judge;
+use crate::oracles::once::printed_twice;
+use crate::oracles::verify;
 use crate::oracles::void::Void;
 use crate::play::Play;
-use crate::{Disturbance, Schedule};
+use crate::{Disturbance, Hazard, Schedule};
 
 pub(super) struct Trial {
     pub(super) schedule: Schedule,
@@ -15,15 +17,21 @@ pub(super) struct Trial {
     pub(super) void: Option<Void>,
     /// Its findings, and the runs that have repeated it.
     pub(super) tally: Tally,
+    /// What each of the user's checks that has failed says, even if that is no finding.
+    pub(super) failures: Vec<(Hazard, String)>,
+    /// See [`HoldPoint::is_regular`](super::points::HoldPoint::is_regular).
+    pub(super) is_regular: bool,
     pub(super) hold_end: Option<HoldEnd>,
     /// How long the hold has lasted.
     pub(super) hold: Micros,
-    /// See [`Interleaving`] for these four.
+    /// See [`Interleaving`] for these six.
     pub(super) disturbance: Option<Disturbance>,
     pub(super) has_follower_acted: bool,
+    pub(super) have_met: bool,
+    pub(super) has_overtaken_itself: bool,
     pub(super) holds_owner: bool,
     pub(super) is_leader_as_usual: bool,
-    /// Whether a denied follower has done anything of its locked section.
+    /// Whether a denied follower has done anything of its locked section, or has broken the lock.
     pub(super) may_have_gone_on: bool,
 }
 
@@ -37,10 +45,23 @@ impl Trial {
         let mut tally = Tally::default();
         tally.add(&play.plan, judgement);
         let may_have_gone_on =
-            turns.after_denials().any(|(done, section)| !done.common(section).is_empty());
+            turns.after_denials().any(|(done, section)| !done.common(section).is_empty())
+                || turns.has_ignored_denial()
+                || turns.has_broken_lock();
+        let failures = [
+            (Hazard::VerifyFailed, verify::failure(&log)),
+            (Hazard::RanTwice, printed_twice(&play.profile.harness, &log.entries)),
+        ];
         Trial {
             void,
             tally,
+            failures: failures
+                .into_iter()
+                .filter_map(|(hazard, text)| Some((hazard, text?)))
+                .collect(),
+            is_regular: false,
+            have_met: turns.have_met(),
+            has_overtaken_itself: turns.has_overtaken_itself(),
             hold_end: turns.hold_end.map(|(_, why)| why),
             hold: turns.hold().map_or(0, |(from, until)| until - from),
             disturbance: turns.disturbed.map(|(_, disturbance)| disturbance),

@@ -1,10 +1,11 @@
-//! Names the requests of a connection, for reports and plans.
+//! Cuts the bytes of a connection into requests, and names those for reports and plans.
 //!
 //! Only two things are ever copied from the wire: the start of an HTTP request line, and a statement at the place
 //! where PostgreSQL or MySQL has one. Everything else may be a login or a parameter, and is just "(binary)".
 
 use std::collections::BTreeMap;
 
+use super::mysql::MySql;
 use super::sql::outline;
 use crate::log::ENCRYPTED;
 
@@ -12,48 +13,81 @@ const METHODS: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OP
 /// A longer part of a path may be a token.
 const LONGEST_SEGMENT: usize = 15;
 /// A client that prepares more statements than this gives each a new name.
-const MOST_STATEMENTS: usize = 10_000;
+pub(super) const MOST_STATEMENTS: usize = 10_000;
+pub(super) const UNREADABLE: &str = "(binary)";
+const TLS_HEADER: usize = 5;
+/// TLS 1.3 hides the type of a record, but not the length of an alert: two bytes, the type, and a tag of 16 (RFC 8446,
+/// sections 5.2 and 6).
+const ALERT: usize = 19;
+/// A TLS record of this length is full, so its message goes on in the next.
+const FULL_RECORD: usize = 16 << 10;
+
+/// The first of some bytes. It may be longer than they are.
+#[derive(Debug)]
+pub(super) struct Piece {
+    pub(super) length: usize,
+    /// `None` for a handshake, a login, a ping or a goodbye, which touch no data, and for the rest of a request.
+    pub(super) label: Option<String>,
+}
 
 #[derive(Default)]
 pub(super) struct Labeller {
     /// The outlines of PostgreSQL's prepared statements, by their names. Drivers send only the name after some uses.
     statements: BTreeMap<Vec<u8>, Option<String>>,
-    /// Whether the connection has begun with the login of this database.
+    /// Whether the connection has begun with the login of this database, or with a request of HTTP/1.
     is_postgres: bool,
-    is_mysql: bool,
+    mysql: Option<MySql>,
+    is_http: bool,
+    awaits_answer: bool,
     has_begun: bool,
     pub(super) is_encrypted: bool,
+    /// Whether the next TLS record ends the handshake, or belongs to the last.
+    is_record_due: bool,
 }
 
 impl Labeller {
-    /// For the first bytes of a request. `None` for a handshake, a login, a ping or a goodbye, which touch no data.
-    pub(super) fn label(&mut self, bytes: &[u8]) -> Option<String> {
+    /// `None` until more bytes have come. Where no header tells, the bytes are one request, unless they `may_continue`
+    /// the last.
+    pub(super) fn next(&mut self, bytes: &[u8], may_continue: bool) -> Option<Piece> {
         if !std::mem::replace(&mut self.has_begun, true) {
             self.is_postgres = is_postgres_start(bytes);
-            self.is_mysql = is_mysql_start(bytes);
+            self.mysql = MySql::after_login(bytes);
+            self.is_http = http(bytes).is_some();
         }
-        let readable = match bytes {
-            [20..=23, 3, 1..=4, ..] => {
-                self.is_encrypted = true;
-                let is_request = has_tls_data(bytes) && !is_tls_alert(bytes);
-                return is_request.then(|| ENCRYPTED.to_owned());
+        if self.is_encrypted || matches!(bytes, [20..=23, 3, 1..=4, ..]) && !may_continue {
+            return self.record(bytes);
+        }
+        let whole = |label| Some(Piece { length: bytes.len(), label });
+        let readable = match (&mut self.mysql, bytes) {
+            (Some(mysql), _) => return mysql.packet(bytes),
+            (_, [b'p' | b'X' | 0, ..]) if self.is_postgres => return whole(None),
+            // A body may come long after its head.
+            _ if self.is_http && http(bytes).is_none() && self.awaits_answer => {
+                return whole(None);
             }
-            [b'p' | b'X' | 0, ..] if self.is_postgres => return None,
             _ if self.is_postgres => self.postgres(bytes),
-            // The number of a packet is 0 in each new command. Those that close something get no answer.
-            [_, _, _, 1..=255, ..] | [1, 0, 0, 0, 0x01 | 0x0e] | [5, 0, 0, 0, 0x19, _, _, _, _]
-                if self.is_mysql =>
-            {
-                return None;
-            }
-            [_, _, _, 0, 0x03, 0, 1, text @ ..] | [_, _, _, 0, 0x03 | 0x16, text @ ..]
-                if self.is_mysql =>
-            {
-                outline(text, '`')
-            }
             _ => http(bytes),
         };
-        Some(readable.unwrap_or_else(|| "(binary)".to_owned())).filter(|label| !label.is_empty())
+        self.awaits_answer = true;
+        let label = readable.unwrap_or_else(|| UNREADABLE.to_owned());
+        whole(Some(label).filter(|label| !label.is_empty() && (self.is_http || !may_continue)))
+    }
+
+    /// The server has sent these bytes.
+    pub(super) fn answer(&mut self, bytes: &[u8]) {
+        self.awaits_answer = false;
+        self.mysql.iter_mut().for_each(|mysql| mysql.answer(bytes));
+    }
+
+    /// Each TLS record with data is a request. The one after a change of cipher ends the handshake.
+    fn record(&mut self, bytes: &[u8]) -> Option<Piece> {
+        self.is_encrypted = true;
+        let &[kind, _, _, high, low] = bytes.first_chunk()?;
+        let length = usize::from(u16::from_be_bytes([high, low]));
+        let is_due =
+            std::mem::replace(&mut self.is_record_due, kind == 20 || length >= FULL_RECORD);
+        let is_request = kind == 23 && !is_due && length != ALERT;
+        Some(Piece { length: TLS_HEADER + length, label: is_request.then(|| ENCRYPTED.to_owned()) })
     }
 
     /// The last statement among messages that each have a type and a length. The first is often just `BEGIN`.
@@ -91,34 +125,10 @@ fn is_postgres_start(bytes: &[u8]) -> bool {
     matches!(bytes, [0, 0, _, _, 0, 3, 0, _, ..] | [0, 0, 0, _, 0x04, 0xd2, 0x16, _, ..])
 }
 
-/// A packet with its length and the number 1, which answers the server's greeting.
-fn is_mysql_start(bytes: &[u8]) -> bool {
-    let [low, high, 0, 1, rest @ ..] = bytes else { return false };
-    usize::from(u16::from_le_bytes([*low, *high])) <= rest.len()
-}
-
-/// Whether this is just the alert with which either side ends TLS. Version 1.3 hides the type of a record, but not
-/// its length: two bytes, the type, and a tag of 16 (RFC 8446, sections 5.2 and 6).
+/// Whether this is just the alert with which either side ends TLS.
 pub(super) fn is_tls_alert(bytes: &[u8]) -> bool {
-    match bytes {
-        [21, 3, 1..=3, 0, length, rest @ ..] | [23, 3, 3, 0, length @ 19, rest @ ..] => {
-            rest.len() == usize::from(*length)
-        }
-        _ => false,
-    }
-}
-
-/// Whether TLS records have more than a handshake. The record after a change of cipher ends that.
-fn has_tls_data(mut bytes: &[u8]) -> bool {
-    let mut previous = 0;
-    while let [kind, _, _, high, low, rest @ ..] = bytes {
-        if *kind == 23 && previous != 20 {
-            return true;
-        }
-        previous = *kind;
-        bytes = rest.get(usize::from(u16::from_be_bytes([*high, *low]))..).unwrap_or_default();
-    }
-    false
+    let [kind, 3, 1..=3, 0, length, rest @ ..] = bytes else { return false };
+    rest.len() == usize::from(*length) && (*kind == 21 || *kind == 23 && rest.len() == ALERT)
 }
 
 /// The method and the path, with `*` for each part that is no short, plain word.
@@ -146,11 +156,56 @@ mod tests {
     use super::Labeller;
 
     const POSTGRES: &[u8] = b"\0\0\0\x12\0\x03\0\0user\0ada\0\0";
-    const MYSQL: &[u8] = b"\x04\0\0\x01ada\0";
+    const MYSQL: &[u8] = b"\x04\0\0\x01\x01\0\0\0";
 
-    fn labels(requests: &[&[u8]]) -> Vec<String> {
+    /// Bytes that begin with `<` come from the server, and those with `+` right after the last.
+    fn labels(reads: &[&[u8]]) -> Vec<String> {
         let mut labeller = Labeller::default();
-        requests.iter().filter_map(|bytes| labeller.label(bytes)).collect()
+        let (mut bytes, mut labels) = (Vec::new(), Vec::new());
+        for read in reads {
+            if let Some(answer) = read.strip_prefix(b"<") {
+                labeller.answer(answer);
+                continue;
+            }
+            bytes.extend(read.strip_prefix(b"+").unwrap_or(read));
+            while !bytes.is_empty()
+                && let Some(piece) = labeller.next(&bytes, read.starts_with(b"+"))
+            {
+                bytes.drain(..piece.length.min(bytes.len()));
+                labels.extend(piece.label);
+            }
+        }
+        labels
+    }
+
+    fn packet(payload: &[u8]) -> Vec<u8> {
+        [&(payload.len() as u32).to_le_bytes()[..], payload].concat()
+    }
+
+    #[test]
+    fn mysql_is_read_by_its_packets_however_they_are_cut() {
+        let prepare = packet(b"\x16insert into orders values (?)");
+        let execute = packet(b"\x17\x07\0\0\0hunter");
+        let later = [packet(b"\x19\x06\0\0\0"), execute, packet(b"\x03commit")].concat();
+        let expected =
+            ["PREPARE insert into orders values (?)", "insert into orders values (?)", "COMMIT"];
+        for (start, end) in (1..later.len()).map(|cut| later.split_at(cut)) {
+            let prepared = b"<\x0c\0\0\x01\0\x07\0\0\0\0\0\x01\0\0\0\0";
+            assert_eq!(labels(&[MYSQL, &prepare, prepared, start, end]), expected);
+        }
+        let at_once = [prepare, packet(b"\x17\xff\xff\xff\xff")].concat();
+        assert_eq!(labels(&[MYSQL, &at_once]), expected[..2]);
+        // Compressed packets cannot be cut, but are requests all the same.
+        assert_eq!(labels(&[b"\x04\0\0\x01\x20\0\0\0", &at_once]), ["(binary)"; 2]);
+    }
+
+    #[test]
+    fn a_request_needs_no_answer_to_the_one_before_it() {
+        assert_eq!(labels(&[b"note", b"put 1", b"+0"]), ["(binary)"; 2]);
+        let record = b"\x17\x03\x03\0\x01x";
+        assert_eq!(labels(&[&record.repeat(2)]), ["(encrypted)"; 2]);
+        let head = b"POST /a HTTP/1.1\r\n";
+        assert_eq!(labels(&[head, b"body", b"+GET /b HTTP/1.1\r\n"]), ["POST /a", "GET /b"]);
     }
 
     fn message(kind: u8, body: &str) -> Vec<u8> {
@@ -176,13 +231,14 @@ mod tests {
     #[test]
     fn mysql_http_and_tls_show_only_what_is_safe() {
         assert_eq!(
-            labels(&[MYSQL, b"\x10\0\0\0\x03select \"hunter\"", b"\x0e\0\0\0\x17select hunter"]),
+            labels(&[MYSQL, &packet(b"\x03select \"hunter\""), &packet(b"\x17select hunter")]),
             ["select …", "(binary)"]
         );
         assert_eq!(
             labels(&[
                 b"PUT /v1/users/a@b/7?key=x HTTP/1.1\r\nCookie: x",
                 b"GET http://a:b@c/ HTTP/1.1\r\n",
+                b"<",
                 b"select hunter"
             ]),
             ["PUT /v1/users/*/*", "GET *", "(binary)"]

@@ -1,9 +1,11 @@
-//! The proxy before a server of `--via`. It needs no protocol: a request begins where the direction changes.
+//! The proxy before a server of `--via`. It needs no driver: where `label` knows no protocol, a request begins after
+//! an answer or a pause.
 
 mod label;
+mod mysql;
 mod sql;
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::rc::Rc;
@@ -16,11 +18,13 @@ use tokio::task::spawn_local;
 
 use super::driver::TICK;
 use super::proxy::Proxy;
-use crate::log::{Answer, Call, Entry, Event};
+use crate::log::{Answer, Call, Entry, Event, MS, Micros};
 use crate::scheduler::{Decision, Message, Point};
 use label::{Labeller, is_tls_alert};
 
 const CHUNK: usize = 64 << 10;
+/// Bytes that follow a request sooner than this, and with nothing else in between, are held with it.
+const PAUSE: Micros = 20 * MS;
 
 /// A database or a mock on this machine.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -46,7 +50,16 @@ pub(super) async fn listen(proxy: &Rc<Proxy>, backend: &Backend) -> io::Result<u
             let id =
                 u32::MAX - proxy.backend_connections.replace(proxy.backend_connections.get() + 1);
             let (proxy, backend) = (Rc::clone(&proxy), Rc::clone(&backend));
-            spawn_local(Connection { proxy, backend, id, pending: Cell::new(None) }.serve(client));
+            let connection = Connection {
+                proxy,
+                backend,
+                id,
+                labeller: RefCell::default(),
+                pending: RefCell::default(),
+                intercepted: Cell::new(None),
+                has_hung_up: Cell::new(false),
+            };
+            spawn_local(connection.serve(client));
         }
     });
     Ok(port)
@@ -56,8 +69,12 @@ struct Connection {
     proxy: Rc<Proxy>,
     backend: Rc<Backend>,
     id: u32,
-    /// The entry of the request that the server has not begun to answer.
-    pending: Cell<Option<usize>>,
+    labeller: RefCell<Labeller>,
+    /// The entries of the requests that the server has not begun to answer.
+    pending: RefCell<Vec<usize>>,
+    /// The request whose reply the scheduler wants to see.
+    intercepted: Cell<Option<Call>>,
+    has_hung_up: Cell<bool>,
 }
 
 impl Connection {
@@ -66,72 +83,122 @@ impl Connection {
         client.set_nodelay(true)?;
         server.set_nodelay(true)?;
         let ((from_client, to_client), (from_server, to_server)) = (client.split(), server.split());
-        let mut labeller = Labeller::default();
         let result = tokio::try_join!(
-            self.requests(from_client, to_server, &mut labeller),
+            self.requests(from_client, to_server),
             self.replies(from_server, to_client)
         );
         // A client that leaves the server's alert unread resets its connection.
-        self.settle(if labeller.is_encrypted { Answer::Unwanted } else { Answer::Given });
+        self.settle(if self.is_encrypted() { Answer::Unwanted } else { Answer::Given });
         result.map(drop)
+    }
+
+    fn is_encrypted(&self) -> bool {
+        self.labeller.borrow().is_encrypted
     }
 
     async fn requests(
         &self,
         mut client: ReadHalf<'_>,
         mut server: WriteHalf<'_>,
-        labeller: &mut Labeller,
     ) -> io::Result<()> {
         let mut bytes = Vec::with_capacity(CHUNK);
+        // What is missing of the latest piece, and when the last of it was sent.
+        let (mut missing, mut sent) = (0, 0);
         while client.read_buf(&mut bytes).await? > 0 {
-            // The labeller must also see the statements that are prepared between runs.
-            if self.pending.get().is_none()
-                && let Some(label) = labeller.label(&bytes)
-                && self.proxy.logs_calls.get()
-            {
-                let call = Call {
-                    server: self.backend.variable.clone(),
-                    label,
-                    answer: Answer::Pending,
-                    ..Call::default()
-                };
-                self.await_delivery(&call, &client, &mut bytes).await;
-                self.pending.set(Some(self.proxy.record(Event::Call(Box::new(call)))));
+            while !bytes.is_empty() {
+                if missing == 0 {
+                    // The labeller must also see the statements that are prepared between runs.
+                    let piece = self.labeller.borrow_mut().next(&bytes, self.may_continue(sent));
+                    let Some(piece) = piece else { break };
+                    missing = piece.length;
+                    if let Some(label) = piece.label.filter(|_| self.proxy.logs_calls.get()) {
+                        self.admit(label, &client, &mut bytes).await?;
+                    }
+                }
+                let length = missing.min(bytes.len());
+                server.write_all(&bytes[..length]).await?;
+                bytes.drain(..length);
+                (missing, sent) = (missing - length, self.proxy.now());
             }
-            server.write_all(&bytes).await?;
-            bytes.clear();
+            bytes.reserve(CHUNK);
         }
+        server.write_all(&bytes).await?;
+        self.has_hung_up.set(true);
         // Any other client may only have closed its half, and still wait.
-        if labeller.is_encrypted {
+        if self.is_encrypted() {
             self.settle(Answer::Unwanted);
         }
         server.shutdown().await
     }
 
-    /// Reads on during a hold, to see whether the client gives up.
-    async fn await_delivery(&self, call: &Call, client: &ReadHalf<'_>, bytes: &mut Vec<u8>) {
-        let mut has_hung_up = false;
-        while let Decision::Hold(until) = self.proxy.update(|scheduler, run, copy| {
-            let message = Message {
-                point: Point::Arrival,
-                copy,
-                node: 0,
-                connection: self.id,
-                requests: &[],
-                call: Some(call),
-                entries: &[],
-                has_hung_up,
-                has_queue: false,
-                behind: Vec::new(),
-            };
-            scheduler.decide(&message, run)
-        }) {
-            self.proxy.driver.sleep_until(until).await;
+    /// Whether further bytes may belong to the request that was last `sent` at this time.
+    fn may_continue(&self, sent: Micros) -> bool {
+        let Some(&entry) = self.pending.borrow().last() else { return false };
+        let run = self.proxy.driver.run.borrow();
+        let copy = run.number_of(self.proxy.id);
+        let mut later = run.log.entries.iter().skip(entry + 1);
+        self.proxy.now() < sent + PAUSE
+            && !later.any(|entry| entry.copy == copy && entry.event.call().is_some())
+    }
+
+    /// Returns when a request may go on, and has been logged.
+    async fn admit(
+        &self,
+        label: String,
+        client: &ReadHalf<'_>,
+        bytes: &mut Vec<u8>,
+    ) -> io::Result<()> {
+        let server = self.backend.variable.clone();
+        let call = Call { server, label, answer: Answer::Pending, ..Call::default() };
+        // Reading on shows whether the client gives up.
+        let has_hung_up = || {
             bytes.reserve(CHUNK);
-            has_hung_up |= client.try_read_buf(bytes).map_or_else(
+            let read = client.try_read_buf(bytes);
+            read.map_or_else(
                 |error| error.kind() != io::ErrorKind::WouldBlock,
                 |length| length == 0,
-            );
+            )
+        };
+        if self.ask(Point::Arrival, &call, has_hung_up).await? == Decision::Intercept {
+            self.intercepted.set(Some(call.clone()));
+        }
+        self.pending.borrow_mut().push(self.proxy.record(Event::Call(Box::new(call))));
+        Ok(())
+    }
+
+    /// Returns once the scheduler no longer holds a message. An error ends the connection.
+    async fn ask(
+        &self,
+        point: Point,
+        call: &Call,
+        mut hangs_up: impl FnMut() -> bool,
+    ) -> io::Result<Decision> {
+        let mut has_hung_up = false;
+        loop {
+            let decision = self.proxy.update(|scheduler, run, copy| {
+                let message = Message {
+                    point,
+                    copy,
+                    node: 0,
+                    connection: self.id,
+                    requests: &[],
+                    call: Some(call),
+                    entries: &[],
+                    has_hung_up,
+                    has_queue: false,
+                    behind: Vec::new(),
+                };
+                scheduler.decide(&message, run)
+            });
+            while decision == Decision::Ignore && !hangs_up() {
+                self.proxy.driver.sleep_until(self.proxy.now() + TICK).await;
+            }
+            if matches!(decision, Decision::Reset | Decision::Ignore) {
+                return Err(io::ErrorKind::ConnectionReset.into());
+            }
+            let Decision::Hold(until) = decision else { return Ok(decision) };
+            self.proxy.driver.sleep_until(until).await;
+            has_hung_up |= hangs_up();
         }
     }
 
@@ -141,6 +208,10 @@ impl Connection {
             // Whether an alert comes before the client has left is chance, and must not make a goodbye a request.
             if !is_tls_alert(&bytes) {
                 self.settle(Answer::Given);
+                self.labeller.borrow_mut().answer(&bytes);
+                if let Some(call) = self.intercepted.take() {
+                    self.ask(Point::Reply, &call, || self.has_hung_up.get()).await?;
+                }
             }
             client.write_all(&bytes).await?;
             bytes.clear();
@@ -148,13 +219,15 @@ impl Connection {
         client.shutdown().await
     }
 
-    fn settle(&self, answer: Answer) {
+    /// Only the last request can be a goodbye.
+    fn settle(&self, mut answer: Answer) {
         let entries = &mut self.proxy.driver.run.borrow_mut().log.entries;
-        if let Some(Entry { event: Event::Call(call), .. }) =
-            self.pending.take().and_then(|index| entries.get_mut(index))
-            && call.answer == Answer::Pending
-        {
-            call.answer = answer;
+        for index in self.pending.take().into_iter().rev() {
+            if let Some(Entry { event: Event::Call(call), .. }) = entries.get_mut(index)
+                && call.answer == Answer::Pending
+            {
+                call.answer = std::mem::take(&mut answer);
+            }
         }
     }
 }

@@ -3,7 +3,7 @@
 use crate::inference::template::runs;
 
 /// Only so many bytes of a statement are read, and so many letters of its outline are kept.
-const LONGEST_TEXT: usize = 8_000;
+pub(super) const LONGEST_TEXT: usize = 8_000;
 const LONGEST_OUTLINE: usize = 200;
 /// A longer list of columns would hide the table.
 const LONGEST_COLUMNS: usize = 30;

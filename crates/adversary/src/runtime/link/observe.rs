@@ -30,6 +30,13 @@ impl Link {
     ) -> io::Result<Vec<usize>> {
         let mut admin = self.monitored_admin().await;
         let names: Vec<&[u8]> = subjects.names.iter().map(Vec::as_slice).collect();
+        let (parking, sender) = (&self.proxy.driver.parking, (self.proxy.id, self.id));
+        for (name, request) in names.iter().zip(&subjects.requests) {
+            let renamings = parking.borrow_mut().before(sender, request, name);
+            for [from, to] in renamings {
+                admin.ask_in(received.database, &[b"RENAME", &from, &to]).await?;
+            }
+        }
         let dumps = self.proxy.profile.borrow().is_none() && received.is_conditional;
         let before = admin.probe(Probe::Before, received.database, &names, false).await?;
         let reply = self.wire.ask(received).await?;
@@ -68,6 +75,7 @@ impl Link {
             }
             request.is_abandoned |= self.inbox.is_closed.get();
             request.error.clone_from(&error);
+            parking.borrow_mut().after(sender, &request);
             recorded.push(self.proxy.record(Event::Request(Box::new(request))));
         }
         Ok(recorded)

@@ -10,7 +10,7 @@ use crate::log::{Admission, Answer, End, Event, MS, Micros, Request, SECOND, Sch
 use crate::play::Play;
 use crate::scheduler::undisturbed::SHUTDOWN;
 use crate::scheduler::{Control, RunState};
-use crate::{Harness, Role, Schedule};
+use crate::{Disturbance, Harness, Role, Schedule};
 
 /// A web server may log a request this long after its response.
 const LATE_LOG: Micros = 30 * MS;
@@ -18,8 +18,6 @@ const LATE_LOG: Micros = 30 * MS;
 const NEXT_TRY: Micros = 2 * SECOND;
 /// After so long, an unreadable request is taken for one that gets no answer, such as the closing of a statement.
 const NO_ANSWER: Micros = SECOND;
-/// A wait for its turn that is shorter than this upsets no copy.
-const HARMLESS_WAIT: Micros = 200 * MS;
 
 /// Where the requests of a copy wait for its turn.
 #[derive(Clone, Copy)]
@@ -36,13 +34,21 @@ pub(super) struct Copies {
     gates: Vec<Gate>,
     /// Those whose processes are stopped, so that their timeouts do not fire.
     stopped: BTreeSet<usize>,
+    /// What has cost the leader a message, until that has ended.
+    pub(super) struck_by: Option<Disturbance>,
 }
 
 impl Copies {
     pub(super) fn new(play: Play, schedule: Schedule) -> Copies {
         let is_open = schedule.admission == Admission::Free;
         let gate = Gate { arrived: None, admitted: is_open.then_some(0), is_open };
-        Copies { gates: vec![gate; schedule.copies], play, schedule, stopped: BTreeSet::new() }
+        Copies {
+            gates: vec![gate; schedule.copies],
+            play,
+            schedule,
+            stopped: BTreeSet::new(),
+            struck_by: None,
+        }
     }
 
     pub(super) fn all(&self) -> Range<usize> {
@@ -79,15 +85,20 @@ impl Copies {
             return 0;
         }
         gate.admitted = Some(run.now());
-        if gate.arrived.is_some_and(|since| run.now() > since + HARMLESS_WAIT) {
-            run.note(copy, Scheduling::KeptWaiting);
-        }
+        self.note_wait(copy, run);
         run.record(copy, Event::Admitted);
         if !self.schedule.defers(copy, self.harness()) {
             return 0;
         }
         run.restart(copy);
         self.play.profile.baseline(copy).lead
+    }
+
+    /// Its first request has waited until now.
+    pub(super) fn note_wait(&self, copy: usize, run: &mut RunState) {
+        if let Some(since) = self.gates[copy].arrived {
+            run.note(copy, Scheduling::KeptWaiting(run.now() - since));
+        }
     }
 
     pub(super) fn close_gates_except(&mut self, copies: [usize; 2]) {
@@ -190,12 +201,21 @@ impl Copies {
         let Some(next) = self.all().find(|copy| self.admitted(*copy).is_none()) else {
             return self.finish(since, run);
         };
-        if self.await_end(latest, since, run) {
-            self.admit(next, run);
-            return None;
+        if !self.await_end(latest, since, run) {
+            // In the first serial run, nothing is known about the time that the command of `--other` takes.
+            let exit = run.copies[latest].exit.map(|exit| exit.at.max(since));
+            let since = if self.schedule.rules.is_empty() { exit? } else { since };
+            return (run.now() > since + self.time_limit()).then_some(End::CutOff);
         }
-        // Nothing is known yet about the time that the command of `--other` takes.
-        let exit = run.copies[latest].exit?;
-        (run.now() > exit.at.max(since) + self.time_limit()).then_some(End::CutOff)
+        let code = run.copies[latest].exit.and_then(|exit| exit.code);
+        if self.struck_by.take().is_some_and(|by| by.behaviour().prepare_restart(code, run)) {
+            self.gates[latest].admitted = Some(run.now());
+            run.copies[latest].shutdown = None;
+            run.note(latest, Scheduling::Restarted);
+            run.restart(latest);
+        } else {
+            self.admit(next, run);
+        }
+        None
     }
 }

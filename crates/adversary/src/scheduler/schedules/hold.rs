@@ -10,9 +10,12 @@ use super::{QUIET, SETTLING, SLOWDOWN};
 use crate::Role;
 use crate::analysis::Run;
 use crate::analysis::interleaving::Interleaving;
-use crate::log::{Call, Entry, Event, Held, HoldEnd, Micros, REDIS, Scheduling, Until};
+use crate::log::{Call, Entry, Event, Held, HoldEnd, MS, Micros, REDIS, Scheduling, Until};
 use crate::schedule::{Rule, Target};
 use crate::scheduler::{Decision, Message, Point, RunState};
+
+/// How long each further attempt of a waiter is delayed.
+const POLLING: Micros = 20 * MS;
 
 pub(super) struct Hold {
     pub(super) rule: Rule,
@@ -29,7 +32,8 @@ pub(super) struct Hold {
     pub(super) joined: Option<Micros>,
     pub(super) end: Option<HoldEnd>,
     has_hung_up: bool,
-    /// For each of the other copies.
+    /// For the held copy, and for each of the others.
+    own: Watch,
     watches: BTreeMap<usize, Watch>,
 }
 
@@ -45,6 +49,7 @@ impl Hold {
             joined: None,
             end: None,
             has_hung_up: false,
+            own: Watch::default(),
             watches: BTreeMap::new(),
         }
     }
@@ -58,15 +63,16 @@ impl Hold {
     ) -> Decision {
         let is_reply = matches!(self.rule.target, Target::Reply(_));
         match message.point {
-            _ if !self.is_target(copies, message, call) => return Decision::Deliver,
+            _ if !self.is_target(copies, message, call) => return self.slow_down(message, run),
             Point::Arrival if is_reply => return Decision::Intercept,
             Point::Sending => return Decision::Deliver,
             Point::Arrival | Point::Reply => {}
         }
         let Some(began) = self.began else {
-            let held = Held { call: call.clone(), is_reply, until: self.rule.until };
+            let Rule { until, disturbance, .. } = self.rule;
+            let held = Held { call: call.clone(), is_reply, until, disturbance };
             self.begin(copies, message.copy, held, run);
-            return Decision::Hold(run.soon());
+            return self.lose_message(copies, run).unwrap_or(Decision::Hold(run.soon()));
         };
         let is_queued = message.has_queue && copies.harness().shares_proxy();
         self.watches.values_mut().for_each(|watch| watch.is_queued = is_queued);
@@ -78,6 +84,25 @@ impl Hold {
             self.end = Some(HoldEnd::TimeUp);
         }
         Decision::Hold(run.soon())
+    }
+
+    /// A waiter that tries without a pause would keep a web server busy, so that the held request never seems to wait.
+    fn slow_down(&self, message: &Message<'_>, run: &RunState) -> Decision {
+        let attempt = message.requests.iter().find(|request| request.role() == Some(Role::Acquire));
+        let is_polling =
+            self.rule.until == Until::AllWait && self.watches.values().any(Watch::is_polling);
+        let due = attempt.filter(|_| is_polling).map(|request| request.arrived + POLLING);
+        due.filter(|due| run.now() < *due).map_or(Decision::Deliver, Decision::Hold)
+    }
+
+    /// `None` if the message is to be held.
+    fn lose_message(&mut self, copies: &mut Copies, run: &mut RunState) -> Option<Decision> {
+        let behaviour = self.rule.disturbance?.behaviour();
+        let loss = behaviour.loss()?;
+        behaviour.strike(self.rule.copy, &copies.schedule, run);
+        copies.struck_by = self.rule.disturbance;
+        self.end = Some(HoldEnd::Ended);
+        Some(loss)
     }
 
     fn is_target(&mut self, copies: &Copies, message: &Message<'_>, call: &Call) -> bool {
@@ -98,6 +123,7 @@ impl Hold {
 
     fn begin(&mut self, copies: &mut Copies, sender: usize, held: Held, run: &mut RunState) {
         self.began = Some(run.now());
+        self.own = Watch::new(copies, self.rule.copy, 0, run);
         if self.rule.target == Target::Attempt {
             run.note_start(sender);
             run.swap_numbers(sender, self.rule.copy);
@@ -118,14 +144,14 @@ impl Hold {
             copies.stop(held, run);
         }
         for copy in copies.all().filter(|copy| *copy != held) {
-            self.watches.insert(copy, Watch::new(run.now(), copies.admit(copy, run)));
+            let start_up = copies.admit(copy, run);
+            self.watches.insert(copy, Watch::new(copies, copy, start_up, run));
         }
     }
 
     pub(super) fn see(&mut self, copies: &Copies, entry: &Entry) {
-        for (copy, watch) in &mut self.watches {
-            let is_own = entry.copy == *copy || copies.harness().shares_proxy();
-            watch.see(entry, is_own, copies.play.profile.baseline(*copy));
+        for watch in self.watches.values_mut().chain([&mut self.own]) {
+            watch.see(entry, &copies.play.profile);
         }
     }
 
@@ -147,7 +173,7 @@ impl Hold {
 
     pub(super) fn tick(&mut self, copies: &mut Copies, run: &mut RunState, may_analyse: bool) {
         let (Some(began), now) = (self.began, run.now()) else { return };
-        self.watches.values_mut().for_each(|watch| watch.tick(now));
+        self.watches.values_mut().chain([&mut self.own]).for_each(|watch| watch.tick(run));
         match (self.rule.until, self.joined) {
             (Until::Elapsed(time), _) => self.end = (now > began + time).then_some(HoldEnd::TimeUp),
             (_, None) if now > began + SETTLING => self.let_others_in(copies, run),
@@ -167,22 +193,22 @@ impl Hold {
         let profile = &copies.play.profile;
         let mut running = Vec::from_iter(&self.watches);
         running.retain(|(copy, _)| !copies.await_end(**copy, joined, run));
-        if running.is_empty() {
+        let is_held_copy_done = self.rule.until != Until::AllWait
+            || run.copies[self.rule.copy].exit.is_some() && !profile.harness.has_server
+            || self.own.is_silent(profile, run);
+        if running.is_empty() && is_held_copy_done {
             return Some(HoldEnd::Ended);
         } else if self.rule.until == Until::WaitersGiveUp {
             return self.end_of_long_hold(copies, joined, run);
         } else if run.now() > joined + copies.time_limit() {
             return Some(HoldEnd::TimeUp);
+        } else if self.rule.until == Until::OthersHadLock || !is_held_copy_done {
+            return None;
         }
         let reasons = running.into_iter().map(|(copy, watch)| {
             let mut leases = run.copies[*copy].ledger.leases.iter();
-            if self.rule.until == Until::OthersHadLock {
-                None
-            } else if profile.is_service() {
-                leases.any(|lease| lease.let_go.is_some()).then_some(HoldEnd::Ended)
-            } else {
-                watch.wait(profile.baseline(*copy), run)
-            }
+            let has_done_round = profile.is_service() && leases.any(|lease| lease.let_go.is_some());
+            has_done_round.then_some(HoldEnd::Ended).or_else(|| watch.wait(profile, run))
         });
         reasons.collect::<Option<Vec<_>>>()?.first().copied()
     }

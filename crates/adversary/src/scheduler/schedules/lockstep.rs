@@ -57,6 +57,7 @@ impl Lockstep {
         } else if self.is_round_complete(copies, message) {
             self.complete_round(copies, run);
         } else if run.now() > since + self.patience(copies) || self.rounds >= MOST_ROUNDS {
+            copies.all().filter(|_| self.rounds == 0).for_each(|copy| copies.note_wait(copy, run));
             self.parted = Some(run.now());
         } else if self.rounds == 0 && !copies.harness().shares_proxy() {
             copies.stop(message.copy, run);

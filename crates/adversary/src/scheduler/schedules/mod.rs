@@ -11,7 +11,7 @@ mod waiting;
 
 use super::{Decision, HEAD_START, Message, RunState, Scheduler};
 use crate::Schedule;
-use crate::log::{Admission, End, Event, HoldEnd, MS, Micros, SECOND, Scheduling};
+use crate::log::{Admission, End, Event, HoldEnd, MS, Micros, SECOND, Scheduling, Until};
 use crate::play::Play;
 use copies::Copies;
 use hold::Hold;
@@ -83,7 +83,9 @@ impl Interleaver {
     fn advance(&mut self, run: &mut RunState) {
         let Phase::Rule(index, hold) = &self.phase else { return };
         let Some(why) = hold.end else { return };
-        run.note(hold.rule.copy, Scheduling::HoldEnded(why));
+        if hold.rule.until != Until::Lost {
+            run.note(hold.rule.copy, Scheduling::HoldEnded(why));
+        }
         run.wake_at(run.soon() + HEAD_START);
         let is_void = why == HoldEnd::TimeUp && self.copies.schedule.admission != Admission::Serial;
         // A web server must finish its requests all the same, because it lives on.

@@ -1,0 +1,62 @@
+//! The control, which shows that the user's checks can fail. In it, the lock lets every copy in.
+
+use super::points::HoldPoint;
+use super::search::Search;
+use super::stages::MOST_HOLDS;
+use crate::campaign::runner::{Player, Progress};
+use crate::log::Admission;
+use crate::{Hazard, Lock, Schedule};
+
+impl<P: Player> Search<'_, P> {
+    /// Plays lockstep, and then the holds under the lock, until each check that is clean has failed.
+    pub(super) fn control(&mut self, points: &[HoldPoint], mut checks: Vec<Hazard>) {
+        checks.retain(|check| self.is_clean(*check));
+        let open_locks = self.recognised_locks();
+        if checks.is_empty() {
+            return;
+        } else if open_locks.is_empty() {
+            let reason = "no lock was recognised, so no control could show that the check can fail";
+            let doubt = (
+                reason.to_owned(),
+                "if the program has a lock, name it with --key and add --lose-lock",
+            );
+            self.doubts.insert(0, (None, doubt));
+            return;
+        }
+        let holds = points.iter().filter(|point| point.is_locked).take(MOST_HOLDS);
+        let holds = holds.map(|point| self.ways(&point.schedule)[0].clone());
+        let schedules =
+            Vec::from_iter([Schedule::new(Admission::Lockstep, 0)].into_iter().chain(holds));
+        self.show(Progress::Phase("control runs", schedules.len()));
+        for schedule in schedules {
+            if checks.is_empty() || self.is_over() {
+                break;
+            }
+            let trial = self.run(Schedule { open_locks: open_locks.clone(), ..schedule });
+            self.show(Progress::Done);
+            if trial.void.is_none() {
+                checks.retain(|check| trial.failures.iter().all(|(failed, _)| failed != check));
+            }
+            self.coverage.control = checks.is_empty().then(|| trial.schedule.to_string());
+        }
+        for check in checks {
+            let option = check.option().unwrap_or_default();
+            let reason = format!("{option} also passed when the lock let every copy in");
+            let hint = "make the check stricter, or reset all data with --setup; if the program has a second guard, \
+                        add --lose-lock";
+            self.doubts.insert(0, (Some(check), (reason, hint)));
+        }
+    }
+
+    /// The indices of those that are released or known. A key that stays may be a second guard, such as a mark that
+    /// the work is done, so it counts only if it is all that has turned a copy away.
+    fn recognised_locks(&self) -> Vec<usize> {
+        let is_sure =
+            |lock: &Lock| lock.is_confirmed() || lock.leases().any(|lease| lease.is_released);
+        let locks = self.profile.locks.iter().enumerate();
+        let sure = Vec::from_iter(
+            locks.filter(|(_, it)| !it.is_opaque && is_sure(it)).map(|(index, _)| index),
+        );
+        if sure.is_empty() { Vec::from_iter(self.contended.iter().copied()) } else { sure }
+    }
+}
