@@ -56,8 +56,7 @@ final class UseRedisson {
 
     private static void careful() throws InterruptedException {
         Config config = config();
-        // After a late renewal, `test` holds the reply to the release for as long as the usual timeout.
-        config.useSingleServer().setTimeout(2 * Work.TIMEOUT_MS);
+        config.useSingleServer().setTimeout(Work.TIMEOUT_MS);
         RLock lock = Redisson.create(config).getLock(Work.KEY);
         Work.workCarefully(() -> new Work.Lease() {
             // The thread's id is part of the token, and any number may stand for it.

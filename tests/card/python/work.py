@@ -16,8 +16,7 @@ KEY = "orders:42"
 TTL = 2
 TIMEOUT = 0.3
 STEPS = 40
-# With 12, milliseconds decide whether a slow reply makes enough steps late to be reported.
-SHORT_STEPS = 10
+SHORT_STEPS = 12
 STEP_TIME = 0.12
 MARGIN = 0.2
 TRIES = 30

@@ -37,7 +37,15 @@ impl Planner<'_> {
         let partition = Step::first(Fault::Partition, Role::Renew);
         let slow = |role| Step::first(Fault::SlowReply, role);
         // A client that counts from the reply believes in its lease for too long.
-        if lock.longest(|lease| lease.last_step) + ttl * SLOW_PERCENT / 100 > ttl + notice {
+        let excess =
+            lock.longest(|lease| lease.last_step) + ttl * SLOW_PERCENT / 100 - ttl - notice;
+        if excess.abs() < self.profile.work.pace / 2 && lock.interval.is_none() {
+            // Milliseconds would decide whether enough steps are late.
+            let reason = "the job ends just when its work after a slow reply would begin to show";
+            let outcome = Outcome::not_checked(reason, "let it take two more steps");
+            let outcome = Outcome { is_out_of_reach: true, ..outcome };
+            self.agenda.outcomes.push((Hazard::WorksAfterExpiry, outcome));
+        } else if excess > 0 {
             let steps = [slow(Role::Acquire), partition];
             self.add_extra(Plan::alone(skip, &steps[..1 + usize::from(lock.interval.is_some())]));
         }

@@ -101,6 +101,19 @@ pub(crate) fn interrupted() -> Outcome {
 impl<P: Player> Campaign<'_, P> {
     /// Plays a scenario until it has hit, and confirms the findings that it aims at.
     pub(crate) fn scenario(&self, profile: &Profile, scenario: &Scenario) -> Tally {
+        let tally = self.play_scenario(profile, scenario);
+        let stray = tally.reservations.get(&Hazard::RenewalAfterOwnRelease);
+        if !stray.is_some_and(|outcome| outcome.is_in_doubt) || !tally.seen.is_empty() {
+            return tally;
+        }
+        // The reply to the release was held after the late renewal, and that may have been just about its timeout.
+        // A line that this has caused does not come after a shorter hold, but a complaint about the renewal does.
+        let again =
+            self.play_scenario(&Profile { listens_briefly: true, ..profile.clone() }, scenario);
+        if again.count(None) > 0 { again } else { tally }
+    }
+
+    fn play_scenario(&self, profile: &Profile, scenario: &Scenario) -> Tally {
         let wanted: Vec<Hazard> = scenario.aims.iter().map(|(hazard, _)| *hazard).collect();
         let mut tally = Tally::default();
         let mut plans = scenario.plans.iter().cycle().peekable();

@@ -19,7 +19,7 @@ const (
 	TTL        = 2 * time.Second
 	Timeout    = 300 * time.Millisecond
 	Steps      = 40
-	ShortSteps = 10
+	ShortSteps = 12
 
 	stepTime = 120 * time.Millisecond
 	margin   = 200 * time.Millisecond

@@ -34,7 +34,8 @@ impl Faults {
             if !others.any(|other| {
                 other.is_overtaken && other.is_held_renewal() && other.place == pending.place
             }) {
-                pending.phase = Phase::Listening(now + LISTEN);
+                let time = if self.play.profile.listens_briefly { LISTEN / 2 } else { LISTEN };
+                pending.phase = Phase::Listening(now + time);
             }
         }
         let is_held = match (pending.phase, message.has_hung_up) {
