@@ -235,6 +235,17 @@ impl<'a> Interleaving<'a> {
         self.after_denials().any(|(done, section)| done.shows(section) || done.writes_to(section))
     }
 
+    /// Whether one was denied a key, and has neither got that later nor gone on without it.
+    pub(crate) fn has_waiter_given_up(&self) -> bool {
+        let mut entries = self.followers().flat_map(|copy| self.entries_of(copy));
+        let is_last_try = |Entry { at, copy, event }: &Entry| {
+            let mut leases = self.run.copies[*copy].ledger.leases.iter();
+            let denied = event.request().filter(|request| request.is_denied());
+            denied.is_some_and(|it| !leases.any(|lease| lease.key == it.key && lease.from >= *at))
+        };
+        entries.any(is_last_try) && !self.has_ignored_denial() && !self.has_broken_lock()
+    }
+
     /// Whether one has deleted or replaced the leader's key during the hold. A deadline in the key may allow that.
     pub(crate) fn has_broken_lock(&self) -> bool {
         let Some((_, until)) = self.hold() else { return false };

@@ -5,7 +5,7 @@ use crate::analysis::interleaving::Interleaving;
 use crate::log::{NEVER, Operation};
 use crate::schedule::Target;
 use crate::scheduler::{Control, Decision, RunState};
-use crate::{Profile, Schedule};
+use crate::{Lock, Profile, Schedule};
 
 pub(super) struct Crash;
 
@@ -39,6 +39,7 @@ impl Behaviour for Crash {
         for copy in 0..run.copies.len() {
             let mut leases = run.copies[copy].ledger.leases.clone();
             leases.retain(|lease| !lease.is_released && (run.now()..NEVER).contains(&lease.until));
+            leases.retain(|lease| run.locks[lease.lock].is_recognised());
             leases
                 .into_iter()
                 .for_each(|lease| run.remove_key(copy, Disturbance::Crash, lease.key));
@@ -51,7 +52,7 @@ impl Behaviour for Crash {
         let (killed, _) = turns.held?;
         let mut uses = turns.key_uses().take_while(|(index, _)| *index < killed);
         let has_written = uses.any(|(_, used)| used.operation != Operation::Read);
-        let is_unknown = turns.run.profile.locks.iter().all(|lock| lock.is_opaque);
+        let is_unknown = !turns.run.profile.locks.iter().any(Lock::is_recognised);
         (is_unknown && has_written && turns.run.log.has_failed_verify()).then_some((
             "the killed copy may have left a lock that is not recognised, and so did not expire",
             "leave out --crash, or let the lock be a key with a TTL",

@@ -25,6 +25,9 @@ pub(crate) struct Baseline {
     pub(crate) tail: Micros,
     /// How often it sends each kind of request.
     pub(crate) counts: BTreeMap<String, usize>,
+    /// How many lines it prints.
+    #[serde(default)]
+    pub(crate) lines: usize,
     /// What it has done in both runs.
     pub(crate) marks: Marks,
     /// The same for its first lease of each lock, by the index of that.
@@ -48,6 +51,7 @@ impl Baseline {
         let (earlier, latest) = (solo(earlier), solo(latest));
         let mut baseline = Baseline {
             marks: Marks::of(earlier).common(&Marks::of(latest)),
+            lines: latest.iter().filter_map(|entry| entry.event.line()).count(),
             ..Baseline::default()
         };
         baseline.add_times(earlier);

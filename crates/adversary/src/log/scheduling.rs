@@ -54,7 +54,7 @@ pub struct Held {
 pub(crate) enum Until {
     /// Each copy has ended or waits, the held one too.
     AllWait,
-    /// Each other copy has. That is shorter, but misses what the held one does without waiting for its message.
+    /// Each other copy has, however busy. That is shorter, but may miss a race.
     OthersWait,
     /// Those that wait for the lock have given up. The held copy is stopped meanwhile.
     WaitersGiveUp,

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use super::{Basis, Oracle, Violation};
 use crate::analysis::interleaving::Interleaving;
-use crate::log::{End, Event, Key, Micros, Scheduling};
+use crate::log::{Effect, End, Event, Key, Micros, Scheduling};
 use crate::work::shortened;
 use crate::{Hazard, Role};
 
@@ -23,33 +23,41 @@ impl Oracle for Deadlock {
 
     fn race(&self, turns: &Interleaving<'_>) -> Option<Violation> {
         let log = turns.run.log;
-        let expired = turns.leases().filter(|lease| lease.has_expired(log.until));
-        let at = expired
-            .map(|lease| lease.until)
-            .min()
-            .or((log.end == End::CutOff).then_some(log.until))?;
-        let mut steps = log.between(0, at).iter().filter_map(|entry| entry.event.scheduling());
-        let last =
-            steps.rfind(|step| matches!(step, Scheduling::Held(_) | Scheduling::HoldEnded(_)));
-        let is_free = turns.is_reached && !matches!(last, Some(Scheduling::Held(_)));
         let is_cut_short = turns.hold().is_some_and(|(_, end)| end == log.until);
-        if !is_free || is_cut_short || turns.run.profile.is_service() {
+        if !turns.is_reached || is_cut_short || turns.run.profile.is_service() {
             return None;
         }
-        let keys = Vec::from_iter(cycle(turns, at).into_iter().map(|key| shortened(key)));
-        let text = format!("each copy holds one of {}, and waits for another", keys.join(" and "));
-        (keys.len() > 1)
-            .then(|| Violation::new(Hazard::LockOrderDeadlock, at, "", text).on(Basis::Requests))
+        let expired = turns.leases().filter(|lease| lease.has_expired(log.until));
+        let ends = expired.map(|lease| (lease.until, Some(&lease.key)));
+        let mut ends = ends.chain((log.end == End::CutOff).then_some((log.until, None)));
+        ends.find_map(|(at, expired)| {
+            let mut steps = log.between(0, at).iter().filter_map(|entry| entry.event.scheduling());
+            let last =
+                steps.rfind(|it| matches!(it, Scheduling::Held(_) | Scheduling::HoldEnded(_)));
+            let keys = cycle(turns, at);
+            let is_stuck = keys.len() > 1 && expired.is_none_or(|key| keys.contains(&key));
+            let keys = Vec::from_iter(keys.into_iter().map(|key| shortened(key))).join(" and ");
+            let text = format!("each copy holds one of {keys}, and waits for another");
+            (is_stuck && !matches!(last, Some(Scheduling::Held(_)))).then(|| {
+                Violation::new(Hazard::LockOrderDeadlock, at, "", text).on(Basis::Requests)
+            })
+        })
     }
 }
 
 /// The keys that copies are waiting for at this time, and that belong to copies which wait too.
 fn cycle<'a>(turns: &Interleaving<'a>, at: Micros) -> Vec<&'a Key> {
     let is_shared = turns.run.profile.harness.shares_proxy();
-    // By waiter and key. Any other request, and its end, show that a copy no longer waits.
+    // By waiter and key. A copy no longer waits once it works, gets a lock or ends. A `BLPOP` may be how it waits.
     let mut waits: BTreeMap<(usize, &Key), usize> = BTreeMap::new();
     for entry in turns.run.log.between(0, at) {
-        let has_gone_on = entry.event.call().is_some_and(|call| call.role.is_none() && !is_shared);
+        let mut sections = turns.run.profile.baseline(entry.copy).sections.values();
+        let works = entry
+            .event
+            .call()
+            .is_some_and(|call| sections.any(|it| it.calls.contains_key(&call.kind())));
+        let is_granted = entry.event.request().is_some_and(|it| it.effect() == Effect::Added);
+        let has_gone_on = (works || is_granted) && !is_shared;
         if has_gone_on || matches!(entry.event, Event::Exited(_)) {
             waits.retain(|(waiter, _), _| *waiter != entry.copy && !is_shared);
         }

@@ -99,7 +99,7 @@ pub(crate) struct RunState {
     pub(crate) overtime: Option<(Micros, End)>,
     /// Those that the runtime has not carried out yet.
     pub(crate) actions: Vec<Action>,
-    locks: Vec<Lock>,
+    pub(crate) locks: Vec<Lock>,
 }
 
 impl RunState {

@@ -152,6 +152,10 @@ fn a_service_is_held_until_after_its_release() {
     service("lock, load, if unset print sent, unlock, store, sleep 300, again")
         .test("service_writes_late")
         .is(Verdict::Found, "printed twice");
+    let item = "key lock:item, lock, unlock, lock, unlock, key lock:job";
+    let nested =
+        format!("lock, load, if unset print sent, {item}, unlock, store, sleep 300, again");
+    service(nested.leak()).test("service_with_items").is(Verdict::Found, "printed twice");
     service("lock, load, if unset print sent, store, unlock, sleep 300, again")
         .test("service_correct")
         .has_passed();
@@ -172,6 +176,18 @@ fn a_hold_lasts_until_the_held_copy_waits_too_however_busy_it_is() {
 fn a_hold_that_is_too_long_for_the_lease_is_shortened_and_that_is_said() {
     let program = Program::new("lock, load, sleep 400, store, unlock").with(|it| it.ttl = 900 * MS);
     program.test("shortened").is_in_doubt("");
+}
+
+#[test]
+fn a_waiter_that_gives_up_only_because_the_hold_is_long_is_not_accused() {
+    let script = "try 20, if denied exit 0, load, sleep 400, store, unlock";
+    Program::new(script).test("impatient_waiter").is_in_doubt("");
+}
+
+#[test]
+fn a_copy_that_never_rests_gets_short_holds_and_that_is_said() {
+    let script = "& compute 999000, lock, load, store, unlock";
+    Program::new(script).test("restless").is_in_doubt("never came to rest");
 }
 
 #[test]

@@ -5,7 +5,7 @@ use super::search::Search;
 use super::stages::MOST_HOLDS;
 use crate::campaign::runner::{Player, Progress};
 use crate::log::Admission;
-use crate::{Hazard, Lock, Schedule};
+use crate::{Hazard, Schedule};
 
 impl<P: Player> Search<'_, P> {
     /// Plays lockstep, and then the holds under the lock, until each check that is clean has failed.
@@ -48,15 +48,10 @@ impl<P: Player> Search<'_, P> {
         }
     }
 
-    /// The indices of those that are released or known. A key that stays may be a second guard, such as a mark that
-    /// the work is done, so it counts only if it is all that has turned a copy away.
+    /// Their indices. Another key may be a second guard, so it counts only if it is all that has turned a copy away.
     fn recognised_locks(&self) -> Vec<usize> {
-        let is_sure =
-            |lock: &Lock| lock.is_confirmed() || lock.leases().any(|lease| lease.is_released);
-        let locks = self.profile.locks.iter().enumerate();
-        let sure = Vec::from_iter(
-            locks.filter(|(_, it)| !it.is_opaque && is_sure(it)).map(|(index, _)| index),
-        );
+        let locks = &self.profile.locks;
+        let sure = Vec::from_iter((0..locks.len()).filter(|index| locks[*index].is_recognised()));
         if sure.is_empty() { Vec::from_iter(self.contended.iter().copied()) } else { sure }
     }
 }

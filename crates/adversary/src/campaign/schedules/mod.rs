@@ -114,8 +114,8 @@ impl<P: Player> Campaign<'_, P> {
         let (mut all, mut used) = (Vec::new(), BTreeSet::new());
         for leader in leaders.rev() {
             let serial = Schedule::new(Admission::Serial, leader);
-            let earlier = (leader == 1).then(|| search.run(serial.clone()).log);
-            let earlier = earlier.as_ref().unwrap_or(second);
+            let mut rehearsal = (leader == 1).then(|| search.play_once(serial.clone()));
+            let earlier = rehearsal.as_ref().map_or(second, |trial| &trial.log);
             let mut trial = search.play(&serial);
             if let Some(end) = failure(&trial.log, leader) {
                 *output =
@@ -145,6 +145,7 @@ impl<P: Player> Campaign<'_, P> {
                 solo(&trial.log),
                 search.profile.is_service(),
             ));
+            rehearsal.iter_mut().for_each(|trial| search.confirm(trial, ROUNDS));
             self.runner.player.show(Progress::Done);
         }
         search.gaps.extend(harness.via.iter().filter(|it| !used.contains(*it)).map(|variable| {

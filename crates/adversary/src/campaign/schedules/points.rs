@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use crate::inference::baseline::calls;
+use crate::inference::template::mask;
 use crate::log::{Answer, Call, Entry, REDIS};
 use crate::schedule::{CallId, Target};
 use crate::{Role, Schedule};
@@ -48,7 +49,8 @@ pub(super) fn points(
             (so_far.of(call, request), totals.of(call, request), earlier_counts.of(call, request));
         let id = CallId { server: call.server.clone(), request: request.to_owned(), number };
         // The later ticks of a timer and the later tries of a waiter come only in some runs.
-        let is_regular = before > 0 && (number == 1 || is_random || before == total);
+        let is_counted = before == total && call.role != Some(Role::Renew);
+        let is_regular = before > 0 && (number == 1 || is_random || is_counted);
         let recurs = number <= before || before == 0 || number == total;
         let mut add = |target, rank, is_locked| {
             if chosen.contains(&index) && recurs && call.answer != Answer::Unwanted {
@@ -75,11 +77,15 @@ pub(super) fn points(
 /// The places among the requests of a service, from before its first attempt until after its release. Those between
 /// that release and the next attempt may end one round or begin the next, so as many are taken before the first.
 fn first_round(entries: &[Entry]) -> Range<usize> {
-    let next = |role, from: usize| {
-        Some(from + calls(entries).skip(from).position(|call| call.role == Some(role))?)
-    };
+    let key = |call: &Call| call.uses.first().map(|used| mask(&used.key, '*'));
     let round = || {
-        let attempt = next(Role::Acquire, 0)?;
+        let (attempt, first) =
+            calls(entries).enumerate().find(|(_, it)| it.role == Some(Role::Acquire))?;
+        // Other locks may be taken under this one.
+        let next = |role, from: usize| {
+            let is_next = |call: &Call| call.role == Some(role) && key(call) == key(first);
+            Some(from + calls(entries).skip(from).position(is_next)?)
+        };
         let release = next(Role::Release, attempt).unwrap_or(attempt);
         let end = next(Role::Acquire, release + 1)?;
         Some(attempt.saturating_sub(end - release - 1)..end)

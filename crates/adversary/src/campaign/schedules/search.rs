@@ -19,6 +19,11 @@ use crate::{Disturbance, Hazard, Plan, Schedule};
 /// What has happened, and what the user can do about it.
 pub(super) type Remark = (String, &'static str);
 
+const RESTLESS: (&str, &str) = (
+    "a copy never came to rest during a hold",
+    "in the test, turn off threads that are always busy",
+);
+
 pub(super) struct Search<'a, P: Player> {
     campaign: &'a Campaign<'a, P>,
     pub(super) profile: Profile,
@@ -35,6 +40,10 @@ pub(super) struct Search<'a, P: Player> {
     pub(super) contended: BTreeSet<usize>,
     /// Whether a late start has rescued a hold, so that the next ones begin with it.
     starts_late: bool,
+    /// Whether a hold has been too long for the program.
+    pub(super) has_shortened: bool,
+    /// Whether each would be, so that none is tried.
+    is_restless: bool,
 }
 
 impl<'a, P: Player> Search<'a, P> {
@@ -50,6 +59,8 @@ impl<'a, P: Player> Search<'a, P> {
             doubts: Vec::new(),
             contended: BTreeSet::new(),
             starts_late: false,
+            has_shortened: false,
+            is_restless: false,
         }
     }
 
@@ -90,16 +101,25 @@ impl<'a, P: Player> Search<'a, P> {
         ways.map(|admission| Schedule { admission, ..schedule.clone() })
     }
 
-    /// Plays it until it counts. If the hold is too long for a lease or a timeout, a shorter one is better than none.
+    /// Plays it until it counts. If the hold is too long for a lease or a timeout, or a copy never comes to rest, a
+    /// shorter one is better than none.
     pub(super) fn play(&mut self, schedule: &Schedule) -> Trial {
-        let mut trial = self.play_both_ways(schedule);
-        if let Some(void @ (Void::Lease | Void::Timeout)) = trial.void
+        let is_long = schedule.rules.last().is_some_and(|rule| rule.until == Until::AllWait);
+        let short = schedule.with(|rule| rule.until = Until::OthersWait);
+        let mut trial =
+            self.play_both_ways(if is_long && self.is_restless { &short } else { schedule });
+        let is_restless =
+            trial.void == Some(Void::Unfinished) && trial.hold_end == Some(HoldEnd::TimeUp);
+        if let Some(void) = trial.void.filter(|_| is_long && !self.is_restless)
+            && (is_restless || matches!(void, Void::Lease | Void::Timeout))
             && trial.tally.seen.is_empty()
-            && schedule.rules.last().is_some_and(|rule| rule.until == Until::AllWait)
         {
-            trial = self.play_both_ways(&schedule.with(|rule| rule.until = Until::OthersWait));
-            let reason = format!("{}, so a shorter one was tried ({schedule})", void.reason());
-            self.doubts.push((None, (reason, void.hint())));
+            trial = self.play_both_ways(&short);
+            self.is_restless = is_restless && trial.void.is_none();
+            self.has_shortened = true;
+            let (cause, hint) = if is_restless { RESTLESS } else { (void.reason(), void.hint()) };
+            self.doubts
+                .push((None, (format!("{cause}, so a shorter hold was tried ({schedule})"), hint)));
         }
         // A later hold can show the race that one which was left out would have explained.
         if !self.left_out.is_empty() && trial.disturbance.is_none() && !schedule.outlasts_waiters()
@@ -132,7 +152,7 @@ impl<'a, P: Player> Search<'a, P> {
     }
 
     /// A failed check that is no finding is never forgotten.
-    fn play_once(&mut self, schedule: Schedule) -> Trial {
+    pub(super) fn play_once(&mut self, schedule: Schedule) -> Trial {
         let mut trial = self.run(schedule);
         if trial.tally.seen.keys().any(|hazard| !self.is_found(*hazard))
             && self.is_due_to_delay(&trial)
@@ -159,7 +179,15 @@ impl<'a, P: Player> Search<'a, P> {
 
     /// A timeout need not show on the wire. If the same hold upsets the leader and fails the check although no other
     /// copy runs meanwhile, then it has shown no race. Unless the leader has not waited for that message at all.
+    /// The timeout of a waiter shows in that it gives up.
     fn is_due_to_delay(&mut self, trial: &Trial) -> bool {
+        let is_long = trial.schedule.rules.last().is_some_and(|rule| rule.until == Until::AllWait);
+        if is_long
+            && trial.has_waiter_given_up
+            && trial.tally.seen.keys().eq([&Hazard::VerifyFailed])
+        {
+            return true;
+        }
         let [rule] = &trial.schedule.rules[..] else { return false };
         if !matches!(rule.until, Until::AllWait | Until::OthersWait) || trial.is_leader_as_usual {
             return false;

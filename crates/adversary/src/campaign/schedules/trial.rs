@@ -24,11 +24,12 @@ pub(super) struct Trial {
     pub(super) hold_end: Option<HoldEnd>,
     /// How long the hold has lasted.
     pub(super) hold: Micros,
-    /// See [`Interleaving`] for these six.
+    /// See [`Interleaving`] for these seven.
     pub(super) disturbance: Option<Disturbance>,
     pub(super) has_follower_acted: bool,
     pub(super) have_met: bool,
     pub(super) has_overtaken_itself: bool,
+    pub(super) has_waiter_given_up: bool,
     pub(super) holds_owner: bool,
     pub(super) is_leader_as_usual: bool,
     /// Whether a denied follower has done anything of its locked section, or has broken the lock.
@@ -60,6 +61,7 @@ impl Trial {
                 .filter_map(|(hazard, text)| Some((hazard, text?)))
                 .collect(),
             is_regular: false,
+            has_waiter_given_up: turns.has_waiter_given_up(),
             have_met: turns.have_met(),
             has_overtaken_itself: turns.has_overtaken_itself(),
             hold_end: turns.hold_end.map(|(_, why)| why),

@@ -31,7 +31,8 @@ impl<P: Player> Search<'_, P> {
             self.coverage.notes.insert(note.to_owned());
             return;
         }
-        let sample = self.run(first.schedule.clone());
+        let mut sample = self.play_once(first.schedule.clone());
+        self.confirm(&mut sample, ROUNDS);
         if sample.void.is_some() {
             return self.account_for(&Trial { is_regular: true, ..sample });
         }
@@ -52,7 +53,10 @@ impl<P: Player> Search<'_, P> {
             let mut points = points(waiter, &[], &own, self.profile.is_service());
             for point in &mut points {
                 let rules = [&first.schedule.rules[..], &point.schedule.rules].concat();
-                point.schedule = Schedule { rules, ..first.schedule.clone() };
+                // No run can show that a second hold has fired a timeout, so it is short if any first one has.
+                let until = if self.has_shortened { Until::OthersWait } else { Until::AllWait };
+                let schedule = Schedule { rules, ..first.schedule.clone() };
+                point.schedule = schedule.with(|rule| rule.until = until);
             }
             self.play_and_confirm("schedules with a held waiter", &points);
         }

@@ -39,6 +39,8 @@ pub(super) struct Labeller {
     mysql: Option<MySql>,
     is_http: bool,
     awaits_answer: bool,
+    /// Whether the server has begun, as MySQL does.
+    has_greeted: bool,
     has_begun: bool,
     pub(super) is_encrypted: bool,
     /// Whether the next TLS record ends the handshake, or belongs to the last.
@@ -51,10 +53,14 @@ impl Labeller {
     pub(super) fn next(&mut self, bytes: &[u8], may_continue: bool) -> Option<Piece> {
         if !std::mem::replace(&mut self.has_begun, true) {
             self.is_postgres = is_postgres_start(bytes);
-            self.mysql = MySql::after_login(bytes);
+            self.mysql = MySql::after_login(bytes).filter(|_| self.has_greeted);
             self.is_http = http(bytes).is_some();
         }
-        if self.is_encrypted || matches!(bytes, [20..=23, 3, 1..=4, ..]) && !may_continue {
+        let may_begin_tls = match &self.mysql {
+            Some(mysql) => mysql.wants_tls,
+            None => !self.is_http && !may_continue,
+        };
+        if self.is_encrypted || may_begin_tls && matches!(bytes, [20..=23, 3, 1..=4, ..]) {
             return self.record(bytes);
         }
         let whole = |label| Some(Piece { length: bytes.len(), label });
@@ -76,6 +82,9 @@ impl Labeller {
     /// The server has sent these bytes.
     pub(super) fn answer(&mut self, bytes: &[u8]) {
         self.awaits_answer = false;
+        self.has_greeted |= !self.has_begun && matches!(bytes, [_, _, 0, 0, 10, ..]);
+        // WebSocket or HTTP/2 follows.
+        self.is_http &= !bytes.starts_with(b"HTTP/1.1 101");
         self.mysql.iter_mut().for_each(|mysql| mysql.answer(bytes));
     }
 
@@ -161,6 +170,9 @@ mod tests {
     /// Bytes that begin with `<` come from the server, and those with `+` right after the last.
     fn labels(reads: &[&[u8]]) -> Vec<String> {
         let mut labeller = Labeller::default();
+        if reads[0] == MYSQL {
+            labeller.answer(b"\x01\0\0\0\x0a");
+        }
         let (mut bytes, mut labels) = (Vec::new(), Vec::new());
         for read in reads {
             if let Some(answer) = read.strip_prefix(b"<") {
@@ -196,7 +208,12 @@ mod tests {
         let at_once = [prepare, packet(b"\x17\xff\xff\xff\xff")].concat();
         assert_eq!(labels(&[MYSQL, &at_once]), expected[..2]);
         // Compressed packets cannot be cut, but are requests all the same.
-        assert_eq!(labels(&[b"\x04\0\0\x01\x20\0\0\0", &at_once]), ["(binary)"; 2]);
+        let compressed = [&b"<\x01\0\0\0\x0a"[..], b"\x04\0\0\x01\x20\0\0\0", &at_once];
+        assert_eq!(labels(&compressed), ["(binary)"; 2]);
+        // Cassandra's first frame looks like a login, and the header of this packet like TLS.
+        assert_eq!(labels(&[b"\x04\0\0\x01\x05\0\0\0\0"]), ["(binary)"]);
+        let long = packet(&[&b"\x03commit"[..], &[b' '; 0x01_0317 - 7]].concat());
+        assert_eq!(labels(&[MYSQL, &long]), ["COMMIT"]);
     }
 
     #[test]
@@ -206,6 +223,8 @@ mod tests {
         assert_eq!(labels(&[&record.repeat(2)]), ["(encrypted)"; 2]);
         let head = b"POST /a HTTP/1.1\r\n";
         assert_eq!(labels(&[head, b"body", b"+GET /b HTTP/1.1\r\n"]), ["POST /a", "GET /b"]);
+        let frames = labels(&[head, b"<HTTP/1.1 101 Switching", b"note", b"put"]);
+        assert_eq!(frames, ["POST /a", "(binary)", "(binary)"]);
     }
 
     fn message(kind: u8, body: &str) -> Vec<u8> {

@@ -8,6 +8,7 @@ use super::sql::{LONGEST_TEXT, outline};
 const HEADER: usize = 4;
 /// The flags of a login for zlib and zstd. Compressed packets have another header.
 const COMPRESSION: u32 = 1 << 5 | 1 << 26;
+const TLS: u32 = 1 << 11;
 
 #[derive(Default)]
 pub(super) struct MySql {
@@ -16,6 +17,7 @@ pub(super) struct MySql {
     /// That of the latest. MariaDB's clients can execute it before they know its number.
     latest: Option<String>,
     is_preparing: bool,
+    pub(super) wants_tls: bool,
 }
 
 impl MySql {
@@ -24,7 +26,8 @@ impl MySql {
         let [low, high, 0, 1, rest @ ..] = bytes else { return None };
         let flags = u32::from_le_bytes(*rest.first_chunk()?);
         let is_whole = usize::from(u16::from_le_bytes([*low, *high])) <= rest.len();
-        (is_whole && flags & COMPRESSION == 0).then(MySql::default)
+        (is_whole && flags & COMPRESSION == 0)
+            .then(|| MySql { wants_tls: flags & TLS != 0, ..MySql::default() })
     }
 
     /// The first packet. `None` until enough of it has come.

@@ -173,7 +173,9 @@ impl Hold {
 
     pub(super) fn tick(&mut self, copies: &mut Copies, run: &mut RunState, may_analyse: bool) {
         let (Some(began), now) = (self.began, run.now()) else { return };
-        self.watches.values_mut().chain([&mut self.own]).for_each(|watch| watch.tick(run));
+        for watch in self.watches.values_mut().chain([&mut self.own]) {
+            watch.tick(run, self.rule.until != Until::OthersWait);
+        }
         match (self.rule.until, self.joined) {
             (Until::Elapsed(time), _) => self.end = (now > began + time).then_some(HoldEnd::TimeUp),
             (_, None) if now > began + SETTLING => self.let_others_in(copies, run),

@@ -31,6 +31,7 @@ pub(super) struct Watch {
     /// Its latest progress, or when its first request is overdue, plus the time since then that is no silence.
     pub(super) last_seen: Micros,
     counts: BTreeMap<String, usize>,
+    lines: usize,
     /// For each key at each server: its lock, and how often it was denied since it last changed hands.
     denials: BTreeMap<(Key, usize), (usize, usize)>,
     /// Whether such a key has been freed, so that its next attempt is due.
@@ -64,8 +65,8 @@ impl Watch {
         own.map(|(_, copy)| copy.busy).sum()
     }
 
-    pub(super) fn tick(&mut self, run: &RunState) {
-        let busy = self.busy_time(run);
+    pub(super) fn tick(&mut self, run: &RunState, minds_load: bool) {
+        let busy = if minds_load { self.busy_time(run) } else { self.busy };
         let passed = run.now() - std::mem::replace(&mut self.last_tick, run.now());
         self.last_seen += (busy - self.busy).min(passed).max(passed - PUNCTUAL);
         self.busy = busy;
@@ -95,7 +96,10 @@ impl Watch {
         } else if is_own
             && event.line().is_some_and(|line| usual.marks.lines.contains(&digest(line)))
         {
-            self.last_seen = self.last_seen.max(*at);
+            self.lines += 1;
+            if self.lines <= usual.lines * self.sharers.unwrap_or(1) {
+                self.last_seen = self.last_seen.max(*at);
+            }
         }
     }
 
