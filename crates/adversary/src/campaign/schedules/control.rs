@@ -7,6 +7,9 @@ use crate::campaign::runner::{Player, Progress};
 use crate::log::Admission;
 use crate::{Hazard, Schedule};
 
+/// Sections without any request overlap only by chance.
+const MORE_LOCKSTEPS: usize = 3;
+
 impl<P: Player> Search<'_, P> {
     /// Plays lockstep, and then the holds under the lock, until each check that is clean has failed.
     pub(super) fn control(&mut self, points: &[HoldPoint], mut checks: Vec<Hazard>) {
@@ -25,8 +28,9 @@ impl<P: Player> Search<'_, P> {
         }
         let holds = points.iter().filter(|point| point.is_locked).take(MOST_HOLDS);
         let holds = holds.map(|point| self.ways(&point.schedule)[0].clone());
-        let schedules =
-            Vec::from_iter([Schedule::new(Admission::Lockstep, 0)].into_iter().chain(holds));
+        let lockstep = || [Schedule::new(Admission::Lockstep, 0)].into_iter().cycle();
+        let schedules = lockstep().take(1).chain(holds).chain(lockstep().take(MORE_LOCKSTEPS));
+        let schedules = Vec::from_iter(schedules);
         self.show(Progress::Phase("control runs", schedules.len()));
         for schedule in schedules {
             if checks.is_empty() || self.is_over() {

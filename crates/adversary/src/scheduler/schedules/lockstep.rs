@@ -8,7 +8,7 @@ use crate::analysis::Run;
 use crate::inference::template::mask;
 use crate::log::{Call, End, Entry, Event, Micros, REDIS, Request, SECOND, Scheduling};
 use crate::play::Play;
-use crate::scheduler::{Decision, HEAD_START, Message, RunState};
+use crate::scheduler::{Decision, HEAD_START, Message, Point, RunState};
 use crate::{MAX_NODES, Role};
 
 /// After so many rounds, the copies run freely. Each takes some milliseconds of their leases.
@@ -24,6 +24,7 @@ pub(super) struct Lockstep {
     /// Those of a complete round, and when they all go.
     leaving: BTreeMap<Sender, Micros>,
     rounds: usize,
+    all_running: Micros,
     /// Since when the copies run freely.
     parted: Option<Micros>,
 }
@@ -42,9 +43,16 @@ impl Lockstep {
                 return Decision::Hold(at);
             }
             self.leaving.remove(&sender);
-            return Decision::Deliver;
+            // In a control, the grants go in step too, so that even sections without any request overlap.
+            let is_granted =
+                !copies.schedule.open_locks.is_empty() && call.role == Some(Role::Acquire);
+            let awaits_reply = is_granted && message.point == Point::Arrival;
+            return if awaits_reply { Decision::Intercept } else { Decision::Deliver };
         }
-        if self.parted.is_some() || !self.is_in_step(&copies.play, message, call) {
+        if self.parted.is_some()
+            || message.point == Point::Sending
+            || !self.is_in_step(&copies.play, message, call)
+        {
             return Decision::Deliver;
         }
         copies.arrive(message.copy, run);
@@ -91,14 +99,18 @@ impl Lockstep {
     }
 
     fn complete_round(&mut self, copies: &mut Copies, run: &mut RunState) {
+        // Those grants must not leave before the stopped copies go on.
+        let at = run.soon().max(self.all_running);
         if self.rounds == 0 {
+            let is_control = !copies.schedule.open_locks.is_empty();
+            self.all_running = if is_control { run.soon() + 2 * HEAD_START } else { 0 };
             copies.all().for_each(|copy| _ = copies.admit(copy, run));
             run.note(0, Scheduling::Reached);
             run.wake_at(run.soon() + HEAD_START);
         }
         self.rounds += 1;
         let senders = std::mem::take(&mut self.waiting).into_keys();
-        self.leaving.extend(senders.map(|sender| (sender, run.soon())));
+        self.leaving.extend(senders.map(|sender| (sender, at)));
     }
 
     /// How long a request waits for its twins.
