@@ -264,7 +264,7 @@ pub(super) fn article(failure: LockFailure) -> Article {
         LockFailure::LockOrderDeadlock => Article {
             found_by: TEST,
             steps: include_str!("articles/lock_order_deadlock.txt"),
-            fix: None,
+            fix: Some(LOCK_ORDER),
         },
         LockFailure::TwoHolders => Article {
             found_by: &["test", "fake", "check", "sim", "sim --client", "soak"],

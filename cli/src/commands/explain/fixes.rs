@@ -155,3 +155,6 @@ pub(super) const QUIET_RELEASE: Fix =
 
 pub(super) const TRANSACTION: Fix =
     fix(Kind::Transaction, "pseudo-code", include_str!("fixes/transaction.txt"));
+
+pub(super) const LOCK_ORDER: Fix =
+    fix(Kind::Acquire, "pseudo-code", include_str!("fixes/lock_order.txt"));
