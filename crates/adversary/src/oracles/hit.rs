@@ -3,8 +3,10 @@
 use super::void::Void;
 use crate::analysis::Run;
 use crate::analysis::activity::Activity;
-use crate::inference::thresholds::{ASSUMED_TTL, JOIN, LONGEST_TAIL, OUTPUT_LAG, PAUSE_SETTLING};
-use crate::log::{Effect, End, Event, Events, Log, Micros, Request};
+use crate::inference::thresholds::{
+    ASSUMED_TTL, HARMLESS_STALL, JOIN, LONGEST_TAIL, OUTPUT_LAG, PAUSE_SETTLING,
+};
+use crate::log::{Effect, End, Entry, Event, Events, Log, Micros, Request, SECOND};
 use crate::profile::{Apart, Lock};
 use crate::verdict::Outcome;
 use crate::work::Work;
@@ -20,6 +22,9 @@ pub(super) fn missed_faults(run: &Run<'_>) -> Result<Option<Void>, Outcome> {
         return Err(obstacle);
     }
     let Some(copy) = run.alone() else {
+        if have_stalls_upset_a_copy(run) {
+            return Ok(Some(Void::Stalled));
+        }
         let is_hit = (0..steps.len()).all(|index| log.fired(index).is_some())
             && super::two_holders::reach(run)?
             && matches!(log.end, End::CutOff | End::Decided);
@@ -37,7 +42,28 @@ pub(super) fn missed_faults(run: &Run<'_>) -> Result<Option<Void>, Outcome> {
     })
 }
 
-/// Faults against one copy are timed by its lease. In other runs, a stall matters only if a violation follows it.
+/// Whether a copy has failed, or printed something new, right after stalls that add up to more than is harmless. They
+/// may have fired its timeouts, and a copy that has stopped working shows no overlap. A denial explains that too.
+fn have_stalls_upset_a_copy(run: &Run<'_>) -> bool {
+    let Run { log, profile, .. } = run;
+    let since = run.first().admission().unwrap_or(0);
+    let stalls = log.events().filter_map(|(at, event)| {
+        if let Event::Stalled(time) = event { (at > since).then_some((at, *time)) } else { None }
+    });
+    let stalls = Vec::from_iter(stalls);
+    let mut is_denied = vec![false; log.copy_count()];
+    let is_upset = |Entry { at: now, copy, event }: &Entry| {
+        is_denied[*copy] = event.request().map_or(is_denied[*copy], Request::is_denied);
+        let recent = stalls.iter().filter(|(at, _)| (now - SECOND..now + OUTPUT_LAG).contains(at));
+        !is_denied[*copy]
+            && recent.map(|(_, time)| time).sum::<Micros>() > HARMLESS_STALL
+            && (matches!(event, Event::Exited(Some(1..)))
+                || event.line().is_some_and(|line| !profile.is_usual(line)))
+    };
+    run.overlaps.first.is_none() && log.entries.iter().any(is_upset)
+}
+
+/// Faults against one copy are timed by its lease. In other runs, a stall matters only if something follows it.
 pub(super) fn is_spoilt_by_any_stall(run: &Run<'_>) -> bool {
     run.alone().is_some() && !run.play.plan.steps.is_empty()
 }

@@ -246,6 +246,15 @@ mod tests {
     }
 
     #[test]
+    fn a_copy_that_a_stall_has_upset_shows_nothing() {
+        let case = Case::new(Hazard::TwoHolders);
+        let denied = "0 acquire, 100..900 work, 130 b acquire";
+        case.held(&format!("{denied}, 510 print timed out"));
+        case.held(&format!("{denied}, 500 stall, 510 b print the lock is busy"));
+        case.missed(&format!("{denied}, 500 stall, 510 print timed out"));
+    }
+
+    #[test]
     fn an_overlap_with_a_known_cause_has_the_name_of_that() {
         let log = "0 acquire, 100..900 work, 130 b acquire, 150..950 b work";
         Case::new(Hazard::WorksAfterDenial).violated(log, "two copies worked at once");
