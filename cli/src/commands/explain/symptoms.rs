@@ -99,6 +99,7 @@ pub(super) const STUCK: Symptom = Symptom {
     next_steps: &[
         ("See whether the key will expire:", "leasehold status --node redis://HOST --key KEY"),
         ("Then watch who takes, renews and releases it:", DIAGNOSE),
+        ("If a job takes several locks, let two meet:", "leasehold test --verify CHECK -- COMMAND"),
     ],
 };
 

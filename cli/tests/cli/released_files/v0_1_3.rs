@@ -103,9 +103,11 @@ mod of_test {
         );
         let request = r#"update "account" set balance = ?"#;
         let expected = json!({
-            "order": { "hold_request": { "server": "DATABASE_URL", "request": request, "number": 2 } },
-            "other_leads": true, "starts_late": true, "outlasts_waiter": true,
-            "lost_keys": ["orders:*", "größe"],
+            "copies": 2, "leader": 1, "admission": "Late", "keys": ["orders:*", "größe"],
+            "rules": [{
+                "copy": 1, "until": "WaitersGiveUp", "disturbance": "lost_keys",
+                "target": { "Request": { "server": "DATABASE_URL", "request": request, "number": 2 } },
+            }],
         });
         assert_read(&expected, &json!(file.plan().schedule));
     }
