@@ -196,6 +196,10 @@ pub struct Coverage {
     /// How many of them had each disturbance.
     #[serde(flatten)]
     pub disturbed: BTreeMap<Disturbance, usize>,
+    /// The holds that were not played, because one that was is equivalent.
+    pub skipped: usize,
+    /// Those of requests that a server or a worker also sends while it is idle.
+    pub idle: usize,
     /// Further ones, whose message only some runs have.
     pub unreached: usize,
     /// The servers whose messages were held.

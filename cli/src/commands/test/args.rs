@@ -288,6 +288,12 @@ pub(crate) struct TestArgs {
     /// Keep the logs of each run, with what really happened, to measure `diagnose`
     #[arg(long, value_name = "DIR", hide = true)]
     pub(super) keep_logs: Option<PathBuf>,
+    /// End the test at the first error that is confirmed
+    #[arg(long, help_heading = "Runs")]
+    pub(super) fail_fast: bool,
+    /// Also play the holds that are equivalent to others, to test that reduction
+    #[arg(long, hide = true)]
+    pub(super) all_holds: bool,
     /// Print JSON instead of text
     #[arg(long, help_heading = OUTPUT)]
     pub(super) json: bool,

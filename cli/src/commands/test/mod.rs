@@ -33,10 +33,11 @@ mod worker;
 use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
 
-use leasehold_adversary::{End, Refusal, Results, Servers};
+use leasehold_adversary::{End, Headline, Options, Refusal, Results, Servers};
+use leasehold_world::counted;
 
 use crate::ci::publishing;
-use crate::exit::{ExitStatus, Failure, print_unchanged};
+use crate::exit::{ExitStatus, Failure, print_notice, print_unchanged};
 use crate::output::{Kind, check_files, check_folder, write};
 use crate::progress::stop_on_signal;
 use crate::report::Report;
@@ -96,7 +97,12 @@ pub(crate) fn run(args: &TestArgs) -> Result<ExitStatus, Failure> {
                     print_unchanged("");
                 }
             }
+            let is_last = args.fail_fast && summary.verdict().1 == Headline::Failed.words();
             ended.push((test, results, plans, others.found, described));
+            if let (true, rest @ 1..) = (is_last, tests.len() - ended.len()) {
+                print_notice(&format!("--fail-fast has left out {}", counted(rest, "test")));
+                break;
+            }
         }
         let summaries = ended.iter().map(|(test, results, plans, others, described)| {
             Summary::new(args, test, results, plans, others, described.as_ref())
@@ -124,7 +130,9 @@ fn play(
     let keeper =
         args.keep_logs.as_deref().map(|folder| Keeper::new(&test.folder_in(folder))).transpose()?;
     let workers = Workers::new(test, servers, keeper.as_ref(), stop, others, args.quiet)?;
-    let results = leasehold_adversary::test(&workers, &test.options());
+    let options =
+        Options { fails_fast: args.fail_fast, plays_all_holds: args.all_holds, ..test.options() };
+    let results = leasehold_adversary::test(&workers, &options);
     drop(workers);
     let mut results = results?;
     keeper.map(|keeper| keeper.finish(&results.profile)).transpose()?;

@@ -35,6 +35,19 @@ impl Summary<'_> {
                 coverage.unreached
             )
         }));
+        let skipped = (coverage.skipped > 0).then(|| {
+            format!(
+                "{} skipped as equivalent; that assumes that no view, trigger or cache ties different tables or keys \
+                 together, and that work without a request lies next to the lock",
+                counted(coverage.skipped, "further hold")
+            )
+        });
+        let idle = (coverage.idle > 0).then(|| {
+            format!(
+                "{} not held, since they also come between jobs",
+                counted(coverage.idle, "message")
+            )
+        });
         let unreset = (settings.setup.is_none() && settings.once.is_none()).then(|| {
             "only Redis and $LEASEHOLD_STATE were reset between runs; other data needs --setup"
                 .to_owned()
@@ -49,7 +62,13 @@ impl Summary<'_> {
             usize::MAX,
         );
         let untried = (!untried.is_empty()).then(|| format!("not tried: {untried}"));
-        let notes = [held].into_iter().chain(control).chain(untried).chain(unreset);
+        let notes = [held]
+            .into_iter()
+            .chain(skipped)
+            .chain(idle)
+            .chain(control)
+            .chain(untried)
+            .chain(unreset);
         notes.chain(coverage.notes.iter().cloned()).collect()
     }
 

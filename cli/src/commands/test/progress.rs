@@ -7,11 +7,14 @@ use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressState};
-use leasehold_adversary::{CommandWords, Progress, SECOND};
+use leasehold_adversary::{CommandWords, Finding, Progress, SECOND};
 
+use super::race;
 use super::selection::Test;
+use super::text::shown;
 use crate::exit::print_notice;
 use crate::layout::bar;
+use crate::secrets::program::masked_line;
 
 /// An undisturbed run that is this late may never end.
 const LONG: Duration = Duration::from_secs(10);
@@ -72,8 +75,13 @@ impl Display {
         match progress {
             Progress::Done => self.bar.inc(1),
             Progress::Left(micros) => self.expect((micros / SECOND) as u64 + 1),
-            Progress::Found(hazard) => {
-                self.say(&format!("found: {} [{hazard}]", hazard.description()))
+            Progress::Tasks(count) => self.bar.set_length(count as u64),
+            Progress::Found(hazard, race) => {
+                self.say(&format!("found: {} [{hazard}]", hazard.description()));
+                race.inspect(|finding| self.show_race(finding));
+            }
+            Progress::Passed(hazard) => {
+                self.say(&format!("no race found; the lock itself is tested next [{hazard}]"))
             }
             Progress::Phase(name, tasks) if io::stderr().is_terminal() => {
                 self.bar.set_length(tasks as u64);
@@ -83,6 +91,20 @@ impl Display {
             }
             Progress::Phase(name, tasks) => self.say(&format!("{name}: {tasks}")),
         }
+    }
+
+    /// The secrets in the program's keys are not known to the output yet.
+    fn show_race(&self, finding: &Finding) {
+        let mut timeline = finding.timeline.clone();
+        timeline.moments.iter_mut().for_each(|moment| moment.text = masked_line(&moment.text));
+        let table = race::columns(&timeline, race::text_width());
+        let lines = [finding.text.clone(), format!("→ {}", finding.remedy)];
+        let lines = lines.iter().map(|line| format!("  {}", shown(&masked_line(line))));
+        let lines = Vec::from_iter(lines.chain(table.lines().map(|line| format!("    {line}"))));
+        if !self.is_quiet {
+            self.bar.suspend(|| lines.iter().for_each(|line| print_notice(line)));
+        }
+        self.say("the test goes on; with --fail-fast it would end here");
     }
 
     /// An undisturbed run has lasted this long, with or without a request on a key.

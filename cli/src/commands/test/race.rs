@@ -8,6 +8,11 @@ use crate::page::{element, escaped};
 /// For a moment of a web server that may belong to any of its clients.
 const UNKNOWN: &str = "either copy:";
 
+/// With their indent, the columns take at most 80.
+pub(super) fn text_width() -> usize {
+    crate::layout::width().min(80) - 4
+}
+
 /// One for each copy.
 fn headings(timeline: &Timeline) -> Vec<String> {
     let last = timeline.moments.iter().filter_map(|moment| moment.copy).fold(1, usize::max);
@@ -55,6 +60,7 @@ pub(super) fn table(timeline: &Timeline) -> String {
     let rows = timeline.moments.iter().map(|moment| {
         let text = escaped(&moment.text);
         let class = match moment.kind {
+            _ if moment.is_about_stale_value() => "found",
             MomentKind::Program => "held",
             MomentKind::Rival => "second",
             MomentKind::Fault => "fault",

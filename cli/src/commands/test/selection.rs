@@ -134,6 +134,8 @@ impl Test {
         let are_all_known = locks.clone().all(|pattern| !pattern.is_empty());
         Options {
             harness: settings.harness(),
+            fails_fast: false,
+            plays_all_holds: false,
             pose: settings.master_name.as_deref().map(Pose::sentinel),
             keys: locks.filter(|_| are_all_known).chain(settings.keys.clone()).collect(),
             command: self.command_line(),

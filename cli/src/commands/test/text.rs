@@ -5,13 +5,11 @@ use serde::Serialize;
 
 use super::summary::{Entry, Summary, share_fix, verdict_of};
 use crate::exit::ExitStatus;
-use crate::layout::{printable_quote, width};
+use crate::layout::printable_quote;
 use crate::report::{Level, Report, coloured, uncoloured};
 
 /// So many locks are described.
 const LOCKS: usize = 3;
-/// Two copies side by side take so many columns at most, with their indent.
-const RACE_WIDTH: usize = 80;
 
 pub(super) fn report(summary: &Summary<'_>, is_one_of_several: bool) -> Report<()> {
     let mut report = Report::new(());
@@ -163,7 +161,7 @@ fn findings(report: &mut Report<()>, group: &[&Entry<'_>], is_detailed: bool) {
         report.finding(entry.level(), text, remedy);
         let Some(found) = &entry.outcome.finding else { continue };
         if found.plan.schedule.is_some() && (is_detailed || entry.hazard.is_users_check()) {
-            report.verbatim(super::race::columns(&found.timeline, width().min(RACE_WIDTH) - 4));
+            report.verbatim(super::race::columns(&found.timeline, super::race::text_width()));
         } else if is_detailed {
             let plan = entry.circumstances().unwrap_or_default();
             let lines = timeline(&found.timeline).into_iter().map(|line| shown(&line) + "\n");

@@ -167,6 +167,21 @@ impl<'a> Interleaving<'a> {
             .is_some_and(|index| self.early_leases().any(|lease| lease.covers(self.time(index))))
     }
 
+    /// Whether that lease has kept each follower out for the whole hold, and no lock has changed hands meanwhile.
+    pub(crate) fn were_only_denied(&self) -> bool {
+        let Some(((from, _), (until, why))) = self.held.zip(self.hold_end) else { return false };
+        let during = self.run.log.entries[from..until].iter();
+        let mut requests = during.filter_map(|it| Some((it.copy, it.event.request()?)));
+        let is_shared = self.run.profile.harness.shares_proxy();
+        let was_denied = |follower| {
+            requests.clone().any(|(copy, it)| it.is_denied() && (is_shared || copy == follower))
+        };
+        self.holds_owner()
+            && matches!(why, HoldEnd::Denied(_) | HoldEnd::Ended)
+            && self.followers().all(was_denied)
+            && requests.all(|(_, it)| matches!(it.effect(), Effect::None | Effect::Renewed))
+    }
+
     /// When a copy's command ended, and its exit code.
     pub(crate) fn exit(&self, copy: usize) -> Option<(Micros, Option<i32>)> {
         self.run.log.of_copy(copy).events().find_map(|(at, event)| {

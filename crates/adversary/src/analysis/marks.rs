@@ -14,7 +14,7 @@ pub(crate) struct Marks {
     pub(crate) lines: BTreeSet<u64>,
     /// A readable kind counts once. Of the others, only their number tells anything.
     pub(crate) calls: BTreeMap<String, usize>,
-    /// The [subjects](crate::log::Call::subjects) of the requests, and whether one may change each.
+    /// The servers and [subjects](crate::log::Access::subjects) of the requests, and whether one may change each.
     #[serde(default)]
     subjects: BTreeMap<String, bool>,
 }
@@ -29,7 +29,8 @@ impl Marks {
             {
                 let count = marks.calls.entry(call.kind()).or_default();
                 *count = if call.is_readable() { 1 } else { *count + 1 };
-                for (subject, is_write) in call.subjects() {
+                for (subject, is_write) in &call.access.subjects {
+                    let subject = format!("{} {subject}", call.server);
                     *marks.subjects.entry(subject).or_default() |= is_write;
                 }
             }

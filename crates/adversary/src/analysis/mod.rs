@@ -1,7 +1,9 @@
 //! Reads a log with the help of the profile. It finds the facts that several oracles need, and names no hazard.
 
 pub(crate) mod activity;
+pub(crate) mod conflicts;
 pub(crate) mod contention;
+pub(crate) mod footprint;
 pub(crate) mod interleaving;
 pub(crate) mod ledger;
 pub(crate) mod marks;

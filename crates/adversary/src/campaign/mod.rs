@@ -68,6 +68,10 @@ pub struct Options {
     pub harness: Harness,
     /// If the user has said that the client needs one.
     pub pose: Option<crate::Pose>,
+    /// Whether the first error that is confirmed ends the test.
+    pub fails_fast: bool,
+    /// Whether equivalent holds are played too, to test the reduction.
+    pub plays_all_holds: bool,
 }
 
 /// What to play after the undisturbed runs.
@@ -139,8 +143,15 @@ impl<'a, P: Player> Campaign<'a, P> {
     fn conclude(&self, results: &mut Results) {
         let Options { task, allowed, harness, .. } = self.options;
         proof::withdraw_guesses(results, allowed);
-        results.is_interrupted = self.runner.is_stopped();
-        let rest = if results.is_interrupted {
+        let has_failed_fast = self.has_failed_fast(results);
+        results.is_interrupted = self.runner.is_stopped() && !has_failed_fast;
+        let rest = if has_failed_fast {
+            results.refusal = None;
+            let rest = Outcome::out_of_reach("--fail-fast has ended the test");
+            let is_open = |it: &&mut Outcome| it.reason.ends_with(&interrupted().reason);
+            results.outcomes.values_mut().filter(is_open).for_each(|it| *it = rest.clone());
+            rest
+        } else if results.is_interrupted {
             results.refusal = None;
             interrupted()
         } else if results.refusal.is_none() && results.profile.locks.iter().all(|it| !it.is_chosen)
@@ -212,7 +223,7 @@ impl<'a, P: Player> Campaign<'a, P> {
             results.add_for(dropped.lock, aims);
         }
         scenarios.sort_by_key(|scenario| scenario.turn(profile));
-        let news = progress::News::new(self.runner.player, profile);
+        let news = progress::News::new(self, profile);
         news.tell(None, &undisturbed);
         self.runner.player.show(Progress::Left(self.time_to_play(profile)));
         self.runner.player.show(Progress::Phase("scenarios", scenarios.len()));

@@ -1,18 +1,47 @@
 //! What the user is told while a test goes on: the time left, and each finding that has recurred.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
+
+use leasehold_history::Severity;
 
 use super::rivals::rests_on_rival;
 use super::runner::{Player, Progress, locked};
 use super::scenarios::{Scenario, agenda};
 use super::tally::Tally;
 use super::{Campaign, Task};
+use crate::allowance::is_allowed;
 use crate::log::Micros;
 use crate::profile::Exclusion;
-use crate::{Fault, Hazard, Profile};
+use crate::verdict::{Outcome, Results, Scope, Verdict};
+use crate::{Fault, Finding, Hazard, Profile};
 
 impl<P: Player> Campaign<'_, P> {
+    /// Tells the user of a finding that has recurred. With `--fail-fast`, an error ends the test.
+    pub(super) fn announce(&self, hazard: Hazard, finding: &Finding) {
+        let outcome = Outcome::seen(finding.clone(), 2, 2);
+        let ends = self.options.fails_fast && self.is_error((hazard, Scope::Program), &outcome);
+        let is_result_near = ends || matches!(self.options.task, Task::Replay(_));
+        let story = Some(finding).filter(|_| hazard.is_users_check() && !is_result_near);
+        self.runner.player.show(Progress::Found(hazard, story));
+        if ends {
+            self.runner.stop();
+        }
+    }
+
+    pub(super) fn has_failed_fast(&self, results: &Results) -> bool {
+        self.options.fails_fast
+            && self.runner.is_stopped()
+            && results.outcomes.iter().any(|(key, outcome)| self.is_error(*key, outcome))
+    }
+
+    fn is_error(&self, key: (Hazard, Scope), outcome: &Outcome) -> bool {
+        let is_bad = |it: &Finding| it.severity == Severity::Error && !it.is_allowed;
+        outcome.verdict == Verdict::Found
+            && outcome.finding.as_deref().is_some_and(is_bad)
+            && !is_allowed(&self.options.allowed, key, outcome)
+    }
+
     /// Roughly how long the faults will take: the longest run and its repetition, or all runs in their turns.
     pub(super) fn time_to_play(&self, profile: &Profile) -> Micros {
         let longest_ttl = self.longest_ttl(profile);
@@ -39,8 +68,8 @@ impl<P: Player> Campaign<'_, P> {
 }
 
 /// Announces each hazard once, as soon as nothing can take it back.
-pub(super) struct News<'a, P> {
-    player: &'a P,
+pub(super) struct News<'a, P: Player> {
+    campaign: &'a Campaign<'a, P>,
     profile: &'a Profile,
     state: Mutex<State>,
 }
@@ -53,12 +82,12 @@ struct State {
     /// Whether a pause has shown that no successor will overrule findings of late work.
     is_unfenced: bool,
     /// Each with its lock, if it rests on a rival.
-    found: BTreeSet<(Hazard, Option<usize>)>,
+    found: BTreeMap<(Hazard, Option<usize>), Finding>,
 }
 
 impl<'a, P: Player> News<'a, P> {
-    pub(super) fn new(player: &'a P, profile: &'a Profile) -> Self {
-        News { player, profile, state: Mutex::default() }
+    pub(super) fn new(campaign: &'a Campaign<'a, P>, profile: &'a Profile) -> Self {
+        News { campaign, profile, state: Mutex::default() }
     }
 
     /// A scenario has ended, or the undisturbed runs have.
@@ -74,19 +103,17 @@ impl<'a, P: Player> News<'a, P> {
         real_rivals.extend(denied.map(|scenario| scenario.lock));
         for (hazard, (finding, count)) in &tally.seen {
             if *count > 1 && self.profile.locks[finding.lock].is_confirmed() {
-                found.insert((
-                    *hazard,
-                    rests_on_rival(&finding.plan, *hazard).then_some(finding.lock),
-                ));
+                let rival = rests_on_rival(&finding.plan, *hazard).then_some(finding.lock);
+                found.insert((*hazard, rival), finding.clone());
             }
         }
-        for (hazard, rival) in &*found {
+        for ((hazard, rival), finding) in &*found {
             let stands = *is_unfenced || !Hazard::WORK_AFTER_LOSS.contains(hazard);
             if stands
                 && rival.is_none_or(|lock| real_rivals.contains(&lock))
                 && told.insert(*hazard)
             {
-                self.player.show(Progress::Found(*hazard));
+                self.campaign.announce(*hazard, finding);
             }
         }
     }

@@ -8,19 +8,23 @@ use crate::Pose;
 use crate::log::{End, Log, Micros};
 use crate::play::Play;
 use crate::scheduler::Order;
-use crate::{Harness, Hazard, Options};
+use crate::{Finding, Harness, Hazard, Options};
 
 /// How far a test has come.
 #[derive(Clone, Copy, Debug)]
 pub enum Progress<'a> {
     /// A phase with this name and number of tasks begins.
     Phase(&'a str, usize),
+    /// It has so many tasks after all.
+    Tasks(usize),
     /// One of its tasks is done.
     Done,
     /// The whole test will take about this much longer.
     Left(Micros),
-    /// A finding has recurred, and will be in the results.
-    Found(Hazard),
+    /// A finding has recurred, and will be in the results. A race comes with it, unless those are near.
+    Found(Hazard, Option<&'a Finding>),
+    /// This check of the user's has passed in all schedules, and has failed in the control.
+    Passed(Hazard),
 }
 
 /// Runs the program.
@@ -107,6 +111,11 @@ impl<'a, P: Player> Runner<'a, P> {
     /// Whether the user or an error has ended the test. Runs then end at once.
     pub(crate) fn is_stopped(&self) -> bool {
         self.is_stopped.load(Ordering::Relaxed)
+    }
+
+    /// Ends the test, as the user would.
+    pub(crate) fn stop(&self) {
+        self.is_stopped.store(true, Ordering::Relaxed);
     }
 
     /// For all runs from now on.

@@ -69,6 +69,8 @@ impl StoredTest {
         Options {
             task: Task::Scenarios,
             pose: None,
+            fails_fast: false,
+            plays_all_holds: false,
             harness: Harness::default(),
             keys: value("--key").into_iter().collect(),
             work: value("--work"),

@@ -94,6 +94,8 @@ fn options() -> Options {
     Options {
         task: Task::Scenarios,
         pose: None,
+        fails_fast: false,
+        plays_all_holds: false,
         harness: Harness::default(),
         keys: Vec::new(),
         work: None,

@@ -2,9 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Key;
+use super::{Access, Key};
 use crate::Role;
-use crate::inference::template::mask;
 
 /// The name of all private servers.
 pub(crate) const REDIS: &str = "Redis";
@@ -22,6 +21,12 @@ pub struct Call {
     pub role: Option<Role>,
     /// What it does to Redis keys.
     pub uses: Vec<KeyUse>,
+    /// What it does to the data of its server.
+    #[serde(default)]
+    pub access: Access,
+    /// The number of its connection, among those of its copy.
+    #[serde(default)]
+    pub connection: u32,
     /// Only followed at the servers of `--via`.
     pub answer: Answer,
 }
@@ -35,20 +40,9 @@ impl Call {
         is_readable(&self.label)
     }
 
-    /// The keys, the table or the path that it names, each with whether it may change that.
-    pub(crate) fn subjects(&self) -> Vec<(String, bool)> {
-        let label = self.label.to_lowercase();
-        let mut words = label.split([' ', '(']);
-        let verb = words.clone().next().unwrap_or_default();
-        let path = words.clone().nth(1).filter(|word| word.starts_with('/'));
-        let table = words.find(|word| ["from", "into", "update"].contains(word)).and(words.next());
-        let name = path.or(table).filter(|_| self.server != REDIS);
-        let is_write = ["insert", "update", "delete", "replace", "merge", "post", "put", "patch"]
-            .contains(&verb);
-        let keys =
-            self.uses.iter().map(|used| (mask(&used.key, '*'), used.operation != Operation::Read));
-        let subjects = keys.chain(name.map(|name| (name.to_owned(), is_write)));
-        subjects.map(|(name, is_write)| (format!("{} {name}", self.server), is_write)).collect()
+    /// Whether it only prepares a statement, which a later request executes.
+    pub(crate) fn is_preparation(&self) -> bool {
+        self.verb() == "PREPARE"
     }
 
     /// Its server and its label.

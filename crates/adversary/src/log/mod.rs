@@ -1,5 +1,6 @@
 //! What was seen in one run: one list of events, in the order in which they happened. Every verdict rests on it.
 
+mod access;
 pub(crate) mod by_copy;
 mod call;
 mod event;
@@ -10,6 +11,7 @@ mod scheduling;
 use serde::{Deserialize, Serialize};
 
 use crate::{Hazard, Traffic};
+pub(crate) use access::Access;
 pub use call::Verified;
 pub(crate) use call::{Answer, Call, ENCRYPTED, KeyUse, Operation, REDIS, is_readable};
 pub use event::Deployment;

@@ -22,6 +22,8 @@ pub enum Scheduling {
     KeptWaiting(Micros),
     /// It has started this copy once more.
     Restarted,
+    /// In a survey, it has delayed a request. The copy has awaited that if it has rested, and sent nothing else.
+    Delayed { was_awaited: bool },
 }
 
 /// How the copies are let in.

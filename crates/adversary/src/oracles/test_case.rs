@@ -151,7 +151,8 @@ fn call(label: &str, key: &str, operation: Operation) -> Event {
         fields: field.parse().into_iter().collect(),
         operation,
     }];
-    Event::Call(Box::new(Call { label: label.to_owned(), uses, ..Call::default() }))
+    let access = crate::log::Access::to(key, operation != Operation::Read);
+    Event::Call(Box::new(Call { label: label.to_owned(), uses, access, ..Call::default() }))
 }
 
 impl Script {

@@ -189,6 +189,7 @@ impl Upstream {
             step: *step,
             is_write: has("write"),
             blocks,
+            has_more_keys: has("movablekeys"),
         })
     }
 }
@@ -221,6 +222,8 @@ pub(super) struct Verb {
     step: i64,
     pub(super) is_write: bool,
     pub(super) blocks: bool,
+    /// Whether it may have keys at other places too.
+    pub(super) has_more_keys: bool,
 }
 
 impl Verb {

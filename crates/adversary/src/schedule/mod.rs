@@ -6,7 +6,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::log::{Admission, Call, REDIS, Until};
+use crate::log::{Admission, Call, Micros, REDIS, Until};
 use crate::work::shortened;
 use crate::{Disturbance, Harness, Trigger};
 
@@ -23,6 +23,18 @@ pub struct Schedule {
     pub(crate) keys: Vec<String>,
     /// In a control run: the indices of the locks whose every acquisition, renewal and release succeeds.
     pub(crate) open_locks: Vec<usize>,
+    /// Then it has no rules, and is never saved as a plan.
+    #[serde(default)]
+    pub(crate) survey: Option<Survey>,
+}
+
+/// What a run is to find out for the search.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Survey {
+    /// What a server sends in this time, without any copy.
+    Idle(Micros),
+    /// Whether the leader waits for each of these requests, which are sorted. Each has the usual pause until the next.
+    Awaits(Vec<(CallId, Micros)>),
 }
 
 /// What happens at one message of one copy.
@@ -46,7 +58,7 @@ pub(crate) enum Target {
 }
 
 /// Finds a request again in another run.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct CallId {
     /// See [`Call::server`].
@@ -80,6 +92,7 @@ impl Schedule {
             rules: Vec::new(),
             keys: Vec::new(),
             open_locks: Vec::new(),
+            survey: None,
         }
     }
 
@@ -102,7 +115,7 @@ impl Schedule {
 
     /// Whether a copy is started only when its turn comes. Behind a shared proxy, nothing else can keep it back.
     pub(crate) fn defers(&self, copy: usize, harness: &Harness) -> bool {
-        copy != self.leader
+        (copy != self.leader || matches!(self.survey, Some(Survey::Idle(_))))
             && match self.admission {
                 Admission::Serial | Admission::Late => true,
                 Admission::Gated => harness.shares_proxy(),
@@ -118,6 +131,11 @@ impl Schedule {
     /// That of its rules, if one has any.
     pub fn disturbance(&self) -> Option<Disturbance> {
         self.rules.iter().find_map(|rule| rule.disturbance)
+    }
+
+    /// Whether its last hold lasts until the held copy waits too.
+    pub(crate) fn awaits_all(&self) -> bool {
+        self.rules.last().is_some_and(|rule| rule.until == Until::AllWait)
     }
 
     pub(crate) fn outlasts_waiters(&self) -> bool {
@@ -153,6 +171,8 @@ impl fmt::Display for Schedule {
             copy => format!("{rule} in copy {}", copy + 1),
         }));
         match (self.admission, &rules[..]) {
+            _ if matches!(self.survey, Some(Survey::Idle(_))) => f.write_str("no copy"),
+            _ if self.survey.is_some() => f.write_str("one copy, with delayed requests"),
             (Admission::Lockstep, _) => f.write_str("lockstep"),
             (_, []) => f.write_str("one copy after the other"),
             _ => f.write_str(&rules.join(", then ")),

@@ -1,7 +1,7 @@
 //! Decides which message is held, changed or released, and when a run ends. No I/O.
 //!
-//! A run has one [`Scheduler`] for all its copies, so that it can order their messages. There are three: for
-//! undisturbed runs, for faults and for schedules.
+//! A run has one [`Scheduler`] for all its copies, so that it can order their messages. There are four: for
+//! undisturbed runs, for faults, for schedules and for surveys.
 
 pub(crate) mod faults;
 mod message;
@@ -114,7 +114,10 @@ impl Order {
                 length: self.length,
                 has_server: self.harness.has_server,
             }),
-            (Some(play), Some(schedule)) => Box::new(schedules::Interleaver::new(play, schedule)),
+            (Some(play), Some(schedule)) => match &schedule.survey {
+                Some(survey) => Box::new(schedules::Surveyor::new(play, schedule, survey)),
+                None => Box::new(schedules::Interleaver::new(play, schedule)),
+            },
             (Some(play), None) => Box::new(faults::Faults::new(play.clone(), self.keeps_traffic)),
         }
     }

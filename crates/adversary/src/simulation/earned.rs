@@ -7,7 +7,7 @@ use crate::verdict::{Refusal, Verdict};
 use crate::{Conclusion, Disturbance, Hazard, Headline, Policy, Results};
 
 impl Program {
-    fn surviving(self, disturbance: Disturbance) -> Program {
+    pub(super) fn surviving(self, disturbance: Disturbance) -> Program {
         self.with(|program| program.options.harness.disturbances = vec![disturbance])
     }
 
@@ -26,7 +26,7 @@ impl Tested {
     }
 
     #[track_caller]
-    fn has_passed(&self) {
+    pub(super) fn has_passed(&self) {
         assert_eq!(self.is(Verdict::Clean, "").headline(), Headline::Passed, "{:?}", self.check());
     }
 
@@ -48,6 +48,13 @@ fn a_pass_needs_a_control_in_which_the_check_fails() {
     Program::new("load, db for update, db load, db store, db commit")
         .test("no_lock")
         .is_in_doubt("no lock was recognised");
+}
+
+#[test]
+fn a_control_whose_runs_are_all_void_is_not_said_to_have_passed() {
+    // The second holder never ends.
+    let script = "lock, if crowded sleep 999000, load, store, unlock";
+    Program::new(script).test("void_control").is_in_doubt("no control run counted");
 }
 
 #[test]

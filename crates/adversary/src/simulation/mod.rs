@@ -5,6 +5,7 @@
 //! simulated, and never hit.
 
 mod earned;
+mod reduced;
 mod script;
 mod tests;
 mod world;
@@ -47,6 +48,8 @@ impl Program {
             timeout: 300 * SECOND,
             harness: Harness { has_setup: true, has_verify: true, via, ..Harness::default() },
             pose: None,
+            fails_fast: false,
+            plays_all_holds: false,
         };
         Program {
             scripts: [script; 2],

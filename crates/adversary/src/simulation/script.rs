@@ -5,7 +5,10 @@
 //! | `lock`, `try N`, `unlock` | `SET NX` every 50 ms, for ever or so often; a release that compares the token |
 //! | `load`, `store` | reads `count` from Redis; writes what was read, plus 1 |
 //! | `db load`, `db store` | the same at the server of `--via` |
-//! | `db for update`, `db commit` | waits for the row's lock; frees it |
+//! | `db begin`, `db for update`, `db commit` | begins a transaction; waits for the row's lock; frees it |
+//! | `db look`, `db secret` | reads a table that nobody writes; sends a request that cannot be read |
+//! | `file load`, `file store` | like `load` and `store`, without any request |
+//! | `repeat N ITEM` | runs an item so often |
 //! | `renew`, `break` | fails if the key is not its own; deletes the lock's key, whoever has it |
 //! | `db charge`, `db charge once`, `db note` | adds 1 to `charges`; sets that to 1; writes to another table |
 //! | `compute MS` | is busy. After the serial run, the machine is so loaded that this takes ten times as long |
@@ -15,8 +18,8 @@
 //! | `deadline MS` | it fails if it has been running for longer, which no server sees |
 //! | `port` | it fails if another copy is running |
 //! | `accept` | a web server waits until it has finished the other request |
-//! | `& ITEM`, `join` | runs an item on another thread and connection; waits for those |
-//! | `if CONDITION ITEM` | `denied`, `waited`; `unset`, if it has loaded 0; `first`, `early` or a number, for that of the run |
+//! | `& ITEM`, `join` | runs an item, or several with `+` between them, on another thread and connection; waits for those |
+//! | `if CONDITION ITEM` | `denied`, `waited`; `crowded`, in a control; `unset`, if it has loaded 0; `first`, `early` or a number, for that of the run |
 
 use std::rc::Rc;
 
@@ -24,7 +27,8 @@ use tokio::task::{JoinHandle, spawn_local};
 
 use super::world::{DATABASE, World};
 use crate::log::{
-    Answer, Call, Event, KeyUse, MS, Micros, NEVER, Operation, REDIS, Request, Stored, Token,
+    Access, Answer, Call, Event, KeyUse, MS, Micros, NEVER, Operation, REDIS, Request, Stored,
+    Token,
 };
 use crate::scheduler::{Decision, Message, Point};
 
@@ -100,7 +104,12 @@ impl Thread {
                 }
             } else if let Some(item) = item.strip_prefix("& ") {
                 let mut thread = Thread { connection: self.world.connect(), ..self.clone() };
-                others.push(spawn_local(async move { thread.step(item).await }));
+                others.push(spawn_local(async move {
+                    for item in item.split(" + ") {
+                        thread.step(item).await?;
+                    }
+                    Ok(())
+                }));
                 let threads = &mut self.world.processes.borrow_mut()[self.id].threads;
                 threads.extend(others.last().map(JoinHandle::abort_handle));
             } else {
@@ -141,6 +150,14 @@ impl Thread {
             }
             "load" | "store" => self.on_count(REDIS, verb).await?,
             "db" => self.on_count(DATABASE, rest).await?,
+            "file" if rest == "load" => self.load(),
+            "file" => self.store(),
+            "repeat" => {
+                let (count, item) = rest.split_once(' ').unwrap();
+                for _ in 0..count.parse().unwrap() {
+                    Box::pin(self.step(item)).await?;
+                }
+            }
             "key" => self.key = rest,
             "print" => drop(self.world.record(self.proxy(), Event::Line(rest.to_owned()))),
             "sleep" => self.world.sleep(time()).await,
@@ -161,9 +178,18 @@ impl Thread {
         Ok(())
     }
 
+    fn load(&mut self) {
+        self.loaded = self.world.data.borrow().get("count").copied().unwrap_or(0);
+    }
+
+    fn store(&self) {
+        self.world.data.borrow_mut().insert("count".into(), self.loaded + 1);
+    }
+
     fn holds(&self, condition: &str) -> bool {
         match condition {
             "denied" => self.is_denied,
+            "crowded" => self.world.order.schedule().is_some_and(|it| !it.open_locks.is_empty()),
             "waited" => self.has_waited,
             "unset" => self.loaded == 0,
             "first" => self.world.number == 0,
@@ -253,21 +279,32 @@ impl Thread {
                 "store" => "update count",
                 "charge" | "charge once" => "POST /charges",
                 "note" => "insert into notes",
+                "look" => "select from settings",
                 other => other,
             };
+            let access = match verb {
+                "begin" => Access { opens_transaction: true, ..Access::nothing() },
+                "commit" => Access { ends_transaction: true, ..Access::nothing() },
+                "load" | "store" | "for update" => Access::to("count", verb != "load"),
+                "charge" | "charge once" => Access::to("/charges", true),
+                "note" => Access::to("notes", true),
+                "look" => Access::to("settings", false),
+                _ => Access::default(),
+            };
             let (server, label) = (server.to_owned(), label.to_owned());
-            Call { server, label, answer: Answer::Pending, ..Call::default() }
+            let connection = self.connection + 1;
+            Call { server, label, access, connection, answer: Answer::Pending, ..Call::default() }
         };
         let (is_intercepted, entry) = self.send(&call, &[]).await?;
         if server == REDIS && self.world.order.play.is_none() {
             self.world.record(self.proxy(), Event::Request(Box::new(request)));
         }
         match verb {
-            "load" => self.loaded = self.world.data.borrow().get("count").copied().unwrap_or(0),
-            "store" => drop(self.world.data.borrow_mut().insert("count".into(), self.loaded + 1)),
+            "load" => self.load(),
+            "store" => self.store(),
             "charge" => *self.world.data.borrow_mut().entry("charges".into()).or_default() += 1,
             "charge once" => drop(self.world.data.borrow_mut().insert("charges".into(), 1)),
-            "note" => {}
+            "note" | "look" | "begin" | "secret" => {}
             "for update" => self.await_ownership("row").await,
             _ => drop(self.world.owners.borrow_mut().remove("row")),
         }
@@ -355,6 +392,7 @@ fn call_to_redis(request: &Request, operation: Operation) -> Call {
         label: format!("{} {}", request.signature, request.key),
         role: request.role(),
         uses: vec![KeyUse { key: request.key.clone(), fields: Vec::new(), operation }],
-        answer: Answer::Given,
+        access: Access::to(&request.key, request.is_write),
+        ..Call::default()
     }
 }

@@ -21,7 +21,7 @@ pub(super) const EARLY_READ: &str = "load, lock, store, unlock";
 pub(super) struct Tested {
     pub(super) results: Results,
     /// A line for each schedule.
-    runs: String,
+    pub(super) runs: String,
 }
 
 impl Program {
@@ -52,6 +52,10 @@ impl Program {
 
     pub(super) fn served(self) -> Program {
         self.with(|program| program.options.harness.has_server = true)
+    }
+
+    pub(super) fn unreduced(self) -> Program {
+        self.with(|program| program.options.plays_all_holds = true)
     }
 
     pub(super) fn losing_lock(self) -> Program {
@@ -172,8 +176,8 @@ impl Tested {
 }
 
 #[test]
-fn a_correct_program_is_held_at_each_message() {
-    let tested = Program::new(CORRECT).test("correct");
+fn without_the_reduction_a_correct_program_is_held_at_each_message() {
+    let tested = Program::new(CORRECT).unreduced().test("correct_unreduced");
     tested
         .is(Verdict::Clean, "")
         .has_run("lockstep", &["paired", "Decided"])
@@ -312,7 +316,7 @@ fn a_failure_that_does_not_recur_is_inconclusive() {
 
 #[test]
 fn a_hold_that_is_not_reached_does_not_count() {
-    let tested = Program::new("lock, load, store, unlock, if early db load").test("not_reached");
+    let tested = Program::new("lock, load, store, unlock, if early db note").test("not_reached");
     tested.is(Verdict::NotChecked, "it was not reached");
 }
 
@@ -330,6 +334,7 @@ fn a_hold_beyond_a_timeout_does_not_count() {
         .has_run("hold", &["A hangs up"]);
     // Only a run without the second copy shows this one.
     Program::new("load, deadline 300, sleep 400, db for update, db load, db store, db commit")
+        .unreduced()
         .test("deadline")
         .is(Verdict::NotChecked, "outlasted a timeout");
 }

@@ -1,8 +1,10 @@
-//! The part of a test that the user's own checks decide: serial runs, the `stages` of a `search` through the `points`,
-//! and a `control`.
+//! The part of a test that the user's own checks decide: serial runs, the `stages` of a `search` through the `points`
+//! that the `reduction` leaves, and a `control`.
 
 mod control;
+mod holds;
 mod points;
+mod reduction;
 mod repeatable;
 mod search;
 mod stages;
@@ -15,14 +17,16 @@ use super::refusal::telling_output;
 use super::runner::{Player, Progress};
 use super::tally::ROUNDS;
 use super::{Campaign, Task};
+use crate::analysis::footprint::sent;
 use crate::inference::baseline::{Baseline, calls, solo};
-use crate::log::{Admission, End, Event, Events, Log, REDIS, is_readable};
+use crate::log::{Admission, Call, End, Event, Events, Log, REDIS, is_readable};
 use crate::oracles::void::Void;
 use crate::profile::Lock;
 use crate::schedule::CallId;
-use crate::verdict::{Outcome, Refusal, Results, Scope};
+use crate::verdict::{Outcome, Refusal, Results, Scope, Verdict};
 use crate::{Disturbance, PlanFile, Schedule};
-use points::{HoldPoint, points};
+use points::points;
+use reduction::Holds;
 use search::Search;
 
 impl<P: Player> Campaign<'_, P> {
@@ -41,8 +45,8 @@ impl<P: Player> Campaign<'_, P> {
             results.profile.locks.push(Lock { is_opaque: true, ..Lock::default() });
         }
         let mut search = Search::new(self, results.profile.clone());
-        let points = self.serial_runs(&mut search, first, second, &mut results.output);
-        results.refusal = points.and_then(|it| self.decide(&mut search, &it, results)).err();
+        let holds = self.serial_runs(&mut search, first, second, &mut results.output);
+        results.refusal = holds.and_then(|mut it| self.decide(&mut search, &mut it, results)).err();
         results.coverage = results.refusal.is_none().then_some(search.coverage);
         search.contended.iter().map(|lock| search.profile.locks[*lock].pattern.clone()).collect()
     }
@@ -50,7 +54,7 @@ impl<P: Player> Campaign<'_, P> {
     fn decide(
         &self,
         search: &mut Search<'_, P>,
-        points: &[HoldPoint],
+        holds: &mut Holds,
         results: &mut Results,
     ) -> Result<(), Refusal> {
         let harness = &self.options.harness;
@@ -59,13 +63,17 @@ impl<P: Player> Campaign<'_, P> {
             |search: &Search<'_, P>| search.coverage.disturbed[&Disturbance::LoseLock] == 0;
         let Task::Replay(files) = &self.options.task else {
             if !search.is_over() {
-                search.play_all(points, &harness.disturbances, &self.options.keys);
+                search.play_all(holds, &harness.disturbances, &self.options.keys);
             }
             if needs_control(search) {
-                search.control(points, harness.hazards());
+                search.control(holds, harness.hazards());
             }
             for hazard in harness.hazards() {
-                results.add([(hazard, search.outcome(hazard)?)]);
+                let outcome = search.outcome(hazard)?;
+                if outcome.verdict == Verdict::Clean && !outcome.is_in_doubt {
+                    search.show(Progress::Passed(hazard));
+                }
+                results.add([(hazard, outcome)]);
             }
             results.add(search.seen.clone());
             return Ok(());
@@ -74,7 +82,7 @@ impl<P: Player> Campaign<'_, P> {
         files.retain(|(_, file)| file.hazard.is_users_check());
         let mut open = Vec::new();
         for &(index, file) in &files {
-            match self.replay_schedule(search, file, points) {
+            match self.replay_schedule(search, file, holds) {
                 Some(found) => {
                     drop(results.outcomes.insert((file.hazard, Scope::Plan(index)), found))
                 }
@@ -84,8 +92,8 @@ impl<P: Player> Campaign<'_, P> {
         let checks = Vec::from_iter(
             harness.hazards().into_iter().filter(|it| open.iter().any(|(open, _)| open == it)),
         );
-        if needs_control(search) && !checks.is_empty() {
-            search.control(points, checks);
+        if needs_control(search) {
+            search.control(holds, checks);
         }
         for key @ (hazard, _) in open {
             results.outcomes.insert(key, search.outcome(hazard)?);
@@ -103,7 +111,7 @@ impl<P: Player> Campaign<'_, P> {
         first: &Log,
         second: &Log,
         output: &mut Vec<String>,
-    ) -> Result<Vec<HoldPoint>, Refusal> {
+    ) -> Result<Holds, Refusal> {
         let harness = &self.options.harness;
         if calls(&first.entries).all(|call| call.server != REDIS) {
             return Err(Refusal::NoRequest);
@@ -111,7 +119,7 @@ impl<P: Player> Campaign<'_, P> {
         let leaders = 0..=usize::from(harness.has_other);
         self.runner.player.show(Progress::Phase("serial runs", leaders.clone().count()));
         search.profile.baselines.fill(Baseline::new(&search.profile.locks, second, second));
-        let (mut all, mut used) = (Vec::new(), BTreeSet::new());
+        let (mut holds, mut used) = (Holds::default(), BTreeSet::new());
         for leader in leaders.rev() {
             let serial = Schedule::new(Admission::Serial, leader);
             let mut rehearsal = (leader == 1).then(|| search.play_once(serial.clone()));
@@ -139,12 +147,10 @@ impl<P: Player> Campaign<'_, P> {
             search.confirm(&mut trial, ROUNDS);
             search.coverage.notes.extend(later_failure(&trial.log));
             used.extend(calls(&trial.log.entries).map(|call| call.server.clone()));
-            all.extend(points(
-                leader,
-                solo(earlier),
-                solo(&trial.log),
-                search.profile.is_service(),
-            ));
+            let (earlier, latest) = (solo(earlier), solo(&trial.log));
+            let points = points(leader, earlier, latest, search.profile.is_service());
+            holds.add(leader, points, sent(latest), &calls(earlier).map(Call::kind).collect());
+            rehearsal.iter().chain([&trial]).for_each(|trial| holds.learn(trial));
             rehearsal.iter_mut().for_each(|trial| search.confirm(trial, ROUNDS));
             self.runner.player.show(Progress::Done);
         }
@@ -153,11 +159,10 @@ impl<P: Player> Campaign<'_, P> {
                 "let the program take the address from that variable, or leave out its --via";
             (format!("no request went through {variable}"), hint)
         }));
-        all.sort_by_key(|point| (point.rank, point.schedule.leader));
         if search.profile.is_service() {
             search.coverage.notes.insert("a service is held only in its first round".to_owned());
         }
-        Ok(all)
+        Ok(holds)
     }
 
     /// Returns the outcome if the plan has shown its hazard again. A fix changes the requests, so a plan acquits by
@@ -166,10 +171,11 @@ impl<P: Player> Campaign<'_, P> {
         &self,
         search: &mut Search<'_, P>,
         file: &PlanFile,
-        points: &[HoldPoint],
+        holds: &mut Holds,
     ) -> Option<Outcome> {
         let schedule = file.plan().schedule.filter(|_| !search.is_over())?;
-        let is_there = |id: &CallId| points.iter().any(|point| point.schedule.call() == Some(id));
+        let is_there =
+            |id: &CallId| holds.points.iter().any(|point| point.schedule.call() == Some(id));
         if schedule.rules.iter().take(1).filter_map(|rule| rule.target.call()).all(is_there) {
             let mut trial = search.play(&schedule);
             if let Some(outcome) = trial.tally.replayed(file.hazard) {
@@ -190,8 +196,8 @@ impl<P: Player> Campaign<'_, P> {
         let note = "the plan alone could not decide this, so all schedules were played";
         search.coverage.notes.insert(note.to_owned());
         match schedule.disturbance() {
-            Some(disturbance) => search.play_all(points, &[disturbance], &schedule.keys),
-            None => search.play_all(points, &self.options.harness.disturbances, &self.options.keys),
+            Some(disturbance) => search.play_all(holds, &[disturbance], &schedule.keys),
+            None => search.play_all(holds, &self.options.harness.disturbances, &self.options.keys),
         }
         None
     }

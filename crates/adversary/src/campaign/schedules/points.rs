@@ -19,6 +19,14 @@ pub(super) struct HoldPoint {
     pub(super) is_locked: bool,
     /// Those that explain a race best, and show it most surely, come first.
     pub(super) rank: u8,
+    /// That of its request, among all of the leader.
+    pub(super) place: usize,
+}
+
+impl HoldPoint {
+    pub(super) fn is_reply(&self) -> bool {
+        matches!(self.schedule.rules[0].target, Target::Reply(_))
+    }
 }
 
 /// The holds for a command that has sent the `earlier` and the `latest` entries in two runs: each request, and each
@@ -55,7 +63,7 @@ pub(super) fn points(
         let mut add = |target, rank, is_locked| {
             if chosen.contains(&index) && recurs && call.answer != Answer::Unwanted {
                 let schedule = Schedule::hold(target, leader);
-                points.push(HoldPoint { schedule, is_regular, is_locked, rank });
+                points.push(HoldPoint { schedule, is_regular, is_locked, rank, place: index });
             }
         };
         let rank = if has_used_redis { 2 } else { 3 };

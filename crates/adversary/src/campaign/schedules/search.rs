@@ -4,12 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use leasehold_world::counted;
 
-use super::points::HoldPoint;
 use super::trial::Trial;
 use crate::campaign::Campaign;
 use crate::campaign::runner::{Player, Progress};
 use crate::campaign::tally::interrupted;
-use crate::log::{Admission, Events, HoldEnd, Until};
+use crate::log::{Admission, Events, HoldEnd, Log, Until};
 use crate::oracles::void::Void;
 use crate::play::Play;
 use crate::profile::Profile;
@@ -23,6 +22,10 @@ const RESTLESS: (&str, &str) = (
     "a copy never came to rest during a hold",
     "in the test, turn off threads that are always busy",
 );
+
+/// Further holds are left out, and the result says so. Each run of a service takes all of `--for`.
+const MOST_HOLDS: usize = 200;
+const MOST_HOLDS_OF_SERVICE: usize = 40;
 
 pub(super) struct Search<'a, P: Player> {
     campaign: &'a Campaign<'a, P>,
@@ -44,6 +47,8 @@ pub(super) struct Search<'a, P: Player> {
     pub(super) has_shortened: bool,
     /// Whether each would be, so that none is tried.
     is_restless: bool,
+    /// The kinds of requests that an idle server has sent in a long time, once that was asked.
+    pub(super) rare_idle: Option<BTreeSet<String>>,
 }
 
 impl<'a, P: Player> Search<'a, P> {
@@ -61,11 +66,26 @@ impl<'a, P: Player> Search<'a, P> {
             starts_late: false,
             has_shortened: false,
             is_restless: false,
+            rare_idle: None,
         }
     }
 
     pub(super) fn show(&self, progress: Progress<'_>) {
         self.campaign.runner.player.show(progress);
+    }
+
+    pub(super) fn reduces(&self) -> bool {
+        !self.campaign.options.plays_all_holds
+    }
+
+    pub(super) fn most_holds(&self) -> usize {
+        if self.profile.is_service() { MOST_HOLDS_OF_SERVICE } else { MOST_HOLDS }
+    }
+
+    /// For one that comes after so many.
+    pub(super) fn leave_out(&mut self, schedule: &Schedule) {
+        let reason = format!("there are more than {} holds ({schedule})", self.most_holds());
+        self.left_out.push((reason, "test a smaller part of the program"));
     }
 
     fn is_found(&self, hazard: Hazard) -> bool {
@@ -80,12 +100,18 @@ impl<'a, P: Player> Search<'a, P> {
     }
 
     /// Runs it once, with as many copies as the user's checks expect.
-    pub(super) fn run(&mut self, schedule: Schedule) -> Trial {
+    pub(super) fn log_of(&self, schedule: Schedule) -> (Play, Log) {
         let schedule = Schedule { copies: self.profile.harness.copies(), ..schedule };
         let wanted = self.profile.harness.hazards();
-        let play =
-            Play { wanted, ..Play::new(&self.profile, 0, Plan::scheduled(schedule.clone())) };
+        let play = Play { wanted, ..Play::new(&self.profile, 0, Plan::scheduled(schedule)) };
         let log = self.campaign.runner.run(Some(&play));
+        (play, log)
+    }
+
+    /// The same, and judges it.
+    pub(super) fn run(&mut self, schedule: Schedule) -> Trial {
+        let schedule = Schedule { copies: self.profile.harness.copies(), ..schedule };
+        let (play, log) = self.log_of(schedule.clone());
         let denials = log.requests().filter(|(_, request)| request.is_denied());
         self.contended.extend(denials.filter_map(|(_, request)| Some(request.part?.0)));
         Trial::new(&play, schedule, log)
@@ -104,7 +130,7 @@ impl<'a, P: Player> Search<'a, P> {
     /// Plays it until it counts. If the hold is too long for a lease or a timeout, or a copy never comes to rest, a
     /// shorter one is better than none.
     pub(super) fn play(&mut self, schedule: &Schedule) -> Trial {
-        let is_long = schedule.rules.last().is_some_and(|rule| rule.until == Until::AllWait);
+        let is_long = schedule.awaits_all();
         let short = schedule.with(|rule| rule.until = Until::OthersWait);
         let mut trial =
             self.play_both_ways(if is_long && self.is_restless { &short } else { schedule });
@@ -120,13 +146,6 @@ impl<'a, P: Player> Search<'a, P> {
             let (cause, hint) = if is_restless { RESTLESS } else { (void.reason(), void.hint()) };
             self.doubts
                 .push((None, (format!("{cause}, so a shorter hold was tried ({schedule})"), hint)));
-        }
-        // A later hold can show the race that one which was left out would have explained.
-        if !self.left_out.is_empty() && trial.disturbance.is_none() && !schedule.outlasts_waiters()
-        {
-            for (hazard, (finding, _)) in &mut trial.tally.seen {
-                finding.remedy = hazard.remedy();
-            }
         }
         if trial.void.is_none() {
             self.coverage.played += 1;
@@ -181,8 +200,7 @@ impl<'a, P: Player> Search<'a, P> {
     /// copy runs meanwhile, then it has shown no race. Unless the leader has not waited for that message at all.
     /// The timeout of a waiter shows in that it gives up.
     fn is_due_to_delay(&mut self, trial: &Trial) -> bool {
-        let is_long = trial.schedule.rules.last().is_some_and(|rule| rule.until == Until::AllWait);
-        if is_long
+        if trial.schedule.awaits_all()
             && trial.has_waiter_given_up
             && trial.tally.seen.keys().eq([&Hazard::VerifyFailed])
         {
@@ -207,28 +225,21 @@ impl<'a, P: Player> Search<'a, P> {
         self.campaign.confirm(&self.profile, &mut trial.tally, rounds, is_open);
         for (hazard, outcome) in trial.tally.findings() {
             if !self.is_found(hazard) {
-                (outcome.verdict == Verdict::Found).then(|| self.show(Progress::Found(hazard)));
+                if let (Verdict::Found, Some(finding)) = (outcome.verdict, &outcome.finding) {
+                    self.campaign.announce(hazard, finding);
+                }
                 self.seen.insert(hazard, outcome);
             }
         }
     }
 
-    /// Plays each, and repeats it once if it has a finding. The trials have no entries.
-    pub(super) fn play_each(&mut self, phase: &str, points: &[HoldPoint]) -> Vec<Trial> {
-        self.show(Progress::Phase(phase, points.len()));
-        let mut trials = Vec::new();
-        for point in points {
-            if self.is_over() {
-                break;
-            }
-            let mut trial = Trial { is_regular: point.is_regular, ..self.play(&point.schedule) };
-            self.account_for(&trial);
-            self.confirm(&mut trial, 2);
-            self.show(Progress::Done);
-            trial.log.entries = Vec::new();
-            trials.push(trial);
-        }
-        trials
+    /// Accounts for a task of the phase, and repeats it once if it has a finding. It then has no entries.
+    pub(super) fn settle(&mut self, mut trial: Trial) -> Trial {
+        self.account_for(&trial);
+        self.confirm(&mut trial, 2);
+        self.show(Progress::Done);
+        trial.log.entries = Vec::new();
+        trial
     }
 
     /// Notes it as left out if it is void.

@@ -1,35 +1,38 @@
 //! Which schedules are played, and in which order.
 
+use super::holds::Cut;
 use super::points::HoldPoint;
+use super::reduction::Holds;
 use super::search::Search;
 use super::trial::Trial;
-use crate::campaign::runner::Player;
+use crate::campaign::runner::{Player, Progress};
 use crate::campaign::tally::ROUNDS;
 use crate::log::{Admission, Until};
 use crate::{Disturbance, Schedule};
-
-/// Further holds are left out, and the result says so. Each run of a service takes all of `--for`.
-pub(super) const MOST_HOLDS: usize = 200;
-const MOST_HOLDS_OF_SERVICE: usize = 40;
 
 impl<P: Player> Search<'_, P> {
     /// `keys` has the patterns for [`Schedule::keys`].
     pub(super) fn play_all(
         &mut self,
-        points: &[HoldPoint],
+        holds: &mut Holds,
         disturbances: &[Disturbance],
         keys: &[String],
     ) {
-        let most = if self.profile.is_service() { MOST_HOLDS_OF_SERVICE } else { MOST_HOLDS };
-        let (points, rest) = points.split_at(points.len().min(most));
-        self.left_out.extend(rest.iter().map(|point| {
-            let reason = format!("there are more than {most} holds ({})", point.schedule);
-            (reason, "test a smaller part of the program")
-        }));
+        self.find_idle_requests();
+        holds.forget_runs();
+        let mut trials = Vec::new();
+        // Most races show right before or after the lease.
+        self.play_holds(holds, 0, &mut trials);
+        if self.is_over() {
+            return;
+        }
         let mut lockstep = self.play(&Schedule::new(Admission::Lockstep, 0));
-        // Copies cannot go in step if something else than Redis makes them take turns, so it need not be reached.
+        // Copies cannot go in step if something other than Redis makes them take turns, so it need not be reached.
         self.account_for(&lockstep);
-        let mut trials = self.play_each("schedules", points);
+        holds.learn(&lockstep);
+        self.play_holds(holds, u8::MAX, &mut trials);
+        let cuts = self.cuts(holds, &trials);
+        let mut trials = Vec::from_iter(trials.into_iter().map(|(_, trial)| trial));
         // A hold explains more than lockstep, and is repeated more surely.
         for trial in [&mut lockstep].into_iter().chain(&mut trials) {
             self.confirm(trial, ROUNDS);
@@ -38,11 +41,11 @@ impl<P: Player> Search<'_, P> {
         if !trials.is_empty() && !self.is_over() {
             self.account_for_overlap(&lockstep, &trials);
         }
-        self.hold_one_waiter(&trials);
+        self.hold_one_waiter(&cuts);
         for disturbance in disturbances {
-            self.disturb(*disturbance, &trials, keys);
+            self.disturb(*disturbance, &cuts, keys);
         }
-        self.outlast_waiters(&trials);
+        self.outlast_waiters(&cuts);
     }
 
     /// A check that passes says nothing unless the copies have met. The requests of a web server may also share a
@@ -58,7 +61,7 @@ impl<P: Player> Search<'_, P> {
                 .insert(0, ("the web server handles one request at a time".to_owned(), advice));
         } else if !have_met {
             let advice =
-                "something else than Redis makes them take turns; let two run side by side";
+                "something other than Redis makes them take turns; let two run side by side";
             self.gaps.push(("the copies never met".to_owned(), advice));
         } else if has_server && !holds.iter().any(|trial| trial.has_follower_acted) {
             let shared = "both requests share one connection, so a hold stops them both".to_owned();
@@ -72,20 +75,31 @@ impl<P: Player> Search<'_, P> {
 
     /// Plays each, and gives its findings every chance to recur.
     pub(super) fn play_and_confirm(&mut self, phase: &str, points: &[HoldPoint]) -> Vec<Trial> {
-        let mut trials = self.play_each(phase, points);
+        let (points, rest) = points.split_at(points.len().min(self.most_holds()));
+        rest.iter().for_each(|point| self.leave_out(&point.schedule));
+        self.show(Progress::Phase(phase, points.len()));
+        let mut trials = Vec::new();
+        for point in points {
+            if self.is_over() {
+                break;
+            }
+            let trial = Trial { is_regular: point.is_regular, ..self.play(&point.schedule) };
+            trials.push(self.settle(trial));
+        }
         trials.iter_mut().for_each(|trial| self.confirm(trial, ROUNDS));
         trials
     }
 
-    fn disturb(&mut self, disturbance: Disturbance, holds: &[Trial], keys: &[String]) {
+    /// At every message: holds that are equivalent need not be so once something else goes wrong.
+    fn disturb(&mut self, disturbance: Disturbance, cuts: &[Cut], keys: &[String]) {
         if self.is_over() {
             return;
         }
         let behaviour = disturbance.behaviour();
         let mut points = Vec::new();
-        for hold in holds {
+        for Cut { point: hold, holds_owner, .. } in cuts {
             let held = &hold.schedule.rules[0].target;
-            for target in behaviour.targets(held, hold.holds_owner, &self.profile, keys) {
+            for target in behaviour.targets(held, *holds_owner, &self.profile, keys) {
                 // Some requests have no reply.
                 let is_regular = hold.is_regular && target == *held;
                 let mut schedule = hold.schedule.with(|rule| {
@@ -96,12 +110,7 @@ impl<P: Player> Search<'_, P> {
                 if disturbance.until() == Until::Lost {
                     schedule.admission = Admission::Serial;
                 }
-                points.push(HoldPoint {
-                    schedule,
-                    is_regular,
-                    is_locked: hold.holds_owner,
-                    rank: 0,
-                });
+                points.push(HoldPoint { schedule, is_regular, ..*hold });
             }
         }
         let phase = format!("schedules with {}", disturbance.words().event);

@@ -1,6 +1,7 @@
 //! One run of a schedule, and what the search needs to know about it.
 
 use crate::analysis::Run;
+use crate::analysis::footprint::{Footprint, Sent, sent};
 use crate::analysis::interleaving::Interleaving;
 use crate::campaign::tally::Tally;
 use crate::log::{HoldEnd, Log, Micros};
@@ -34,6 +35,10 @@ pub(super) struct Trial {
     pub(super) is_leader_as_usual: bool,
     /// Whether a denied follower has done anything of its locked section, or has broken the lock.
     pub(super) may_have_gone_on: bool,
+    /// What the command has used, and that of `--other`.
+    pub(super) used: [Footprint; 2],
+    /// If the followers were only denied during the hold: what was sent meanwhile.
+    pub(super) until_denied: Option<Footprint>,
 }
 
 impl Trial {
@@ -53,7 +58,14 @@ impl Trial {
             (Hazard::VerifyFailed, verify::failure(&log)),
             (Hazard::RanTwice, printed_twice(&play.profile.harness, &log.entries)),
         ];
+        let sent = sent(&log.entries);
+        let hold = turns.hold().filter(|_| turns.were_only_denied() && !may_have_gone_on);
+        let until_denied = hold.map(|(from, until)| {
+            sent.iter().filter(|it| (from..until).contains(&it.at)).map(|it| &it.call).collect()
+        });
         Trial {
+            used: used(&turns, &sent),
+            until_denied,
             void,
             tally,
             failures: failures
@@ -75,4 +87,18 @@ impl Trial {
             log,
         }
     }
+}
+
+/// A request that may be of any copy counts for both commands, unless only one sends its like when it runs alone.
+fn used(turns: &Interleaving<'_>, sent: &[Sent]) -> [Footprint; 2] {
+    let is_usual = |command: usize, sent: &Sent| {
+        turns.run.profile.baselines[command].counts.contains_key(&sent.call.kind())
+    };
+    [0, 1].map(|command| {
+        let own = sent.iter().filter(|sent| match turns.actor(sent.entry) {
+            Some(copy) => usize::from(copy == 1) == command,
+            None => is_usual(command, sent) || !is_usual(1 - command, sent),
+        });
+        own.map(|sent| &sent.call).collect()
+    })
 }

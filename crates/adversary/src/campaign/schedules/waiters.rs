@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use leasehold_history::words::duration;
 
+use super::holds::Cut;
 use super::points::points;
 use super::search::Search;
 use super::trial::Trial;
@@ -17,14 +18,18 @@ use crate::oracles::void::Void;
 impl<P: Player> Search<'_, P> {
     /// With more than two copies: holds the first under its lease until all others wait, and then each message of one
     /// waiter while the rest run. That shows waiters which go on together.
-    pub(super) fn hold_one_waiter(&mut self, holds: &[Trial]) {
+    pub(super) fn hold_one_waiter(&mut self, cuts: &[Cut]) {
         let harness = self.profile.harness.clone();
         if harness.copies() == 2 || self.is_over() || !self.left_out.is_empty() {
             return;
         }
         let has_waiters =
-            |trial: &&Trial| trial.holds_owner && trial.hold_end != Some(HoldEnd::Ended);
-        let Some(first) = holds.iter().rfind(has_waiters) else { return };
+            |cut: &&Cut| cut.was_played && cut.holds_owner && cut.hold_end != Some(HoldEnd::Ended);
+        let Some(Cut { point: first, .. }) = cuts.iter().rfind(has_waiters) else {
+            let note = "no single waiter was held, since no copy waited for a lock";
+            self.coverage.notes.insert(note.to_owned());
+            return;
+        };
         if harness.shares_proxy() {
             let note =
                 "no single waiter was held, since the requests of the copies cannot be told apart";
@@ -64,14 +69,16 @@ impl<P: Player> Search<'_, P> {
 
     /// One long hold for each lock and each command that waits for it. Only if the waiter goes on is the owner held
     /// at its other messages too, because the damage may show at just one.
-    pub(super) fn outlast_waiters(&mut self, holds: &[Trial]) {
+    pub(super) fn outlast_waiters(&mut self, cuts: &[Cut]) {
         let mut groups: BTreeMap<(usize, usize), Vec<&Schedule>> = BTreeMap::new();
-        for trial in holds.iter().filter(|trial| trial.holds_owner) {
-            if let Some(HoldEnd::Denied(lock)) = trial.hold_end {
-                groups.entry((lock, trial.schedule.leader)).or_default().push(&trial.schedule);
+        for cut in cuts.iter().filter(|it| it.holds_owner && (it.was_played || it.point.is_regular))
+        {
+            if let Some(HoldEnd::Denied(lock)) = cut.hold_end {
+                let schedule = &cut.point.schedule;
+                groups.entry((lock, schedule.leader)).or_default().push(schedule);
             }
         }
-        if groups.is_empty() && holds.iter().any(|trial| trial.hold_end == Some(HoldEnd::Waits)) {
+        if groups.is_empty() && cuts.iter().any(|cut| cut.hold_end == Some(HoldEnd::Waits)) {
             let note = "a copy waited, but not for a known lock; what it does when it gives up was not tested";
             self.coverage.notes.insert(note.to_owned());
         }
@@ -82,7 +89,9 @@ impl<P: Player> Search<'_, P> {
                     .sort_by_key(|schedule| schedule.call().is_some_and(|id| id.server == REDIS));
             }
             for (index, schedule) in schedules.into_iter().enumerate() {
-                if self.is_over() || !self.outlast_waiter(lock, schedule) && index == 0 {
+                if index >= self.most_holds() {
+                    self.leave_out(schedule);
+                } else if self.is_over() || !self.outlast_waiter(lock, schedule) && index == 0 {
                     break;
                 }
             }

@@ -6,15 +6,15 @@
 use std::collections::BTreeMap;
 
 use super::mysql::MySql;
-use super::sql::outline;
-use crate::log::ENCRYPTED;
+use super::sql::statement;
+use crate::log::{Access, ENCRYPTED};
 
 const METHODS: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"];
 /// A longer part of a path may be a token.
 const LONGEST_SEGMENT: usize = 15;
 /// A client that prepares more statements than this gives each a new name.
 pub(super) const MOST_STATEMENTS: usize = 10_000;
-pub(super) const UNREADABLE: &str = "(binary)";
+const UNREADABLE: &str = "(binary)";
 const TLS_HEADER: usize = 5;
 /// TLS 1.3 hides the type of a record, but not the length of an alert: two bytes, the type, and a tag of 16 (RFC 8446,
 /// sections 5.2 and 6).
@@ -28,12 +28,39 @@ pub(super) struct Piece {
     pub(super) length: usize,
     /// `None` for a handshake, a login, a ping or a goodbye, which touch no data, and for the rest of a request.
     pub(super) label: Option<String>,
+    /// Without a label, this is added to the last request.
+    pub(super) access: Access,
+}
+
+impl Piece {
+    pub(super) fn new(length: usize, label: Option<Label>) -> Piece {
+        let Some(Label { text, access }) = label else {
+            return Piece { length, label: None, access: Access::nothing() };
+        };
+        let text = text.unwrap_or_else(|| UNREADABLE.to_owned());
+        Piece { length, label: Some(text).filter(|text| !text.is_empty()), access }
+    }
+}
+
+/// What was read from a request. The default is nothing.
+#[derive(Clone, Default)]
+pub(super) struct Label {
+    pub(super) text: Option<String>,
+    pub(super) access: Access,
+}
+
+impl Label {
+    /// For the request that prepares this statement.
+    pub(super) fn prepared(&self) -> Label {
+        let text = self.text.as_ref().map(|text| format!("PREPARE {text}"));
+        Label { text, access: Access::nothing() }
+    }
 }
 
 #[derive(Default)]
 pub(super) struct Labeller {
-    /// The outlines of PostgreSQL's prepared statements, by their names. Drivers send only the name after some uses.
-    statements: BTreeMap<Vec<u8>, Option<String>>,
+    /// PostgreSQL's prepared statements, by their names. Drivers send only the name after some uses.
+    statements: BTreeMap<Vec<u8>, Label>,
     /// Whether the connection has begun with the login of this database, or with a request of HTTP/1.
     is_postgres: bool,
     mysql: Option<MySql>,
@@ -63,20 +90,21 @@ impl Labeller {
         if self.is_encrypted || may_begin_tls && matches!(bytes, [20..=23, 3, 1..=4, ..]) {
             return self.record(bytes);
         }
-        let whole = |label| Some(Piece { length: bytes.len(), label });
-        let readable = match (&mut self.mysql, bytes) {
+        let whole = |label| Some(Piece::new(bytes.len(), label));
+        let label = match (&mut self.mysql, bytes) {
             (Some(mysql), _) => return mysql.packet(bytes),
             (_, [b'p' | b'X' | 0, ..]) if self.is_postgres => return whole(None),
             // A body may come long after its head.
             _ if self.is_http && http(bytes).is_none() && self.awaits_answer => {
                 return whole(None);
             }
-            _ if self.is_postgres => self.postgres(bytes),
-            _ => http(bytes),
+            _ if self.is_postgres => self.postgres(bytes, may_continue),
+            _ => http(bytes).unwrap_or_default(),
         };
         self.awaits_answer = true;
-        let label = readable.unwrap_or_else(|| UNREADABLE.to_owned());
-        whole(Some(label).filter(|label| !label.is_empty() && (self.is_http || !may_continue)))
+        let mut piece = Piece::new(bytes.len(), Some(label));
+        piece.label.take_if(|_| may_continue && !self.is_http);
+        Some(piece)
     }
 
     /// The server has sent these bytes.
@@ -96,36 +124,57 @@ impl Labeller {
         let is_due =
             std::mem::replace(&mut self.is_record_due, kind == 20 || length >= FULL_RECORD);
         let is_request = kind == 23 && !is_due && length != ALERT;
-        Some(Piece { length: TLS_HEADER + length, label: is_request.then(|| ENCRYPTED.to_owned()) })
+        let label = Label { text: Some(ENCRYPTED.to_owned()), ..Label::default() };
+        Some(Piece::new(TLS_HEADER + length, is_request.then_some(label)))
     }
 
-    /// The last statement among messages that each have a type and a length. The first is often just `BEGIN`.
-    fn postgres(&mut self, mut bytes: &[u8]) -> Option<String> {
-        let mut label = None;
+    /// Reads messages that each have a type and a length. The text is that of the last statement, since the first is
+    /// often just `BEGIN`.
+    fn postgres(&mut self, mut bytes: &[u8], may_continue: bool) -> Label {
+        let mut all = Label { text: None, access: Access::nothing() };
+        let mut has_subject = may_continue;
         while let [kind, rest @ ..] = bytes
             && let Some(length) = rest.first_chunk()
         {
-            let (message, later) =
-                rest.split_at((u32::from_be_bytes(*length) as usize).clamp(4, rest.len()));
+            let length = u32::from_be_bytes(*length) as usize;
+            let (message, later) = rest.split_at(length.clamp(4, rest.len()));
+            bytes = later;
             let mut texts = message[4..].split(|byte| *byte == 0);
             let (first, second) =
                 (texts.next().unwrap_or_default(), texts.next().unwrap_or_default());
-            match kind {
-                b'Q' => label = outline(first, '"'),
+            let is_whole = message.len() == length;
+            all.access.is_known &= is_whole;
+            let read = |text| {
+                let mut label = statement(text, '"');
+                label.access.is_known &= is_whole;
+                label
+            };
+            let label = match kind {
+                b'Q' => read(first),
                 b'P' => {
                     if self.statements.len() >= MOST_STATEMENTS {
                         self.statements.clear();
                     }
-                    let statement = outline(second, '"');
-                    label = statement.as_ref().map(|text| format!("PREPARE {text}"));
-                    self.statements.insert(first.to_vec(), statement);
+                    self.statements
+                        .entry(first.to_vec())
+                        .insert_entry(read(second))
+                        .get()
+                        .prepared()
                 }
-                b'B' => label = self.statements.get(second).cloned().flatten(),
-                _ => {}
-            }
-            bytes = later;
+                b'B' => self.statements.get(second).cloned().unwrap_or_default(),
+                _ => {
+                    // Execute, sync and flush belong to what comes before them. Close and describe touch no data.
+                    has_subject |= b"CD".contains(kind);
+                    all.access.is_known &= has_subject && b"ESHCD".contains(kind);
+                    continue;
+                }
+            };
+            has_subject = true;
+            all.access.join(&label.access);
+            all.text = label.text;
         }
-        label
+        all.access.is_known &= bytes.is_empty();
+        all
     }
 }
 
@@ -141,7 +190,7 @@ pub(super) fn is_tls_alert(bytes: &[u8]) -> bool {
 }
 
 /// The method and the path, with `*` for each part that is no short, plain word.
-fn http(bytes: &[u8]) -> Option<String> {
+fn http(bytes: &[u8]) -> Option<Label> {
     let line = str::from_utf8(bytes.split(|byte| *byte == b'\r').next()?).ok()?;
     let (method, target) = line.rsplit_once(" HTTP/1.")?.0.split_once(' ')?;
     let path =
@@ -155,7 +204,10 @@ fn http(bytes: &[u8]) -> Option<String> {
         .split('/')
         .map(|part| if is_word(part) || is_version(part) { part } else { "*" })
         .collect();
-    METHODS.contains(&method).then(|| format!("{method} {:.200}", parts.join("/")))
+    let path = format!("{:.200}", parts.join("/"));
+    let is_write = !["GET", "HEAD", "OPTIONS"].contains(&method);
+    let access = if path == "*" { Access::default() } else { Access::to(&path, is_write) };
+    METHODS.contains(&method).then(|| Label { text: Some(format!("{method} {path}")), access })
 }
 
 #[cfg(test)]
@@ -245,6 +297,20 @@ mod tests {
             &message(b'X', ""),
         ];
         assert_eq!(labels(&requests), ["select ?", "select ?", "(binary)"]);
+    }
+
+    #[test]
+    fn every_statement_of_a_request_counts_for_its_data() {
+        let mut labeller = Labeller::default();
+        labeller.next(POSTGRES, false);
+        let mut access = |bytes: &[u8]| labeller.next(bytes, false).unwrap().access;
+        assert!(access(&message(b'P', "s1\0update a set b = $1\0")).is_nothing());
+        let (bind, query) = (message(b'B', "\0s1\0"), message(b'Q', "select * from c\0"));
+        let both = access(&[&bind[..], &message(b'E', "\0"), &query].concat());
+        assert!(both.is_known && both.subjects == [("a".into(), true), ("c".into(), false)].into());
+        for unknown in [&query[..query.len() - 3], &message(b'B', "\0s2\0"), &message(b'E', "\0")] {
+            assert!(!access(unknown).is_known);
+        }
     }
 
     #[test]

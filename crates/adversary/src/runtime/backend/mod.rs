@@ -4,6 +4,7 @@
 mod label;
 mod mysql;
 mod sql;
+mod tables;
 
 use std::cell::{Cell, RefCell};
 use std::io;
@@ -18,7 +19,7 @@ use tokio::task::spawn_local;
 
 use super::driver::TICK;
 use super::proxy::Proxy;
-use crate::log::{Answer, Call, Entry, Event, MS, Micros};
+use crate::log::{Access, Answer, Call, Entry, Event, MS, Micros};
 use crate::scheduler::{Decision, Message, Point};
 use label::{Labeller, is_tls_alert};
 
@@ -112,7 +113,9 @@ impl Connection {
                     let Some(piece) = piece else { break };
                     missing = piece.length;
                     if let Some(label) = piece.label.filter(|_| self.proxy.logs_calls.get()) {
-                        self.admit(label, &client, &mut bytes).await?;
+                        self.admit(label, piece.access, &client, &mut bytes).await?;
+                    } else {
+                        self.extend_last_request(&piece.access);
                     }
                 }
                 let length = missing.min(bytes.len());
@@ -141,15 +144,25 @@ impl Connection {
             && !later.any(|entry| entry.copy == copy && entry.event.call().is_some())
     }
 
+    fn extend_last_request(&self, access: &Access) {
+        let entries = &mut self.proxy.driver.run.borrow_mut().log.entries;
+        let last = self.pending.borrow().last().and_then(|index| entries.get_mut(*index));
+        if let Some(Entry { event: Event::Call(call), .. }) = last {
+            call.access.join(access);
+        }
+    }
+
     /// Returns when a request may go on, and has been logged.
     async fn admit(
         &self,
         label: String,
+        access: Access,
         client: &ReadHalf<'_>,
         bytes: &mut Vec<u8>,
     ) -> io::Result<()> {
-        let server = self.backend.variable.clone();
-        let call = Call { server, label, answer: Answer::Pending, ..Call::default() };
+        let (server, connection) = (self.backend.variable.clone(), self.id);
+        let call =
+            Call { server, label, access, connection, answer: Answer::Pending, ..Call::default() };
         // Reading on shows whether the client gives up.
         let has_hung_up = || {
             bytes.reserve(CHUNK);

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::label::{MOST_STATEMENTS, Piece, UNREADABLE};
-use super::sql::{LONGEST_TEXT, outline};
+use super::label::{Label, MOST_STATEMENTS, Piece};
+use super::sql::{LONGEST_TEXT, statement};
 
 const HEADER: usize = 4;
 /// The flags of a login for zlib and zstd. Compressed packets have another header.
@@ -12,10 +12,10 @@ const TLS: u32 = 1 << 11;
 
 #[derive(Default)]
 pub(super) struct MySql {
-    /// The outlines of the prepared statements, by the numbers that the server has given them.
-    statements: BTreeMap<u32, Option<String>>,
-    /// That of the latest. MariaDB's clients can execute it before they know its number.
-    latest: Option<String>,
+    /// The prepared statements, by the numbers that the server has given them.
+    statements: BTreeMap<u32, Label>,
+    /// The latest. MariaDB's clients can execute it before they know its number.
+    latest: Label,
     is_preparing: bool,
     pub(super) wants_tls: bool,
 }
@@ -35,27 +35,31 @@ impl MySql {
         let (&[low, middle, high, number], rest) = bytes.split_first_chunk()?;
         let length = u32::from_le_bytes([low, middle, high, 0]) as usize;
         let payload = rest.get(..length.min(LONGEST_TEXT))?;
-        let label = if number == 0 { self.command(payload) } else { None };
-        Some(Piece { length: HEADER + length, label })
+        let label = if number == 0 { self.command(payload, payload.len() == length) } else { None };
+        Some(Piece::new(HEADER + length, label))
     }
 
-    fn command(&mut self, payload: &[u8]) -> Option<String> {
-        let readable = match payload {
+    fn command(&mut self, payload: &[u8], is_whole: bool) -> Option<Label> {
+        let read = |text| {
+            let mut label = statement(text, '`');
+            label.access.is_known &= is_whole;
+            label
+        };
+        Some(match payload {
             // Quit, ping and reset; long data for a statement, its closing and its reset.
             [0x01 | 0x0e | 0x1f] | [0x18..=0x1a, ..] => return None,
-            [0x03, 0, 1, text @ ..] | [0x03, text @ ..] => outline(text, '`'),
+            [0x03, 0, 1, text @ ..] | [0x03, text @ ..] => read(text),
             [0x16, text @ ..] => {
-                (self.latest, self.is_preparing) = (outline(text, '`'), true);
-                self.latest.as_ref().map(|statement| format!("PREPARE {statement}"))
+                (self.latest, self.is_preparing) = (read(text), true);
+                self.latest.prepared()
             }
             [0x17 | 0xfa, 0xff, 0xff, 0xff, 0xff, ..] => self.latest.clone(),
             [0x17 | 0xfa, rest @ ..] => {
                 let number = rest.first_chunk().map(|number| u32::from_le_bytes(*number));
-                number.and_then(|number| self.statements.get(&number)?.clone())
+                number.and_then(|number| self.statements.get(&number).cloned()).unwrap_or_default()
             }
-            _ => None,
-        };
-        Some(readable.unwrap_or_else(|| UNREADABLE.to_owned())).filter(|label| !label.is_empty())
+            _ => Label::default(),
+        })
     }
 
     /// The server has sent these bytes.

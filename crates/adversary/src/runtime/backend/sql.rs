@@ -1,5 +1,7 @@
 //! An SQL statement without its values.
 
+use super::label::Label;
+use super::tables::access;
 use crate::inference::template::runs;
 
 /// Only so many bytes of a statement are read, and so many letters of its outline are kept.
@@ -29,9 +31,14 @@ const NAMED: [&str; 14] = [
     "truncate",
 ];
 
+/// `quote` is the letter around the names of tables and columns.
+pub(super) fn statement(bytes: &[u8], quote: char) -> Label {
+    Label { text: outline(bytes, quote), access: access(bytes, quote) }
+}
+
 /// Numbers become `?`. Where a string ends depends on the server's settings, so the outline ends at the first.
-/// `quote` is the letter around the names of tables and columns. The ping of a pool has an empty outline.
-pub(super) fn outline(bytes: &[u8], quote: char) -> Option<String> {
+/// The ping of a pool has an empty outline.
+fn outline(bytes: &[u8], quote: char) -> Option<String> {
     let text = String::from_utf8_lossy(&bytes[..bytes.len().min(LONGEST_TEXT)]);
     let text = without_leading_comments(&text)?;
     if matches!(text, "" | ";") {

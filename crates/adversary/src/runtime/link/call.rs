@@ -4,13 +4,16 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use leasehold_history::words::key_name;
 
+use super::subjects::MAX_KEYS;
 use super::{Link, Subjects};
 use crate::inference::template::mask;
-use crate::log::{Answer, Call, KeyUse, Operation, REDIS, Request};
+use crate::log::{Access, Answer, Call, KeyUse, Operation, REDIS, Request};
 use crate::runtime::request::{Received, script_keys, signature, upper};
 
 /// Commands that concern data, although they name no key and do not count as writes.
 const KEYLESS: [&str; 4] = ["PUBLISH", "SPUBLISH", "KEYS", "SCAN"];
+/// Stands for all channels among the keys.
+const CHANNELS: &str = "(channels)";
 
 impl Link {
     /// `None` for a request that concerns no data, such as `AUTH` or `PING`, or that is only queued for `EXEC`.
@@ -58,8 +61,37 @@ impl Link {
             label: format!("{:.200}{key}", received.signature),
             role: subjects.requests.iter().find_map(Request::role),
             uses,
+            access: self.data_access(received, subjects),
+            connection: self.id,
             answer: Answer::Given,
         })
+    }
+
+    fn data_access(&self, received: &Received, subjects: &Subjects) -> Access {
+        let mut access = Access::nothing();
+        let name =
+            |bytes: &[u8]| mask(&key_name(&String::from_utf8_lossy(bytes), received.database), '*');
+        let is_on_lock = subjects.requests.iter().any(|request| request.part.is_some());
+        for words in &received.commands {
+            let command = upper(&words[0]);
+            let verb = self.proxy.seen.borrow().verbs.get(&command).copied().unwrap_or_default();
+            if let Some(keys) = script_keys(words) {
+                // Scripts compute further keys, as those that invalidate a cache do.
+                access.is_known &= is_on_lock;
+                keys.iter().take(MAX_KEYS).for_each(|key| access.add(&name(key), true));
+            } else if command.ends_with("PUBLISH") {
+                access.add(CHANNELS, true);
+            } else {
+                let count = verb.keys(words).count();
+                let has_keys = count > 0 || ["MULTI", "EXEC"].contains(&&*command);
+                access.is_known &= has_keys && count <= MAX_KEYS && !verb.has_more_keys;
+                let keys = verb.keys(words).take(MAX_KEYS);
+                keys.for_each(|key| access.add(&name(key), verb.is_write));
+            }
+        }
+        // After `WATCH`, it also depends on keys that it does not name.
+        access.is_known &= is_on_lock || !(received.verb == "EXEC" && received.is_conditional);
+        access
     }
 }
 

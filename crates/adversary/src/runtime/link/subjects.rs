@@ -12,7 +12,7 @@ use crate::runtime::node::Verb;
 use crate::runtime::request::{Received, script_keys, upper};
 
 /// Further keys of a request are not recorded.
-const MAX_KEYS: usize = 64;
+pub(super) const MAX_KEYS: usize = 64;
 
 /// What the commands of a request do, by the server's description of them.
 #[derive(Default)]

@@ -2,11 +2,12 @@
 //! asked for, it only delays messages. So a wrong guess that a copy waits can miss a bug, but cannot invent one.
 //!
 //! `copies` lets the copies in and ends them, `hold` carries out one rule, and `waiting` tells when a copy waits.
-//! `lockstep` is the one order that no rules describe.
+//! `lockstep` is the one order that no rules describe, and `survey` has a scheduler of its own.
 
 mod copies;
 mod hold;
 mod lockstep;
+mod survey;
 mod waiting;
 
 use super::{Decision, HEAD_START, Message, RunState, Scheduler};
@@ -16,6 +17,7 @@ use crate::play::Play;
 use copies::Copies;
 use hold::Hold;
 use lockstep::Lockstep;
+pub(super) use survey::Surveyor;
 
 /// So much more silence than usual means that a copy waits.
 const QUIET: Micros = 250 * MS;

@@ -1,0 +1,109 @@
+//! Runs that only answer a question of the search. No check judges them, and at most the leader is started.
+
+use std::collections::BTreeMap;
+
+use super::copies::Copies;
+use super::{QUIET, SETTLING, SLOWDOWN};
+use crate::log::{Call, End, Micros, Scheduling};
+use crate::play::Play;
+use crate::schedule::{CallId, Survey};
+use crate::scheduler::{Decision, Message, Point, RunState, Scheduler};
+use crate::{Role, Schedule};
+
+pub(crate) struct Surveyor {
+    copies: Copies,
+    survey: Survey,
+    /// How many requests have come, by their server and their label or verb.
+    counts: BTreeMap<(String, String), usize>,
+    /// By their connections.
+    delayed: BTreeMap<u32, Delayed>,
+    last_request: Micros,
+}
+
+struct Delayed {
+    since: Micros,
+    /// How long the copy must rest, and how long it had been busy when that began.
+    rest: Micros,
+    busy: Micros,
+    is_overtaken: bool,
+}
+
+impl Surveyor {
+    pub(crate) fn new(play: &Play, schedule: &Schedule, survey: &Survey) -> Surveyor {
+        Surveyor {
+            copies: Copies::new(play.clone(), schedule.clone()),
+            survey: survey.clone(),
+            counts: BTreeMap::new(),
+            delayed: BTreeMap::new(),
+            last_request: 0,
+        }
+    }
+
+    fn arrive(&mut self, call: &Call, connection: u32, run: &RunState) {
+        let Survey::Awaits(pauses) = &self.survey else { return };
+        if call.role != Some(Role::Renew) && !self.copies.play.profile.is_idle(call) {
+            self.delayed.values_mut().for_each(|delayed| delayed.is_overtaken = true);
+            self.last_request = run.now();
+        }
+        let mut names = vec![&*call.label, call.verb()];
+        names.dedup();
+        for name in names {
+            let count = self.counts.entry((call.server.clone(), name.to_owned())).or_default();
+            *count += 1;
+            let id =
+                CallId { server: call.server.clone(), request: name.to_owned(), number: *count };
+            if let Ok(index) = pauses.binary_search_by_key(&&id, |(id, _)| id) {
+                let rest = 2 * pauses[index].1 + SETTLING;
+                let delayed =
+                    Delayed { since: run.now(), rest, busy: busy(run), is_overtaken: false };
+                self.delayed.insert(connection, delayed);
+            }
+        }
+    }
+}
+
+fn busy(run: &RunState) -> Micros {
+    run.copies.iter().map(|copy| copy.busy).sum()
+}
+
+impl Scheduler for Surveyor {
+    fn start(&mut self, run: &mut RunState) {
+        if matches!(self.survey, Survey::Awaits(_)) {
+            self.copies.admit(self.copies.schedule.leader, run);
+        }
+    }
+
+    fn decide(&mut self, message: &Message<'_>, run: &mut RunState) -> Decision {
+        let (Some(call), Point::Arrival) = (message.call, message.point) else {
+            return Decision::Deliver;
+        };
+        if !self.delayed.contains_key(&message.connection) {
+            self.arrive(call, message.connection, run);
+        }
+        let Some(delayed) = self.delayed.get(&message.connection) else { return Decision::Deliver };
+        let passed = run.now() - delayed.since;
+        let has_rested = passed - (busy(run) - delayed.busy) > delayed.rest;
+        let has_gone_on = delayed.is_overtaken || message.has_hung_up;
+        if !has_rested && !has_gone_on && passed < SLOWDOWN * delayed.rest + QUIET {
+            return Decision::Hold(run.soon());
+        }
+        run.note(message.copy, Scheduling::Delayed { was_awaited: has_rested && !has_gone_on });
+        self.delayed.remove(&message.connection);
+        self.last_request = run.now();
+        Decision::Deliver
+    }
+
+    fn tick(&mut self, run: &mut RunState, _: bool) -> Option<End> {
+        let has_ended = match self.survey {
+            Survey::Idle(time) => run.now() > time,
+            Survey::Awaits(_) if run.now() > self.last_request + self.copies.time_limit() => {
+                return Some(End::CutOff);
+            }
+            Survey::Awaits(_) => {
+                self.copies.await_end(self.copies.schedule.leader, 0, run)
+                    && self.delayed.is_empty()
+            }
+        };
+        has_ended.then_some(End::Exited(Some(0)))
+    }
+}

@@ -1,0 +1,172 @@
+//! The reduction: what it skips, and that it loses no race.
+
+use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
+
+use super::Program;
+use super::tests::{EARLY_READ, LATE_WRITE};
+use crate::verdict::{Scope, Verdict};
+use crate::{Disturbance, Hazard};
+
+#[test]
+fn reads_of_data_that_nobody_writes_are_not_held() {
+    let script = "repeat 300 db look, lock, db load, db store, unlock, repeat 300 db look";
+    let tested = Program::new(script).test("framework");
+    tested.has_passed();
+    assert!(!tested.runs.contains("settings"), "{}", tested.runs);
+    assert_eq!(tested.results.coverage.unwrap().skipped, 602);
+}
+
+#[test]
+fn a_long_section_needs_only_the_holds_at_its_ends() {
+    let tested = Program::new("lock, db load, repeat 250 db store, unlock").test("long_section");
+    tested.has_passed();
+    assert_eq!(tested.results.coverage.unwrap().skipped, 251);
+}
+
+#[test]
+fn a_request_that_cannot_be_read_conflicts_with_all_of_its_server() {
+    let tested =
+        Program::new("db secret, db look, db look, lock, load, store, unlock").test("secret");
+    tested.has_run("hold \"select from settings\" #2", &[]).has_passed();
+}
+
+#[test]
+fn a_section_is_held_where_it_changes_what_a_denied_copy_has_read() {
+    // In the middle of the section, the count is too high.
+    let script = "db load, lock, if unset db load, db note, db store, db note, db store, unlock";
+    let tested = Program::new(script).test("read_while_denied");
+    tested.has_run("hold \"update count\" #2", &["Denied"]);
+    assert!(!tested.runs.contains("hold \"insert into notes\" #2 at DB:"), "{}", tested.runs);
+}
+
+#[test]
+fn a_task_that_nobody_waits_for_is_found_although_its_last_request_is_harmless() {
+    let script = "lock, db load, & db store + db look, sleep 500, db look, unlock, join";
+    Program::new(script).test("await_of_a_task").is(Verdict::Found, "");
+}
+
+#[test]
+fn where_no_request_shows_the_data_every_request_is_held() {
+    let script = "lock, unlock, db look, file load, db look, file store, db look";
+    Program::new(script).test("file").is(Verdict::Found, "");
+}
+
+#[test]
+fn disturbances_are_not_reduced() {
+    let script = "lock, repeat 5 db look, db load, if unset db charge once, db store, unlock";
+    let program = Program::new(script).surviving(Disturbance::Crash);
+    let tested =
+        program.with(|it| it.verify = |data, _| data["charges"] == 1).test("crash_anywhere");
+    // Before and after ten requests.
+    assert_eq!(tested.results.coverage.unwrap().disturbed[&Disturbance::Crash], 20);
+}
+
+#[test]
+fn what_an_idle_server_sends_is_not_held_and_not_shown() {
+    let beating = |script| Program::new(script).served().with(|it| it.has_heartbeat = true);
+    let tested = beating("lock, load, sleep 100, store, unlock").test("idle");
+    tested.has_passed();
+    assert!(!tested.runs.contains("notes") && tested.results.coverage.unwrap().idle > 0);
+    let tested = beating(EARLY_READ).test("idle_in_timeline");
+    let moments = &tested.check().finding.as_ref().unwrap().timeline.moments;
+    assert!(moments.iter().all(|moment| !moment.text.contains("notes")));
+}
+
+#[test]
+fn the_timeline_has_the_stale_read_and_its_change_among_many_requests() {
+    let script =
+        "repeat 9 db look, db load, repeat 9 db look, lock, db look, db store, db look, unlock";
+    let tested = Program::new(script).test("stale_among_many");
+    let moments = &tested.check().finding.as_ref().unwrap().timeline.moments;
+    let marked = moments.iter().filter(|it| it.is_about_stale_value()).map(|it| it.sentence());
+    assert_eq!(
+        Vec::from_iter(marked),
+        ["copy 1: select n from count <- STALE", "copy 2: update count <- makes it STALE"]
+    );
+    assert!(moments.iter().all(|moment| !moment.text.contains("settings")));
+}
+
+#[test]
+fn a_specific_remedy_needs_its_cause_in_the_timeline() {
+    let remedy =
+        |script, name| Program::new(script).test(name).check().finding.clone().unwrap().remedy;
+    assert!(remedy("load, store", "no_lock_on_data").contains("Let one request do both"));
+    // Reading again would not help, and there is nothing to commit.
+    let general = Hazard::VerifyFailed.remedy();
+    assert_eq!(remedy("db load, db store, lock, db look, unlock", "all_before_lock"), general);
+    assert!(
+        remedy(
+            "& lock + sleep 200 + unlock, sleep 5, db load, sleep 100, db store, join",
+            "lock_not_awaited"
+        )
+        .contains("Await the")
+    );
+}
+
+#[test]
+fn a_write_that_a_server_makes_late_is_not_taken_for_an_early_read() {
+    // Under load, the other request writes only after the hold of the acquisition has ended.
+    let late = "lock, db load, unlock, if early db store, if early exit 0, sleep 1500, db store";
+    let tested = Program::new(late).served().test("late_write_of_server");
+    let finding = tested.check().finding.as_ref().unwrap();
+    assert!(finding.plan.schedule.as_ref().unwrap().to_string().starts_with("hold \"SET NX"));
+    assert!(!finding.remedy.contains("Read again"), "{}", finding.remedy);
+}
+
+#[test]
+fn fail_fast_ends_the_test_at_an_error_that_is_not_allowed() {
+    let program = || Program::new(LATE_WRITE).with(|it| it.options.fails_fast = true);
+    let results = program().test("fail_fast").results;
+    let mut rest = results.outcomes.iter().filter(|((hazard, _), _)| !hazard.is_users_check());
+    assert!(!results.is_interrupted && rest.all(|(_, it)| it.reason.contains("--fail-fast")));
+    let allowed = program().with(|it| it.options.allowed = vec!["verify_failed".parse().unwrap()]);
+    let results = allowed.test("fail_fast_allowed").results;
+    assert!(results.outcomes.values().all(|it| !it.reason.contains("--fail-fast")));
+}
+
+/// A deposit among other requests, with the lock anywhere around it or not.
+fn scripts() -> impl Strategy<Value = &'static str> {
+    let noise = [
+        "db look",
+        "db note",
+        "load",
+        "db secret",
+        "sleep 30",
+        "& db note",
+        "db begin",
+        "db commit",
+    ];
+    let noise = prop::collection::vec((prop::sample::select(noise.to_vec()), 0..9_usize), 0..5);
+    let store =
+        prop::sample::select(vec!["db store", "db store", "& db store", "& db store + db look"]);
+    (noise, store, 0..4_usize, 0..4_usize).prop_map(|(noise, store, one, other)| {
+        // The first `load` only reads, since the second replaces its value.
+        let mut items = vec!["db load", store];
+        let [first, second] = [one.min(other), one.max(other)].map(|place| place.saturating_sub(1));
+        items.insert(if one == 0 { 2 } else { second }, "unlock");
+        items.insert(first, "lock");
+        for (item, place) in noise {
+            let end = items.iter().position(|it| *it == "db load").filter(|_| item == "load");
+            items.insert(place % (end.unwrap_or(items.len()) + 1), item);
+        }
+        &*format!("{}, join", items.join(", ")).leak()
+    })
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+    #[test]
+    fn the_verdict_is_the_same_without_the_reduction(one in scripts(), other in scripts(), is_served: bool) {
+        let verdict = |plays_all_holds| {
+            let program = Program::new(one).beside(other).with(|program| {
+                program.options.plays_all_holds = plays_all_holds;
+                program.options.harness.has_server = is_served;
+            });
+            let results = crate::test(&program, &program.options).unwrap();
+            results.outcomes[&(Hazard::VerifyFailed, Scope::Program)].verdict == Verdict::Found
+        };
+        prop_assert_eq!(verdict(false), verdict(true));
+    }
+}
