@@ -49,6 +49,9 @@ impl ExitStatus {
 pub(crate) enum Failure {
     #[error("{0}")]
     Argument(String),
+    /// A command of the user is broken. The text may quote lines of its output.
+    #[error("{0}")]
+    Command(String),
     /// The constants of a scope contradict each other.
     #[error(transparent)]
     Scope(#[from] ScopeError),
@@ -102,6 +105,7 @@ impl Failure {
         match self {
             Failure::Case { error: CaseError::Size { .. }, .. }
             | Failure::Argument(_)
+            | Failure::Command(_)
             | Failure::Scope(_)
             | Failure::Trace { .. }
             | Failure::Recording { .. }
@@ -124,7 +128,7 @@ impl Failure {
 static OUTPUT_ERROR: OnceLock<io::Error> = OnceLock::new();
 
 /// The exit code for this result, or 4 if output was lost. A failure is also printed to standard
-/// error, on one line unless it quotes the log of a server.
+/// error, on one line unless it quotes the output of a server or a command.
 pub(crate) fn code(result: Result<ExitStatus, Failure>) -> ExitCode {
     let code = match result {
         Ok(ExitStatus::Success) => 0,
@@ -133,7 +137,7 @@ pub(crate) fn code(result: Result<ExitStatus, Failure>) -> ExitCode {
         Ok(ExitStatus::Unsuitable) => 5,
         Err(failure) => {
             let text = failure.to_string();
-            let may_quote_log = matches!(failure, Failure::Server(_));
+            let may_quote_log = matches!(failure, Failure::Server(_) | Failure::Command(_));
             print_error(&if may_quote_log { printable_lines(&text) } else { printable(&text) });
             failure.code()
         }

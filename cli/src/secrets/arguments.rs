@@ -22,7 +22,7 @@ pub(super) fn in_arguments(arguments: &[Cow<'_, str>]) -> Vec<Secret> {
                 .map(|(_, value)| value);
             joined.or(options.contains(&previous).then_some(argument)).filter(|_| !is_in_command)
         };
-        if let Some(script) = value_of(&["--setup", "--verify", "--other", "--serve"]) {
+        if let Some(script) = value_of(&["--setup", "--verify", "--other", "--serve", "--worker"]) {
             secrets.extend(in_arguments(&["--", "sh", "-c", script].map(Cow::from)));
             continue;
         }

@@ -17,8 +17,11 @@ pub struct Harness {
     pub via: Vec<String>,
     /// The second copy has the command of `--other`.
     pub has_other: bool,
-    /// The copies are clients of `--serve`.
+    /// The copies are clients of `--serve` or `--worker`, whose programs live through all runs.
     pub has_server: bool,
+    /// They queue jobs for `--worker`.
+    #[serde(default)]
+    pub has_worker: bool,
     /// `--port` gives all copies the same address.
     pub has_fixed_port: bool,
     /// What the program is claimed to survive.
@@ -44,6 +47,11 @@ impl Harness {
     /// Whether the user has said what must hold.
     pub fn has_check(&self) -> bool {
         self.has_verify || self.once.is_some()
+    }
+
+    /// What a message calls the program that works for all copies.
+    pub fn server_name(&self) -> &'static str {
+        if self.has_worker { "worker" } else { "web server" }
     }
 
     /// Whether runs may share data outside Redis, so that only one can go on at a time.

@@ -164,6 +164,8 @@ pub enum Refusal {
     NoRequest,
     /// It has neither connected nor ended.
     NeverConnects,
+    /// A command does not wait for the job that it queues: that of `--other`, if this is true.
+    NoWaitForJob(bool),
     /// No lock was recognised, and no lines show work that a second copy could wait for.
     NoLock,
     /// No lock was recognised, and two copies cannot meet, for this reason.

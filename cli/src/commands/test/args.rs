@@ -75,6 +75,10 @@ pub(super) struct Settings {
     #[arg(long, value_name = "COMMAND", value_parser = parse_command, help_heading = RACES)]
     pub(super) serve: Option<String>,
 
+    /// A shell command that starts a queue's worker; each copy queues a job, and waits for it
+    #[arg(long, value_name = "COMMAND", value_parser = parse_command, help_heading = RACES)]
+    pub(super) worker: Option<String>,
+
     /// Also remove the lock's key at each hold, to test fencing or idempotence
     #[arg(long, help_heading = RACES)]
     pub(super) lose_lock: bool,
@@ -135,6 +139,11 @@ impl Settings {
         self.timeout.unwrap_or(Duration::from_secs(300))
     }
 
+    /// The option that starts a program once for all runs.
+    pub(super) fn daemon_option(&self) -> Option<&'static str> {
+        self.serve.as_ref().map(|_| "--serve").or(self.worker.as_ref().map(|_| "--worker"))
+    }
+
     pub(super) fn harness(&self) -> Harness {
         let flags = [
             (Disturbance::LoseLock, self.lose_lock),
@@ -147,7 +156,8 @@ impl Settings {
             once: self.once.clone(),
             via: self.via.clone(),
             has_other: self.other.is_some(),
-            has_server: self.serve.is_some(),
+            has_server: self.daemon_option().is_some(),
+            has_worker: self.worker.is_some(),
             has_fixed_port: self.port.unwrap_or(0) != 0,
             disturbances: flags
                 .into_iter()
@@ -166,6 +176,7 @@ impl Settings {
             ("once", &self.once),
             ("other", &self.other),
             ("serve", &self.serve),
+            ("worker", &self.worker),
         ];
         let single = single.into_iter().filter_map(|(name, value)| Some((name, value.as_ref()?)));
         single.chain(self.via.iter().map(|variable| ("via", variable)))
@@ -185,10 +196,10 @@ impl Settings {
         ];
         let options = harness.disturbances.iter().map(|disturbance| disturbance.words().option);
         let needs_check = options.chain(self.copies.map(|_| "copies")).next();
-        if let Some((option, _)) =
-            not_for_servers.iter().find(|(_, is_given)| *is_given && harness.has_server)
+        if let Some(daemon) = self.daemon_option()
+            && let Some((option, _)) = not_for_servers.iter().find(|(_, is_given)| *is_given)
         {
-            Some(format!("--serve excludes {option}; leave one of them out"))
+            Some(format!("{daemon} excludes {option}; leave one of them out"))
         } else if self.lose_lock && self.service_time.is_some() {
             Some("--lose-lock excludes --for; test a single job of the service".to_owned())
         } else if let Some(option) = needs_check.filter(|_| !harness.has_check()) {
@@ -242,6 +253,7 @@ impl Settings {
             setup: self.setup.or(file.setup),
             other: self.other.or(file.other),
             serve: self.serve.or(file.serve),
+            worker: self.worker.or(file.worker),
             via: or(self.via, file.via),
             lose_lock: self.lose_lock || file.lose_lock,
             crash: self.crash || file.crash,

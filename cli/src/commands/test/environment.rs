@@ -10,6 +10,7 @@ use std::process::{Command, Stdio};
 use leasehold_adversary::{Endpoints, Harness, MAX_SCHEDULED_COPIES};
 use tempfile::TempDir;
 
+use super::hooks::Commands;
 use super::variables::{SPRING, expand, is_spring};
 use super::via::Address;
 use crate::servers::command;
@@ -50,13 +51,13 @@ fn free_port() -> io::Result<u16> {
 }
 
 impl Environment {
-    pub(super) fn new(harness: &Harness, variables: &[String]) -> io::Result<Environment> {
+    pub(super) fn new(harness: &Harness, commands: &Commands) -> io::Result<Environment> {
         let folder = tempfile::Builder::new().prefix("leasehold-").tempdir()?;
         Ok(Environment {
             folder,
             harness: harness.clone(),
-            variables: variables.to_vec(),
-            port: harness.has_server.then(free_port).transpose()?,
+            variables: commands.variables.clone(),
+            port: commands.serve.is_some().then(free_port).transpose()?,
         })
     }
 
@@ -76,8 +77,8 @@ impl Environment {
         File::create(self.path("logs").join(COPIES[copy]).with_extension("out"))
     }
 
-    pub(super) fn log_of_server(&self) -> io::Result<File> {
-        File::create(self.path("logs").join("server.log"))
+    pub(super) fn log_of_daemon(&self, name: &str) -> io::Result<File> {
+        File::create(self.path("logs").join(name).with_extension("log"))
     }
 
     /// Sets the variables that repeat what `command` has been given so far.
@@ -137,7 +138,7 @@ impl Environment {
     }
 }
 
-/// The folder itself stays, because it may be the working directory of the web server.
+/// The folder itself stays, because it may be the working directory of a web server or worker.
 fn empty(folder: &Path) -> io::Result<()> {
     fs::create_dir_all(folder)?;
     folder.read_dir()?.try_for_each(|entry| {

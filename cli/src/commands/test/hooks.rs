@@ -4,6 +4,7 @@ use std::io::{Read, Seek, SeekFrom};
 use std::time::Duration;
 
 use leasehold_adversary::{Endpoints, Verified};
+use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
 
 use super::environment::{Environment, Launch, shell};
@@ -24,8 +25,13 @@ pub(super) struct Commands {
     pub(super) verify: Option<String>,
     pub(super) other: Option<String>,
     pub(super) serve: Option<String>,
-    /// How long the first two may take, and the start of the last.
+    pub(super) worker: Option<String>,
+    /// Whether `--allow-server` covers every port of this machine.
+    pub(super) allows_any_port: bool,
+    /// How long `--setup` and `--verify` may take, and how long a server or worker may be idle while it starts.
     pub(super) limit: Duration,
+    /// How long such a start may take in all.
+    pub(super) start_limit: Duration,
     /// The names in the project file's `env`.
     pub(super) variables: Vec<String>,
 }
@@ -37,15 +43,15 @@ pub(super) struct Hooks<'a> {
 }
 
 impl Hooks<'_> {
-    /// Each command is added to `jobs` at its start, so that it is ended even if this is cancelled.
-    pub(super) async fn setup(&self, jobs: &mut Vec<Job>) -> Result<(), Failure> {
+    /// Each command is added to `jobs` at its start, so that it is ended even if this is cancelled. The error of one
+    /// that fails has the `rule`.
+    pub(super) async fn setup(&self, rule: &str, jobs: &mut Vec<Job>) -> Result<(), Failure> {
         let Some(line) = &self.commands.setup else { return Ok(()) };
         match self.run("setup", line, None, jobs).await? {
             (Some(0), _) => Ok(()),
-            (code, output) => Err(failure(
-                &format!("--setup ended with {}; it must succeed before every run", ending(code)),
-                &output,
-            )),
+            (code, output) => {
+                Err(failure(&format!("--setup ended with {}{rule}", ending(code)), &output))
+            }
         }
     }
 
@@ -97,12 +103,14 @@ impl Hooks<'_> {
         let limit = humantime::format_duration(self.commands.limit);
         match status {
             Ok(status) => Ok((status.code(), output)),
-            Err(_) => Err(failure(
-                &format!(
+            Err(_) => {
+                // The test may go on, if this was the `--setup` before a server's start.
+                jobs[index].send(Signal::KILL);
+                let text = format!(
                     "--{name} did not end within {limit}; let it exit by itself, or raise --timeout"
-                ),
-                &output,
-            )),
+                );
+                Err(failure(&text, &output))
+            }
         }
     }
 }
@@ -115,7 +123,7 @@ pub(super) fn ending(code: Option<i32>) -> String {
 pub(super) fn failure(text: &str, output: &[u8]) -> Failure {
     let lines: String =
         last_lines(output, LINES_IN_ERROR).iter().map(|line| format!("\n  | {line}")).collect();
-    Failure::Argument(format!(
+    Failure::Command(format!(
         "{text}{}{lines}",
         if lines.is_empty() { "" } else { ". Its output ends with:" }
     ))
@@ -125,6 +133,8 @@ fn last_lines(output: &[u8], count: usize) -> Vec<String> {
     let text = anstream::adapter::strip_str(&String::from_utf8_lossy(output)).to_string();
     // A line without its start could have half a secret.
     let whole = text.lines().skip(usize::from(output.len() >= TAIL));
+    // A progress bar ends its lines with a carriage return.
+    let whole = whole.flat_map(|line| line.split('\r'));
     let mut lines: Vec<String> =
         whole.filter(|line| !line.trim().is_empty()).map(str::to_owned).collect();
     lines.split_off(lines.len().saturating_sub(count))

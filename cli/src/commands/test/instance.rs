@@ -11,7 +11,7 @@ use std::time::Duration;
 use leasehold_adversary::{Control, CopyHandle};
 use rustix::process::Signal;
 use tokio::sync::mpsc::Sender;
-use tokio::time::{Instant, MissedTickBehavior, interval, interval_at};
+use tokio::time::{Instant, MissedTickBehavior, interval, interval_at, timeout};
 
 use super::environment::{COPIES, Environment, Launch};
 use super::load::{self, Load};
@@ -72,6 +72,12 @@ impl Instance {
     /// As a shell reports it.
     pub(super) fn exit_code(&self) -> Option<i32> {
         self.status?.code().or(self.status?.signal().map(|signal| 128 + signal))
+    }
+
+    /// After its run. Returns whether its command has ended by itself within `limit`, or was never started.
+    pub(super) async fn finishes(&mut self, limit: Duration) -> bool {
+        let Some(job) = &mut self.job else { return true };
+        timeout(limit, job.command_ended()).await.is_ok_and(|status| status.code().is_some())
     }
 
     fn send(&self, signal: Signal) {

@@ -1,10 +1,12 @@
 //! `leasehold test`: plays lock hazards against the user's program, on real servers.
 
 mod args;
+mod daemon;
 mod description;
 mod environment;
 mod hooks;
 mod instance;
+mod job_wait;
 mod json;
 mod live_output;
 mod load;
@@ -14,6 +16,7 @@ mod other_servers;
 mod page;
 mod plans;
 mod player;
+mod port;
 mod progress;
 mod project;
 mod race;
@@ -27,7 +30,6 @@ mod termination;
 mod text;
 mod variables;
 mod via;
-mod web_server;
 mod worker;
 
 use std::path::PathBuf;

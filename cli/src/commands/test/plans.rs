@@ -39,11 +39,18 @@ impl SavedPlan {
             Some(other) if usize::from(other) != nodes => {
                 format!("--nodes {other} differs from the plan, which has {nodes}; leave it out")
             }
-            _ if settings.copies.is_some_and(|other| usize::from(other) != copies) && self.file.hazard.is_users_check() => {
-                format!("the plan has {copies} copies, unlike --copies; give that number, or leave it out")
+            _ if settings.copies.is_some_and(|other| usize::from(other) != copies)
+                && self.file.hazard.is_users_check() =>
+            {
+                format!(
+                    "the plan has {copies} copies, unlike --copies; give that number, or leave it out"
+                )
             }
-            _ if settings.serve.is_some() && disturbance == Some(Disturbance::Crash) => {
-                "the plan kills a copy, which --serve excludes; replay it with the options of its test".to_owned()
+            _ if settings.daemon_option().is_some() && disturbance == Some(Disturbance::Crash) => {
+                let option = settings.daemon_option().unwrap_or_default();
+                format!(
+                    "the plan kills a copy, which {option} excludes; replay it with the options of its test"
+                )
             }
             _ if copies > settings.jobs() && !self.file.hazard.is_users_check() => {
                 let option = settings

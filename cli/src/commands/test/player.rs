@@ -1,4 +1,4 @@
-//! Starts a worker process for each run, or one for all runs of a web server.
+//! Starts a worker process for each run, or one for all runs of `--serve` and `--worker`.
 
 use std::io::{self, BufRead, BufReader, Write};
 use std::process::{Child, Stdio};
@@ -37,7 +37,7 @@ pub(super) struct Workers<'a> {
     /// The first checked run is the first with `--other` and `--verify`, so it is watched too.
     has_checked: AtomicBool,
     progress: Display,
-    /// The one with the web server, between two runs.
+    /// The one with the programs of `--serve` and `--worker`, between two runs.
     idle: Mutex<Option<Worker>>,
 }
 
@@ -203,7 +203,7 @@ impl Player for Workers<'_> {
             Some(Message::Invalid(text)) => {
                 let lines: Vec<String> =
                     text.lines().map(|line| format!("{:.500}", masked_line(line))).collect();
-                Err(Failure::Argument(lines.join("\n")))
+                Err(Failure::Command(lines.join("\n")))
             }
             Some(Message::Started) | None => {
                 let status = worker.child.wait().map_err(system)?;

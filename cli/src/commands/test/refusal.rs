@@ -74,6 +74,8 @@ impl Summary<'_> {
                 let limit = humantime::format_duration(self.test.settings.timeout());
                 let advice = if settings.service_time.is_some() {
                     "raise --timeout"
+                } else if settings.worker.is_some() {
+                    "let the worker take jobs from the queue that the command uses, or raise --timeout"
                 } else {
                     "if it never exits, add --for 10s; otherwise raise --timeout"
                 };
@@ -106,6 +108,15 @@ impl Summary<'_> {
                         "the undisturbed run did not end within {limit}, and never connected to the servers"
                     ),
                     "connect to $REDIS_URL, or name the program's port with --port; let the command send a web server its request",
+                ));
+            }
+            Refusal::NoWaitForJob(is_other) => {
+                let command = if *is_other { "the command of --other" } else { "the command" };
+                return Some((
+                    format!(
+                        "{command} does not wait for its job: it succeeded while the worker was stopped"
+                    ),
+                    "let it queue a job and wait until that is done, as by waiting for its result or polling its status",
                 ));
             }
             Refusal::NoLock if is_named => (

@@ -11,13 +11,14 @@ use leasehold_world::counted;
 use super::args::{Settings, TestArgs};
 use super::hooks::Commands;
 use super::plans::{self, SavedPlan};
+use super::port::THIS_MACHINE;
 use super::project::{Project, suggestion};
 use super::server;
 use super::variables::RESERVED;
 use super::via::Address;
 use crate::exit::Failure;
 
-/// For `--setup`, `--verify` and the start of `--serve`, unless `--timeout` is given.
+/// For `--setup`, `--verify` and an idle start of `--serve` or `--worker`, unless `--timeout` is given.
 const HOOK_LIMIT: Duration = Duration::from_secs(60);
 
 /// A command that is learned once, and then disturbed.
@@ -114,14 +115,18 @@ impl Test {
     }
 
     pub(super) fn commands(&self) -> Commands {
-        let Settings { setup, verify, other, serve, timeout, .. } = self.settings.clone();
+        let Settings { setup, verify, other, serve, worker, allow_server, timeout, .. } =
+            self.settings.clone();
         Commands {
             setup,
             verify,
             other,
             serve,
+            worker,
+            allows_any_port: allow_server.iter().any(|it| THIS_MACHINE.contains(&it.as_str())),
             variables: self.variables.keys().cloned().collect(),
             limit: timeout.unwrap_or(HOOK_LIMIT),
+            start_limit: self.settings.timeout(),
         }
     }
 
@@ -159,7 +164,8 @@ impl Test {
             plan.check_fits(&self.settings)?;
             let nodes = Some(plan.file.nodes as u16);
             let work = self.settings.work.clone().or(plan.file.work.clone());
-            let saved_time = plan.file.service_time.filter(|_| self.settings.serve.is_none());
+            let saved_time =
+                plan.file.service_time.filter(|_| self.settings.daemon_option().is_none());
             let service_time = self.settings.service_time.or(saved_time);
             let has_more = plan.file.hazard.is_users_check() && plan.file.copies > 2;
             let copies = self.settings.copies.or(has_more.then_some(plan.file.copies as u8));

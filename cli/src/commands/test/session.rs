@@ -1,4 +1,4 @@
-//! What a worker does for each run: it resets the data, runs the copies, and has the data checked.
+//! What happens in each run: the data is reset, the copies run, and the data is checked.
 
 use std::ffi::OsString;
 use std::io;
@@ -11,10 +11,13 @@ use rustix::process::Signal;
 use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_local;
 
+use super::daemon::{Daemon, Kind};
 use super::environment::{Environment, shell};
 use super::hooks::{Commands, Hooks};
 use super::instance::Instance;
-use super::web_server::WebServer;
+use super::job_wait::{self, Times};
+use super::load;
+use super::port::Port;
 use super::worker::{Message, send, system};
 use crate::exit::Failure;
 use crate::servers::command;
@@ -22,19 +25,22 @@ use crate::servers::job::Job;
 
 /// The time between SIGTERM and SIGKILL.
 const GRACE: Duration = Duration::from_millis(300);
-/// How long a web server gets for the requests that a run has left unfinished, once their locks are free.
+/// How long a web server or worker gets for what a run has left unfinished, once its locks are free.
 const DRAINING: Duration = Duration::from_millis(300);
+/// How long a copy may wait for its job after its run has ended. Starting the worker again takes about as long.
+const FINISHING: Duration = Duration::from_secs(2);
+const MUST_SUCCEED: &str = "; it must succeed before every run";
 
-/// The processes of a worker.
+/// The user's processes.
 pub(super) struct Session {
     command: Vec<OsString>,
     commands: Commands,
     environment: Rc<Environment>,
     /// Changes when the user ends the test.
     interruption: watch::Receiver<()>,
-    server: Option<WebServer>,
+    daemons: Vec<Daemon>,
     copies: Vec<Instance>,
-    /// Those of `--setup` and `--verify`.
+    /// Those of `--setup` and `--verify`, and copies that run outside a run.
     hooks: Vec<Job>,
     /// Whether the last run has ended before its copies.
     was_cut_short: bool,
@@ -47,14 +53,14 @@ impl Session {
         order: &Order,
         interruption: watch::Receiver<()>,
     ) -> Result<Session, Failure> {
-        let environment = Environment::new(&order.harness, &commands.variables)
+        let environment = Environment::new(&order.harness, &commands)
             .map_err(system("creating a temporary directory"))?;
         Ok(Session {
             command: command.to_vec(),
             commands,
             environment: Rc::new(environment),
             interruption,
-            server: None,
+            daemons: Vec::new(),
             copies: Vec::new(),
             hooks: Vec::new(),
             was_cut_short: false,
@@ -95,22 +101,81 @@ impl Session {
         )
     }
 
-    /// Returns whether `--verify` passes already, if the order asks for that.
-    async fn prepare(&mut self, runtime: &Runtime, order: &Order) -> Result<Option<bool>, Failure> {
-        if let (Some(line), Some(port)) = (self.commands.serve.clone(), self.environment.port) {
-            if std::mem::take(&mut self.was_cut_short) {
-                runtime.flush().await?;
-                tokio::time::sleep(DRAINING).await;
+    fn port(&self) -> Option<Port> {
+        let allows_any_owner = self.commands.allows_any_port;
+        self.environment.port.map(|number| Port { number, allows_any_owner })
+    }
+
+    fn daemon(&mut self, kind: Kind) -> Option<&mut Daemon> {
+        self.daemons.iter_mut().find(|daemon| daemon.kind == kind)
+    }
+
+    /// Starts the server and the worker, unless they run. A fault may have crashed them.
+    async fn start_daemons(&mut self, runtime: &Runtime) -> Result<(), Failure> {
+        self.daemons.retain_mut(|daemon| daemon.job.is_running());
+        let serve = self.commands.serve.clone().filter(|_| self.daemon(Kind::Server).is_none());
+        let worker = self.commands.worker.clone().filter(|_| self.daemon(Kind::Worker).is_none());
+        if serve.is_none() && worker.is_none() {
+            return Ok(());
+        }
+        let server = serve.zip(self.port());
+        let reserved = server.as_ref().map(|(_, port)| port.reserve()).transpose()?;
+        runtime.flush().await?;
+        // They may need its data, but it may also need their API.
+        let early_setup = self.reset(runtime, "").await;
+        drop(reserved);
+        let started = async {
+            if let Some((line, port)) = server {
+                self.start(Kind::Server, &line, runtime, async |job| port.is_open(job).await)
+                    .await?;
             }
-            // A fault may have crashed it.
-            if !self.server.as_mut().is_some_and(|server| server.job.is_running()) {
-                self.reset(runtime).await?;
-                let server = WebServer::start(&line, &self.environment, runtime.endpoints())?;
-                self.server.insert(server).await_port(port, self.commands.limit).await?;
+            if let Some(line) = worker {
+                let before = runtime.clients();
+                self.start(Kind::Worker, &line, runtime, async |_| Ok(runtime.clients() > before))
+                    .await?;
             }
+            Ok(())
+        };
+        match (started.await, early_setup) {
+            (Err(Failure::Command(text)), Err(earlier)) => {
+                Err(Failure::Command(format!("{text}\nBefore its start, {earlier}")))
+            }
+            (result, _) => result,
+        }
+    }
+
+    async fn start(
+        &mut self,
+        kind: Kind,
+        line: &str,
+        runtime: &Runtime,
+        is_ready: impl AsyncFn(&Job) -> Result<bool, String>,
+    ) -> Result<(), Failure> {
+        let index = self.daemons.len();
+        self.daemons.push(Daemon::start(kind, line, &self.environment, runtime.endpoints())?);
+        self.daemons[index].await_start(&self.commands, is_ready).await
+    }
+
+    /// Brings the programs and the data to the state in which each run begins.
+    async fn restore(&mut self, runtime: &Runtime) -> Result<(), Failure> {
+        if std::mem::take(&mut self.was_cut_short) && !self.daemons.is_empty() {
+            runtime.flush().await?;
+            tokio::time::sleep(DRAINING).await;
+        }
+        self.start_daemons(runtime).await?;
+        // A server closes its port while it reloads.
+        if let (Some(port), Some(server)) = (self.port(), self.daemon(Kind::Server)) {
+            port.check_owner(&server.job).map_err(|text| server.failure(&text))?;
+        }
+        if !self.daemons.is_empty() {
             runtime.flush().await?;
         }
-        self.reset(runtime).await?;
+        self.reset(runtime, MUST_SUCCEED).await
+    }
+
+    /// Returns whether `--verify` passes already, if the order asks for that.
+    async fn prepare(&mut self, runtime: &Runtime, order: &Order) -> Result<Option<bool>, Failure> {
+        self.restore(runtime).await?;
         if !order.verifies_first() {
             return Ok(None);
         }
@@ -122,22 +187,22 @@ impl Session {
         };
         // A check may create what it looks for.
         runtime.flush().await?;
-        self.reset(runtime).await?;
+        self.reset(runtime, MUST_SUCCEED).await?;
         Ok(Some(verified.code == 0))
     }
 
-    async fn reset(&mut self, runtime: &Runtime) -> Result<(), Failure> {
+    async fn reset(&mut self, runtime: &Runtime, rule: &str) -> Result<(), Failure> {
         self.environment.clear().map_err(system("emptying $LEASEHOLD_STATE"))?;
         let (hooks, jobs) = self.hooks(runtime);
-        hooks.setup(jobs).await
+        hooks.setup(rule, jobs).await
     }
 
     async fn run_copies(&mut self, runtime: &mut Runtime, order: &Order) -> Result<(), Failure> {
         let handles = runtime.begin(order).await?;
-        if let Some(server) = &self.server {
-            let file =
-                self.environment.log_of_server().map_err(system("creating a temporary file"))?;
-            server.report_to(Some((handles[0].for_server(), file)));
+        for daemon in &mut self.daemons {
+            let file = self.environment.log_of_daemon(daemon.kind.name());
+            let file = file.map_err(system("creating a temporary file"))?;
+            daemon.report_to(Some((handles[0].for_server(), file)));
         }
         // While it is learned, a program may be waiting for a download.
         let may_idle = order.play.is_some() && !order.harness.takes_turns();
@@ -166,11 +231,11 @@ impl Session {
             }
             Ok(())
         });
-        let server = self.server.as_ref().filter(|_| order.is_checked());
+        let needs_daemons = order.is_checked() || order.play.is_none();
         tokio::select! {
             result = &mut ended => return result,
-            Some(()) = async { server?.report_load().await } => {}
-            _ = self.interruption.changed() => runtime.interrupt(),
+            () = watch_daemons(&mut self.daemons, order), if needs_daemons => runtime.end(End::CutOff),
+            _ = self.interruption.changed() => runtime.end(End::Interrupted),
         }
         ended.await
     }
@@ -183,19 +248,25 @@ impl Session {
     ) -> Result<(), Failure> {
         let is_complete = order.is_checked() && log.end == End::Decided;
         self.was_cut_short = !is_complete && !matches!(log.end, End::Exited(_));
-        if is_complete || self.server.is_some() {
-            for job in self.copies.iter_mut().filter_map(|copy| copy.job.as_mut()) {
-                stop(job).await?;
-            }
-        }
-        if let Some(server) = &mut self.server {
-            server.report_to(None);
+        for daemon in &mut self.daemons {
+            daemon.report_to(None);
             // One that needs a pose is started again, and judged then.
             let may_need_pose =
                 order.may_need_pose() && !log.has_succeeded() && log.expects().is_some();
             if order.play.is_none() && !may_need_pose || order.is_checked() {
-                server.check_running().await?;
+                daemon.check_running().await?;
             }
+        }
+        if self.commands.worker.is_some() {
+            self.finish_jobs().await?;
+        }
+        if is_complete || !self.daemons.is_empty() {
+            for job in self.copies.iter_mut().filter_map(|copy| copy.job.as_mut()) {
+                stop(job).await?;
+            }
+        }
+        if order.is_first && log.has_succeeded() && self.commands.worker.is_some() {
+            log.leaves_its_job = self.copy_that_leaves_its_job(runtime, order).await?;
         }
         if is_complete {
             let exits: Vec<String> = self
@@ -210,19 +281,97 @@ impl Session {
         Ok(())
     }
 
+    /// A job that no copy has waited for could go on in the next run, so it ends with its worker.
+    async fn finish_jobs(&mut self) -> Result<(), Failure> {
+        for copy in &mut self.copies {
+            if !copy.finishes(FINISHING).await {
+                return self.stop_worker().await;
+            }
+        }
+        Ok(())
+    }
+
+    async fn stop_worker(&mut self) -> Result<(), Failure> {
+        let Some(worker) = self.daemon(Kind::Worker) else { return Ok(()) };
+        stop(&mut worker.job).await
+    }
+
+    /// See [`job_wait`].
+    async fn copy_that_leaves_its_job(
+        &mut self,
+        runtime: &Runtime,
+        order: &Order,
+    ) -> Result<Option<usize>, Failure> {
+        let limits = Times::at_most(Duration::from_micros(order.timeout as u64));
+        let other = self.commands.other.as_deref().map(shell);
+        for (copy, command) in [self.command.clone()].into_iter().chain(other).enumerate() {
+            // The run that follows reports a command that fails.
+            let Some(usual) = self.run_alone(&command, runtime, limits, false).await? else {
+                continue;
+            };
+            if self.run_alone(&command, runtime, usual.with_margin(), true).await?.is_some() {
+                return Ok(Some(copy));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns the times of a command that succeeds within the `limits`.
+    async fn run_alone(
+        &mut self,
+        command: &[OsString],
+        runtime: &Runtime,
+        limits: Times,
+        stops_worker: bool,
+    ) -> Result<Option<Times>, Failure> {
+        self.restore(runtime).await?;
+        // The worker may still be tidying up when the command ends.
+        self.was_cut_short = true;
+        let signal_worker = |daemons: &[Daemon], signal| {
+            let workers = daemons.iter().filter(|it| stops_worker && it.kind == Kind::Worker);
+            workers.for_each(|worker| worker.job.send(signal));
+        };
+        signal_worker(&self.daemons, Signal::STOP);
+        let index = self.hooks.len();
+        self.hooks.push(job_wait::start(command, &self.environment, runtime.endpoints())?);
+        let copy = &mut self.hooks[index];
+        let server = self.daemons.iter_mut().find(|daemon| daemon.kind == Kind::Server);
+        let ended = job_wait::await_end(copy, server, limits).await;
+        signal_worker(&self.daemons, Signal::CONT);
+        let has_finished =
+            job_wait::await_end(copy, None, Times::at_most(FINISHING)).await.is_some();
+        stop(copy).await?;
+        if !has_finished {
+            self.stop_worker().await?;
+        }
+        Ok(ended.filter(|(status, _)| status.success()).map(|(_, times)| times))
+    }
+
     /// Ends every child of this process. Call it once the runtime and its tasks are gone.
     pub(super) async fn close(mut self) -> Result<(), Failure> {
-        // Its handle would keep the Redis servers alive.
-        self.server.iter().for_each(|server| server.report_to(None));
+        // Their handles would keep the Redis servers alive.
+        self.daemons.iter_mut().for_each(|daemon| daemon.report_to(None));
         let copies = self.copies.iter_mut().filter_map(|copy| copy.job.as_mut());
         let mut result = Ok(());
-        for job in
-            copies.chain(self.server.as_mut().map(|server| &mut server.job)).chain(&mut self.hooks)
+        for job in copies
+            .chain(self.daemons.iter_mut().map(|daemon| &mut daemon.job))
+            .chain(&mut self.hooks)
         {
             job.claim_all_children();
             result = result.and(stop(job).await);
         }
         result
+    }
+}
+
+/// Tells a checked run how busy they are. Returns if the worker ends, since the copies would wait for it in vain.
+async fn watch_daemons(daemons: &mut [Daemon], order: &Order) {
+    if daemons.is_empty() {
+        return std::future::pending().await;
+    }
+    while daemons.iter_mut().all(|daemon| daemon.kind == Kind::Server || daemon.job.is_running()) {
+        daemons.iter_mut().filter(|_| order.is_checked()).for_each(Daemon::report_load);
+        tokio::time::sleep(load::INTERVAL).await;
     }
 }
 

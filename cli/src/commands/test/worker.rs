@@ -2,7 +2,7 @@
 //! which cleans up even if `test` itself is killed.
 //!
 //! It reads a [`Request`] as one line of JSON, and writes a [`Message`] in each line. The end of its
-//! input ends the run. With `--serve`, one worker has the web server, and plays all runs.
+//! input ends the run. With `--serve` or `--worker`, one such process has their programs, and plays all runs.
 
 use std::ffi::OsString;
 use std::io::{self, Write};
@@ -53,7 +53,7 @@ pub(crate) fn play_one_run(args: &RunArgs) -> ExitCode {
     });
     send(&match result {
         Ok(log) => Message::Ended(log),
-        Err(Failure::Argument(text)) => Message::Invalid(text),
+        Err(Failure::Argument(text) | Failure::Command(text)) => Message::Invalid(text),
         Err(failure) => Message::Failed(failure.to_string()),
     });
     ExitCode::SUCCESS

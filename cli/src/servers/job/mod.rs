@@ -115,6 +115,11 @@ impl Job {
         self.adopts_orphans || self.leads_group
     }
 
+    /// Whether the system lists the processes of the job.
+    pub(crate) fn lists_processes(&self) -> bool {
+        self.adopts_orphans
+    }
+
     /// The processes of the job, as far as the system lists them.
     pub(crate) fn processes(&self) -> Vec<Entry> {
         tree::descendants(|child| {

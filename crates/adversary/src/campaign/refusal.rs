@@ -11,6 +11,9 @@ const FAILURE_WORDS: [&str; 9] =
 
 /// What keeps any lock from being looked for.
 pub(super) fn of_runs(logs: &[Log]) -> Option<Refusal> {
+    if let Some(copy) = logs.iter().find_map(|log| log.leaves_its_job) {
+        return Some(Refusal::NoWaitForJob(copy > 0));
+    }
     // Some clients only ask whether the server is a cluster, and then use it as it is.
     let has_requests = logs.iter().any(Log::has_requests);
     let expected = logs.iter().find_map(Log::expects).filter(|_| !has_requests);

@@ -140,7 +140,7 @@ impl<P: Player> Campaign<'_, P> {
         self.runner.player.show(Progress::Done);
         results.posed_as = pose.map(|pose| pose.deployment);
         results.has_waited_for_replicas = first.has_waited_for_replicas;
-        if !first.has_succeeded() && !self.has_overrun(&first) {
+        if !first.has_succeeded() && !self.has_overrun(&first) || first.leaves_its_job.is_some() {
             return vec![first];
         }
         if !self.runner.is_serial() && first.has_succeeded() {

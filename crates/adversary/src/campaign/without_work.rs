@@ -46,7 +46,8 @@ impl<P: Player> Campaign<'_, P> {
 /// Drops the scenarios that would wait for a TTL or upset a web server, and gives all that is left out one reason.
 pub(super) fn restrict(agenda: &mut Agenda, harness: &Harness) {
     let left_out = if harness.has_server {
-        Outcome::not_checked("they need faults that a running web server does not get", "")
+        let server = harness.server_name();
+        Outcome::not_checked(format!("they need faults that a running {server} does not get"), "")
     } else {
         Outcome::not_checked("they need steps of work, which --work names", "")
     };

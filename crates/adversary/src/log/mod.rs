@@ -64,6 +64,8 @@ pub struct Log {
     pub are_keys_permanent: bool,
     /// Whether the proxy has confirmed a `WAIT`.
     pub has_waited_for_replicas: bool,
+    /// A copy whose command succeeds while the queue's worker is stopped. Only in the first run.
+    pub leaves_its_job: Option<usize>,
 }
 
 /// An event, with its time and its copy.

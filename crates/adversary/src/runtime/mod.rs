@@ -104,6 +104,7 @@ impl Runtime {
                 profile: RefCell::new(Some(Profile::default())),
                 logs_calls: Cell::new(false),
                 backend_connections: Cell::new(0),
+                clients: Cell::new(0),
                 nodes: Rc::clone(&driver.nodes),
                 seen: RefCell::default(),
                 epoch: Cell::new(0),
@@ -128,6 +129,11 @@ impl Runtime {
     /// Where the web server connects, and the commands before and after a run.
     pub fn endpoints(&self) -> &Endpoints {
         &self.proxies[0].1
+    }
+
+    /// How many connections to those endpoints have sent a request to Redis so far.
+    pub fn clients(&self) -> usize {
+        self.proxies[0].0.clients.get()
     }
 
     /// Sends a command to all servers.
@@ -211,13 +217,14 @@ impl Runtime {
     pub fn failed_without_pose(&self, order: &Order, text: &str) -> Option<Log> {
         let expected =
             self.driver.run.borrow().log.expects().filter(|it| *it != crate::Deployment::Tls)?;
-        let events = [(0, Event::Expects(expected)), (0, Event::Line(text.to_owned()))];
+        let lines = text.lines().map(|line| (0, Event::Line(line.to_owned())));
+        let events = [(0, Event::Expects(expected))].into_iter().chain(lines);
         order.may_need_pose().then(|| Log { end: End::Exited(None), ..Log::of(events) })
     }
 
     /// Ends the run, unless it has ended.
-    pub fn interrupt(&self) {
-        self.driver.update(|_, run| run.end(End::Interrupted));
+    pub fn end(&self, reason: End) {
+        self.driver.update(|_, run| run.end(reason));
     }
 
     /// What was seen. After the program's own end, requests that have reached the proxy still run.

@@ -38,6 +38,8 @@ pub(super) struct Proxy {
     pub(super) logs_calls: Cell<bool>,
     /// How many it has had to the servers of `--via`.
     pub(super) backend_connections: Cell<u32>,
+    /// How many connections to Redis have sent a request.
+    pub(super) clients: Cell<usize>,
     pub(super) nodes: Rc<Vec<Node>>,
     pub(super) seen: RefCell<Seen>,
     /// The start of the run, since 1970.

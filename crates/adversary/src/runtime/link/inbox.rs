@@ -25,6 +25,7 @@ pub(super) struct Inbox {
 pub(super) async fn read(proxy: Rc<Proxy>, inbox: Rc<Inbox>, mut client: OwnedReadHalf) {
     let mut reader = Reader::default();
     let mut bytes = vec![0; 1 << 14];
+    let mut has_sent = false;
     'connection: while let Ok(length @ 1..) = client.read(&mut bytes).await {
         reader.push(&bytes[..length]);
         while let Some(next) = reader.next(proxy.now()).transpose() {
@@ -34,6 +35,9 @@ pub(super) async fn read(proxy: Rc<Proxy>, inbox: Rc<Inbox>, mut client: OwnedRe
                 proxy.record(Event::Expects(deployment));
             }
             let Ok(mut received) = next else { break 'connection };
+            if !std::mem::replace(&mut has_sent, true) {
+                proxy.clients.set(proxy.clients.get() + 1);
+            }
             proxy.stand_in.adapt(&mut received);
             inbox.queue.borrow_mut().push_back(received);
         }

@@ -1,0 +1,173 @@
+//! The server of `--serve` and the queue worker of `--worker`. Each lives through all runs.
+
+use std::cell::RefCell;
+use std::fs::File;
+use std::io::Write;
+use std::rc::Rc;
+use std::time::Duration;
+
+use leasehold_adversary::{CopyHandle, Endpoints};
+use tokio::task::spawn_local;
+use tokio::time::sleep;
+
+use super::environment::{Environment, Launch, shell};
+use super::hooks::{Commands, TAIL, ending, failure};
+use super::load::{self, Load};
+use super::terminal::Terminal;
+use super::worker::system;
+use crate::exit::Failure;
+use crate::servers::job::Job;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    Server,
+    Worker,
+}
+
+impl Kind {
+    /// That of its log, and of its temporary folder.
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Kind::Server => "server",
+            Kind::Worker => "worker",
+        }
+    }
+
+    fn has_ended(self, end: &str) -> String {
+        match self {
+            Kind::Server => format!(
+                "--serve ended with {end}; it must listen on $LEASEHOLD_PORT until the test is over"
+            ),
+            Kind::Worker => format!(
+                "--worker ended with {end}; it must wait for jobs until the test is over, even \
+                 when Redis is emptied between runs"
+            ),
+        }
+    }
+
+    fn is_late(self, time: Duration) -> String {
+        let [time, longer] = [time, 2 * time].map(humantime::format_duration);
+        let problem = match self {
+            Kind::Server => format!(
+                "--serve did not listen on $LEASEHOLD_PORT within {time}; give it that port, in \
+                 single quotes"
+            ),
+            Kind::Worker => format!(
+                "--worker sent no request to Redis within {time}; let it connect to $REDIS_URL"
+            ),
+        };
+        format!("{problem}, or give it more time with --timeout {longer}")
+    }
+}
+
+pub(super) struct Daemon {
+    pub(super) kind: Kind,
+    pub(super) job: Job,
+    load: Load,
+    output: Rc<RefCell<Output>>,
+}
+
+#[derive(Default)]
+struct Output {
+    /// For an error message.
+    tail: Vec<u8>,
+    is_new: bool,
+    /// Where it goes during a run.
+    run: Option<(CopyHandle, File)>,
+}
+
+impl Daemon {
+    pub(super) fn start(
+        kind: Kind,
+        line: &str,
+        environment: &Environment,
+        endpoints: &Endpoints,
+    ) -> Result<Daemon, Failure> {
+        let terminal = Terminal::open().map_err(system("opening a pseudo-terminal"))?;
+        let launch = Launch {
+            name: kind.name(),
+            command: &shell(line),
+            endpoints,
+            output: &terminal.theirs,
+            exits: None,
+        };
+        let job = environment.start(&launch).map_err(system("starting a shell"))?;
+        let output = Rc::default();
+        spawn_local(read(terminal, Rc::clone(&output)));
+        Ok(Daemon { kind, job, load: Load::default(), output })
+    }
+
+    /// Waits until it `is_ready`, which may also return what stands in the way.
+    pub(super) async fn await_start(
+        &mut self,
+        commands: &Commands,
+        is_ready: impl AsyncFn(&Job) -> Result<bool, String>,
+    ) -> Result<(), Failure> {
+        let began = leasehold_rig::now();
+        // Time without a sign that it is still starting.
+        let mut idle = Duration::ZERO;
+        loop {
+            let before = leasehold_rig::now();
+            if is_ready(&self.job).await.map_err(|text| self.failure(&text))? {
+                return Ok(());
+            }
+            self.check_running().await?;
+            if idle > commands.limit || began.elapsed() > commands.start_limit {
+                let time = Duration::from_secs(began.elapsed().as_secs());
+                let time = time.max(commands.limit).min(commands.start_limit);
+                return Err(self.failure(&self.kind.is_late(time)));
+            }
+            sleep(load::INTERVAL).await;
+            idle += before.elapsed().saturating_sub(self.busy_time());
+            if std::mem::take(&mut self.output.borrow_mut().is_new) {
+                idle = Duration::ZERO;
+            }
+        }
+    }
+
+    pub(super) async fn check_running(&mut self) -> Result<(), Failure> {
+        if self.job.is_running() {
+            return Ok(());
+        }
+        // Its last words may be unread.
+        sleep(load::INTERVAL).await;
+        let end = ending(self.job.command_ended().await.code());
+        Err(self.failure(&self.kind.has_ended(&end)))
+    }
+
+    /// An error that quotes the end of its output.
+    pub(super) fn failure(&self, text: &str) -> Failure {
+        failure(text, &self.output.borrow().tail)
+    }
+
+    /// See [`Load::busy_time`].
+    pub(super) fn busy_time(&mut self) -> Duration {
+        self.load.busy_time(&self.job)
+    }
+
+    /// Tells the run how busy it has been since the last call.
+    pub(super) fn report_load(&mut self) {
+        let time = self.busy_time();
+        self.output.borrow().run.iter().for_each(|(handle, _)| handle.was_busy(time));
+    }
+
+    /// From now on, its output and its load belong to this run, or to none.
+    pub(super) fn report_to(&mut self, run: Option<(CopyHandle, File)>) {
+        self.load = Load::default();
+        self.output.borrow_mut().run = run;
+    }
+}
+
+async fn read(terminal: Terminal, output: Rc<RefCell<Output>>) {
+    while let Ok(bytes) = terminal.read().await {
+        let Output { tail, is_new, run } = &mut *output.borrow_mut();
+        *is_new = true;
+        tail.extend_from_slice(&bytes);
+        tail.drain(..tail.len().saturating_sub(TAIL));
+        if let Some((handle, file)) = run {
+            handle.output(&bytes);
+            // On a full disk, the next run fails to begin.
+            let _ = file.write_all(&bytes);
+        }
+    }
+}
