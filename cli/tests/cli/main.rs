@@ -91,6 +91,8 @@ mod test_secrets;
 mod test_services;
 #[cfg(all(feature = "servers", target_os = "linux"))]
 mod test_traffic;
+#[cfg(all(feature = "servers", target_os = "linux"))]
+mod test_workers;
 mod validate;
 #[cfg(feature = "servers")]
 mod validate_nodes;

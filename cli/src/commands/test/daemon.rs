@@ -45,8 +45,9 @@ impl Kind {
         }
     }
 
-    fn is_late(self, time: Duration) -> String {
-        let [time, longer] = [time, 2 * time].map(humantime::format_duration);
+    fn is_late(self, time: Duration, limit: Duration) -> String {
+        let time = humantime::format_duration(time);
+        let longer = humantime::format_duration(2 * limit).to_string().replace(' ', "");
         let problem = match self {
             Kind::Server => format!(
                 "--serve did not listen on $LEASEHOLD_PORT within {time}; give it that port, in \
@@ -115,7 +116,7 @@ impl Daemon {
             if idle > commands.limit || began.elapsed() > commands.start_limit {
                 let time = Duration::from_secs(began.elapsed().as_secs());
                 let time = time.max(commands.limit).min(commands.start_limit);
-                return Err(self.failure(&self.kind.is_late(time)));
+                return Err(self.failure(&self.kind.is_late(time, commands.start_limit)));
             }
             sleep(load::INTERVAL).await;
             idle += before.elapsed().saturating_sub(self.busy_time());

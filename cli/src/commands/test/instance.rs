@@ -74,10 +74,10 @@ impl Instance {
         self.status?.code().or(self.status?.signal().map(|signal| 128 + signal))
     }
 
-    /// After its run. Returns whether its command has ended by itself within `limit`, or was never started.
-    pub(super) async fn finishes(&mut self, limit: Duration) -> bool {
+    /// After its run. Returns whether its command has succeeded within `limit`, or was never started.
+    pub(super) async fn succeeds(&mut self, limit: Duration) -> bool {
         let Some(job) = &mut self.job else { return true };
-        timeout(limit, job.command_ended()).await.is_ok_and(|status| status.code().is_some())
+        timeout(limit, job.command_ended()).await.is_ok_and(|status| status.success())
     }
 
     fn send(&self, signal: Signal) {

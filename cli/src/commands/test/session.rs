@@ -257,9 +257,7 @@ impl Session {
                 daemon.check_running().await?;
             }
         }
-        if self.commands.worker.is_some() {
-            self.finish_jobs().await?;
-        }
+        let may_have_open_job = self.commands.worker.is_some() && !self.copies_succeed().await;
         if is_complete || !self.daemons.is_empty() {
             for job in self.copies.iter_mut().filter_map(|copy| copy.job.as_mut()) {
                 stop(job).await?;
@@ -278,17 +276,21 @@ impl Session {
             let (hooks, jobs) = self.hooks(runtime);
             log.verified = hooks.verify(&exits.join(" "), jobs).await?;
         }
+        // Such a job could go on in the next run.
+        if may_have_open_job {
+            self.stop_worker().await?;
+        }
         Ok(())
     }
 
-    /// A job that no copy has waited for could go on in the next run, so it ends with its worker.
-    async fn finish_jobs(&mut self) -> Result<(), Failure> {
+    /// Only that shows that their jobs are done. A copy that fails may have given up waiting.
+    async fn copies_succeed(&mut self) -> bool {
         for copy in &mut self.copies {
-            if !copy.finishes(FINISHING).await {
-                return self.stop_worker().await;
+            if !copy.succeeds(FINISHING).await {
+                return false;
             }
         }
-        Ok(())
+        true
     }
 
     async fn stop_worker(&mut self) -> Result<(), Failure> {
@@ -338,10 +340,9 @@ impl Session {
         let server = self.daemons.iter_mut().find(|daemon| daemon.kind == Kind::Server);
         let ended = job_wait::await_end(copy, server, limits).await;
         signal_worker(&self.daemons, Signal::CONT);
-        let has_finished =
-            job_wait::await_end(copy, None, Times::at_most(FINISHING)).await.is_some();
+        let finished = job_wait::await_end(copy, None, Times::at_most(FINISHING)).await;
         stop(copy).await?;
-        if !has_finished {
+        if !finished.is_some_and(|(status, _)| status.success()) {
             self.stop_worker().await?;
         }
         Ok(ended.filter(|(status, _)| status.success()).map(|(_, times)| times))
