@@ -6,7 +6,6 @@ mod description;
 mod environment;
 mod hooks;
 mod instance;
-mod job_wait;
 mod json;
 mod live_output;
 mod load;

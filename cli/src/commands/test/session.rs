@@ -1,5 +1,8 @@
 //! What happens in each run: the data is reset, the copies run, and the data is checked.
 
+mod daemons;
+mod job_wait;
+
 use std::ffi::OsString;
 use std::io;
 use std::pin::pin;
@@ -15,13 +18,11 @@ use super::daemon::{Daemon, Kind};
 use super::environment::{Environment, shell};
 use super::hooks::{Commands, Hooks};
 use super::instance::Instance;
-use super::job_wait::{self, Times};
-use super::load;
-use super::port::Port;
 use super::worker::{Message, send, system};
 use crate::exit::Failure;
 use crate::servers::command;
 use crate::servers::job::Job;
+use daemons::watch_daemons;
 
 /// The time between SIGTERM and SIGKILL.
 const GRACE: Duration = Duration::from_millis(300);
@@ -99,61 +100,6 @@ impl Session {
             Hooks { commands: &self.commands, environment: &self.environment, endpoints },
             &mut self.hooks,
         )
-    }
-
-    fn port(&self) -> Option<Port> {
-        let allows_any_owner = self.commands.allows_any_port;
-        self.environment.port.map(|number| Port { number, allows_any_owner })
-    }
-
-    fn daemon(&mut self, kind: Kind) -> Option<&mut Daemon> {
-        self.daemons.iter_mut().find(|daemon| daemon.kind == kind)
-    }
-
-    /// Starts the server and the worker, unless they run. A fault may have crashed them.
-    async fn start_daemons(&mut self, runtime: &Runtime) -> Result<(), Failure> {
-        self.daemons.retain_mut(|daemon| daemon.job.is_running());
-        let serve = self.commands.serve.clone().filter(|_| self.daemon(Kind::Server).is_none());
-        let worker = self.commands.worker.clone().filter(|_| self.daemon(Kind::Worker).is_none());
-        if serve.is_none() && worker.is_none() {
-            return Ok(());
-        }
-        let server = serve.zip(self.port());
-        let reserved = server.as_ref().map(|(_, port)| port.reserve()).transpose()?;
-        runtime.flush().await?;
-        // They may need its data, but it may also need their API.
-        let early_setup = self.reset(runtime, "").await;
-        drop(reserved);
-        let started = async {
-            if let Some((line, port)) = server {
-                self.start(Kind::Server, &line, runtime, async |job| port.is_open(job).await)
-                    .await?;
-            }
-            if let Some(line) = worker {
-                let before = runtime.clients();
-                self.start(Kind::Worker, &line, runtime, async |_| Ok(runtime.clients() > before))
-                    .await?;
-            }
-            Ok(())
-        };
-        match (started.await, early_setup) {
-            (Err(Failure::Command(text)), Err(earlier)) => {
-                Err(Failure::Command(format!("{text}\nBefore its start, {earlier}")))
-            }
-            (result, _) => result,
-        }
-    }
-
-    async fn start(
-        &mut self,
-        kind: Kind,
-        line: &str,
-        runtime: &Runtime,
-        is_ready: impl AsyncFn(&Job) -> Result<bool, String>,
-    ) -> Result<(), Failure> {
-        let index = self.daemons.len();
-        self.daemons.push(Daemon::start(kind, line, &self.environment, runtime.endpoints())?);
-        self.daemons[index].await_start(&self.commands, is_ready).await
     }
 
     /// Brings the programs and the data to the state in which each run begins.
@@ -293,61 +239,6 @@ impl Session {
         true
     }
 
-    async fn stop_worker(&mut self) -> Result<(), Failure> {
-        let Some(worker) = self.daemon(Kind::Worker) else { return Ok(()) };
-        stop(&mut worker.job).await
-    }
-
-    /// See [`job_wait`].
-    async fn copy_that_leaves_its_job(
-        &mut self,
-        runtime: &Runtime,
-        order: &Order,
-    ) -> Result<Option<usize>, Failure> {
-        let limits = Times::at_most(Duration::from_micros(order.timeout as u64));
-        let other = self.commands.other.as_deref().map(shell);
-        for (copy, command) in [self.command.clone()].into_iter().chain(other).enumerate() {
-            // The run that follows reports a command that fails.
-            let Some(usual) = self.run_alone(&command, runtime, limits, false).await? else {
-                continue;
-            };
-            if self.run_alone(&command, runtime, usual.with_margin(), true).await?.is_some() {
-                return Ok(Some(copy));
-            }
-        }
-        Ok(None)
-    }
-
-    /// Returns the times of a command that succeeds within the `limits`.
-    async fn run_alone(
-        &mut self,
-        command: &[OsString],
-        runtime: &Runtime,
-        limits: Times,
-        stops_worker: bool,
-    ) -> Result<Option<Times>, Failure> {
-        self.restore(runtime).await?;
-        // The worker may still be tidying up when the command ends.
-        self.was_cut_short = true;
-        let signal_worker = |daemons: &[Daemon], signal| {
-            let workers = daemons.iter().filter(|it| stops_worker && it.kind == Kind::Worker);
-            workers.for_each(|worker| worker.job.send(signal));
-        };
-        signal_worker(&self.daemons, Signal::STOP);
-        let index = self.hooks.len();
-        self.hooks.push(job_wait::start(command, &self.environment, runtime.endpoints())?);
-        let copy = &mut self.hooks[index];
-        let server = self.daemons.iter_mut().find(|daemon| daemon.kind == Kind::Server);
-        let ended = job_wait::await_end(copy, server, limits).await;
-        signal_worker(&self.daemons, Signal::CONT);
-        let finished = job_wait::await_end(copy, None, Times::at_most(FINISHING)).await;
-        stop(copy).await?;
-        if !finished.is_some_and(|(status, _)| status.success()) {
-            self.stop_worker().await?;
-        }
-        Ok(ended.filter(|(status, _)| status.success()).map(|(_, times)| times))
-    }
-
     /// Ends every child of this process. Call it once the runtime and its tasks are gone.
     pub(super) async fn close(mut self) -> Result<(), Failure> {
         // Their handles would keep the Redis servers alive.
@@ -362,17 +253,6 @@ impl Session {
             result = result.and(stop(job).await);
         }
         result
-    }
-}
-
-/// Tells a checked run how busy they are. Returns if the worker ends, since the copies would wait for it in vain.
-async fn watch_daemons(daemons: &mut [Daemon], order: &Order) {
-    if daemons.is_empty() {
-        return std::future::pending().await;
-    }
-    while daemons.iter_mut().all(|daemon| daemon.kind == Kind::Server || daemon.job.is_running()) {
-        daemons.iter_mut().filter(|_| order.is_checked()).for_each(Daemon::report_load);
-        tokio::time::sleep(load::INTERVAL).await;
     }
 }
 
