@@ -193,3 +193,42 @@ fn a_service_on_another_redis_is_ended_when_its_time_is_up() {
     assert!(stdout.starts_with("Nothing checked: the service used another Redis"), "{stdout}");
     assert_eq!(project.runs().len(), 1);
 }
+
+#[test]
+fn a_host_and_a_port_in_two_variables_get_one_proxy() {
+    let project = Project::new();
+    let port = project.server.local_addr().unwrap().port().to_string();
+    let file = format!(
+        "version = 1\n[test.job]\ncommand = 'true'\n[test.job.env]\nDB_HOST = '127.0.0.1'\nDB_PORT = {port}\n\
+         DATABASE_URL = 'mysql://${{DB_HOST}}:${{DB_PORT}}/shop'"
+    );
+    fs::write(project.folder.path().join("leasehold.toml"), file).unwrap();
+    let seen = |name: &str| fs::read_to_string(project.folder.path().join(name)).unwrap();
+    for via in [&["--via", "DB_HOST"][..], &["--via", "DB_PORT", "--via", "DB_HOST"]] {
+        let options = [&["job", "--setup", "echo $DB_PORT $DATABASE_URL >setup"], via].concat();
+        let mut test = project.test(&options, "echo $DB_PORT $DATABASE_URL >copy");
+        let Ended { stderr, .. } = test.output().unwrap().into();
+        assert_eq!(stderr, "");
+        let (copy, with_port) =
+            (seen("copy"), |port| format!("{port} mysql://127.0.0.1:{port}/shop\n"));
+        let (proxy, _) = copy.split_once(' ').unwrap();
+        assert_ne!(proxy, port);
+        assert_eq!((&copy, seen("setup")), (&with_port(proxy), with_port(&port)));
+    }
+}
+
+#[test]
+fn an_allowed_variable_that_does_not_exist_is_named() {
+    let project = Project::new();
+    let warnings = |value: &str| {
+        let mut test = project.test(&["--allow-server", value], "true");
+        test.env("DB_HOST", "shop_db").env("DB_PORT", "1");
+        Ended::from(test.output().unwrap()).stderr
+    };
+    let mistyped = warnings("DB_HOTS");
+    assert!(mistyped.contains("--allow-server DB_HOTS: neither the environment"), "{mistyped}");
+    assert!(!warnings("localhost").contains("taken for a host"));
+    for value in ["DB_HOST", "DB_PORT", "shop_db", "shop_db:1"] {
+        assert_eq!(warnings(value), "", "{value}");
+    }
+}

@@ -11,7 +11,7 @@ use leasehold_adversary::{Endpoints, Harness, MAX_SCHEDULED_COPIES};
 use tempfile::TempDir;
 
 use super::variables::{SPRING, expand, is_spring};
-use super::via::Address;
+use super::via::{self, Via};
 use crate::servers::command;
 use crate::servers::job::Job;
 
@@ -26,6 +26,8 @@ pub(super) struct Environment {
     harness: Harness,
     /// The names in the project file's `env`. This process has their values.
     variables: Vec<String>,
+    /// The servers of `--via`, in the order of their proxies.
+    via: Vec<Via>,
     /// That of the web server. Without one, each command gets a port of its own.
     pub(super) port: Option<u16>,
 }
@@ -52,10 +54,13 @@ fn free_port() -> io::Result<u16> {
 impl Environment {
     pub(super) fn new(harness: &Harness, variables: &[String]) -> io::Result<Environment> {
         let folder = tempfile::Builder::new().prefix("leasehold-").tempdir()?;
+        let inherited = via::inherited();
+        let via = harness.via.iter().map(|name| Via::find(name, &inherited));
         Ok(Environment {
             folder,
             harness: harness.clone(),
             variables: variables.to_vec(),
+            via: via.collect::<Result<_, _>>().map_err(io::Error::other)?,
             port: harness.has_server.then(free_port).transpose()?,
         })
     }
@@ -88,7 +93,7 @@ impl Environment {
         {
             Some((_, value)) => Some(value?.to_string_lossy().into_owned()),
             // `--setup` and `--verify` reach these servers directly.
-            None => std::env::var(self.harness.via.iter().find(|own| *own == name)?).ok(),
+            None => self.via.iter().find_map(|via| via.value_of(name)),
         };
         for (name, source) in SPRING {
             command.envs(value_in(command, source).map(|value| (name, value)));
@@ -123,11 +128,8 @@ impl Environment {
                 .env("LEASEHOLD_STATE", self.path("state"))
                 .env("LEASEHOLD_LOGS", self.path("logs"));
             command.envs(launch.exits.map(|exits| ("LEASEHOLD_EXITS", exits)));
-            for (variable, port) in self.harness.via.iter().zip(&endpoints.backends) {
-                let value = std::env::var(variable).unwrap_or_default();
-                command.envs(
-                    Address::find(&value).map(|address| (variable, address.redirected(*port))),
-                );
+            for (via, port) in self.via.iter().zip(&endpoints.backends) {
+                command.envs(via.redirected(*port));
             }
             self.derive_variables(command);
             command.env("NO_COLOR", "1").env("TERM", "dumb").stdin(Stdio::null());

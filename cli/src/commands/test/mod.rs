@@ -1,5 +1,6 @@
 //! `leasehold test`: plays lock hazards against the user's program, on real servers.
 
+mod address;
 mod args;
 mod description;
 mod environment;
@@ -80,6 +81,7 @@ pub(crate) fn run(args: &TestArgs) -> Result<ExitStatus, Failure> {
             .zip(&servers)
             .map(|(test, own)| OtherServers::configured(test, own))
             .collect();
+        other_servers::warn_of_unknown_variables(&others);
         others.iter().try_for_each(|others| consent.obtain(&others.found))?;
         let descriptions = Descriptions::check(&tests, &stop, args.quiet || args.json)?;
         let mut ended = Vec::new();

@@ -13,8 +13,7 @@ use super::hooks::Commands;
 use super::plans::{self, SavedPlan};
 use super::project::{Project, suggestion};
 use super::server;
-use super::variables::RESERVED;
-use super::via::Address;
+use super::via::{self, Via};
 use crate::exit::Failure;
 
 /// For `--setup`, `--verify` and the start of `--serve`, unless `--timeout` is given.
@@ -81,36 +80,14 @@ impl Test {
         })
     }
 
-    /// No error has the value, because it may have a login.
     fn backend(&self, variable: &str) -> Result<Backend, Failure> {
-        if variable.is_empty()
-            || !variable.chars().all(|letter| letter.is_alphanumeric() || "_.-".contains(letter))
-        {
-            return Err(Failure::Argument(
-                "--via takes the name of a variable, not its value; write --via \
-                 DATABASE_URL, without a $"
-                    .to_owned(),
-            ));
-        }
-        let invalid = |reason: &str| Failure::Argument(format!("--via {variable}: {reason}"));
-        if RESERVED.contains(&variable) {
-            return Err(invalid(
-                "`test` sets that variable, and always holds the messages of Redis; leave it out",
-            ));
-        }
-        let value = self.variables.get(variable).cloned().or_else(|| std::env::var(variable).ok());
-        let value = value.ok_or_else(|| {
-            invalid(
-                "the variable is not set; export it with the address of a server on this machine",
-            )
-        })?;
-        let addresses = Address::find(&value).and_then(|address| address.targets());
-        let rule = "the variable has no address on this machine; write a host and a \
-             port, as in 127.0.0.1:5432 or localhost:5432";
-        Ok(Backend {
-            variable: variable.to_owned(),
-            addresses: addresses.ok_or_else(|| invalid(rule))?,
-        })
+        let via = Via::find(variable, &self.environment()).map_err(Failure::Argument)?;
+        Ok(Backend { variable: variable.to_owned(), addresses: via.sockets })
+    }
+
+    /// The variables that its command inherits, and those of the project file.
+    fn environment(&self) -> BTreeMap<String, String> {
+        via::inherited().into_iter().chain(self.variables.clone()).collect()
     }
 
     pub(super) fn commands(&self) -> Commands {
@@ -196,6 +173,7 @@ pub(super) fn select(args: &TestArgs, project: Option<&Project>) -> Result<Vec<T
         if let Some(text) = test.settings.contradiction() {
             return Err(Failure::Argument(text));
         }
+        test.settings.via = via::one_for_each_server(&test.settings.via, &test.environment());
         if !args.command.is_empty() {
             test.command.clone_from(&args.command);
         }

@@ -7,7 +7,8 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use super::OtherServer;
-use super::address::{self, Wanted};
+use super::variable::{Wanted, in_variable};
+use crate::commands::test::address::pair;
 use crate::commands::test::selection::Test;
 use crate::commands::test::variables::{expand, is_replaced};
 use crate::exit::print_warning;
@@ -93,7 +94,7 @@ impl Source {
     /// `None` also if it refers to an address of the test.
     fn value(&self, name: &str) -> Option<String> {
         let value = expand(self.variables.get(name)?, |other| {
-            let own = self.variables.get(other).filter(|_| self.file.is_some() && other != name);
+            let own = self.variables.get(other).filter(|_| other != name);
             // With another port, the host of the test is that of the user's own server.
             let ours = if other.ends_with("HOST") { "127.0.0.1" } else { OURS };
             own.cloned().or_else(|| is_replaced(other).then(|| ours.to_owned()))
@@ -105,15 +106,17 @@ impl Source {
         self.variables.contains_key(name)
     }
 
+    /// For the variable of a port, that of its host. Any other stands for itself.
+    pub(super) fn host_of<'a>(&'a self, name: &'a str) -> &'a str {
+        pair::host_beside(name, &self.variables).unwrap_or(name)
+    }
+
     pub(super) fn servers_in(&self, name: &str, wanted: Wanted) -> Vec<OtherServer> {
-        let beside = name
-            .strip_suffix("HOST")
-            .map(|start| format!("{start}PORT"))
-            .filter(|name| self.has(name));
-        let port = beside.map_or(Some(String::new()), |name| self.value(&name));
+        let beside = pair::port_beside(name, &self.variables);
+        let port = beside.map_or(Some(String::new()), |name| self.value(name));
         let Some((value, port)) = self.value(name).zip(port) else { return Vec::new() };
-        let addresses = address::in_variable(name, &value, port.trim().parse().ok(), wanted);
-        let is_redis = name.contains("REDIS") || value.starts_with("redis");
+        let addresses = in_variable(name, &value, port.trim().parse().ok(), wanted);
+        let is_redis = name.to_uppercase().contains("REDIS") || value.starts_with("redis");
         let file = self.file.as_ref().map(|file| file.display().to_string());
         let server = |address| OtherServer {
             address,
@@ -141,5 +144,14 @@ mod tests {
         let source = Source { file: Some(".env".into()), variables: parse(text) };
         let found = Vec::from_iter(source.servers().map(|server| server.address.to_string()));
         assert_eq!(found, ["a:6379", "b:5672", "c:3307", "c:3306", "127.0.0.1:1"]);
+    }
+
+    #[test]
+    fn a_port_is_found_beside_its_host_in_any_case() {
+        let text = "POSTGRES_SERVER=a\nPOSTGRES_PORT=1\nRedis_Host=b\nREDIS_port=2\nredis_host=c\nredis_port=3";
+        let source = Source { file: Some(".env".into()), variables: parse(text) };
+        let found = source.servers().map(|server| (server.address.to_string(), server.is_redis));
+        let expected = [("a:1", false), ("b:2", true), ("c:3", true)];
+        assert_eq!(Vec::from_iter(found), expected.map(|(text, is_redis)| (text.into(), is_redis)));
     }
 }

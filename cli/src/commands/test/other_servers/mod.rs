@@ -2,11 +2,12 @@
 //!
 //! They are found in its variables before it starts, and among its connections in the first run. None is contacted.
 
-mod address;
 mod configured;
 mod question;
+mod variable;
 mod watch;
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -15,10 +16,11 @@ use leasehold_adversary::Servers;
 use leasehold_history::words::list;
 use serde::Serialize;
 
+use super::address::Address;
 use super::selection::Test;
 use crate::exit::{Failure, print_notice, print_warning};
 use crate::layout::shell_argument;
-use address::{Address, Wanted};
+use variable::Wanted;
 pub(super) use watch::Watch;
 
 /// So many servers are named in a sentence. The JSON has all.
@@ -91,6 +93,10 @@ pub(super) fn parse_allowed(text: &str) -> Result<String, &'static str> {
 pub(super) struct OtherServers {
     pub(super) found: Vec<OtherServer>,
     allowed: Vec<Address>,
+    /// The values of `--allow-server` that are its variables, or hosts in them.
+    known_names: Vec<String>,
+    /// The other values.
+    unknown_names: Vec<String>,
 }
 
 impl OtherServers {
@@ -98,12 +104,12 @@ impl OtherServers {
     pub(super) fn configured(test: &Test, servers: &Servers) -> OtherServers {
         let settings = &test.settings;
         let sources = configured::sources(test);
-        let (variables, addresses): (Vec<&String>, Vec<_>) = settings
-            .allow_server
+        let is_variable = |value: &str| sources.iter().any(|source| source.has(value));
+        let (variables, addresses): (Vec<&String>, Vec<_>) =
+            settings.allow_server.iter().partition(|value| is_variable(value));
+        let named = variables
             .iter()
-            .partition(|value| sources.iter().any(|source| source.has(value)));
-        let named =
-            variables.iter().flat_map(|name| sources.iter().map(move |source| (source, *name)));
+            .flat_map(|name| sources.iter().map(move |source| (source, source.host_of(name))));
         let mut allowed: Vec<Address> = named
             .flat_map(|(source, name)| source.servers_in(name, Wanted::Any))
             .flat_map(|it| it.address.with_ports())
@@ -115,13 +121,36 @@ impl OtherServers {
         let fixed = settings.port.into_iter().flat_map(|first| (first..).take(test.nodes()));
         let own: Vec<Address> =
             fixed.map(|port| Address { host: "localhost".to_owned(), port: Some(port) }).collect();
-        let found = sources.iter().flat_map(|source| source.servers()).filter(|server| {
-            // A file may have another address under the name that `--via` replaces.
-            let is_via = |name| server.file.is_none() && settings.via.contains(name);
-            !server.variable.iter().any(|name| variables.contains(&name) || is_via(name))
+        let mut found = Vec::from_iter(sources.iter().flat_map(|source| source.servers()));
+        let (known_names, unknown_names) =
+            settings.allow_server.iter().cloned().partition(|value| {
+                is_variable(value)
+                    || found.iter().any(|it| it.address.host.eq_ignore_ascii_case(value))
+            });
+        found.retain(|server| {
+            !server.variable.iter().any(|name| variables.contains(&name))
                 && !allowed.iter().chain(&own).any(|address| address.covers(&server.address))
         });
-        OtherServers { found: found.collect(), allowed }
+        OtherServers { found, allowed, known_names, unknown_names }
+    }
+}
+
+/// Names the values of `--allow-server` that are written like a variable, but are none in any test.
+///
+/// That is no error: a container may have such a name, and a project file may name a variable that only CI sets.
+pub(super) fn warn_of_unknown_variables(tests: &[OtherServers]) {
+    let is_like_variable = |value: &&String| {
+        !value.contains(['.', ':', '-'])
+            && !value.eq_ignore_ascii_case("localhost")
+            && value.contains(|letter: char| letter == '_' || letter.is_ascii_uppercase())
+    };
+    let unknown = tests.iter().flat_map(|test| &test.unknown_names).filter(is_like_variable);
+    let unknown = unknown.filter(|name| tests.iter().all(|test| !test.known_names.contains(name)));
+    for name in BTreeSet::from_iter(unknown) {
+        print_warning(&format!(
+            "--allow-server {name}: neither the environment nor .env has such a variable, so it is \
+             taken for a host; correct the name, or write a host with its port"
+        ));
     }
 }
 
