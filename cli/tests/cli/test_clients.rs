@@ -68,6 +68,22 @@ fn the_servers_pose_only_for_a_client_that_insists() {
 }
 
 #[test]
+fn the_name_of_a_primary_is_also_read_from_the_run_that_met_a_sentinel() {
+    // As redis-py 6, this client names no primary if the server is no Sentinel.
+    let needs = |name: &str| {
+        format!(
+            "{{ {CLI} SENTINEL MASTERS | grep -qx mymaster && {{ {CLI} SENTINEL MASTERS | grep -qx {name} \
+             || ! echo \"No master found for '{name}'\"; }}; }}"
+        )
+    };
+    let two_primaries = format!("{} && {}", needs("shop"), needs("jobs"));
+    let retrying = format!("until {}; do sleep 0.2; done", needs("shop"));
+    assert!(notes(&[], &two_primaries).contains("as Sentinels"));
+    assert!(notes(&[], &retrying).contains("as Sentinels"));
+    assert!(notes(&["--setup", &needs("shop")], "true").contains("as Sentinels"));
+}
+
+#[test]
 fn only_the_variables_of_the_test_are_expanded_and_spring_gets_its_own() {
     let folder = tempfile::tempdir().unwrap();
     let project = "version = 1\n[test.job]\ncommand = 'bash job'\n\

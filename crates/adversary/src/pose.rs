@@ -24,11 +24,25 @@ impl Pose {
         Pose { deployment: Deployment::Sentinel, names: BTreeSet::from([name.to_owned()]) }
     }
 
-    /// For the client of this run. redis-py sends no name, but has it in its error.
+    /// For the client of this run.
     pub(crate) fn after(log: &Log, deployment: Deployment) -> Pose {
-        let missed = log.lines().filter_map(|(_, line)| {
-            Some(line.split_once("No master found for '")?.1.split_once('\'')?.0)
-        });
-        Pose { deployment, names: missed.chain([USUAL_NAME]).map(str::to_owned).collect() }
+        Pose { deployment, ..Pose::sentinel(USUAL_NAME) }.with_names_in(log)
     }
+
+    /// Also lists the primaries that the client of this run has missed.
+    pub(crate) fn with_names_in(mut self, log: &Log) -> Pose {
+        self.names.extend(missed_names(log).map(str::to_owned));
+        self
+    }
+
+    pub(crate) fn lacks_a_name_in(&self, log: &Log) -> bool {
+        missed_names(log).any(|name| !self.names.contains(name))
+    }
+}
+
+/// redis-py asks for all primaries and picks its own, so the name is in no request, but only in its error.
+fn missed_names(log: &Log) -> impl Iterator<Item = &str> {
+    log.lines().filter_map(|(_, line)| {
+        Some(line.split_once("No master found for '")?.1.split_once('\'')?.0)
+    })
 }

@@ -4,19 +4,18 @@ use super::Campaign;
 use super::runner::Player;
 use crate::{Deployment, End, Log, Pose};
 
+/// A program with several primaries may miss one more name in each run.
+const RUNS_FOR_NAMES: usize = 4;
+
 impl<P: Player> Campaign<'_, P> {
     /// Some clients only ask about the topology. So the servers keep a pose only if the program gets further with it.
     pub(super) fn first_run(&self) -> (Log, Option<Pose>) {
-        self.runner.set_pose(self.options.pose.clone());
+        if let Some(pose) = self.options.pose.clone() {
+            return self.posed_run(pose);
+        }
         let first = self.runner.run_first();
-        let Some(deployment) =
-            self.missed_deployment(&first).filter(|_| self.options.pose.is_none())
-        else {
-            return (first, self.options.pose.clone());
-        };
-        let pose = Some(Pose::after(&first, deployment));
-        self.runner.set_pose(pose.clone());
-        let posed = self.runner.run_first();
+        let Some(deployment) = self.missed_deployment(&first) else { return (first, None) };
+        let (posed, pose) = self.posed_run(Pose::after(&first, deployment));
         let progress = |log: &Log| (log.has_requests(), self.has_lock(log), log.has_succeeded());
         // If neither has got anywhere, the second has the more telling error.
         if posed.expects().is_some()
@@ -26,6 +25,22 @@ impl<P: Player> Campaign<'_, P> {
         }
         self.runner.set_pose(None);
         (first, None)
+    }
+
+    /// Most versions of redis-py name their primary only once a Sentinel has answered, and has not listed it.
+    fn posed_run(&self, mut pose: Pose) -> (Log, Option<Pose>) {
+        let mut repetitions = 0;
+        loop {
+            self.runner.set_pose(Some(pose.clone()));
+            let log = self.runner.run_first();
+            // A test suite may ask for a missing primary on purpose.
+            let is_done = !pose.lacks_a_name_in(&log) || log.has_succeeded() && self.has_lock(&log);
+            if is_done || repetitions == RUNS_FOR_NAMES {
+                return (log, Some(pose));
+            }
+            pose = pose.with_names_in(&log);
+            repetitions += 1;
+        }
     }
 
     fn missed_deployment(&self, log: &Log) -> Option<Deployment> {

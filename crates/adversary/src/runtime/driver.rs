@@ -13,7 +13,7 @@ use super::MAX_EVENTS;
 use super::node::Node;
 use super::parking::Parking;
 use crate::log::{End, Event, Events, Key, MS, Micros, SECOND};
-use crate::scheduler::{Action, Control, Outage, RunState, Scheduler};
+use crate::scheduler::{Action, Control, Order, Outage, RunState, Scheduler};
 
 pub(super) const TICK: Micros = 20 * MS;
 /// The log is analysed no more often than this.
@@ -81,7 +81,7 @@ impl Driver {
     }
 
     /// Measures stalls, and ends the run when the scheduler says so or it exceeds a limit.
-    pub(super) async fn tick(self: Rc<Self>, timeout: Micros, may_need_pose: bool) {
+    pub(super) async fn tick(self: Rc<Self>, order: Order) {
         let mut next_analysis = 0;
         while self.run.borrow().log.end == End::Running {
             let due = self.now() + TICK;
@@ -92,12 +92,16 @@ impl Driver {
                 if now - due > 2 * TICK {
                     run.record(0, Event::Stalled(now - due));
                 }
-                if may_need_pose && may_analyse && insists_on_other_servers(run) {
+                if order.is_first
+                    && may_analyse
+                    && insists_on_other_servers(run)
+                    && order.may_need_other_pose(&run.log)
+                {
                     run.end(End::TimedOut);
                 }
                 if run.log.end == End::Running
-                    && let Some(reason) =
-                        exceeded_limit(run, timeout).or_else(|| scheduler.tick(run, may_analyse))
+                    && let Some(reason) = exceeded_limit(run, order.timeout)
+                        .or_else(|| scheduler.tick(run, may_analyse))
                 {
                     run.end(reason);
                 }

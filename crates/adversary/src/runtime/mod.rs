@@ -202,8 +202,7 @@ impl Runtime {
                 partial_line: Vec::new(),
             });
         }
-        self.ticker =
-            Some(spawn_local(Rc::clone(driver).tick(order.timeout, order.may_need_pose())));
+        self.ticker = Some(spawn_local(Rc::clone(driver).tick(order.clone())));
         Ok(handles)
     }
 
@@ -212,7 +211,8 @@ impl Runtime {
         let expected =
             self.driver.run.borrow().log.expects().filter(|it| *it != crate::Deployment::Tls)?;
         let events = [(0, Event::Expects(expected)), (0, Event::Line(text.to_owned()))];
-        order.may_need_pose().then(|| Log { end: End::Exited(None), ..Log::of(events) })
+        let log = Log { end: End::Exited(None), ..Log::of(events) };
+        order.may_need_other_pose(&log).then_some(log)
     }
 
     /// Ends the run, unless it has ended.

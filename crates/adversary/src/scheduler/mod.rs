@@ -104,6 +104,12 @@ impl Order {
         self.is_first && self.pose.is_none()
     }
 
+    /// Whether it is repeated with a pose or with another one, if the client has got no further than in `log`.
+    pub fn may_need_other_pose(&self, log: &crate::Log) -> bool {
+        self.may_need_pose()
+            || self.is_first && self.pose.as_ref().is_some_and(|pose| pose.lacks_a_name_in(log))
+    }
+
     pub(crate) fn logs_calls(&self) -> bool {
         self.schedule().is_some() || self.play.is_none() && self.harness.has_check()
     }
