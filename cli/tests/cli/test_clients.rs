@@ -96,6 +96,15 @@ fn only_the_variables_of_the_test_are_expanded_and_spring_gets_its_own() {
 }
 
 #[test]
+fn a_flood_of_output_is_refused_while_it_lasts() {
+    let folder = tempfile::tempdir().unwrap();
+    let flood = "yes 'importing one more order' | head -n 1000000; touch ended";
+    let (_, text) = leasehold(folder.path(), &["test", "--quiet", "--", "sh", "-c", flood]).quiet();
+    assert!(text.contains("has more than 500000 requests and lines"), "{text}");
+    assert!(!folder.path().join("ended").exists());
+}
+
+#[test]
 fn sigterm_reaches_a_job_once_behind_launchers() {
     let plan = "hazard = 'two_holders'\nlock = 'lock:a'\ncopies = 2\nfaults = ['term work#1']";
     let dying = "sh -c 'JOB; true' | cat";

@@ -37,6 +37,8 @@ impl Terminal {
 
     /// Waits for output. This is cancel safe.
     pub(super) async fn read(&self) -> io::Result<Vec<u8>> {
+        // `readable` never yields while there is output, so a flood would stop the proxies, the limits and Ctrl-C.
+        tokio::task::coop::consume_budget().await;
         loop {
             self.ours.readable().await?;
             match self.ours.try_io(|| self.read_now()) {

@@ -28,7 +28,7 @@ use tokio::sync::{Mutex, mpsc, watch};
 use tokio::task::{JoinHandle, spawn_local};
 
 use crate::Fault;
-use crate::log::{End, Event, Log, Micros};
+use crate::log::{End, Entry, Event, Log, Micros};
 use crate::profile::Profile;
 use crate::scheduler::{Idle, Order, RunState};
 pub use backend::Backend;
@@ -42,6 +42,8 @@ use tap::Tap;
 
 /// A run with more events is ended.
 pub const MAX_EVENTS: usize = 500_000;
+/// Of such a run, so many lines are kept at its start, and as many at its end.
+const KEPT_LINES: usize = 1000;
 
 /// The servers of a run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -233,8 +235,7 @@ impl Runtime {
         self.driver.scheduler.replace(Box::new(Idle));
         let mut entries = std::mem::take(&mut proxy.driver.run.borrow_mut().log.entries);
         if end == End::TooLong && proxy.profile.borrow().is_none() {
-            // The run is refused. Handing its requests over would take longer than it did.
-            entries.retain(|entry| entry.event.request().is_none());
+            shorten(&mut entries);
         }
         let scripts = proxy.seen.borrow().scripts.values().cloned().collect();
         let history = proxy.monitor.take().map(|monitor| monitor.finish(until));
@@ -264,6 +265,17 @@ impl Runtime {
                 .is_ok_and(|info| info.get::<u64>("expired_keys") > Some(0))
         })
     }
+}
+
+/// Leaves what the refusal of a run quotes. Handing all over and learning from it would take longer than the run did.
+fn shorten(entries: &mut Vec<Entry>) {
+    let lines = entries.iter().filter(|entry| entry.event.line().is_some()).count();
+    let middle = KEPT_LINES..lines.saturating_sub(KEPT_LINES);
+    let mut is_in_middle = (0..lines).map(|index| middle.contains(&index));
+    entries.retain(|entry| match entry.event.line() {
+        Some(_) => is_in_middle.next() == Some(false),
+        None => entry.event.request().is_none(),
+    });
 }
 
 #[expect(clippy::disallowed_methods, reason = "servers expire keys by the wall clock")]

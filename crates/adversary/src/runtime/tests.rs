@@ -8,8 +8,8 @@ use tokio::net::TcpStream;
 use tokio::task::LocalSet;
 
 use super::handle::CopyHandle;
-use super::{Runtime, Servers};
-use crate::log::{End, Events, NEVER};
+use super::{KEPT_LINES, MAX_EVENTS, Runtime, Servers};
+use crate::log::{End, Event, Events, NEVER};
 use crate::play::Play;
 use crate::profile::Profile;
 use crate::scheduler::{Decision, Message, Order, Point, RunState, Scheduler};
@@ -48,12 +48,9 @@ async fn count(mut copy: CopyHandle) {
     copy.output(&reply);
 }
 
-/// What two copies print, in the order of the log.
-async fn lines_with_hold_at(point: Point) -> Vec<String> {
-    let executable = Program::Redis.path().unwrap().unwrap().to_owned();
-    let servers = Servers { executable, count: 1, port: 0, backends: Vec::new() };
+fn order() -> Order {
     let play = Some(Play::new(&Profile::default(), 0, Plan::together(&[])));
-    let order = Order {
+    Order {
         play,
         length: None,
         timeout: NEVER,
@@ -61,7 +58,14 @@ async fn lines_with_hold_at(point: Point) -> Vec<String> {
         is_first: false,
         pose: None,
         harness: Harness::default(),
-    };
+    }
+}
+
+/// What two copies print, in the order of the log.
+async fn lines_with_hold_at(point: Point) -> Vec<String> {
+    let executable = Program::Redis.path().unwrap().unwrap().to_owned();
+    let servers = Servers { executable, count: 1, port: 0, backends: Vec::new() };
+    let order = order();
     let scheduler = Box::new(HoldFirst { point, is_holding: false });
     let mut runtime = Runtime::start(&servers, &order).await.unwrap();
     let mut copies = runtime.begin(&order).await.unwrap();
@@ -79,4 +83,22 @@ async fn a_request_or_a_reply_of_one_copy_waits_while_the_other_runs() {
     let tasks = LocalSet::new();
     assert_eq!(tasks.run_until(lines_with_hold_at(Point::Sending)).await, ["copy 1:1", "copy 0:2"]);
     assert_eq!(tasks.run_until(lines_with_hold_at(Point::Reply)).await, ["copy 1:2", "copy 0:1"]);
+}
+
+#[tokio::test]
+async fn a_run_that_is_too_long_hands_over_only_its_first_and_last_lines() {
+    let executable = Program::Redis.path().unwrap().unwrap().to_owned();
+    let servers = Servers { executable, count: 1, port: 0, backends: Vec::new() };
+    let order = Order { play: None, ..order() };
+    let run = async {
+        let mut runtime = Runtime::start(&servers, &order).await.unwrap();
+        let mut copy = runtime.begin(&order).await.unwrap().remove(0);
+        (0..=MAX_EVENTS).for_each(|number| _ = copy.proxy.record(Event::Line(number.to_string())));
+        while !matches!(copy.control().await, crate::Control::End) {}
+        runtime.finish().await
+    };
+    let log = LocalSet::new().run_until(run).await;
+    let lines = Vec::from_iter(log.lines().map(|(_, line)| line));
+    assert_eq!((log.end, lines.len()), (End::TooLong, 2 * KEPT_LINES));
+    assert_eq!([lines[0], lines[lines.len() - 1]], ["0", &MAX_EVENTS.to_string()]);
 }
