@@ -68,6 +68,22 @@ fn the_servers_pose_only_for_a_client_that_insists() {
 }
 
 #[test]
+fn the_name_of_a_primary_is_also_read_from_the_run_that_met_a_sentinel() {
+    // As redis-py 6, this client names no primary if the server is no Sentinel.
+    let needs = |name: &str| {
+        format!(
+            "{{ {CLI} SENTINEL MASTERS | grep -qx mymaster && {{ {CLI} SENTINEL MASTERS | grep -qx {name} \
+             || ! echo \"No master found for '{name}'\"; }}; }}"
+        )
+    };
+    let two_primaries = format!("{} && {}", needs("shop"), needs("jobs"));
+    let retrying = format!("until {}; do sleep 0.2; done", needs("shop"));
+    assert!(notes(&[], &two_primaries).contains("as Sentinels"));
+    assert!(notes(&[], &retrying).contains("as Sentinels"));
+    assert!(notes(&["--setup", &needs("shop")], "true").contains("as Sentinels"));
+}
+
+#[test]
 fn only_the_variables_of_the_test_are_expanded_and_spring_gets_its_own() {
     let folder = tempfile::tempdir().unwrap();
     let project = "version = 1\n[test.job]\ncommand = 'bash job'\n\
@@ -77,6 +93,15 @@ fn only_the_variables_of_the_test_are_expanded_and_spring_gets_its_own() {
     fs::write(folder.path().join("job"), job).unwrap();
     let (_, text) = leasehold(folder.path(), &["test", "--quiet"]).quiet();
     assert!(text.contains("<ours/1 ${HOME}${ ours 7 unset>"), "{text}");
+}
+
+#[test]
+fn a_flood_of_output_is_refused_while_it_lasts() {
+    let folder = tempfile::tempdir().unwrap();
+    let flood = "yes 'importing one more order' | head -n 1000000; touch ended";
+    let (_, text) = leasehold(folder.path(), &["test", "--quiet", "--", "sh", "-c", flood]).quiet();
+    assert!(text.contains("has more than 500000 requests and lines"), "{text}");
+    assert!(!folder.path().join("ended").exists());
 }
 
 #[test]

@@ -198,7 +198,7 @@ impl Session {
             daemon.report_to(None);
             // One that needs a pose is started again, and judged then.
             let may_need_pose =
-                order.may_need_pose() && !log.has_succeeded() && log.expects().is_some();
+                order.may_need_other_pose(log) && !log.has_succeeded() && log.expects().is_some();
             if order.play.is_none() && !may_need_pose || order.is_checked() {
                 daemon.check_running().await?;
             }
