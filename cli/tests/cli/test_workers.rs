@@ -86,7 +86,7 @@ fn a_correct_worker_of_the_project_file_is_not_accused() {
     let file = "version = 1\n[test.a]\ncommand = 'false'\nworker = 'bash worker'\nonce = 'charged'";
     fs::write(project.0.path().join("leasehold.toml"), file).unwrap();
     let ended = project.test(&[&["a", "--allow", "crash_blocks_lock"]], "queue; await");
-    assert_says(&ended, 0, &["schedules played"]);
+    assert_says(&ended, 0, &["Passed", "schedules played"]);
 }
 
 #[test]

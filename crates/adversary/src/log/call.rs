@@ -27,6 +27,9 @@ pub struct Call {
     /// The number of its connection, among those of its copy.
     #[serde(default)]
     pub connection: u32,
+    /// Whether Redis may keep its reply back, as for `BRPOP`.
+    #[serde(default)]
+    pub blocks: bool,
     /// Only followed at the servers of `--via`.
     pub answer: Answer,
 }

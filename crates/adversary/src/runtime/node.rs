@@ -184,7 +184,7 @@ impl Upstream {
             || (has("noscript") && verb.starts_with('B'))
             || verb.starts_with("XREAD");
         Ok(Verb {
-            first: if blocks || has("pubsub") { 0 } else { *first },
+            first: if has("pubsub") { 0 } else { *first },
             last: *last,
             step: *step,
             is_write: has("write"),
@@ -214,7 +214,7 @@ impl Probed {
     }
 }
 
-/// Where a command has its keys, as `COMMAND INFO` says. One that blocks counts as having none.
+/// Where a command has its keys, as `COMMAND INFO` says.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Verb {
     first: i64,
@@ -227,7 +227,12 @@ pub(super) struct Verb {
 }
 
 impl Verb {
+    /// One that blocks counts as having none.
     pub(super) fn keys(self, words: &[Vec<u8>]) -> impl Iterator<Item = &Vec<u8>> {
+        self.all_keys(words).filter(move |_| !self.blocks)
+    }
+
+    pub(super) fn all_keys(self, words: &[Vec<u8>]) -> impl Iterator<Item = &Vec<u8>> {
         let last = if self.last < 0 { words.len() as i64 + self.last } else { self.last };
         let indices =
             (self.first..=last).step_by(self.step.max(1) as usize).filter(move |_| self.first > 0);

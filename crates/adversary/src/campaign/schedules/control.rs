@@ -28,10 +28,13 @@ impl<P: Player> Search<'_, P> {
         let mut locked = Vec::from_iter(holds.points.iter().filter(|point| point.is_locked));
         locked.retain(|point| !self.profile.is_idle(holds.call(point)));
         // A lost update shows right before its write.
+        let updates = [0, 1].map(|leader| holds.writes_after_reads(leader));
         locked.sort_by_key(|point| {
             let call = holds.call(point);
             let conflicts = holds.conflicts(point.schedule.leader, call, &self.profile);
-            (!conflicts, call.role.is_some() || !call.access.may_write())
+            let is_write = call.role.is_none() && call.access.may_write() && !point.is_reply();
+            let is_update = is_write && updates[point.schedule.leader].contains(&point.place);
+            (!conflicts, !is_update, !is_write)
         });
         let holds = locked.into_iter().take(self.most_holds());
         let holds = holds.map(|point| self.ways(&point.schedule)[0].clone());

@@ -62,6 +62,8 @@ pub(super) fn points(
         let recurs = number <= before || before == 0 || number == total;
         let mut add = |target, rank, is_locked| {
             if chosen.contains(&index) && recurs && call.answer != Answer::Unwanted {
+                // A worker's wait for its next job has no reply.
+                let is_regular = is_regular && !(call.blocks && matches!(target, Target::Reply(_)));
                 let schedule = Schedule::hold(target, leader);
                 points.push(HoldPoint { schedule, is_regular, is_locked, rank, place: index });
             }

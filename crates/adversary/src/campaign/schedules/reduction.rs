@@ -126,7 +126,7 @@ impl Holds {
         let first = first.filter(|(_, it)| is_at_stake(it) && !self.call(it).access.may_write());
         let has_lock = own.iter().any(|(_, it)| self.call(it).role == Some(Role::Acquire));
         let first = first.filter(|_| reduces && has_lock).map(|(index, _)| *index);
-        let stale_writes = writes_after_reads(alone);
+        let updates = self.writes_after_reads(leader);
         // A service has further rounds after its last point.
         let mut cover =
             Some(Cover { index: None, until_denied: None }).filter(|_| !profile.is_service());
@@ -152,7 +152,7 @@ impl Holds {
                     let is_open_write = !point.is_locked && call.access.may_write();
                     let turn = match call.role {
                         _ if point.rank < 2 => 0,
-                        None if is_open_write && stale_writes.contains(&point.place) => 1,
+                        None if is_open_write && updates.contains(&point.place) => 1,
                         Some(Role::Acquire | Role::Release) => 2,
                         None if is_open_write => 3,
                         _ => 4,
@@ -237,18 +237,18 @@ impl Holds {
         let places = self.loose_requests(leader, profile).filter(|_| is_so).map(|it| it.place);
         self.awaited.insert(leader, places.collect());
     }
-}
 
-/// The places of the requests that change what an earlier one has read.
-fn writes_after_reads(alone: &[Sent]) -> BTreeSet<usize> {
-    let mut reads = Footprint::default();
-    let mut places = BTreeSet::new();
-    for (place, Sent { call, .. }) in alone.iter().enumerate() {
-        if !call.access.may_write() {
-            reads.add(call);
-        } else if call.access.is_known && reads.conflicts_with(call) {
-            places.insert(place);
+    /// The places of the leader's requests that change what an earlier one has read.
+    pub(super) fn writes_after_reads(&self, leader: usize) -> BTreeSet<usize> {
+        let mut reads = Footprint::default();
+        let mut places = BTreeSet::new();
+        for (place, Sent { call, .. }) in self.alone[leader].iter().enumerate() {
+            if !call.access.may_write() {
+                reads.add(call);
+            } else if call.access.is_known && reads.conflicts_with(call) {
+                places.insert(place);
+            }
         }
+        places
     }
-    places
 }

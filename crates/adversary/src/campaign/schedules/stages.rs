@@ -55,10 +55,12 @@ impl<P: Player> Search<'_, P> {
         let have_met = holds.iter().chain([lockstep]).any(|trial| trial.have_met);
         if !have_met && has_server {
             self.coverage.servers.clear();
+            let harness = &self.profile.harness;
+            let task = if harness.has_worker { "job" } else { "request" };
+            let reason = format!("the {} handles one {task} at a time", harness.server_name());
             let advice =
                 "let it handle two at a time, with two threads or workers and two connections";
-            self.left_out
-                .insert(0, ("the web server handles one request at a time".to_owned(), advice));
+            self.left_out.insert(0, (reason, advice));
         } else if !have_met {
             let advice =
                 "something other than Redis makes them take turns; let two run side by side";

@@ -27,10 +27,11 @@ impl Link {
         if first.is_none() && !is_write && !KEYLESS.contains(&&*received.signature) {
             return None;
         }
-        let mut uses = Vec::new();
+        let (mut uses, mut blocks) = (Vec::new(), false);
         for words in &received.commands {
             let name = upper(&words[0]);
             let verb = self.proxy.seen.borrow().verbs.get(&name).copied().unwrap_or_default();
+            blocks |= verb.blocks;
             let of_script = script_keys(words);
             let is_write = verb.is_write || of_script.is_some();
             let Some(operation) =
@@ -63,6 +64,7 @@ impl Link {
             uses,
             access: self.data_access(received, subjects),
             connection: self.id,
+            blocks,
             answer: Answer::Given,
         })
     }
@@ -82,10 +84,10 @@ impl Link {
             } else if command.ends_with("PUBLISH") {
                 access.add(CHANNELS, true);
             } else {
-                let count = verb.keys(words).count();
+                let count = verb.all_keys(words).count();
                 let has_keys = count > 0 || ["MULTI", "EXEC"].contains(&&*command);
                 access.is_known &= has_keys && count <= MAX_KEYS && !verb.has_more_keys;
-                let keys = verb.keys(words).take(MAX_KEYS);
+                let keys = verb.all_keys(words).take(MAX_KEYS);
                 keys.for_each(|key| access.add(&name(key), verb.is_write));
             }
         }

@@ -178,12 +178,15 @@ impl Copies {
         let mut recent =
             run.log.between(now - NEXT_TRY, now).iter().filter_map(|entry| entry.event.request());
         let attempt = recent.rfind(|request| request.role() == Some(Role::Acquire));
+        // A copy that has given up on its job leaves it to the worker.
+        let has_failed = run.copies[copy].exit.is_some_and(|exit| exit.code != Some(0));
+        let may_try_again = tail > 0 || self.harness().has_worker && has_failed;
         now > since + LATE_LOG + SLOWDOWN * tail
             && calls(entries).all(|call| {
                 call.answer != Answer::Pending || !call.is_readable() && now > since + NO_ANSWER
             })
             && !run.leases().any(is_due)
-            && !(tail > 0 && attempt.is_some_and(Request::is_denied))
+            && !(may_try_again && attempt.is_some_and(Request::is_denied))
     }
 
     /// How the run ends, once nothing has been held `since` this time.

@@ -135,7 +135,13 @@ impl Watch {
         let is_explained = is_blocked || self.is_queued || self.polls && new.is_empty();
         let limit = profile.baseline(self.copy).longest_silence()
             + if is_explained { QUIET } else { UNEXPLAINED };
-        let why = if is_blocked { HoldEnd::Blocked } else { HoldEnd::Waits };
+        // The client of a server has ended, and nothing shows that its request still waits.
+        let is_done = run.copies[self.copy].exit.is_some() && !is_explained && denial.is_none();
+        let why = match (is_blocked, is_done) {
+            (true, _) => HoldEnd::Blocked,
+            (false, true) => HoldEnd::Ended,
+            (false, false) => HoldEnd::Waits,
+        };
         (silence > limit && !self.is_due).then_some(why)
     }
 }
