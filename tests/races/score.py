@@ -97,7 +97,7 @@ def run(command: list[str], env: dict[str, str], folder: Path) -> Outcome:
     return Outcome(code, hazard["verdict"], folder / plan if plan else None, explanation)
 
 
-def score(program: Path, pair: Pair, env: dict[str, str]) -> list[bool]:
+def score(program: Path, pair: Pair, env: dict[str, str], compares: bool) -> list[bool]:
     """Tests each variant, replays the buggy one's plan on it, and says whether it was right."""
     shutil.rmtree(RUNS / pair.name, ignore_errors=True)
     test = [str(program), "test", "--json"]
@@ -114,6 +114,11 @@ def score(program: Path, pair: Pair, env: dict[str, str]) -> list[bool]:
             is_right = (outcome.verdict, outcome.code) == ("found", 1) and plan is not None
         else:
             is_right = outcome.verdict == "clean"
+        if compares:
+            began = time.monotonic()
+            whole = run([*test, "--all-holds", *pair.arguments()], variables, folder / "all-holds")
+            line += f"; all holds {time.monotonic() - began:.1f} s, {whole.verdict}"
+            is_right &= (whole.verdict, whole.code) == (outcome.verdict, outcome.code)
         if plan:
             began = time.monotonic()
             command = [*test, "--replay", str(plan), *pair.arguments()]
@@ -136,7 +141,10 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog=".ci/races", description=__doc__)
     parser.add_argument("program", type=Path, help="a built `leasehold`")
     parser.add_argument("names", nargs="*", default=list(tables), help=", ".join(tables))
-    args = parser.parse_args()
+    parser.add_argument(
+        "--compare", action="store_true", help="also play all holds, which must change no result"
+    )
+    args = parser.parse_intermixed_args()
     program = args.program.resolve()
     if not shutil.which(program):
         parser.error(f"{args.program} is not a program")
@@ -153,7 +161,7 @@ def main() -> int:
         signal.signal(ending, lambda number, _: sys.exit(128 + number))
     with ExitStack() as stack:
         env = stores.start({pair.store for pair in pairs}, stack)
-        grades = [grade for pair in pairs for grade in score(program, pair, env)]
+        grades = [grade for pair in pairs for grade in score(program, pair, env, args.compare)]
     print(f"{sum(grades)} of {len(grades)} are right. The reports are in {RUNS}")
     return 0 if all(grades) else 1
 

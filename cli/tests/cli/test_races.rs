@@ -151,7 +151,9 @@ fn a_write_after_the_release_is_shown_side_by_side_and_replayed_until_it_is_fixe
                 .is_sorted(),
         "{text}"
     );
-    assert!(project.read("r.html").contains("<td></td><td class=\"second\">SET count</td>"));
+    let page = project.read("r.html");
+    assert!(page.contains("<td></td><td class=\"second\">GET count</td>"));
+    assert!(page.contains("<td class=\"found\">GET count &lt;- STALE</td>"));
 
     let replay = ["--replay", "counterexamples/verify_failed.toml"];
     project.verify(&replay, faulty).says(1, "FAILED");
@@ -179,14 +181,44 @@ fn a_pass_counts_its_schedules_and_single_requests_are_still_judged() {
         "not_checked",
         "--work",
     );
-    // Serial, lockstep, four requests, their replies, and the long hold.
+    // Serial, lockstep, the two requests on the lock and their replies, and the long hold.
     assert_eq!(
         report.json["schedules"],
         json!({
-            "played": 11, "lost_keys": 0, "crashes": 0, "failed_requests": 0, "unreached": 0,
+            "played": 7, "skipped": 4, "idle": 0, "lost_keys": 0, "crashes": 0, "failed_requests": 0, "unreached": 0,
             "servers": ["Redis"], "control": "lockstep",
         })
     );
+}
+
+#[test]
+fn a_race_is_shown_when_it_is_confirmed_and_fail_fast_ends_the_test_there() {
+    let project = Project::new();
+    let job = "r get session; load; r get settings; lock; store; r del lock:job";
+    project.write("job", &format!(". ./functions\n{job}"));
+    let words = [&["test", "--patience", "2s"], &VERIFY[..], &["--", "bash", "job"]].concat();
+    let whole = leasehold(project.0.path(), &words);
+    let places = ["GET count <- STALE", "scenarios:"].map(|part| whole.stderr.find(part));
+    assert!(
+        places[0].is_some() && places.is_sorted() && !whole.stderr.contains("session"),
+        "{whole:?}"
+    );
+    assert!(whole.stdout.contains("[deleted_by_anothers_release]"), "{whole:?}");
+    let report = project.verify(&["--fail-fast"], job);
+    report.says(1, "FAILED").has("verify_failed", "found", "SET count <- makes it STALE");
+    report.has("deleted_by_anothers_release", "not_checked", "--fail-fast");
+}
+
+#[test]
+fn a_script_may_use_keys_that_it_does_not_name() {
+    let add = |key| format!(r#"r eval "redis.call('incr', '{key}')" 1 unrelated"#);
+    let job = format!("lock; r incr runs; {}; {}; unlock", add("debit"), add("credit"));
+    // It is denied the lock only after it has compared the two.
+    let other =
+        r#". ./functions; test "$(r get debit)" = "$(r get credit)" || r set torn 1; lock; unlock"#;
+    let verify = r#"test -z "$(redis-cli -u $REDIS_URL get torn)""#;
+    let report = Project::new().test(&["--fail-fast", "--other", other, "--verify", verify], &job);
+    report.has("verify_failed", "found", "HELD: script");
 }
 
 #[test]

@@ -7,7 +7,8 @@ use leasehold_world::counted;
 use super::conflicts::{Turn, conflicts};
 use super::interleaving::Interleaving;
 use super::timeline::{Moment, MomentKind, Timeline, describe};
-use crate::log::{Answer, Call, Entry, Event, Micros, REDIS, Scheduling};
+use crate::Role;
+use crate::log::{Answer, Call, Effect, Entry, Event, Micros, REDIS, Scheduling};
 use crate::secrets::masked;
 use crate::work::{Recogniser, shortened};
 
@@ -127,6 +128,12 @@ fn words(event: &Event) -> Option<String> {
     if let Event::Scheduled(what) = event {
         scheduling(what)
     } else if let Event::Request(request) = event {
+        // The further keys of a lock's script may be signals or queues.
+        let is_lease = matches!(request.role(), Some(Role::Acquire | Role::Release))
+            && (request.is_denied() || request.effect() != Effect::None);
+        if request.position > 0 && !is_lease {
+            return None;
+        }
         let text = describe(request).replacen("the lock", &shortened(&request.key), 1);
         Some(text.trim_start_matches("it ").to_owned())
     } else if let Event::Exited(code) = event {

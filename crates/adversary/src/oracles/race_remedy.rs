@@ -65,7 +65,7 @@ pub(super) fn race_remedy(turns: &Interleaving<'_>) -> Option<String> {
 /// A key that its writer deletes again is a lock. Any other may as well be data.
 fn unguarded(turns: &Interleaving<'_>, key: &str) -> String {
     let mut calls = calls(&turns.run.log.entries);
-    let deletes = |call: &Call| ["DEL", "UNLINK", "script"].contains(&call.verb());
+    let deletes = |call: &Call| ["DEL", "UNLINK"].contains(&call.verb());
     if calls.any(|call| deletes(call) && call.uses.iter().any(|used| used.key == key)) {
         return one_request(key);
     }

@@ -334,7 +334,6 @@ fn a_hold_beyond_a_timeout_does_not_count() {
         .has_run("hold", &["A hangs up"]);
     // Only a run without the second copy shows this one.
     Program::new("load, deadline 300, sleep 400, db for update, db load, db store, db commit")
-        .unreduced()
         .test("deadline")
         .is(Verdict::NotChecked, "outlasted a timeout");
 }

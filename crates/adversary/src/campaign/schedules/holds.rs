@@ -25,7 +25,17 @@ pub(super) struct Cut {
     pub(super) hold_end: Option<HoldEnd>,
 }
 
+fn due(fates: &[Fate]) -> usize {
+    fates.iter().filter(|fate| matches!(fate, Fate::Due(_))).count()
+}
+
 impl<P: Player> Search<'_, P> {
+    pub(super) fn begin_holds(&self, holds: &mut Holds) {
+        holds.forget_runs();
+        let count = due(&holds.fates(&self.profile, self.reduces()));
+        self.show(Progress::Phase("schedules", count.min(self.most_holds())));
+    }
+
     /// Plays the points that are due up to this turn, and adds each to `trials` with its index.
     pub(super) fn play_holds(
         &mut self,
@@ -34,10 +44,6 @@ impl<P: Player> Search<'_, P> {
         trials: &mut Vec<(usize, Trial)>,
     ) {
         let mut fates = holds.fates(&self.profile, self.reduces());
-        let due = |fates: &[Fate]| fates.iter().filter(|it| matches!(it, Fate::Due(_))).count();
-        if trials.is_empty() {
-            self.show(Progress::Phase("schedules", due(&fates).min(self.most_holds())));
-        }
         while !self.is_over() && trials.len() < self.most_holds() {
             let turns = fates.iter().enumerate().filter_map(|(index, fate)| match fate {
                 Fate::Due(turn) => Some((turn, index)),

@@ -31,7 +31,7 @@ pub(super) enum Fate {
 }
 
 impl Fate {
-    /// It is equivalent to another, but only as far as requests show, and those show none of the data that is at stake.
+    /// It is equivalent to another, but only as far as requests show, and those show no lock, or none of the data at stake.
     pub(super) const IF_THERE_IS_ROOM: Fate = Fate::Due(u8::MAX);
 }
 
@@ -142,7 +142,8 @@ impl Holds {
                 (Some(cover), _) => (Fate::Played, cover.clone()),
                 (None, _) if call.role.is_none() && profile.is_idle(call) => (Fate::Idle, None),
                 (None, Some(cover)) if reduces && call.role.is_none() => {
-                    let is_sure = is_seen || point.is_reply() || cover.until_denied.is_some();
+                    let is_sure =
+                        has_lock && (is_seen || point.is_reply() || cover.until_denied.is_some());
                     (if is_sure { Fate::Like(cover.index) } else { Fate::IF_THERE_IS_ROOM }, None)
                 }
                 (None, None) if Some(index) == first => {

@@ -19,7 +19,7 @@ impl<P: Player> Search<'_, P> {
         keys: &[String],
     ) {
         self.find_idle_requests();
-        holds.forget_runs();
+        self.begin_holds(holds);
         let mut trials = Vec::new();
         // Most races show right before or after the lease.
         self.play_holds(holds, 0, &mut trials);
