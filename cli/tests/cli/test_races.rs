@@ -181,11 +181,11 @@ fn a_pass_counts_its_schedules_and_single_requests_are_still_judged() {
         "not_checked",
         "--work",
     );
-    // Serial, lockstep, the two requests on the lock and their replies, and the long hold.
+    // Serial, lockstep, the two requests on the lock and their replies, two on the count, and the long hold.
     assert_eq!(
         report.json["schedules"],
         json!({
-            "played": 7, "skipped": 4, "idle": 0, "lost_keys": 0, "crashes": 0, "failed_requests": 0, "unreached": 0,
+            "played": 9, "skipped": 2, "idle": 0, "lost_keys": 0, "crashes": 0, "failed_requests": 0, "unreached": 0,
             "servers": ["Redis"], "control": "lockstep",
         })
     );

@@ -32,7 +32,7 @@ pub(crate) fn conflicts(turns: &Interleaving<'_>) -> Vec<Turn> {
         // Whether a read has taken a snapshot is a guess, which explains something only if that has lasted into the hold.
         let is_open = place < start && sent.committed_by.is_none_or(|commit| commit >= start);
         if let Some(own) = entries[sent.entry].event.call()
-            && !is_open
+            && (!is_open || own.access.is_nothing())
             && !own.access.ends_transaction
         {
             sent.call.access = own.access.clone();

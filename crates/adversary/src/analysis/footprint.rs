@@ -14,6 +14,8 @@ pub(crate) struct Sent {
     pub(crate) call: Call,
     /// The place of the later request that ends its transaction.
     pub(crate) committed_by: Option<usize>,
+    /// Whether that was seen to begin too. It then has no effect before the commit, which cannot overtake it.
+    pub(crate) is_pinned: bool,
 }
 
 /// The requests among these entries.
@@ -24,7 +26,7 @@ pub(crate) fn sent(entries: &[Entry]) -> Vec<Sent> {
     for (entry, Entry { at, copy, event }) in entries.iter().enumerate() {
         let Some(call) = event.call() else { continue };
         let place = all.len();
-        all.push(Sent { entry, at: *at, call: call.clone(), committed_by: None });
+        all.push(Sent { entry, at: *at, call: call.clone(), committed_by: None, is_pinned: false });
         if call.server == REDIS {
             continue;
         }
@@ -54,9 +56,11 @@ fn widen(all: &mut [Sent], places: &[usize]) {
     let mut whole = Access::nothing();
     places.iter().for_each(|place| whole.join(&all[*place].call.access));
     let is_ended = all[last].call.access.ends_transaction;
+    let has_begun = all[places[0]].call.access.opens_transaction;
     let mut may_take_snapshot = true;
     for &place in earlier {
         all[place].committed_by = is_ended.then_some(last);
+        all[place].is_pinned = has_begun && is_ended;
         let access = &mut all[place].call.access;
         if may_take_snapshot && !(access.opens_transaction && access.is_nothing()) {
             may_take_snapshot = access.subjects.is_empty() || access.may_write();
@@ -71,23 +75,28 @@ fn widen(all: &mut [Sent], places: &[usize]) {
     }
 }
 
-/// What some requests do at each server.
-#[derive(Clone, Default)]
-pub(crate) struct Footprint(BTreeMap<String, Access>);
+/// What some requests do at Redis, and at the servers of `--via`. Several of those may have the same data, as a
+/// database and its replica do, so they count as one.
+#[derive(Clone)]
+pub(crate) struct Footprint([Access; 2]);
+
+impl Default for Footprint {
+    fn default() -> Footprint {
+        Footprint([Access::nothing(), Access::nothing()])
+    }
+}
 
 impl Footprint {
     pub(crate) fn add(&mut self, call: &Call) {
-        self.0.entry(call.server.clone()).or_insert_with(Access::nothing).join(&call.access);
+        self.0[usize::from(call.server != REDIS)].join(&call.access);
     }
 
     pub(crate) fn join(&mut self, other: &Footprint) {
-        for (server, access) in &other.0 {
-            self.0.entry(server.clone()).or_insert_with(Access::nothing).join(access);
-        }
+        self.0.iter_mut().zip(&other.0).for_each(|(own, other)| own.join(other));
     }
 
     pub(crate) fn conflicts_with(&self, call: &Call) -> bool {
-        self.0.get(&call.server).is_some_and(|access| access.conflicts_with(&call.access))
+        self.0[usize::from(call.server != REDIS)].conflicts_with(&call.access)
     }
 }
 
@@ -104,7 +113,7 @@ mod tests {
     use crate::log::{Access, Call, Event, Log};
 
     /// A table with `!` is written.
-    fn widened(statements: &str) -> String {
+    fn sent(statements: &str) -> Vec<super::Sent> {
         let log = Log::of(statements.split(", ").map(|word| {
             let access = match word {
                 "begin" => Access { opens_transaction: true, ..Access::nothing() },
@@ -113,7 +122,11 @@ mod tests {
             };
             (0, Event::Call(Box::new(Call { access, ..Call::default() })))
         }));
-        let words = super::sent(&log.entries).into_iter().map(|sent| {
+        super::sent(&log.entries)
+    }
+
+    fn widened(statements: &str) -> String {
+        let words = sent(statements).into_iter().map(|sent| {
             let subjects = sent.call.access.subjects.into_iter();
             String::from_iter(subjects.map(|(it, is_write)| it + ["", "!"][usize::from(is_write)]))
         });
@@ -125,5 +138,23 @@ mod tests {
         assert_eq!(widened("x, begin, a, b, c!, commit, y"), "x, , abc, b, c!, c!, y");
         assert_eq!(widened("c!, a, b, commit, x, y"), "abc!, abc, b, c!, x, y");
         assert_eq!(widened("begin, a, b"), ", ab, b");
+    }
+
+    #[test]
+    fn a_commit_without_a_begin_may_follow_a_write_that_has_committed_itself() {
+        let pinned = |text| Vec::from_iter(sent(text).iter().map(|sent| sent.is_pinned));
+        assert_eq!(pinned("a!, commit, begin, a!, commit"), [false, false, true, true, false]);
+    }
+
+    #[test]
+    fn two_variables_may_name_one_database() {
+        let call = |server: &str, is_write| Call {
+            server: server.to_owned(),
+            access: Access::to("a", is_write),
+            ..Call::default()
+        };
+        let written = super::Footprint::from_iter([&call("PRIMARY", true)]);
+        assert!(written.conflicts_with(&call("REPLICA", false)));
+        assert!(!written.conflicts_with(&call("Redis", false)));
     }
 }

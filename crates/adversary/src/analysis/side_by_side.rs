@@ -169,6 +169,9 @@ fn name(call: &Call) -> String {
             shortened(&format!("{} {}", call.verb(), only.key))
         }
         _ if call.server == REDIS => shortened(&call.label),
+        _ if call.label.split(' ').nth(1) == Some("after") && call.access.ends_transaction => {
+            call.verb().to_owned()
+        }
         // Alone, that would look like a command of Redis.
         _ if call.is_readable() && call.label != "SET" => statement(call),
         _ => format!("{} to {}", call.label, call.server),

@@ -51,23 +51,26 @@ impl Access {
         !self.is_known || self.subjects.values().any(|is_write| *is_write)
     }
 
-    /// Whether it is seen to change what the other names. Any two paths of a server may stand for the same data, as
-    /// `POST /deposits` and `GET /balance` do.
-    pub(crate) fn changes(&self, other: &Access) -> bool {
-        let has_path = || other.subjects.keys().any(|subject| subject.starts_with('/'));
-        self.subjects.iter().any(|(subject, is_write)| {
-            *is_write
-                && (other.subjects.contains_key(subject) || subject.starts_with('/') && has_path())
-        })
+    /// Whether each of its paths is written.
+    fn paths(&self) -> impl Iterator<Item = bool> {
+        let from_slash = self.subjects.range("/".to_owned()..);
+        from_slash.map_while(|(subject, is_write)| subject.starts_with('/').then_some(*is_write))
     }
 
-    /// Whether the order of the two may matter.
+    /// Whether the order of the two may matter. Any two paths may stand for the same data, as `POST /deposits` and
+    /// `GET /balance` do.
     pub(crate) fn conflicts_with(&self, other: &Access) -> bool {
-        if self.is_known && other.is_known {
-            self.changes(other) || other.changes(self)
-        } else {
-            !self.is_nothing() && !other.is_nothing()
+        if !(self.is_known && other.is_known) {
+            return !self.is_nothing() && !other.is_nothing();
         }
+        // One of them may have all keys of a run.
+        let is_smaller = self.subjects.len() < other.subjects.len();
+        let (small, large) = if is_smaller { (self, other) } else { (other, self) };
+        let is_shared = |(subject, is_write): (&String, &bool)| {
+            large.subjects.get(subject).is_some_and(|also| *is_write || *also)
+        };
+        small.subjects.iter().any(is_shared)
+            || small.paths().any(|is_write| large.paths().any(|also| is_write || also))
     }
 }
 

@@ -133,7 +133,7 @@ fn a_via_that_is_never_used_checks_nothing() {
 #[test]
 fn a_heartbeat_does_not_pass_for_a_second_request() {
     let beating =
-        |script| Program::new(script).served().with(|program| program.has_heartbeat = true);
+        |script| Program::new(script).served().with(|program| program.heartbeat = Some("db note"));
     beating("accept, load, lock, store, unlock")
         .test("heartbeat")
         .is_refused("one request at a time");

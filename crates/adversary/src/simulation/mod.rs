@@ -23,8 +23,8 @@ pub(crate) struct Program {
     /// `--verify`, which gets the data and the exit codes.
     pub(crate) verify: fn(&Data, &[i32]) -> bool,
     pub(crate) ttl: Micros,
-    /// Whether its web server keeps writing to the database.
-    pub(crate) has_heartbeat: bool,
+    /// The item of a script that its web server keeps running.
+    pub(crate) heartbeat: Option<&'static str>,
     pub(crate) releases_on_error: bool,
     pub(crate) options: Options,
     /// Those that were simulated so far.
@@ -55,7 +55,7 @@ impl Program {
             scripts: [script; 2],
             verify: |data, exits| data.get("count") == Some(&exits.len()),
             ttl: 60_000 * MS,
-            has_heartbeat: false,
+            heartbeat: None,
             releases_on_error: false,
             options,
             runs: Mutex::default(),

@@ -14,14 +14,14 @@ fn reads_of_data_that_nobody_writes_are_not_held() {
     let tested = Program::new(script).test("framework");
     tested.has_passed();
     assert!(!tested.runs.contains("settings"), "{}", tested.runs);
-    assert_eq!(tested.results.coverage.unwrap().skipped, 602);
+    assert_eq!(tested.results.coverage.unwrap().skipped, 600);
 }
 
 #[test]
 fn a_long_section_needs_only_the_holds_at_its_ends() {
     let tested = Program::new("lock, db load, repeat 250 db store, unlock").test("long_section");
     tested.has_passed();
-    assert_eq!(tested.results.coverage.unwrap().skipped, 251);
+    assert_eq!(tested.results.coverage.unwrap().skipped, 250);
 }
 
 #[test]
@@ -47,6 +47,19 @@ fn a_task_that_nobody_waits_for_is_found_although_its_last_request_is_harmless()
 }
 
 #[test]
+fn a_wait_with_a_timeout_does_not_pass_for_a_wait() {
+    let script = "lock, db load, db note, & db store, join 100, unlock, join";
+    Program::new(script).test("join_with_timeout").is(Verdict::Found, "");
+}
+
+#[test]
+fn unreadable_requests_of_an_idle_server_are_a_doubt() {
+    let program = Program::new("lock, db secret, load, store, unlock").served();
+    let tested = program.with(|it| it.heartbeat = Some("db secret")).test("unreadable_heartbeat");
+    assert!(tested.check().is_in_doubt && tested.check().reason.contains("cannot be read"));
+}
+
+#[test]
 fn where_no_request_shows_the_data_every_request_is_held() {
     let script = "lock, unlock, db look, file load, db look, file store, db look";
     Program::new(script).test("file").is(Verdict::Found, "");
@@ -64,7 +77,7 @@ fn disturbances_are_not_reduced() {
 
 #[test]
 fn what_an_idle_server_sends_is_not_held_and_not_shown() {
-    let beating = |script| Program::new(script).served().with(|it| it.has_heartbeat = true);
+    let beating = |script| Program::new(script).served().with(|it| it.heartbeat = Some("db note"));
     let tested = beating("lock, load, sleep 100, store, unlock").test("idle");
     tested.has_passed();
     assert!(!tested.runs.contains("notes") && tested.results.coverage.unwrap().idle > 0);

@@ -18,7 +18,7 @@
 //! | `deadline MS` | it fails if it has been running for longer, which no server sees |
 //! | `port` | it fails if another copy is running |
 //! | `accept` | a web server waits until it has finished the other request |
-//! | `& ITEM`, `join` | runs an item, or several with `+` between them, on another thread and connection; waits for those |
+//! | `& ITEM`, `join`, `join MS` | runs an item, or several with `+` between them, on another thread and connection; waits for those, for ever or so long |
 //! | `if CONDITION ITEM` | `denied`, `waited`; `crowded`, in a control; `unset`, if it has loaded 0; `first`, `early` or a number, for that of the run |
 
 use std::rc::Rc;
@@ -85,9 +85,9 @@ impl Thread {
     }
 
     /// A thread of a web server that belongs to no request.
-    pub(super) async fn beat(mut self) -> Outcome {
+    pub(super) async fn beat(mut self, item: &'static str) -> Outcome {
         loop {
-            self.step("db note").await?;
+            self.step(item).await?;
             self.world.sleep(POLL).await;
         }
     }
@@ -101,6 +101,11 @@ impl Thread {
             } else if item == "join" {
                 for other in others.drain(..) {
                     other.await.unwrap()?;
+                }
+            } else if let Some(time) = item.strip_prefix("join ") {
+                let until = self.world.now() + time.parse::<Micros>().unwrap() * MS;
+                while self.world.now() < until && !others.iter().all(JoinHandle::is_finished) {
+                    self.world.sleep(MS).await;
                 }
             } else if let Some(item) = item.strip_prefix("& ") {
                 let mut thread = Thread { connection: self.world.connect(), ..self.clone() };
@@ -279,6 +284,7 @@ impl Thread {
                 "store" => "update count",
                 "charge" | "charge once" => "POST /charges",
                 "note" => "insert into notes",
+                "secret" => "(binary)",
                 "look" => "select from settings",
                 other => other,
             };

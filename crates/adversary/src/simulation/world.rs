@@ -73,8 +73,8 @@ impl World {
             });
             world.update(|scheduler, run| scheduler.start(run));
             (0..order.copies()).filter(|id| !order.defers(*id)).for_each(|id| world.start(id));
-            if program.has_heartbeat {
-                spawn_local(Thread::new(&world, 0).beat());
+            if let Some(item) = program.heartbeat {
+                spawn_local(Thread::new(&world, 0).beat(item));
             }
             world.tick().await;
             world.finish(program)

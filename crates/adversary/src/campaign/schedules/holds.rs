@@ -8,7 +8,7 @@ use super::search::Search;
 use super::trial::Trial;
 use crate::campaign::runner::{Player, Progress};
 use crate::inference::baseline::calls;
-use crate::log::{Admission, Call, HoldEnd, MS, Micros, SECOND, Scheduling};
+use crate::log::{Admission, Call, HoldEnd, MS, Micros, SECOND, Scheduling, is_readable};
 use crate::oracles::void::Void;
 use crate::schedule::Survey;
 use crate::{Log, Schedule};
@@ -127,6 +127,16 @@ impl<P: Player> Search<'_, P> {
         let first = self.kinds_while_idle(time);
         if !first.is_empty() {
             self.profile.idle = &first & &self.kinds_while_idle(time);
+        }
+        let is_unreadable =
+            |kind: &String| !kind.split_once(' ').is_some_and(|it| is_readable(it.1));
+        if self.profile.idle.iter().any(is_unreadable) {
+            let server = self.profile.harness.server_name();
+            let reason = format!(
+                "the idle {server} sends requests that cannot be read, so a hold may have met one of those"
+            );
+            self.doubts
+                .push((None, (reason, "in the test, turn off TLS, or the timer that sends them")));
         }
     }
 

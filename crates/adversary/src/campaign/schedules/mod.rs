@@ -174,8 +174,7 @@ impl<P: Player> Campaign<'_, P> {
         holds: &mut Holds,
     ) -> Option<Outcome> {
         let schedule = file.plan().schedule.filter(|_| !search.is_over())?;
-        let is_there =
-            |id: &CallId| holds.points.iter().any(|point| point.schedule.call() == Some(id));
+        let is_there = |id: &CallId| holds.has(schedule.leader, id);
         if schedule.rules.iter().take(1).filter_map(|rule| rule.target.call()).all(is_there) {
             let mut trial = search.play(&schedule);
             if let Some(outcome) = trial.tally.replayed(file.hazard) {

@@ -90,6 +90,11 @@ impl Holds {
         self.played.clear();
     }
 
+    /// Whether the leader sends this request when it runs alone.
+    pub(super) fn has(&self, leader: usize, id: &CallId) -> bool {
+        self.alone[leader].iter().filter(|sent| id.matches(&sent.call)).count() >= id.number
+    }
+
     pub(super) fn call(&self, point: &HoldPoint) -> &Call {
         &self.alone[point.schedule.leader][point.place].call
     }
@@ -126,6 +131,7 @@ impl Holds {
         let first = first.filter(|(_, it)| is_at_stake(it) && !self.call(it).access.may_write());
         let has_lock = own.iter().any(|(_, it)| self.call(it).role == Some(Role::Acquire));
         let first = first.filter(|_| reduces && has_lock).map(|(index, _)| *index);
+        let last_writes = self.last_writes(leader, profile);
         let updates = self.writes_after_reads(leader);
         // A service has further rounds after its last point.
         let mut cover =
@@ -137,11 +143,14 @@ impl Holds {
             cover =
                 cover.filter(|it| between.all(|place| self.commutes(leader, place, it, profile)));
             let call = self.call(point);
+            let is_last_write = !point.is_reply() && last_writes.contains(&point.place);
             let is_seen = if point.is_locked { shows_locked_data } else { shows_data };
             let (fate, new) = match (self.played.get(&index), &cover) {
                 (Some(cover), _) => (Fate::Played, cover.clone()),
-                (None, _) if call.role.is_none() && profile.is_idle(call) => (Fate::Idle, None),
-                (None, Some(cover)) if reduces && call.role.is_none() => {
+                (None, _) if reduces && call.role.is_none() && profile.is_idle(call) => {
+                    (Fate::Idle, None)
+                }
+                (None, Some(cover)) if reduces && call.role.is_none() && !is_last_write => {
                     let is_sure =
                         has_lock && (is_seen || point.is_reply() || cover.until_denied.is_some());
                     (if is_sure { Fate::Like(cover.index) } else { Fate::IF_THERE_IS_ROOM }, None)
@@ -173,19 +182,36 @@ impl Holds {
 
     /// Whether the other copy may as well run before this request of the leader as after it.
     fn commutes(&self, leader: usize, place: usize, cover: &Cover, profile: &Profile) -> bool {
-        let Sent { call, committed_by, .. } = &self.alone[leader][place];
+        let Sent { call, is_pinned, .. } = &self.alone[leader][place];
         match (call.role, &cover.until_denied) {
             (Some(Role::Acquire | Role::Release), _) => false,
             (Some(_), Some(_)) => true,
             _ if !self.conflicts(leader, call, profile) => true,
             (_, None) => false,
             (None, Some(until_denied)) => {
-                // The commit comes on the same connection, so it cannot overtake.
-                let is_awaited = committed_by.is_some()
+                let is_awaited = *is_pinned
                     || self.awaited.get(&leader).is_some_and(|places| places.contains(&place));
                 !until_denied.conflicts_with(call) && (is_awaited || profile.is_idle(call))
             }
         }
+    }
+
+    /// The places of the last conflicting write at each server before each release. Those are always held, since a
+    /// survey is too brief to tell a wait from one with a timeout.
+    fn last_writes(&self, leader: usize, profile: &Profile) -> BTreeSet<usize> {
+        let (mut places, mut latest) = (BTreeSet::new(), BTreeMap::new());
+        for (place, Sent { call, .. }) in self.alone[leader].iter().enumerate() {
+            if call.role == Some(Role::Release) {
+                places.extend(std::mem::take(&mut latest).into_values());
+            } else if call.role.is_none()
+                && call.access.may_write()
+                && !profile.is_idle(call)
+                && self.conflicts(leader, call, profile)
+            {
+                latest.insert(&call.server, place);
+            }
+        }
+        places
     }
 
     /// Whether a survey could save the run of this point, and of another.
@@ -196,9 +222,11 @@ impl Holds {
         let denials =
             Vec::from_iter(covers.filter_map(|(_, it)| it.as_ref()?.until_denied.as_ref()));
         let mut saved = Vec::from_iter(self.loose_requests(leader, profile));
+        let last_writes = self.last_writes(leader, profile);
         saved.retain(|point| {
             let call = self.call(point);
-            self.conflicts(leader, call, profile)
+            !last_writes.contains(&point.place)
+                && self.conflicts(leader, call, profile)
                 && denials.iter().any(|until_denied| !until_denied.conflicts_with(call))
         });
         !self.awaited.contains_key(&leader)
@@ -206,15 +234,12 @@ impl Holds {
             && saved.iter().any(|it| it.place == point.place)
     }
 
-    /// The holds of the requests under a lease that no commit follows on their connection.
+    /// The holds of the requests under a lease that are not [pinned](Sent::is_pinned).
     fn loose_requests(&self, leader: usize, profile: &Profile) -> impl Iterator<Item = &HoldPoint> {
         self.points.iter().filter(move |point| {
             point.schedule.leader == leader && point.is_locked && point.is_regular && {
-                let Sent { call, committed_by, .. } = &self.alone[leader][point.place];
-                !point.is_reply()
-                    && call.role.is_none()
-                    && committed_by.is_none()
-                    && !profile.is_idle(call)
+                let Sent { call, is_pinned, .. } = &self.alone[leader][point.place];
+                !point.is_reply() && call.role.is_none() && !is_pinned && !profile.is_idle(call)
             }
         })
     }

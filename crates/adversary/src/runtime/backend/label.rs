@@ -72,12 +72,30 @@ pub(super) struct Labeller {
     pub(super) is_encrypted: bool,
     /// Whether the next TLS record ends the handshake, or belongs to the last.
     is_record_due: bool,
+    /// The label of the transaction's last write, or else of its last read, and whether it is a write.
+    last_statement: Option<(String, bool)>,
 }
 
 impl Labeller {
     /// `None` until more bytes have come. Where no header tells, the bytes are one request, unless they `may_continue`
     /// the last.
     pub(super) fn next(&mut self, bytes: &[u8], may_continue: bool) -> Option<Piece> {
+        let mut piece = self.cut(bytes, may_continue)?;
+        let Piece { label: Some(label), access, .. } = &mut piece else { return Some(piece) };
+        if access.ends_transaction || access.opens_transaction {
+            // Otherwise the commit of a job could not be told from that of a heartbeat.
+            let is_bare = ["COMMIT", "END", "ROLLBACK"].contains(&&**label);
+            let last = self.last_statement.take().filter(|_| is_bare);
+            label.extend(last.map(|(last, _)| format!(" after {last}")));
+        }
+        let has_write = self.last_statement.as_ref().is_some_and(|(_, is_write)| *is_write);
+        if !access.ends_transaction && !access.is_nothing() && (access.may_write() || !has_write) {
+            self.last_statement = Some((label.clone(), access.may_write()));
+        }
+        Some(piece)
+    }
+
+    fn cut(&mut self, bytes: &[u8], may_continue: bool) -> Option<Piece> {
         if !std::mem::replace(&mut self.has_begun, true) {
             self.is_postgres = is_postgres_start(bytes);
             self.mysql = MySql::after_login(bytes).filter(|_| self.has_greeted);
@@ -251,8 +269,8 @@ mod tests {
         let prepare = packet(b"\x16insert into orders values (?)");
         let execute = packet(b"\x17\x07\0\0\0hunter");
         let later = [packet(b"\x19\x06\0\0\0"), execute, packet(b"\x03commit")].concat();
-        let expected =
-            ["PREPARE insert into orders values (?)", "insert into orders values (?)", "COMMIT"];
+        let expected = ["PREPARE ", "", "COMMIT after "]
+            .map(|it| it.to_owned() + "insert into orders values (?)");
         for (start, end) in (1..later.len()).map(|cut| later.split_at(cut)) {
             let prepared = b"<\x0c\0\0\x01\0\x07\0\0\0\0\0\x01\0\0\0\0";
             assert_eq!(labels(&[MYSQL, &prepare, prepared, start, end]), expected);
