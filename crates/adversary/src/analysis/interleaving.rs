@@ -28,6 +28,8 @@ pub(crate) struct Interleaving<'a> {
     pub(crate) hold_end: Option<(usize, HoldEnd)>,
     /// Where the first request after that may have freed a follower that a server of `--via` had blocked.
     unblocked: Option<usize>,
+    /// Where the leader has released its lease during that hold, as its token shows.
+    pub(crate) overtaking_release: Option<usize>,
     /// What was done to which copy.
     pub(crate) disturbed: Option<(usize, Disturbance)>,
 }
@@ -47,6 +49,7 @@ impl<'a> Interleaving<'a> {
             joined: None,
             hold_end: None,
             unblocked: None,
+            overtaking_release: None,
             disturbed: None,
         };
         for (index, &Entry { copy, ref event, .. }) in run.log.entries.iter().enumerate() {
@@ -73,7 +76,20 @@ impl<'a> Interleaving<'a> {
                 _ => {}
             }
         }
+        turns.overtaking_release = turns.find_overtaking_release();
         turns
+    }
+
+    /// Until a lock is granted in the hold, only the leader has a token.
+    fn find_overtaking_release(&self) -> Option<usize> {
+        let ((from, _), (until, _)) = self.held.zip(self.hold_end)?;
+        let (index, first) = (from..until).find_map(|index| {
+            let request = self.run.log.entries[index].event.request()?;
+            matches!(request.effect(), Effect::Added | Effect::Removed).then_some((index, request))
+        })?;
+        let copy = self.run.log.entries[index].copy;
+        let may_be_own = copy == self.leader || self.run.profile.harness.shares_proxy();
+        (may_be_own && first.removed().any(|token| first.token == Some(token))).then_some(index)
     }
 
     pub(crate) fn followers(&self) -> impl Iterator<Item = usize> + Clone {
@@ -106,6 +122,7 @@ impl<'a> Interleaving<'a> {
         }
         match self.hold_end {
             _ if self.admission == Admission::Lockstep => None,
+            _ if self.overtaking_release == Some(index) => Some(self.leader),
             _ if self.joined.is_none_or(|joined| index < joined) => Some(self.leader),
             Some((end, why)) if index > end && self.joined < Some(end) => {
                 (why == HoldEnd::Ended || Some(index) <= self.unblocked).then_some(self.leader)

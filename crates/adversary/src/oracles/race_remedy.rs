@@ -52,7 +52,9 @@ pub(super) fn race_remedy(turns: &Interleaving<'_>) -> Option<String> {
         GAVE_UP
     } else if has_own_keys(turns) {
         SAME_KEY
-    } else if turns.holds_owner() && turns.has_overtaken_itself() {
+    } else if turns.holds_owner()
+        && (turns.overtaking_release.is_some() || turns.has_overtaken_itself())
+    {
         OWN_THREADS
     } else if turns.held.is_none() || turns.holds_owner() {
         return None;

@@ -128,6 +128,16 @@ fn a_write_that_a_server_makes_late_is_not_taken_for_an_early_read() {
 }
 
 #[test]
+fn a_release_that_overtakes_a_held_request_is_the_leaders_also_in_a_server() {
+    let script = "lock, db load, & db store, sleep 90, unlock, join";
+    let tested = Program::new(script).served().test("await_in_server");
+    let finding = tested.check().finding.as_ref().unwrap();
+    let release = finding.timeline.moments.iter().find(|it| it.text.starts_with("releases"));
+    assert_eq!(release.unwrap().copy, Some(0));
+    assert!(finding.remedy.contains("Await every request"), "{}", finding.remedy);
+}
+
+#[test]
 fn fail_fast_ends_the_test_at_an_error_that_is_not_allowed() {
     let program = || Program::new(LATE_WRITE).with(|it| it.options.fails_fast = true);
     let results = program().test("fail_fast").results;

@@ -173,11 +173,9 @@ impl Labeller {
                     if self.statements.len() >= MOST_STATEMENTS {
                         self.statements.clear();
                     }
-                    self.statements
-                        .entry(first.to_vec())
-                        .insert_entry(read(second))
-                        .get()
-                        .prepared()
+                    let statement = read(second);
+                    self.statements.insert(first.to_vec(), statement.clone());
+                    statement.prepared()
                 }
                 b'B' => self.statements.get(second).cloned().unwrap_or_default(),
                 _ => {
