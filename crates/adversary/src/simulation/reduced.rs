@@ -60,6 +60,15 @@ fn unreadable_requests_of_an_idle_server_are_a_doubt() {
 }
 
 #[test]
+fn a_hold_that_stops_both_copies_stands_for_none_at_another_server() {
+    // As if both had one connection to Redis.
+    let script =
+        "accept, load, leave, sleep 20, db load, db look, accept, lock, leave, db store, unlock";
+    let tested = Program::new(script).served().test("shared_connection");
+    tested.is_found("hold \"select from settings\" #1 at DB", "Read again");
+}
+
+#[test]
 fn where_no_request_shows_the_data_every_request_is_held() {
     let script = "lock, unlock, db look, file load, db look, file store, db look";
     Program::new(script).test("file").is(Verdict::Found, "");

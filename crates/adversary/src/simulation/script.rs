@@ -17,7 +17,7 @@
 //! | `timeout MS` | from now on, it hangs up and fails if a reply takes longer |
 //! | `deadline MS` | it fails if it has been running for longer, which no server sees |
 //! | `port` | it fails if another copy is running |
-//! | `accept` | a web server waits until it has finished the other request |
+//! | `accept`, `leave` | a web server waits until it has finished the other request, or until that leaves |
 //! | `& ITEM`, `join`, `join MS` | runs an item, or several with `+` between them, on another thread and connection; waits for those, for ever or so long |
 //! | `if CONDITION ITEM` | `denied`, `waited`; `crowded`, in a control; `unset`, if it has loaded 0; `first`, `early` or a number, for that of the run |
 
@@ -172,6 +172,7 @@ impl Thread {
             "port" if !self.take("port") => return Err(1),
             "deadline" | "port" => {}
             "accept" => self.await_ownership("server").await,
+            "leave" => drop(self.world.owners.borrow_mut().remove("server")),
             "if" => {
                 let (condition, item) = rest.split_once(' ').unwrap();
                 if self.holds(condition) {

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::points::HoldPoint;
 use super::trial::Trial;
 use crate::analysis::footprint::{Footprint, Sent};
-use crate::log::{Call, Micros, REDIS};
+use crate::log::{Call, HoldEnd, Micros, REDIS};
 use crate::schedule::CallId;
 use crate::{Profile, Role};
 
@@ -49,11 +49,14 @@ pub(super) struct Holds {
 }
 
 /// A run that may stand for the holds before its own.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 struct Cover {
     index: Option<usize>,
     /// See [`Trial::until_denied`].
     until_denied: Option<Footprint>,
+    /// The server of its hold, if the other copy has waited for no visible reason. It may need the held connection,
+    /// and would get further during a hold elsewhere.
+    stuck_at: Option<String>,
 }
 
 impl Holds {
@@ -81,7 +84,12 @@ impl Holds {
     /// The same for the run of one of the points.
     pub(super) fn learn_from(&mut self, index: usize, trial: &Trial) {
         self.learn(trial);
-        let cover = Cover { index: Some(index), until_denied: trial.until_denied.clone() };
+        let server = &self.call(&self.points[index]).server;
+        let cover = Cover {
+            index: Some(index),
+            until_denied: trial.until_denied.clone(),
+            stuck_at: (trial.hold_end == Some(HoldEnd::Waits)).then(|| server.clone()),
+        };
         self.played.insert(index, trial.void.is_none().then_some(cover));
     }
 
@@ -134,8 +142,7 @@ impl Holds {
         let last_writes = self.last_writes(leader, profile);
         let updates = self.writes_after_reads(leader);
         // A service has further rounds after its last point.
-        let mut cover =
-            Some(Cover { index: None, until_denied: None }).filter(|_| !profile.is_service());
+        let mut cover = Some(Cover::default()).filter(|_| !profile.is_service());
         let mut end = alone.len();
         for (index, point) in own.into_iter().rev() {
             let start = point.place + usize::from(point.is_reply());
@@ -143,6 +150,7 @@ impl Holds {
             cover =
                 cover.filter(|it| between.all(|place| self.commutes(leader, place, it, profile)));
             let call = self.call(point);
+            cover.take_if(|it| it.stuck_at.as_ref().is_some_and(|server| *server != call.server));
             let is_last_write = !point.is_reply() && last_writes.contains(&point.place);
             let is_seen = if point.is_locked { shows_locked_data } else { shows_data };
             let (fate, new) = match (self.played.get(&index), &cover) {
@@ -155,9 +163,7 @@ impl Holds {
                         has_lock && (is_seen || point.is_reply() || cover.until_denied.is_some());
                     (if is_sure { Fate::Like(cover.index) } else { Fate::IF_THERE_IS_ROOM }, None)
                 }
-                (None, None) if Some(index) == first => {
-                    (Fate::Like(None), Some(Cover { index: None, until_denied: None }))
-                }
+                (None, None) if Some(index) == first => (Fate::Like(None), Some(Cover::default())),
                 (None, _) => {
                     let is_open_write = !point.is_locked && call.access.may_write();
                     let turn = match call.role {
@@ -168,7 +174,10 @@ impl Holds {
                         _ => 4,
                     };
                     let until_denied = point.is_locked.then(Footprint::default);
-                    (Fate::Due(turn), Some(Cover { index: Some(index), until_denied }))
+                    (
+                        Fate::Due(turn),
+                        Some(Cover { index: Some(index), until_denied, stuck_at: None }),
+                    )
                 }
             };
             fates[index] = fate;
