@@ -34,6 +34,8 @@
 //! | pace | the usual time between two steps |
 //! | signature | what stays the same in a request between runs: a script's digest, or `SET NX` |
 //! | leader, follower | in a schedule: the copy that begins and is held, and one that runs meanwhile |
+//! | conflict | two requests on the same key, table or server of HTTP, of which one may write |
+//! | survey | a run that no check judges, and that tells which holds need not be played |
 //! | rival | an imitation of another holder: the program's key from an undisturbed run, restored |
 //! | service | a command that runs until it gets SIGTERM; a *job* exits by itself |
 //!
