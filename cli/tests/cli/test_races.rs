@@ -210,6 +210,18 @@ fn a_race_is_shown_when_it_is_confirmed_and_fail_fast_ends_the_test_there() {
 }
 
 #[test]
+fn fail_fast_leaves_out_later_tests_and_keeps_the_form_of_the_json() {
+    let project = Project::new();
+    project.write("job", ". ./functions; load; lock; echo sent$n; store; unlock");
+    let test = "command = 'bash job'\nonce = 'sent.*'";
+    project.write("leasehold.toml", &format!("version = 1\n[test.a]\n{test}\n[test.b]\n{test}"));
+    let ended = leasehold(project.0.path(), &["test", "--fail-fast", "--json"]);
+    let json: Value = serde_json::from_str(&ended.stdout).unwrap();
+    assert_eq!(json["tests"].as_array().map(Vec::len), Some(1), "{json}");
+    assert!(ended.code == 1 && ended.stderr.contains("has left out 1 test"), "{ended:?}");
+}
+
+#[test]
 fn a_script_may_use_keys_that_it_does_not_name() {
     let add = |key| format!(r#"r eval "redis.call('incr', '{key}')" 1 unrelated"#);
     let job = format!("lock; r incr runs; {}; {}; unlock", add("debit"), add("credit"));

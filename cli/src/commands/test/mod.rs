@@ -112,8 +112,8 @@ pub(crate) fn run(args: &TestArgs) -> Result<ExitStatus, Failure> {
         });
         let summaries: Vec<Summary<'_>> = summaries.collect();
         match &summaries[..] {
-            [only] if args.json => Report::new(json::of(only)).print(true)?,
-            [_] => {}
+            [only] if tests.len() == 1 && args.json => Report::new(json::of(only)).print(true)?,
+            [_] if tests.len() == 1 => {}
             all => text::overview(all, json::of_all(all)).print(args.json)?,
         }
         if let Some(file) = &html {

@@ -148,7 +148,8 @@ impl<'a, P: Player> Campaign<'a, P> {
         let rest = if has_failed_fast {
             results.refusal = None;
             let rest = Outcome::out_of_reach("--fail-fast has ended the test");
-            let is_open = |it: &&mut Outcome| it.reason.ends_with(&interrupted().reason);
+            // What was seen once has had no chance to recur.
+            let is_open = |it: &&mut Outcome| it.verdict == Verdict::Inconclusive;
             results.outcomes.values_mut().filter(is_open).for_each(|it| *it = rest.clone());
             rest
         } else if results.is_interrupted {
