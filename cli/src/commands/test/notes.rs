@@ -38,7 +38,8 @@ impl Summary<'_> {
         let skipped = (coverage.skipped > 0).then(|| {
             format!(
                 "{} skipped as equivalent; that assumes that no view, trigger or cache ties different tables or keys \
-                 together, and that work without a request lies next to the lock",
+                 together, that work without a request lies next to the lock, and that a holder who waits briefly for \
+                 a request would also wait longer",
                 counted(coverage.skipped, "further hold")
             )
         });

@@ -21,7 +21,8 @@ pub enum Progress<'a> {
     Done,
     /// The whole test will take about this much longer.
     Left(Micros),
-    /// A finding has recurred, and will be in the results. A race comes with it, unless those are near.
+    /// A finding has recurred, and will be in the results. For a race, the finding is given so that it can be shown at
+    /// once, unless the results are about to follow.
     Found(Hazard, Option<&'a Finding>),
     /// This check of the user's has passed in all schedules, and has failed in the control.
     Passed(Hazard),

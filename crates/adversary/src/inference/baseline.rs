@@ -1,6 +1,6 @@
 //! What a command does while it has the servers to itself. Schedules are timed and judged by that.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -46,6 +46,19 @@ pub(crate) fn calls(entries: &[Entry]) -> impl Iterator<Item = &Call> + Clone {
     entries.iter().filter_map(|entry| entry.event.call())
 }
 
+/// When a command has sent a request, printed a line or ended, from its first request on.
+fn active_times<'a>(entries: impl Iterator<Item = &'a Entry>) -> Vec<Micros> {
+    entries
+        .skip_while(|entry| !matches!(entry.event, Event::Call(_) | Event::Exited(_)))
+        .filter(|entry| matches!(entry.event, Event::Call(_) | Event::Line(_) | Event::Exited(_)))
+        .map(|entry| entry.at)
+        .collect()
+}
+
+fn longest_gap(times: &[Micros]) -> Micros {
+    times.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or(0)
+}
+
 impl Baseline {
     pub(crate) fn new(locks: &[Lock], earlier: &Log, latest: &Log) -> Baseline {
         let (earlier, latest) = (solo(earlier), solo(latest));
@@ -74,19 +87,22 @@ impl Baseline {
         self.gap * 3 / 2 + JITTER
     }
 
+    /// Measures the gap again without these kinds of requests, which are no progress of a job. It can only grow.
+    pub(crate) fn ignore_in_gap(&mut self, kinds: &BTreeSet<String>, runs: &[Vec<Entry>]) {
+        for run in runs {
+            let is_own =
+                |entry: &&Entry| entry.event.call().is_none_or(|it| !kinds.contains(&it.kind()));
+            self.gap = self.gap.max(longest_gap(&active_times(run.iter().filter(is_own))));
+        }
+    }
+
     fn add_times(&mut self, entries: &[Entry]) {
-        let active = entries
-            .iter()
-            .skip_while(|entry| !matches!(entry.event, Event::Call(_) | Event::Exited(_)));
-        let active = active.filter(|entry| {
-            matches!(entry.event, Event::Call(_) | Event::Line(_) | Event::Exited(_))
-        });
-        let times: Vec<Micros> = active.map(|entry| entry.at).collect();
+        let times = active_times(entries.iter());
         let (Some(first), Some(last)) = (times.first(), times.last()) else { return };
         let exit = entries.iter().find(|entry| matches!(entry.event, Event::Exited(_)));
         self.lead = self.lead.max(*first);
         self.length = self.length.max(last - first);
-        self.gap = times.windows(2).map(|pair| pair[1] - pair[0]).fold(self.gap, Micros::max);
+        self.gap = self.gap.max(longest_gap(&times));
         self.tail = self.tail.max(exit.map_or(0, |exit| last - exit.at));
     }
 }

@@ -33,8 +33,17 @@ pub struct Schedule {
 pub(crate) enum Survey {
     /// What a server sends in this time, without any copy.
     Idle(Micros),
-    /// Whether the leader waits for each of these requests, which are sorted. Each has the usual pause until the next.
-    Awaits(Vec<(CallId, Micros)>),
+    /// Whether the leader waits for each of these requests, which are sorted.
+    Awaits(Vec<(CallId, Delay)>),
+}
+
+/// How long a [`Survey`] delays a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Delay {
+    /// The usual time until the leader's next request.
+    pub(crate) pause: Micros,
+    /// Whether the delay lasts at least as long as a hold that keeps the other copy out.
+    pub(crate) is_like_hold: bool,
 }
 
 /// What happens at one message of one copy.

@@ -53,6 +53,19 @@ fn a_wait_with_a_timeout_does_not_pass_for_a_wait() {
 }
 
 #[test]
+fn nor_does_it_if_the_holder_then_writes_something_else() {
+    let script = "lock, db load, db look, & db store, join 80, db note, unlock, join";
+    Program::new(script).test("join_with_timeout_then_write").is(Verdict::Found, "");
+}
+
+#[test]
+fn holds_without_room_are_a_doubt_if_no_request_shows_the_data() {
+    let tested = Program::new("lock, file load, sleep 20, file store, unlock, repeat 220 db look")
+        .test("no_room");
+    assert!(tested.check().is_in_doubt && tested.check().reason.contains("more than 200 holds"));
+}
+
+#[test]
 fn unreadable_requests_of_an_idle_server_are_a_doubt() {
     let program = Program::new("lock, db secret, load, store, unlock").served();
     let tested = program.with(|it| it.heartbeat = Some("db secret")).test("unreadable_heartbeat");

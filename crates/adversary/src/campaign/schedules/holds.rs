@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::points::HoldPoint;
-use super::reduction::{Fate, Holds};
+use super::reduction::{Fate, Holds, Priority};
 use super::search::Search;
 use super::trial::Trial;
 use crate::campaign::runner::{Player, Progress};
@@ -36,20 +36,20 @@ impl<P: Player> Search<'_, P> {
         self.show(Progress::Phase("schedules", count.min(self.most_holds())));
     }
 
-    /// Plays the points that are due up to this turn, and adds each to `trials` with its index.
+    /// Plays the points that are due up to this priority, and adds each to `trials` with its index.
     pub(super) fn play_holds(
         &mut self,
         holds: &mut Holds,
-        last_turn: u8,
+        last: Priority,
         trials: &mut Vec<(usize, Trial)>,
     ) {
         let mut fates = holds.fates(&self.profile, self.reduces());
         while !self.is_over() && trials.len() < self.most_holds() {
-            let turns = fates.iter().enumerate().filter_map(|(index, fate)| match fate {
-                Fate::Due(turn) => Some((turn, index)),
+            let pending = fates.iter().enumerate().filter_map(|(index, fate)| match fate {
+                Fate::Due(priority) => Some((*priority, index)),
                 Fate::Played | Fate::Idle | Fate::Like(_) => None,
             });
-            let Some((_, index)) = turns.min().filter(|(turn, _)| **turn <= last_turn) else {
+            let Some((_, index)) = pending.min().filter(|(priority, _)| *priority <= last) else {
                 break;
             };
             let point = holds.points[index].clone();
@@ -70,12 +70,20 @@ impl<P: Player> Search<'_, P> {
     /// Accounts for the points that were not played, and returns the cuts in the order of the points.
     pub(super) fn cuts(&mut self, holds: &Holds, trials: &[(usize, Trial)]) -> Vec<Cut> {
         let fates = holds.fates(&self.profile, self.reduces());
+        if !self.is_over() && fates.contains(&Fate::Due(Priority::IfThereIsRoom)) {
+            let reason = format!(
+                "there are more than {} holds, and the requests do not show which of them matter",
+                self.most_holds()
+            );
+            let hint = "name the database with --via, or test a smaller part of the program";
+            self.doubts.push((None, (reason, hint)));
+        }
         let mut cuts = Vec::new();
         for (index, (point, fate)) in holds.points.iter().zip(fates).enumerate() {
             let (like, was_played) = match fate {
                 Fate::Played => (Some(index), true),
                 Fate::Like(like) => (like, false),
-                Fate::IF_THERE_IS_ROOM => (None, false),
+                Fate::Due(Priority::IfThereIsRoom) => (None, false),
                 Fate::Idle => {
                     self.coverage.idle += 1;
                     continue;
@@ -86,7 +94,7 @@ impl<P: Player> Search<'_, P> {
                     continue;
                 }
             };
-            self.coverage.skipped += usize::from(!was_played);
+            self.coverage.skipped += usize::from(matches!(fate, Fate::Like(_)));
             let mut cut = Cut {
                 point: point.clone(),
                 was_played,
@@ -116,8 +124,8 @@ impl<P: Player> Search<'_, P> {
         holds.set_awaited(leader, awaited.count() == count, &self.profile);
     }
 
-    /// What comes in two idle times is no rest of the last job. Each is as long as a job, so that it has every timer
-    /// that all jobs meet.
+    /// Watches the idle server twice, since the first time may still see the end of the last job. Each time lasts as
+    /// long as a job, so it sees every timer that fires during all jobs.
     pub(super) fn find_idle_requests(&mut self) {
         if !self.profile.harness.has_server {
             return;
@@ -127,6 +135,9 @@ impl<P: Player> Search<'_, P> {
         let first = self.kinds_while_idle(time);
         if !first.is_empty() {
             self.profile.idle = &first & &self.kinds_while_idle(time);
+        }
+        for (usual, runs) in self.profile.baselines.iter_mut().zip(&self.solo_runs) {
+            usual.ignore_in_gap(&self.profile.idle, runs);
         }
         let is_unreadable =
             |kind: &String| !kind.split_once(' ').is_some_and(|it| is_readable(it.1));

@@ -136,8 +136,10 @@ impl<P: Player> Campaign<'_, P> {
             };
             refusal.map_or(Ok(()), Err)?;
             let baseline = Baseline::new(&search.profile.locks, earlier, &trial.log);
-            search.profile.baselines[leader..=if harness.has_other { leader } else { 1 }]
-                .fill(baseline);
+            let commands = leader..=if harness.has_other { leader } else { 1 };
+            search.profile.baselines[commands.clone()].fill(baseline);
+            search.solo_runs[commands]
+                .fill(vec![solo(earlier).to_vec(), solo(&trial.log).to_vec()]);
             if let Some(void) = trial.void.filter(|void| *void != Void::NoMatch) {
                 return Err(Refusal::NoSchedule(
                     format!("{} ({serial})", void.reason()),

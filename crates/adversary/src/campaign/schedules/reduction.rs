@@ -14,15 +14,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::points::HoldPoint;
 use super::trial::Trial;
 use crate::analysis::footprint::{Footprint, Sent};
-use crate::log::{Call, HoldEnd, Micros, REDIS};
-use crate::schedule::CallId;
+use crate::log::{Call, HoldEnd, REDIS};
+use crate::schedule::{CallId, Delay};
 use crate::{Profile, Role};
 
 /// What becomes of a hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fate {
-    /// It is still to be played. Lower numbers come first.
-    Due(u8),
+    /// It is still to be played.
+    Due(Priority),
     Played,
     /// A server also sends its request while idle.
     Idle,
@@ -30,9 +30,31 @@ pub(super) enum Fate {
     Like(Option<usize>),
 }
 
-impl Fate {
+/// The order in which holds are played.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Priority {
+    /// Right before or after the lease, where most races show.
+    AroundLease,
+    /// A write outside the lock that changes what the leader has read.
+    UnlockedUpdate,
+    OnLock,
+    UnlockedWrite,
+    Other,
     /// It is equivalent to another, but only as far as requests show, and those show no lock, or none of the data at stake.
-    pub(super) const IF_THERE_IS_ROOM: Fate = Fate::Due(u8::MAX);
+    IfThereIsRoom,
+}
+
+impl Priority {
+    fn of(point: &HoldPoint, call: &Call, follows_read: bool) -> Priority {
+        let is_unlocked_write = !point.is_locked && call.access.may_write();
+        match call.role {
+            _ if point.rank < 2 => Priority::AroundLease,
+            None if is_unlocked_write && follows_read => Priority::UnlockedUpdate,
+            Some(Role::Acquire | Role::Release) => Priority::OnLock,
+            None if is_unlocked_write => Priority::UnlockedWrite,
+            _ => Priority::Other,
+        }
+    }
 }
 
 /// The holds of a test, and what is known about their requests.
@@ -161,23 +183,15 @@ impl Holds {
                 (None, Some(cover)) if reduces && call.role.is_none() && !is_last_write => {
                     let is_sure =
                         has_lock && (is_seen || point.is_reply() || cover.until_denied.is_some());
-                    (if is_sure { Fate::Like(cover.index) } else { Fate::IF_THERE_IS_ROOM }, None)
+                    let fallback = Fate::Due(Priority::IfThereIsRoom);
+                    (if is_sure { Fate::Like(cover.index) } else { fallback }, None)
                 }
                 (None, None) if Some(index) == first => (Fate::Like(None), Some(Cover::default())),
                 (None, _) => {
-                    let is_open_write = !point.is_locked && call.access.may_write();
-                    let turn = match call.role {
-                        _ if point.rank < 2 => 0,
-                        None if is_open_write && updates.contains(&point.place) => 1,
-                        Some(Role::Acquire | Role::Release) => 2,
-                        None if is_open_write => 3,
-                        _ => 4,
-                    };
+                    let priority = Priority::of(point, call, updates.contains(&point.place));
                     let until_denied = point.is_locked.then(Footprint::default);
-                    (
-                        Fate::Due(turn),
-                        Some(Cover { index: Some(index), until_denied, stuck_at: None }),
-                    )
+                    let expected = Cover { index: Some(index), until_denied, stuck_at: None };
+                    (Fate::Due(priority), Some(expected))
                 }
             };
             fates[index] = fate;
@@ -205,8 +219,8 @@ impl Holds {
         }
     }
 
-    /// The places of the last conflicting write at each server before each release. Those are always held, since a
-    /// survey is too brief to tell a wait from one with a timeout.
+    /// The places of the last conflicting write at each server before each release. Those are always held, since
+    /// the leader most often goes on without them.
     fn last_writes(&self, leader: usize, profile: &Profile) -> BTreeSet<usize> {
         let (mut places, mut latest) = (BTreeSet::new(), BTreeMap::new());
         for (place, Sent { call, .. }) in self.alone[leader].iter().enumerate() {
@@ -253,15 +267,27 @@ impl Holds {
         })
     }
 
-    /// It delays them all, since a task that nobody waits for shows only at its last request.
-    pub(super) fn survey(&self, leader: usize, profile: &Profile) -> Vec<(CallId, Micros)> {
+    /// It delays them all, since a task that nobody waits for shows only at its last request. The leader may also wait
+    /// with a timeout, so the first and the last write of each kind are delayed for as long as a hold would last.
+    pub(super) fn survey(&self, leader: usize, profile: &Profile) -> Vec<(CallId, Delay)> {
+        let mut writes: BTreeMap<_, [usize; 2]> = BTreeMap::new();
+        for point in self.loose_requests(leader, profile) {
+            let call = self.call(point);
+            if call.access.may_write() && self.conflicts(leader, call, profile) {
+                let kind = (call.kind(), call.connection, &call.access.subjects);
+                let [first, last] = writes.entry(kind).or_insert([point.place; 2]);
+                (*first, *last) = (point.place.min(*first), point.place.max(*last));
+            }
+        }
+        let long = BTreeSet::from_iter(writes.into_values().flatten());
         let is_next =
             |next: &&Sent| next.call.role != Some(Role::Renew) && !profile.is_idle(&next.call);
         let mut requests =
             Vec::from_iter(self.loose_requests(leader, profile).filter_map(|point| {
                 let [own, later @ ..] = &self.alone[leader][point.place..] else { return None };
                 let pause = later.iter().find(is_next).map_or(0, |next| next.at - own.at);
-                Some((point.schedule.call()?.clone(), pause))
+                let delay = Delay { pause, is_like_hold: long.contains(&point.place) };
+                Some((point.schedule.call()?.clone(), delay))
             }));
         requests.sort();
         requests

@@ -8,7 +8,7 @@ use super::trial::Trial;
 use crate::campaign::Campaign;
 use crate::campaign::runner::{Player, Progress};
 use crate::campaign::tally::interrupted;
-use crate::log::{Admission, Events, HoldEnd, Log, Until};
+use crate::log::{Admission, Entry, Events, HoldEnd, Log, Until};
 use crate::oracles::void::Void;
 use crate::play::Play;
 use crate::profile::Profile;
@@ -47,6 +47,8 @@ pub(super) struct Search<'a, P: Player> {
     pub(super) has_shortened: bool,
     /// Whether each would be, so that none is tried.
     is_restless: bool,
+    /// For each baseline, the runs that it comes from.
+    pub(super) solo_runs: [Vec<Vec<Entry>>; 2],
     /// The kinds of requests that an idle server has sent in a long time, once that was asked.
     pub(super) rare_idle: Option<BTreeSet<String>>,
 }
@@ -66,6 +68,7 @@ impl<'a, P: Player> Search<'a, P> {
             starts_late: false,
             has_shortened: false,
             is_restless: false,
+            solo_runs: Default::default(),
             rare_idle: None,
         }
     }

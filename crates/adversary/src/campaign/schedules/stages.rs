@@ -2,7 +2,7 @@
 
 use super::holds::Cut;
 use super::points::HoldPoint;
-use super::reduction::Holds;
+use super::reduction::{Holds, Priority};
 use super::search::Search;
 use super::trial::Trial;
 use crate::campaign::runner::{Player, Progress};
@@ -21,8 +21,7 @@ impl<P: Player> Search<'_, P> {
         self.find_idle_requests();
         self.begin_holds(holds);
         let mut trials = Vec::new();
-        // Most races show right before or after the lease.
-        self.play_holds(holds, 0, &mut trials);
+        self.play_holds(holds, Priority::AroundLease, &mut trials);
         if self.is_over() {
             return;
         }
@@ -30,7 +29,7 @@ impl<P: Player> Search<'_, P> {
         // Copies cannot go in step if something other than Redis makes them take turns, so it need not be reached.
         self.account_for(&lockstep);
         holds.learn(&lockstep);
-        self.play_holds(holds, u8::MAX, &mut trials);
+        self.play_holds(holds, Priority::IfThereIsRoom, &mut trials);
         let cuts = self.cuts(holds, &trials);
         let mut trials = Vec::from_iter(trials.into_iter().map(|(_, trial)| trial));
         // A hold explains more than lockstep, and is repeated more surely.

@@ -6,7 +6,7 @@ use super::copies::Copies;
 use super::{QUIET, SETTLING, SLOWDOWN};
 use crate::log::{Call, End, Micros, Scheduling};
 use crate::play::Play;
-use crate::schedule::{CallId, Survey};
+use crate::schedule::{CallId, Delay, Survey};
 use crate::scheduler::{Decision, Message, Point, RunState, Scheduler};
 use crate::{Role, Schedule};
 
@@ -40,7 +40,7 @@ impl Surveyor {
     }
 
     fn arrive(&mut self, call: &Call, connection: u32, run: &RunState) {
-        let Survey::Awaits(pauses) = &self.survey else { return };
+        let Survey::Awaits(delays) = &self.survey else { return };
         if call.role != Some(Role::Renew) && !self.copies.play.profile.is_idle(call) {
             self.delayed.values_mut().for_each(|delayed| delayed.is_overtaken = true);
             self.last_request = run.now();
@@ -52,8 +52,11 @@ impl Surveyor {
             *count += 1;
             let id =
                 CallId { server: call.server.clone(), request: name.to_owned(), number: *count };
-            if let Ok(index) = pauses.binary_search_by_key(&&id, |(id, _)| id) {
-                let rest = 2 * pauses[index].1 + SETTLING;
+            if let Ok(index) = delays.binary_search_by_key(&&id, |(id, _)| id) {
+                let Delay { pause, is_like_hold } = delays[index].1;
+                let usual = self.copies.play.profile.baseline(self.copies.schedule.leader);
+                let hold = if is_like_hold { usual.longest_silence().max(QUIET) } else { 0 };
+                let rest = hold.max(2 * pause) + SETTLING;
                 let delayed =
                     Delayed { since: run.now(), rest, busy: busy(run), is_overtaken: false };
                 self.delayed.insert(connection, delayed);

@@ -82,7 +82,7 @@ impl Watch {
                 let was_denied = self.denials.remove(&(key.clone(), *node)).is_some();
                 self.is_due |= was_denied && request.effect() == Effect::Removed;
             }
-        } else if let Some(call) = event.call().filter(|_| is_own) {
+        } else if let Some(call) = event.call().filter(|call| is_own && !profile.is_idle(call)) {
             let count = self.counts.entry(call.kind()).or_default();
             *count += 1;
             let limit = usual.counts.get(&call.kind()).unwrap_or(&1) * self.sharers.unwrap_or(1);
