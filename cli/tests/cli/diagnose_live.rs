@@ -210,6 +210,18 @@ fn an_idle_server_shows_no_traffic() {
 }
 
 #[test]
+fn a_named_key_is_read_before_its_first_attempt() {
+    let server = Server::start();
+    run(&server, "SET nightly left-by-a-dead-holder");
+    let capture = Capture::start(&[&server.url(), "--key", "nightly"], &[&server]);
+    await_polls(&server);
+    run(&server, "SET nightly token-of-the-job NX");
+    let verdict = capture.interrupt();
+    verdict.assert(3, &["no_ttl"], "nightly");
+    assert_eq!(verdict.saved.matches("\"FOUND\"").count(), 2, "{}", verdict.saved);
+}
+
+#[test]
 fn an_eviction_is_named() {
     let server = Server::start_with(&SMALL);
     let capture = Capture::start(&[&server.url(), "--risk-eviction"], &[&server]);

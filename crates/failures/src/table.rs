@@ -19,6 +19,9 @@ failures! {
         "The late clean-up of a failed try deleted the lock of the next try."
         "Retry in a loop of your own, with a call that tries only once, like go-redsync's TryLock. \
          Each try must store a new random value.";
+    FreedByInnerRelease "freed_by_inner_release" []
+        "The holder locked again inside its section, and the inner release freed the lock."
+        "Count how often the holder has locked, and delete the key only at the outermost release.";
     RenewsAnothersLock "renews_anothers_lock" ["own keys only"]
         "A renewal changed the lock of another holder."
         "Give each lease a random token, and compare and renew in one script.";
@@ -32,7 +35,7 @@ failures! {
         "Find the sender by its address in CLIENT LIST. Keep clean-ups and forced unlocks away \
          from held locks, with a key prefix and an ACL.";
     Overwritten "overwritten" []
-        "A command stored another value in a held lock."
+        "A command stored a value in the lock, whether or not it was held."
         "Acquire only with NX, and give locks a key prefix of their own.";
     Flushed "flushed" []
         "The database was emptied while the lock was held."
@@ -86,7 +89,7 @@ failures! {
         "The key holds data, so every attempt is denied."
         "Give locks a key prefix of their own: a lock is a key beside the data.";
     BlockedByOlderKey "blocked_by_older_key" []
-        "A key without a holder in the log denied attempts for longer than a TTL."
+        "Attempts were denied, but the log shows no living holder."
         "Ask for the key's PTTL and TYPE, as `diagnose --node URL` does: it may have no TTL, or \
          hold data.";
     BlockedByOwnKey "blocked_by_own_key" []
@@ -166,6 +169,9 @@ failures! {
     ReleaseFailsJob "release_fails_job" []
         "A finished job failed, because the reply to its release was lost."
         "Log an error of the release, but do not raise it: the work is done, and the key expires.";
+    FailsAfterWaiting "fails_after_waiting" []
+        "A job that had waited for the lock was granted it, and then failed."
+        "Count the lease, and any deadline of the work, from the attempt that was granted.";
     ReadBeforeLock "read_before_lock" []
         "A value was read before the lock, changed by another client, and overwritten under the lock."
         "Read it again under the lock, unless the new value does not depend on the old one.";

@@ -7,10 +7,9 @@ use crate::{Cause, Clue, Finding, Meaning};
 pub fn advice(cause: Cause, findings: &[&Finding]) -> String {
     let mut text = String::new();
     let examples = || findings.iter().flat_map(|finding| &finding.examples);
-    let mut clues: Vec<&str> =
-        examples().filter_map(|example| example.clue.as_ref().map(hint)).collect();
-    clues.sort_unstable();
-    clues.dedup();
+    let mut clues = Vec::from_iter(examples().filter_map(|example| example.clue.as_ref()));
+    clues.sort_by_key(|clue| clue.name());
+    clues.dedup_by_key(|clue| clue.name());
     let silence = findings.iter().filter_map(|finding| finding.longest_silence).max();
     if let Some(silence) = silence.filter(|_| cause != Cause::ServerStalled) {
         // Rounded up, so that it does suffice.
@@ -24,12 +23,18 @@ pub fn advice(cause: Cause, findings: &[&Finding]) -> String {
         let silence = duration(silence);
         text += &format!("A TTL of {ttl} would have sufficed: the longest silence was {silence}. ");
     }
-    clues.iter().for_each(|clue| text += &format!("{clue} "));
+    clues.iter().for_each(|clue| text += &format!("{} ", hint(clue)));
+    if !clues.is_empty() && examples().all(|example| example.clue.as_ref().is_some_and(has_remedy))
+    {
+        return text.trim_end().to_owned();
+    }
     let was_punctual =
         silence.is_none() && examples().any(|example| example.clue == Some(Clue::RenewalRejected));
     text += remedy(if was_punctual { Cause::WriteRefused } else { cause });
     let mut evidence = examples().flat_map(|example| &example.evidence);
-    if matches!(cause, Cause::NoTtl | Cause::CrashBlocksLock) && !findings.is_empty() {
+    if matches!(cause, Cause::NoTtl | Cause::CrashBlocksLock)
+        && examples().any(|example| example.clue.is_none())
+    {
         text += " Delete the key that is stuck, once its holder has gone.";
     } else if evidence.any(|line| line.meaning == Meaning::StoredAgain) {
         text += " Do not let a renewal create a missing key: that hides a loss, and after a release \
@@ -41,8 +46,58 @@ pub fn advice(cause: Cause, findings: &[&Finding]) -> String {
     text
 }
 
-fn hint(clue: &Clue) -> &'static str {
-    match clue {
+/// Whether its hint replaces the usual remedy.
+fn has_remedy(clue: &Clue) -> bool {
+    matches!(
+        clue,
+        Clue::ReleasedBefore
+            | Clue::ReleasedAfterDenial
+            | Clue::OwnWrite
+            | Clue::Unattended
+            | Clue::OtherKeys { is_free: true, .. }
+    )
+}
+
+fn hint(clue: &Clue) -> String {
+    let text = match clue {
+        Clue::OtherKeys { names, is_free } => {
+            let names = Vec::from_iter(names.iter().map(|name| format!("{name:?}"))).join(", ");
+            &if *is_free {
+                format!(
+                    "The lock's own key was free, and the script also read {names}. Look there for the entry of a \
+                     client that has gone, and let such entries expire."
+                )
+            } else {
+                format!("The script also read {names}, which may deny it too.")
+            }
+        }
+        Clue::RisingTtl(first, last) => &format!(
+            "The renewals have raised the TTL from {} to {}.",
+            duration(*first),
+            duration(*last)
+        ),
+        Clue::SlowCommand(names) => {
+            let mut names = names.clone();
+            names.dedup();
+            &format!("Each silence of the server came with {}.", names.join(" and "))
+        }
+        Clue::ReleasedBefore => {
+            "The lease had been released before, and nothing shows that this release was sent again. Any work \
+             between the two had no lock. Release once, after the work."
+        }
+        Clue::ReleasedAfterDenial => {
+            "An earlier release had freed the key, right after a denial on its connection. If the denied task sent \
+             it, the holder has worked on without the lock. Release only after a grant, and only once."
+        }
+        Clue::OwnWrite => {
+            "The holder's own connection stored it, so its release found no token. Keep results and states in \
+             another key than the lock, and acquire only with NX."
+        }
+        Clue::WithoutNx => "The token is stored without NX, so nothing denies a second client.",
+        Clue::Unattended => {
+            "The key was there, and nobody renewed or released it. If a job can be silent for that long, capture \
+             for longer. Otherwise its holder has gone: delete the key, and use a shorter TTL with renewals."
+        }
         Clue::OtherEncoding => {
             "The key stores the token in another encoding: turn off the serializer or compression for locks."
         }
@@ -70,7 +125,8 @@ fn hint(clue: &Clue) -> &'static str {
         Clue::RenewalRejected => {
             "The holder renewed in time, but the server answered with an error."
         }
-    }
+    };
+    text.to_owned()
 }
 
 /// The part of the [`advice`] that does not depend on the findings.

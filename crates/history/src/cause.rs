@@ -47,6 +47,7 @@ causes! {
     TakenAfterExpiry Error,
     DeletedByAnothersRelease Error,
     DeletedByLateCleanup Error,
+    FreedByInnerRelease Error,
     RenewsAnothersLock Error,
     TwoPrimaries Error,
     DeletedByThirdParty Error,
@@ -140,6 +141,27 @@ pub enum Clue {
     RenewalRejected,
     /// The holder has locked more than once, and has not unlocked as often.
     Reentry,
+    /// The holder had released the lease before.
+    ReleasedBefore,
+    /// An earlier release has freed the key, right after a denial on its connection.
+    ReleasedAfterDenial,
+    /// A connection of the holder has stored another value.
+    OwnWrite,
+    /// The token was stored whether or not the key was free.
+    WithoutNx,
+    /// A live capture has found the key, and has seen no command of its holder.
+    Unattended,
+    /// The script that was denied has read other keys too.
+    OtherKeys {
+        /// The first few.
+        names: Vec<String>,
+        /// Whether the lock's own key is known to have been free.
+        is_free: bool,
+    },
+    /// The renewals have raised the TTL from the first of these times to the second.
+    RisingTtl(i64, i64),
+    /// The names of the commands that came right before or after each silence of the server.
+    SlowCommand(Vec<String>),
 }
 
 impl Clue {
@@ -157,6 +179,14 @@ impl Clue {
             Clue::ShorterTtl => "shorter_ttl",
             Clue::Reentry => "reentry",
             Clue::RenewalRejected => "renewal_rejected",
+            Clue::ReleasedBefore => "released_before",
+            Clue::ReleasedAfterDenial => "released_after_denial",
+            Clue::OwnWrite => "own_write",
+            Clue::WithoutNx => "without_nx",
+            Clue::Unattended => "unattended",
+            Clue::OtherKeys { .. } => "other_keys",
+            Clue::RisingTtl(..) => "rising_ttl",
+            Clue::SlowCommand(_) => "slow_command",
         }
     }
 }

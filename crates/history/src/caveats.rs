@@ -277,8 +277,8 @@ impl Caveats<'_> {
         let text = "a client that was denied the lock released it all the same. Some libraries clean up like that; \
                     if yours reports a failed release, release only after a grant";
         self.add_keys((Warning, "clean_ups", text), |key| clean_ups(key, false));
-        let text = "a release was sent twice, as after a lost reply; the first had worked, so an error of the second is harmless, \
-                    unless two tasks share one lock object";
+        let text = "a release was sent again on another connection, as after a lost reply; the first had worked, so an \
+                    error of the second is harmless";
         self.add_keys((Note, "repeated_releases", text), |it| it.repeated_releases);
         let names = |is_listed: &dyn Fn(&KeyStats) -> bool| {
             let keys = input.keys.iter().filter(|key| is_listed(key));

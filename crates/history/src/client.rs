@@ -3,7 +3,7 @@
 use crate::fingerprint;
 
 /// A connection. The default is none.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Client(u64);
 
 impl Client {

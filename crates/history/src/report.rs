@@ -178,6 +178,8 @@ pub enum Meaning {
     DataStored,
     /// A live capture has asked for the TTL of the key.
     Inspected,
+    /// The server is silent right after this command, or right before it.
+    Stalled,
 }
 
 impl Meaning {
@@ -201,6 +203,7 @@ impl Meaning {
             Meaning::DeletedAnother => "the holder's late release deletes their lock",
             Meaning::DataStored => "data is stored in the key",
             Meaning::Inspected => "the capture asks for its TTL",
+            Meaning::Stalled => "the server is silent at this command",
         }
     }
 }
@@ -277,7 +280,7 @@ pub struct KeyStats {
     pub unknown_outcomes: u64,
     /// Releases that followed a denial at once, and changed nothing.
     pub clean_ups: u64,
-    /// Leases whose release has worked, and was sent again.
+    /// Leases whose release has worked, and was sent again after its connection had ended.
     pub repeated_releases: u64,
     /// Whether it is only ever held for many TTLs, as that of a leader is.
     pub is_kept: bool,

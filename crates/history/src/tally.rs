@@ -175,7 +175,8 @@ impl Tally {
             let has = |cause| self.findings.contains_key(&(cause, *database, key.clone()));
             let is_data = matches!(reason, Reason::PlainWrite | Reason::UnknownEffect)
                 && has(Cause::KeyHoldsData);
-            !(is_data || (*reason == Reason::PlainWrite && has(Cause::Overwritten)))
+            let is_denial = *reason == Reason::UnconfirmedAttempt && has(Cause::BlockedByOlderKey);
+            !(is_data || is_denial || (*reason == Reason::PlainWrite && has(Cause::Overwritten)))
         });
         // Waiters give up because of any other finding on their key, or only seem to.
         let others = self.findings.keys().filter(|id| id.0 < Cause::LongHold);
@@ -253,11 +254,13 @@ fn add_stats(stats: &mut KeyStats, judge: &Judge<'_>, incidents: &[Incident]) {
         return;
     };
     stats.repeated_releases += u64::from(
-        incidents.is_empty() && lease.stored().any(|copy| copy.problems().is_released_twice),
+        incidents.is_empty() && lease.stored().any(|copy| judge.is_release_repeated(copy)),
     );
     let (end, until) = judge.end();
     stats.has_ordinary_hold |= end == LeaseEnd::Released && incidents.is_empty();
-    stats.holds.add((until - judge.held_from()).max(0));
+    if judge.unconfirmed_attempt().is_none() || !incidents.is_empty() {
+        stats.holds.add((until - judge.held_from()).max(0));
+    }
     lease.waited.into_iter().for_each(|waited| stats.waits.add(waited));
     stats.renewals.merge(copy.renewals);
     stats.blind_spot = stats.blind_spot.into_iter().chain(judge.blind_spot()).min();

@@ -67,6 +67,17 @@ verbs! {
 }
 
 impl Verb {
+    /// Whether its time can grow with the data, for all that we know.
+    pub(crate) fn may_be_slow(self) -> bool {
+        use Verb::*;
+        let reads_all = matches!(self, Keys | HGetAll | HKeys | HVals | SMembers | Dump);
+        let has_range = matches!(self, ZRange | ZRevRange | ZRangeByScore | ZRemRangeByScore);
+        reads_all
+            || has_range
+            || self.is_script()
+            || matches!(self, Other | Del | FlushAll | FlushDb)
+    }
+
     pub(crate) fn is_script(self) -> bool {
         use Verb::*;
         matches!(self, Eval | EvalSha | Fcall | EvalRo | EvalShaRo | FcallRo)

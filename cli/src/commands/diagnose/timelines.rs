@@ -84,7 +84,9 @@ fn class_of_line(meaning: Meaning) -> Option<&'static str> {
     match meaning {
         Meaning::Acquired | Meaning::Renewed | Meaning::Released => Some("point held"),
         Meaning::TakenByAnother => Some("point second"),
-        Meaning::Interrupted | Meaning::Denied | Meaning::Inspected => Some("point note"),
+        Meaning::Interrupted | Meaning::Denied | Meaning::Inspected | Meaning::Stalled => {
+            Some("point note")
+        }
         Meaning::Removed
         | Meaning::RenewalFailed
         | Meaning::ReleaseFailed

@@ -41,6 +41,11 @@ pub(super) fn article(failure: LockFailure) -> Article {
             steps: include_str!("articles/deleted_by_late_cleanup.txt"),
             fix: Some(TRIES),
         },
+        LockFailure::FreedByInnerRelease => Article {
+            found_by: LOGS,
+            steps: include_str!("articles/freed_by_inner_release.txt"),
+            fix: Some(COUNT_REENTRY),
+        },
         LockFailure::RenewsAnothersLock => Article {
             found_by: ALL,
             steps: include_str!("articles/renews_anothers_lock.txt"),
@@ -245,6 +250,11 @@ pub(super) fn article(failure: LockFailure) -> Article {
             found_by: TEST,
             steps: include_str!("articles/release_fails_job.txt"),
             fix: Some(QUIET_RELEASE),
+        },
+        LockFailure::FailsAfterWaiting => Article {
+            found_by: TEST,
+            steps: include_str!("articles/fails_after_waiting.txt"),
+            fix: Some(LEASE_OF_LAST_TRY),
         },
         LockFailure::ReadBeforeLock => Article {
             found_by: TEST,

@@ -158,3 +158,9 @@ pub(super) const TRANSACTION: Fix =
 
 pub(super) const LOCK_ORDER: Fix =
     fix(Kind::Acquire, "pseudo-code", include_str!("fixes/lock_order.txt"));
+
+pub(super) const COUNT_REENTRY: Fix =
+    fix(Kind::Token, "pseudo-code", include_str!("fixes/count_reentry.txt"));
+
+pub(super) const LEASE_OF_LAST_TRY: Fix =
+    fix(Kind::Deadline, "pseudo-code", include_str!("fixes/lease_of_last_try.txt"));

@@ -66,6 +66,8 @@ pub(crate) enum Operation<'a> {
     Leave(Claim<'a>),
     /// The token replaces another one, which the client has named.
     Exchange(Claim<'a>),
+    /// The connection that has just won the key stores another value in it.
+    Rewrite(Claim<'a>),
     /// A deadline replaces the one in the key, as with `GETSET`.
     TakeOver(Claim<'a>),
     /// A client asks whether the key has this token. If it is empty, the client compares by itself.
@@ -93,6 +95,7 @@ impl<'a> Operation<'a> {
             Acquire(claim)
             | AcquireAndExpire(claim)
             | TakeOver(claim)
+            | Rewrite(claim)
             | Renew(claim)
             | Restore { claim, .. }
             | Exchange(claim)

@@ -1,11 +1,12 @@
 //! The rule that nothing is dropped. A lease without a finding must be healthy: each command of its holder has
 //! found its token, and only its release or its TTL has ended it. A denied attempt may be cleaned up, and a
-//! release repeated. Any other command is unexplained.
+//! release sent again. Any other command is unexplained.
 
 use super::Judge;
+use super::blocked::MIN_STUCK;
 use crate::cause::Cause;
 use crate::classify::roles::Role;
-use crate::report::{BlindSpot, LeaseEnd, Mark, Reason};
+use crate::report::{BlindSpot, LeaseEnd, Mark, Meaning, Reason};
 use crate::shadow::state::{CLEAN_UP_WITHIN, NodeLease, Trust};
 
 impl Judge<'_> {
@@ -13,7 +14,8 @@ impl Judge<'_> {
     pub(crate) fn unexplained(&self) -> Option<(Reason, Mark)> {
         let mut odd = self.lease.copies.iter().filter_map(|copy| self.oddity(copy));
         let Some(first) = odd.next() else {
-            return self.unconfirmed_attempt().map(|mark| (Reason::UnconfirmedAttempt, mark));
+            let attempt = self.unconfirmed_attempt().or_else(|| self.denial_without_holder());
+            return attempt.map(|mark| (Reason::UnconfirmedAttempt, mark));
         };
         let nodes = 1 + odd.count();
         let counts = if self.is_held { self.costs_majority(nodes) } else { nodes >= self.quorum };
@@ -54,6 +56,9 @@ impl Judge<'_> {
         // A holder that has lost its majority may store its key again, and go on renewing.
         let is_repair =
             self.quorum > 1 && self.lease.follows_own_hold && self.lease.has_unique_token();
+        let second_release = problems.second_release.as_ref().map(|second| second.attempt);
+        let second_release = second_release
+            .filter(|it| !self.is_release_repeated(copy) && self.role(it).0 == Role::Release);
         let found = [
             (
                 Reason::OnlyRead,
@@ -71,15 +76,19 @@ impl Judge<'_> {
             (Reason::ReleaseWithoutGrant, release.map(|attempt| attempt.mark)),
             (
                 Reason::Failed,
-                failure.filter(|_| self.is_held).or(near_miss).map(|attempt| attempt.mark),
+                failure
+                    .or(second_release)
+                    .filter(|_| self.is_held)
+                    .or(near_miss)
+                    .map(|attempt| attempt.mark),
             ),
             (Reason::RemovedWhileHeld, removal.filter(|_| self.is_held).map(|loss| loss.mark)),
         ];
         found.into_iter().find_map(|(reason, mark)| Some((reason, mark?)))
     }
 
-    /// The attempt seems to have got the lock and let it expire, but so would each one against an older key.
-    pub(super) fn unconfirmed_attempt(&self) -> Option<Mark> {
+    /// The attempt seems to have got the lock and kept it in silence, but so would each one against an older key.
+    pub(crate) fn unconfirmed_attempt(&self) -> Option<Mark> {
         let is_doubtful = |copy: &&NodeLease| {
             copy.trust < Trust::Proved && copy.has_denied && copy.renewals_sent == 0
         };
@@ -88,7 +97,26 @@ impl Judge<'_> {
             .stored()
             .find(is_doubtful)
             .filter(|_| self.is_held && !self.key.has_had_holder)?;
-        (self.end().0 == LeaseEnd::Expired || copy.may_be_waiter()).then_some(copy.first)
+        let denied_until = copy.blocked.as_ref().map_or(0, |blocked| blocked.last.at);
+        let is_open = match self.end().0 {
+            LeaseEnd::Expired => true,
+            LeaseEnd::Held => {
+                copy.trust == Trust::Guessed && denied_until - copy.first.at > MIN_STUCK
+            }
+            LeaseEnd::Released | LeaseEnd::Removed => false,
+        };
+        (is_open || copy.may_be_waiter()).then_some(copy.first)
+    }
+
+    /// Attempts have been denied for a while, and the whole log shows no holder.
+    fn denial_without_holder(&self) -> Option<Mark> {
+        let copy = self.lease.copies.iter().find(|copy| copy.has_attempt)?;
+        let (since, meaning) =
+            self.key.slots[self.key.slot(copy.first.node)?].occupant.as_ref()?.shown_by;
+        let is_unseen =
+            !self.key.has_had_holder && self.key.signs.grants == 0 && !self.key.has_held_neighbour;
+        (is_unseen && meaning == Meaning::Denied && copy.first.at - since.at > MIN_STUCK)
+            .then_some(copy.first)
     }
 
     /// Someone on the holder's connection has read the key after the lease was lost.

@@ -6,16 +6,18 @@ use crate::cause::{Cause, Clue};
 use crate::classify::roles::Role;
 use crate::names::deadline;
 use crate::report::{Incident, Meaning};
-use crate::shadow::state::{CLEAN_UP_WITHIN, NodeLease, Trust};
+use crate::shadow::state::{CLEAN_UP_WITHIN, Growth, NodeLease, Trust};
 use crate::verb::Verb;
 
 /// So many denials show that someone waits.
 const MIN_DENIALS: u32 = 3;
 /// A key without a TTL that blocks for a shorter time may just be held.
-const MIN_STUCK: i64 = 1_000_000;
+pub(super) const MIN_STUCK: i64 = 1_000_000;
 /// A silent holder counts as crashed after this multiple of the longest hold, but not before [`MIN_ABANDONED`].
 const OVERDUE: i64 = 20;
 const MIN_ABANDONED: i64 = 30_000_000;
+/// A TTL keeps rising if so many renewals have set a longer one than all before them.
+const MIN_RISES: u32 = 5;
 /// Tries that are further apart are separate calls.
 const MAX_RETRY_PAUSE: i64 = 1_000_000;
 
@@ -77,6 +79,24 @@ impl Judge<'_> {
             blocked.last_wait().at - copy.last_write.at > (OVERDUE * usual).max(MIN_ABANDONED);
         (is_silent && is_overdue && !self.lease.is_released())
             .then(|| self.blocking(Cause::CrashBlocksLock, copy, &[]))
+    }
+
+    /// Jitter adds little, and a back-off stops at its limit.
+    pub(super) fn rising_ttl(&self) -> Option<Incident> {
+        self.at_majority(self.lease.stored(), |copy| {
+            let Growth { first, longest, rises, last_rise } = copy.growth;
+            let is_recent =
+                copy.last_write.at - last_rise <= (copy.last_write.at - copy.first.at) / 4;
+            (rises >= MIN_RISES && longest > first + first / 2 && is_recent).then(|| Incident {
+                is_seen: copy.is_proved(),
+                clue: Some(Clue::RisingTtl(first, longest)),
+                ..self.incident(
+                    Cause::CrashBlocksLock,
+                    copy,
+                    &[(copy.last_write, Meaning::Renewed)],
+                )
+            })
+        })
     }
 
     fn no_ttl(&self, copy: &NodeLease) -> Option<Incident> {
@@ -161,8 +181,21 @@ impl Judge<'_> {
     fn occupied(&self, copy: &NodeLease) -> Option<Incident> {
         let (cause, shown_by) = copy.problems().denied_by?;
         let occupant = self.key.slots[self.key.slot(copy.first.node)?].occupant.as_ref()?;
+        let others = &self.key.other_keys;
+        let is_by_others = shown_by.1 == Meaning::Denied && occupant.is_free;
+        if is_by_others && self.key.has_held_neighbour {
+            return None;
+        }
+        let clue = match (cause, shown_by.1) {
+            (Cause::BlockedByOlderKey, Meaning::Inspected) => Some(Clue::Unattended),
+            (Cause::BlockedByOlderKey, _) if !others.is_empty() => {
+                Some(Clue::OtherKeys { names: others.clone(), is_free: is_by_others })
+            }
+            _ => None,
+        };
         (cause == Cause::KeyHoldsData || occupant.released_at < copy.first.at).then(|| Incident {
             is_seen: cause == Cause::NoTtl,
+            clue,
             ..self.denied(cause, copy, &[shown_by])
         })
     }

@@ -6,6 +6,7 @@ use crate::cause::{Cause, Clue};
 use crate::classify::roles::{PLAIN, Role};
 use crate::report::{Incident, LeaseEnd, Meaning, SecondHolder};
 use crate::shadow::node::Loss;
+use crate::shadow::silence::Neighbour;
 use crate::shadow::state::{Attempt, Failure, NodeLease, ROUND, TOLERANCE, Trust};
 
 /// After so many deletions and no release with a token, that is how the clients release.
@@ -79,6 +80,10 @@ impl Judge<'_> {
         let futility = has_expired.then(|| self.futility(copy, last_write.at, at)).flatten();
         lines.extend(futility.iter().filter_map(|(_, line)| *line));
         let clue = futility.map(|(clue, _)| clue);
+        let silences = failure.silences.as_deref();
+        let during_stall = node.was_stalled(expires - copy.ttl / 3, at)
+            || silences.is_some_and(|it| it.is_repeated_stall)
+                && node.may_have_stalled(last_write.at, expires);
         let cause = self.cause(
             copy,
             match loss {
@@ -88,11 +93,18 @@ impl Judge<'_> {
                     despite_renewals: clue
                         .as_ref()
                         .is_some_and(|clue| *clue != Clue::RenewalRejected),
-                    during_stall: node.was_stalled(expires - copy.ttl / 3, at),
+                    during_stall,
                     was_taken: second.is_some(),
                 }),
             },
         );
+        let slow = silences.filter(|_| cause == Cause::ServerStalled).map(|it| &it.commands);
+        lines.extend(slow.into_iter().flatten().map(|command| (command.mark, Meaning::Stalled)));
+        let slow =
+            slow.map(|commands| Clue::SlowCommand(commands.iter().map(Neighbour::name).collect()));
+        let is_own_write =
+            loss.is_some_and(|it| it.cause == Cause::Overwritten && it.is_own && !it.is_exchange);
+        let own_write = (is_own_write && second.is_none()).then_some(Clue::OwnWrite);
         let is_clear = match (loss, cause) {
             (Some(_), Cause::DeletedByThirdParty) => self.key.clients.checks_token,
             (Some(loss), _) => cause != Cause::DeletedByAnothersRelease && !loss.is_foreign,
@@ -116,7 +128,7 @@ impl Judge<'_> {
                 && failure.trust == Trust::Proved
                 && gap.is_none(),
             silence: (has_expired && clue.is_none()).then_some(at - last_write.at),
-            clue: clue.or_else(|| loss?.clue.clone()).or(self
+            clue: clue.or(slow).or_else(|| loss?.clue.clone()).or(own_write).or(self
                 .key
                 .clients
                 .shares_token

@@ -4,6 +4,7 @@ mod account;
 mod blocked;
 mod ending;
 mod loss;
+mod second_release;
 mod summary;
 
 use crate::NEVER;
@@ -59,13 +60,17 @@ impl<'a> Judge<'a> {
             incidents.extend(self.rejection());
             incidents.extend(self.late_renewal());
             incidents.extend(self.late_acquisition());
+            if incidents.is_empty() {
+                incidents.extend(self.early_release().or_else(|| self.unchecked_store()));
+            }
         }
         if incidents.is_empty() {
             incidents.extend(self.two_primaries());
         }
         if is_lock && incidents.is_empty() {
             incidents.extend(if self.is_held {
-                self.stuck().or_else(|| self.never_released()).or_else(|| self.long_hold())
+                let stuck = self.stuck().or_else(|| self.rising_ttl());
+                stuck.or_else(|| self.never_released()).or_else(|| self.long_hold())
             } else {
                 self.denial()
             });
@@ -288,6 +293,15 @@ impl<'a> Judge<'a> {
             Some(incident)
         };
         self.at_majority(self.lease.stored(), at_node)
+    }
+
+    fn unchecked_store(&self) -> Option<Incident> {
+        self.at_majority(self.lease.stored(), |copy| {
+            let (store, release) = (copy.problems().unchecked_store?, copy.release?.mark);
+            let lines = [(store, Meaning::Acquired), (release, Meaning::Released)];
+            let incident = self.incident(Cause::Overwritten, copy, &lines);
+            Some(Incident { clue: Some(Clue::WithoutNx), ..incident })
+        })
     }
 
     fn never_released(&self) -> Option<Incident> {

@@ -4,7 +4,7 @@ use super::signs::Sign;
 use super::slot::{Place, Source};
 use super::state::{Attempt, CLEAN_UP_WITHIN, LeaseId, TOLERANCE, Trust, Try, Waiter};
 use crate::classify::roles::PLAIN;
-use crate::classify::{Claim, Outcome};
+use crate::classify::{Claim, Form, Outcome};
 use crate::client::Client;
 use crate::{NEVER, fingerprint};
 
@@ -14,6 +14,8 @@ const MAX_DELAY: i64 = 1_000_000;
 const MAX_RETRY_DELAY: i64 = 5_000_000;
 /// A client that finds nothing to renew acquires within this time.
 const ACQUIRE_WITHIN: i64 = 100_000;
+/// Libraries renew less often than this.
+const RENEWALS_PER_TTL: i64 = 5;
 const MAX_WAITERS: usize = 32;
 
 impl Place<'_> {
@@ -21,6 +23,8 @@ impl Place<'_> {
     pub(super) fn acquire(&mut self, claim: Claim<'_>, source: Source<'_>) -> bool {
         let mark = self.mark;
         self.reconsider(claim, source);
+        let slot = self.slot();
+        let is_free = slot.holders.is_empty() && slot.trust == Trust::Proved;
         let granted = self.grant(claim);
         let id = self.lease_of_attempt(claim, granted.is_some(), source);
         self.leases.all[id].acquired_by.get_or_insert(source.script);
@@ -28,10 +32,13 @@ impl Place<'_> {
         let copy = self.copy(id);
         let is_first = !copy.has_attempt && !copy.was_stored;
         if is_first {
+            copy.is_unchecked = claim.form == Form::Unchecked;
             copy.has_attempt = true;
             copy.clients = [source.client; 2];
             copy.ttl = claim.ttl.unwrap_or(NEVER);
             self.count_tries(id, granted.is_some());
+        } else if copy.is_stored() && granted.is_some() {
+            self.note_reentry(id, source);
         }
         if self.slot().tries > 0 && !self.leases.all[id].reuses_token() {
             self.key.signs.note_new_token(self.leases.all[id].token.reveal());
@@ -40,7 +47,7 @@ impl Place<'_> {
         self.note_rivalry(source.client);
         match granted {
             Some(trust) => self.store(id, claim, trust, mark),
-            None => self.deny(id, claim, source),
+            None => self.deny(id, claim, source, is_free),
         }
         if is_first {
             self.note_wait(id, claim, source.client, granted.is_some());
@@ -55,6 +62,14 @@ impl Place<'_> {
             lacks_ttl: claim.ttl == Some(NEVER),
         });
         granted.is_some()
+    }
+
+    /// The script that has acquired the lock has succeeded again. That is no renewal if most of the TTL is left.
+    pub(super) fn note_reentry(&mut self, id: LeaseId, source: Source<'_>) {
+        let now = self.mark.at;
+        let copy = self.copy(id);
+        copy.is_reentered |=
+            source.script != PLAIN && now - copy.first.at < copy.ttl / RENEWALS_PER_TTL;
     }
 
     /// Notes whether the last attempt came from another connection.

@@ -1,15 +1,13 @@
 //! Applies an operation to a key.
 
 use super::node::{Gap, Loss};
-use super::signs::Sign;
 use super::slot::{Place, Source};
-use super::state::{Attempt, LeaseId, Occupant, Trust};
-use crate::NEVER;
+use super::state::{Attempt, LeaseId, Occupant};
 use crate::cause::Cause;
 use crate::classify::access::{adds_element, keeps_elements};
 use crate::classify::roles::Role;
 use crate::classify::{Claim, Operation, Outcome};
-use crate::names::{says_lock, text};
+use crate::names::text;
 use crate::report::{Meaning, Reason};
 use crate::verb::Verb;
 
@@ -53,6 +51,7 @@ impl Place<'_> {
             Operation::Delete => self.delete(source),
             Operation::Expire(ttl) => self.set_ttl(ttl, source),
             Operation::Overwrite { ttl, always } => self.overwrite(ttl, always, source),
+            Operation::Rewrite(claim) => self.rewrite(claim, source),
             Operation::Count => {
                 self.key.signs.is_data = true;
                 self.key.signs.is_counter = true;
@@ -74,14 +73,6 @@ impl Place<'_> {
     pub(super) fn exchange(&mut self, claim: Claim<'_>, source: Source<'_>) {
         self.empty(&Loss { is_exchange: true, ..self.loss(Cause::Overwritten, source) });
         self.acquire(Claim { outcome: Outcome::Done, ..claim }, source);
-    }
-
-    /// It stays unexplained, unless a finding of the key is about such writes.
-    pub(super) fn note_plain_write(&mut self) {
-        // Recording every write to a cache would be too slow.
-        if self.key.signs.is_chosen || self.key.signs.is_proved() || says_lock(&self.key.name) {
-            self.key.cannot_explain(Reason::PlainWrite, self.mark.command(), self.mark);
-        }
     }
 
     /// A command that is no step of a lock. It may show that the key is a collection.
@@ -126,7 +117,7 @@ impl Place<'_> {
     }
 
     /// It may have done anything to the key.
-    fn unknown(&mut self, name: &[u8]) {
+    pub(super) fn unknown(&mut self, name: &[u8]) {
         let name = text(&name[..name.len().min(32)]).to_uppercase();
         let command = if name.is_empty() { self.mark.command() } else { name };
         self.key.cannot_explain(Reason::UnknownEffect, command, self.mark);
@@ -138,38 +129,6 @@ impl Place<'_> {
             culprit: Some(text(source.address)),
             client: source.client,
             ..Loss::new(cause, self.mark)
-        }
-    }
-
-    fn overwrite(&mut self, ttl: Option<i64>, always: bool, source: Source<'_>) {
-        let now = self.mark.at;
-        self.key.signs.is_data = true;
-        // Without a token, a holder may keep its status in the value.
-        if !self.key.clients.checks_token
-            && !self.key.clients.is_pooled
-            && !self.key.clients.is_watched
-            && self.is_holder(source)
-            && says_lock(&self.key.name)
-        {
-            for id in self.slot().holders.clone() {
-                let mark = self.mark;
-                ttl.into_iter().for_each(|ttl| self.copy(id).set_ttl(mark, ttl));
-            }
-            self.note(Sign::StatusStored);
-            return;
-        }
-        let occupied = Some(self.slot().occupied_until()).filter(|&until| now < until);
-        let expires = self.holders().map(|copy| copy.expires).max().or(occupied);
-        if always || expires.is_some() {
-            // `SET XX` may be the renewal of a lease that began before the log.
-            if always || self.holders().all(|copy| copy.trust > Trust::Guessed) {
-                self.note_plain_write();
-            }
-            self.empty(&self.loss(Cause::Overwritten, source));
-            let until = ttl.map(|ttl| now + ttl).or(expires).unwrap_or(NEVER);
-            self.occupy(Occupant::new((self.mark, Meaning::DataStored), until));
-        } else {
-            self.unknown(b"SET XX");
         }
     }
 }

@@ -32,6 +32,9 @@ impl Place<'_> {
         let mut claim = Claim { token: whole.as_ref().map_or(claim.token, Token::reveal), ..claim };
         let known = exact.or_else(|| self.current(whole.as_ref()?.reveal()));
         known.into_iter().for_each(|id| self.follow(id, true));
+        if let Some(id) = known.filter(|_| claim.outcome != Outcome::Done) {
+            self.undo_rewrite(id, claim.token);
+        }
         let copy = known.and_then(|id| self.leases.all[id].at(mark.node));
         let is_stored = copy.is_some_and(NodeLease::is_stored);
         let is_expected = copy.is_some_and(|copy| {

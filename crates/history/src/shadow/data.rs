@@ -1,28 +1,45 @@
 //! The latest keys in which data was stored. One of them may yet be used as a lock.
 
+use super::state::Occupant;
 use crate::Map;
-use crate::report::Mark;
+use crate::report::{Mark, Meaning};
 
 /// At least so many are remembered.
 const MAX_KEYS: usize = 4_096;
 
-/// When and until when, by the fingerprint of database and name.
+/// A write.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Data {
+    pub(super) mark: Mark,
+    pub(super) until: i64,
+    /// See [`Occupant::is_free`].
+    pub(super) was_free: bool,
+}
+
+impl Data {
+    pub(super) fn occupant(self) -> Occupant {
+        let occupant = Occupant::new((self.mark, Meaning::DataStored), self.until);
+        Occupant { is_free: self.was_free, ..occupant }
+    }
+}
+
+/// By the fingerprint of database and name.
 #[derive(Clone, Debug, Default)]
 pub(super) struct DataKeys {
-    newer: Map<u64, (Mark, i64)>,
-    older: Map<u64, (Mark, i64)>,
+    newer: Map<u64, Data>,
+    older: Map<u64, Data>,
 }
 
 impl DataKeys {
-    pub(super) fn insert(&mut self, key: u64, mark: Mark, until: i64) {
+    pub(super) fn insert(&mut self, key: u64, data: Data) {
         if self.newer.len() == MAX_KEYS {
             std::mem::swap(&mut self.newer, &mut self.older);
             self.newer.clear();
         }
-        self.newer.insert(key, (mark, until));
+        self.newer.insert(key, data);
     }
 
-    pub(super) fn take(&mut self, key: u64) -> Option<(Mark, i64)> {
+    pub(super) fn take(&mut self, key: u64) -> Option<Data> {
         let older = self.older.remove(&key);
         self.newer.remove(&key).or(older)
     }

@@ -2,16 +2,22 @@
 
 use super::signs::Sign;
 use super::slot::{Place, Source};
-use super::state::{Attempt, CLEAN_UP_WITHIN, LeaseId, Occupant, TOLERANCE, Trust};
-use crate::NEVER;
+use super::state::{Attempt, CLEAN_UP_WITHIN, KeyId, LeaseId, Occupant, TOLERANCE, Trust};
+use super::{History, MAX_KEY};
 use crate::cause::Cause;
-use crate::classify::roles::Role;
+use crate::classify::access::accesses;
+use crate::classify::roles::{PLAIN, Role};
+use crate::classify::script::weight;
 use crate::classify::{Claim, Outcome};
 use crate::client::Client;
+use crate::names::text;
 use crate::report::{Mark, Meaning};
+use crate::request::Request;
+use crate::{NEVER, fingerprint};
 
-/// What a live capture is told about a TTL is no more exact than this.
-const INSPECTION_TOLERANCE: i64 = 250_000;
+/// A fair lock is free until the first in its queue tries again, which takes less time than this.
+const NEXT_IN_QUEUE: i64 = 3_000_000;
+const MAX_OTHER_KEYS: usize = 4;
 
 impl Occupant {
     pub(super) fn new(shown_by: (Mark, Meaning), until: i64) -> Occupant {
@@ -21,6 +27,8 @@ impl Occupant {
             denials: 0,
             denied_all_until: i64::MIN,
             released_at: i64::MIN,
+            is_free: false,
+            is_from_start: false,
         }
     }
 
@@ -33,7 +41,9 @@ impl Occupant {
         } else if meaning == Meaning::Inspected && self.until == NEVER {
             Some(Cause::NoTtl)
         } else if meaning == Meaning::Inspected {
-            outlasts.then_some(Cause::BlockedByOlderKey)
+            (outlasts || self.is_from_start && self.denials > 1).then_some(Cause::BlockedByOlderKey)
+        } else if self.is_free {
+            (self.denials > 2 && now - since > NEXT_IN_QUEUE).then_some(Cause::BlockedByOlderKey)
         } else {
             (self.denials > 2 && now - since > ttl? + ttl? / 2).then_some(Cause::BlockedByOlderKey)
         }
@@ -50,9 +60,21 @@ impl Place<'_> {
         })
     }
 
-    pub(super) fn deny(&mut self, id: LeaseId, claim: Claim<'_>, source: Source<'_>) {
+    /// `is_free` if the key is known to have no holder.
+    pub(super) fn deny(
+        &mut self,
+        id: LeaseId,
+        claim: Claim<'_>,
+        source: Source<'_>,
+        is_free: bool,
+    ) {
         let mark = self.mark;
         let Some(&holder) = self.slot().holders.first() else {
+            // Only a script can be denied by another key.
+            if is_free && source.script != PLAIN && mark.at >= self.slot().occupied_until() {
+                let occupant = Occupant::new((mark, Meaning::Denied), 0);
+                return self.occupy(Occupant { is_free, denials: 1, ..occupant });
+            }
             return self.note_denial_by_occupant(id, claim.ttl.or(source.stated_ttl));
         };
         let is_own = self.leases.all[holder].token.reveal() == claim.token;
@@ -64,6 +86,7 @@ impl Place<'_> {
         let blocked = copy.blocked.get_or_insert_default();
         blocked.count += 1;
         blocked.last = mark;
+        blocked.last_client = source.client;
         if is_own {
             blocked.own += 1;
             copy.open_tries = copy.open_tries.saturating_add(1);
@@ -126,7 +149,11 @@ impl Place<'_> {
     /// What has denied attempts so far was a lease that began before the log.
     pub(super) fn note_earlier_holder(&mut self) {
         let now = self.mark.at;
-        self.slot().occupant.iter_mut().for_each(|occupant| occupant.released_at = now);
+        let Some(occupant) = &mut self.slot().occupant else { return };
+        occupant.released_at = now;
+        if occupant.is_from_start {
+            self.vacate();
+        }
     }
 
     /// The attempt of this lease was denied, but by no holder.
@@ -208,41 +235,36 @@ impl Place<'_> {
         }
         is_doubtful
     }
+}
 
-    /// Whether a live capture should ask for the TTL: no attempt is known to have got the lock.
-    pub(super) fn is_in_question(&self) -> bool {
-        let slot = &self.key.slots[self.slot];
-        slot.tries > 1 && slot.tries.is_power_of_two() && self.may_have_older_key()
-    }
-
-    /// Whether a value from before the log may have been in the key all along.
-    pub(super) fn may_have_older_key(&self) -> bool {
-        !self.key.has_had_holder
-            && !self.holders().any(|copy| copy.trust == Trust::Proved)
-            && self.mark.at >= self.key.slots[self.slot].occupied_until()
-    }
-
-    /// The key has this TTL. If no attempt has set it, all were denied.
-    pub(super) fn inspect(&mut self, ttl: i64) {
-        let mark = self.mark;
-        let until = (mark.at + ttl).min(NEVER);
-        let is_explained = self.holders().any(|copy| {
-            copy.trust == Trust::Proved || until <= copy.expires + INSPECTION_TOLERANCE
-        });
-        if is_explained || self.key.has_had_holder {
-            return;
+impl History {
+    /// A script was denied, and its key has no holder. So one of its other keys may be the reason.
+    pub(super) fn note_other_keys(&mut self, id: KeyId, request: &Request) {
+        let Some(script) = request.commands().next() else { return };
+        let calls = || request.commands().skip(1);
+        let is_read =
+            |key: &&[u8]| calls().next().is_none() || calls().any(|it| it.word(1) == *key);
+        let mut names = Vec::from_iter(script.words_from(3).take(script.count(2)).filter(is_read));
+        for call in calls() {
+            accesses(call, request.at, |key, access| {
+                names.extend((weight(access) == 0).then_some(key))
+            });
         }
-        let last = self.slot().last_try.map(|last| last.lease);
-        let last = last.filter(|id| self.leases.all.contains_key(*id));
-        // A poll does not tell which TTL is usual, so only a missing one is wrong.
-        let Some(last) = last.or_else(|| (ttl == NEVER).then(|| self.attempt_of_poll())?) else {
-            return;
+        names.retain(|name| *name != &self.keys[id].name[..]);
+        let is_held = |name: &&[u8]| {
+            let other = self.key_ids.get(&fingerprint((script.database, *name)));
+            other.is_some_and(|other| {
+                self.keys[*other].slots.iter().any(|it| !it.holders.is_empty())
+            })
         };
-        self.slot().holders.clone().into_iter().for_each(|id| self.doubt(id));
-        self.occupy(Occupant::new((mark, Meaning::Inspected), until));
-        self.slot().occupant.iter_mut().for_each(|occupant| occupant.denied_all_until = mark.at);
-        let ttl = self.copy(last).ttl;
-        self.note_denial_by_occupant(last, Some(ttl));
+        let has_held_neighbour = names.iter().any(is_held);
+        let key = &mut self.keys[id];
+        key.has_held_neighbour |= has_held_neighbour;
+        for name in names.into_iter().map(|name| text(&name[..name.len().min(MAX_KEY)])) {
+            if key.other_keys.len() < MAX_OTHER_KEYS && !key.other_keys.contains(&name) {
+                key.other_keys.push(name);
+            }
+        }
     }
 }
 

@@ -3,12 +3,12 @@
 use smallvec::SmallVec;
 
 use super::History;
-use super::data::DataKeys;
+use super::data::Data;
 use super::fields::{FieldId, WHOLE_KEY};
 use super::node::{Gap, Loss, NodeEvent};
 use super::outcome::{has_effect, has_found_key, settle};
 use super::slot::{Place, Source};
-use super::state::Occupant;
+use super::state::{CLEAN_UP_WITHIN, Occupant};
 use crate::cause::Cause;
 use crate::classify::access::{Access, accesses, adds_element, begins_with_key};
 use crate::classify::answered::ttl_argument;
@@ -48,17 +48,20 @@ impl History {
         }
         mark.verbs[0] = Some(command.verb);
         let reply = request.reply.as_ref();
+        let client = Client::of(&request.client);
         let source = Source {
             address: &request.client,
-            client: Client::of(&request.client),
+            client,
             script: PLAIN,
             field: WHOLE_KEY,
             stated_ttl: None,
             has_effect: None,
             is_from_proxy: reply.is_some() && request.commands().len() == 1,
+            follows_attempt: self.last_attempt.0 == client
+                && mark.at - self.last_attempt.1 < CLEAN_UP_WITHIN,
         };
         self.has_found_holder = false;
-        self.nodes[node].request(mark.at, source.client);
+        self.nodes[node].request(mark, client, command.word(0));
         if reply.is_some_and(Reply::is_redirection) {
             return false;
         }
@@ -103,7 +106,8 @@ impl History {
                     if access == Access::ReadValue {
                         Some(Operation::Ask(b""))
                     } else {
-                        plain(access, place)
+                        let rewrite = place.as_ref().and_then(|it| it.as_rewrite(access, client));
+                        rewrite.or_else(|| plain(access, place))
                     }
                 });
             });
@@ -114,6 +118,9 @@ impl History {
             for key in command.words_from(1) {
                 concerns_lock |= self.poll((command.database, key), mark, source);
             }
+        }
+        if concerns_lock {
+            self.nodes[node].silences.acquit_last();
         }
         self.retire_old_leases();
         concerns_lock
@@ -137,14 +144,8 @@ impl History {
 
     fn note(&mut self, note: &Note, mark: Mark) {
         self.nodes[usize::from(mark.node)].note(note, mark.at);
-        if let Note::Found { database, key, ttl_ms: ttl_ms @ -1.. } = note
-            && let (Some(mut place), _) = self.place((*database, key), WHOLE_KEY, mark, false)
-        {
-            place.inspect(if *ttl_ms < 0 {
-                NEVER
-            } else {
-                ttl_ms.saturating_mul(1_000).min(NEVER)
-            });
+        if let Note::Found { database, key, ttl_ms } = note {
+            self.inspect((*database, key), *ttl_ms, mark);
         }
     }
 
@@ -157,7 +158,7 @@ impl History {
         if !matches!(command.verb, Verb::FlushAll | Verb::FlushDb | Verb::SwapDb) {
             return false;
         }
-        self.data = DataKeys::default();
+        self.forget_unused_keys();
         let node = &mut self.nodes[usize::from(mark.node)];
         let loss = Loss {
             culprit: Some(text(source.address)),
@@ -358,16 +359,18 @@ impl History {
                     is_data.then_some(None)
                 };
                 if let Some(ttl) = stored.filter(|_| !begins && !is_elsewhere()) {
-                    self.data.insert(id, mark, (mark.at + ttl.unwrap_or(NEVER)).min(NEVER));
+                    let until = (mark.at + ttl.unwrap_or(NEVER)).min(NEVER);
+                    let was_free = self.starts_empty && !source.follows_attempt;
+                    self.data.insert(id, Data { mark, until, was_free });
                     return false;
                 }
-                let data = self.data.take(id).filter(|(stored, _)| stored.node == mark.node);
+                let data = self.data.take(id).filter(|data| data.mark.node == mark.node);
+                let reading = self.readings.remove(&(mark.node, id));
                 let Some(mut place) = self.place(name, source.field, mark, begins).0 else {
                     return false;
                 };
-                if let Some((stored, until)) = data {
-                    place.occupy(Occupant::new((stored, Meaning::DataStored), until));
-                }
+                reading.into_iter().for_each(|reading| place.begin_with(reading));
+                data.into_iter().for_each(|data| place.occupy(data.occupant()));
                 place
             }
         };
@@ -405,11 +408,18 @@ impl History {
         let is_lock = place.key.signs.is_proved();
         let is_attempt =
             matches!(operation, Operation::Acquire(_) | Operation::AcquireAndExpire(_));
-        if is_attempt
-            && place.is_in_question()
-            && (is_named || is_lock || place.key.signs.is_contested() || says_lock(name.1))
-        {
-            self.ask_for_ttl(name, mark);
+        if is_attempt {
+            let is_denied_by_none = place.slot().holders.is_empty();
+            let key = place.id;
+            if place.is_in_question()
+                && (is_named || is_lock || place.key.signs.is_contested() || says_lock(name.1))
+            {
+                self.ask_for_ttl(name, mark);
+            }
+            if is_denied_by_none && source.script != PLAIN {
+                self.note_other_keys(key, request);
+            }
+            self.last_attempt = (source.client, mark.at);
         }
         self.nodes[usize::from(mark.node)].has_keys = true;
         self.has_found_holder |= !is_attempt

@@ -11,7 +11,7 @@ use super::state::{
 use crate::cause::{Cause, Clue};
 use crate::classify::roles::{PLAIN, Role};
 use crate::client::Client;
-use crate::report::{Mark, Reason};
+use crate::report::Mark;
 
 const MAX_FORMER_HOLDERS: usize = 4;
 /// A former holder that is only inferred comes back within so many TTLs.
@@ -295,71 +295,12 @@ impl Place<'_> {
     }
 
     /// The release of this lease was that of its suspect, so the holders before and after it have overlapped with it.
-    fn reassign_release(&mut self, id: LeaseId) {
+    pub(super) fn reassign_release(&mut self, id: LeaseId) {
         let successor = self.key.holder.filter(|holder| *holder != id);
         if let Some((former, mark)) = self.confirm_suspect(id) {
             self.note_second_holder(former, id);
             self.come_back(former, Role::Release, mark);
         }
         successor.into_iter().for_each(|successor| self.note_second_holder(id, successor));
-    }
-
-    /// Before a release that finds no key. If its token was released before, while a former holder on that machine
-    /// still owes its release, the two may share a lock object, which keeps only the latest token.
-    /// Returns that former holder, and the first release.
-    pub(super) fn owed_release(&self, id: LeaseId, source: Source<'_>) -> Option<(LeaseId, Mark)> {
-        let lease = &self.leases.all[id];
-        let copy = lease.at(self.mark.node)?;
-        let first = copy.release.filter(|it| it.has_succeeded && it.script == source.script)?;
-        let may_be_clean_up = copy.open_tries > 0 && self.key.clients.cleans_up;
-        if copy.is_shared || may_be_clean_up || lease.stored().count() < self.quorum {
-            return None;
-        }
-        let owes = |it: &NodeLease| it.release.is_none() || it.problems().has_deleted_another;
-        let former = self.former_holder(|other, former| {
-            other.token != lease.token
-                && other.had_majority
-                && other.stored().all(owes)
-                && former.first.at < copy.first.at
-                && former.clients[0].shares_host(copy.clients[0])
-                && former.may_come_back(first.mark.at)
-                && !former.has_failed()
-                && !self.node.has_gap_after(former.last_write)
-        })?;
-        Some((former, first.mark))
-    }
-
-    /// Charges the `first` release to the former holder. If the connections also fit a crash and a release that
-    /// was sent twice, the second release is unexplained.
-    pub(super) fn judge_second_release(
-        &mut self,
-        id: LeaseId,
-        (former, first): (LeaseId, Mark),
-        source: Source<'_>,
-    ) {
-        let mark = self.mark;
-        let of_former = self.copy(former).clients;
-        let [acquirer, releaser] = self.copy(id).clients;
-        // All connections to a Unix socket have the same name.
-        let is_one_process = !source.address.starts_with(b"unix:")
-            && [acquirer, releaser, source.client].iter().any(|client| of_former.contains(client));
-        // Code that unlocks twice does so at once. After a lost reply, a client takes a new connection.
-        let may_be_repeated = if source.client == releaser {
-            mark.at - first.at < CLEAN_UP_WITHIN
-        } else {
-            source.client != acquirer && !of_former.contains(&source.client)
-        };
-        if !is_one_process || may_be_repeated {
-            return self.key.cannot_explain(Reason::Failed, mark.command(), mark);
-        }
-        let loss = Loss {
-            clue: Some(Clue::SharedToken),
-            client: releaser,
-            ..Loss::new(Cause::DeletedByAnothersRelease, first)
-        };
-        let problems = self.copy(id).problems_mut();
-        problems.suspect = Some(Suspect { sender: Sender::FormerHolder(former), loss });
-        problems.late_renewal = None;
-        self.reassign_release(id);
     }
 }

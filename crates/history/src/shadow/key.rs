@@ -30,6 +30,10 @@ pub(crate) struct Key {
     pub(crate) longest_hold: i64,
     /// Whether any client has renewed or released it.
     pub(crate) has_had_holder: bool,
+    /// The other keys that a script has read when it was denied, although this one had no holder.
+    pub(crate) other_keys: Vec<String>,
+    /// Whether one of those has had a holder then, as the readers of a read-write lock are.
+    pub(crate) has_held_neighbour: bool,
     /// Its entry in the tally.
     pub(crate) row: Option<usize>,
     /// Commands that belong to no lease.

@@ -4,6 +4,8 @@ use slotmap::SlotMap;
 use smallvec::SmallVec;
 
 use super::node::{Gap, Loss};
+use super::second_release::SecondRelease;
+use super::silence::Pattern;
 use super::state::{KeyId, LeaseId, ROUND, Trust};
 use crate::Map;
 use crate::cause::{Cause, Clue};
@@ -17,6 +19,8 @@ use crate::report::{Mark, Meaning, SecondHolder, Spread};
 pub(crate) struct Lease {
     pub(crate) key: KeyId,
     pub(crate) token: Token,
+    /// That of its attempt, if its client has replaced it.
+    pub(crate) first_token: Option<Box<Token>>,
     pub(crate) acquired_by: Option<ScriptId>,
     pub(crate) copies: SmallVec<[NodeLease; 1]>,
     /// The last lease before it with the same token.
@@ -92,6 +96,10 @@ pub(crate) struct NodeLease {
     pub(crate) has_attempt: bool,
     pub(crate) is_acquired_late: bool,
     pub(crate) is_shared: bool,
+    /// Whether its attempt would have stored it in a held key, too.
+    pub(crate) is_unchecked: bool,
+    /// Whether its holder has been granted the lock once more.
+    pub(crate) is_reentered: bool,
     /// Whether the last renewal has shortened the TTL: some releases leave the key for a minimum time.
     pub(crate) is_shortened: bool,
     /// Whether an attempt was denied only because of it.
@@ -107,6 +115,7 @@ pub(crate) struct NodeLease {
     pub(crate) open_try_client: Client,
     /// The longest TTL that it has had.
     pub(crate) full_ttl: i64,
+    pub(crate) growth: Growth,
     pub(crate) blocked: Option<Box<Blocked>>,
     pub(crate) trust: Trust,
     pub(crate) ttl: i64,
@@ -122,11 +131,32 @@ pub(crate) struct NodeLease {
     problems: Option<Box<Problems>>,
 }
 
+/// How the TTLs of a holder's renewals have developed.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Growth {
+    pub(crate) first: i64,
+    pub(crate) longest: i64,
+    /// How many renewals have set a longer TTL than all before them, and when the last one did.
+    pub(crate) rises: u32,
+    pub(crate) last_rise: i64,
+}
+
+impl Growth {
+    pub(crate) fn note(&mut self, ttl: i64, at: i64) {
+        if ttl > self.longest {
+            let first = if self.rises == 0 { ttl } else { self.first };
+            *self =
+                Growth { first, longest: ttl, rises: self.rises.saturating_add(1), last_rise: at };
+        }
+    }
+}
+
 /// The attempts that a holder's key has denied.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Blocked {
     pub(crate) count: u32,
     pub(crate) last: Mark,
+    pub(crate) last_client: Client,
     /// How many of them had its own token.
     pub(crate) own: u32,
     /// How many of them have set its TTL again.
@@ -193,8 +223,12 @@ pub(crate) struct Problems {
     pub(crate) is_read_elsewhere: bool,
     /// Its last release that has only counted down.
     pub(crate) counted_down: Option<Mark>,
-    /// Whether a release has found nothing, because the same one had run before.
-    pub(crate) is_released_twice: bool,
+    /// A release that has found nothing, because one like it had worked before.
+    pub(crate) second_release: Option<SecondRelease>,
+    /// The write with which its own connection has replaced its token. It is a loss if that token comes back.
+    pub(crate) own_write: Option<Loss>,
+    /// The plain `SET` that has stored its token.
+    pub(crate) unchecked_store: Option<Mark>,
 }
 
 /// See [`Problems::suspect`].
@@ -229,6 +263,8 @@ pub(crate) struct Failure {
     pub(crate) trust: Trust,
     /// Whether the node had stored no other token after it.
     pub(crate) was_last: bool,
+    /// Those of the server while the lease ran out.
+    pub(crate) silences: Option<Box<Pattern>>,
     /// Whether the token has been stored again since.
     pub(crate) is_repaired: bool,
 }
@@ -264,7 +300,9 @@ static NO_PROBLEMS: Problems = Problems {
     has_deleted_another: false,
     is_read_elsewhere: false,
     counted_down: None,
-    is_released_twice: false,
+    second_release: None,
+    own_write: None,
+    unchecked_store: None,
 };
 
 impl NodeLease {
@@ -377,10 +415,30 @@ impl Leases {
         id
     }
 
+    /// From now on, the lease has this token. Its first one still leads to it.
+    pub(crate) fn replace_token(&mut self, id: LeaseId, token: &[u8]) {
+        let lease = &mut self.all[id];
+        let (key, old) = (lease.key, std::mem::replace(&mut lease.token, Token::from(token)));
+        if lease.first_token.is_none() {
+            lease.first_token = Some(Box::new(old));
+        } else {
+            self.forget_token(id, key, &old);
+        }
+        let earlier = self.by_token.insert(crate::fingerprint((key, token)), id);
+        if let Some(earlier) = earlier.filter(|it| *it != id).and_then(|it| self.all.get_mut(it)) {
+            earlier.is_superseded = true;
+        }
+    }
+
     pub(crate) fn remove(&mut self, id: LeaseId) {
-        let Some(lease) = self.all.get(id) else { return };
-        let entry = self.by_token.entry(crate::fingerprint((lease.key, lease.token.reveal())));
+        let Some(lease) = self.all.remove(id) else { return };
+        for token in std::iter::once(&lease.token).chain(lease.first_token.as_deref()) {
+            self.forget_token(id, lease.key, token);
+        }
+    }
+
+    fn forget_token(&mut self, id: LeaseId, key: KeyId, token: &Token) {
+        let entry = self.by_token.entry(crate::fingerprint((key, token.reveal())));
         entry.and_replace_entry_with(|_, latest| (latest != id).then_some(latest));
-        self.all.remove(id);
     }
 }

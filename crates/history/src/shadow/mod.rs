@@ -3,23 +3,28 @@
 mod acquire;
 mod apply;
 mod claim;
+mod connections;
 mod data;
 mod denial;
 mod dispatch;
 mod fields;
 mod former;
+mod inspection;
 mod key;
 mod lease;
 mod near_miss;
 pub(crate) mod node;
 mod outcome;
+mod plain_write;
 mod poll;
 mod present;
 mod read;
 mod retire;
 mod retry;
+mod second_release;
 mod servers;
 mod signs;
+pub(crate) mod silence;
 mod slot;
 pub(crate) mod state;
 mod tokenless;
@@ -32,12 +37,14 @@ use wildmatch::WildMatch;
 
 use crate::cause::Cause;
 use crate::classify::roles::Roles;
+use crate::client::Client;
 use crate::names::{says_lock, text};
 use crate::report::Mark;
 use crate::tally::Tally;
 use crate::{Map, fingerprint};
 use data::DataKeys;
 use fields::{FieldId, WHOLE_KEY};
+use inspection::Readings;
 use node::{Gap, Loss, Node, NodeEvent};
 use slot::Place;
 use state::{Key, KeyId, LeaseId, Leases, Slot};
@@ -59,6 +66,8 @@ pub struct Options {
     /// Whether each attempt is known to have a token of its own. One that is seen again at a node was then sent
     /// twice, and begins no lease.
     pub tokens_are_fresh: bool,
+    /// Whether the servers are known to have had no keys when their logs began.
+    pub starts_empty: bool,
     /// See [`Report::leases`](crate::Report::leases).
     pub leases: usize,
 }
@@ -102,6 +111,10 @@ pub struct History {
     tally: Tally,
     questions: Vec<(usize, u32, Vec<u8>)>,
     data: DataKeys,
+    readings: Readings,
+    starts_empty: bool,
+    /// The connection and the time of the latest attempt, on any key.
+    last_attempt: (Client, i64),
     /// Whether a token has spanned several nodes.
     is_redlock: bool,
     /// Whether the last request has found its key held, so that it ran before anyone else took it.
@@ -125,6 +138,9 @@ impl History {
             tally: Tally::new(options.leases),
             questions: Vec::new(),
             data: DataKeys::default(),
+            readings: Readings::default(),
+            starts_empty: options.starts_empty,
+            last_attempt: Default::default(),
             is_redlock: false,
             has_found_holder: false,
         }
@@ -164,7 +180,7 @@ impl History {
     /// Something has happened to a node: `at` this time, or else after its last request.
     pub fn event(&mut self, node: usize, event: Event, at: Option<i64>, line: u64) {
         let mark = self.mark(node, at, line);
-        self.data = DataKeys::default();
+        self.forget_unused_keys();
         let node = &mut self.nodes[node];
         let offset = node.stats.clock_offset;
         match event {
@@ -194,6 +210,12 @@ impl History {
     /// The logs of all nodes are complete until this time on the clock of node 0.
     pub fn advance(&mut self, to: i64) {
         self.nodes.iter_mut().for_each(|node| node.stats.last = node.stats.last.max(to));
+    }
+
+    /// What is known about keys without a lease may no longer hold.
+    fn forget_unused_keys(&mut self) {
+        self.data = DataKeys::default();
+        self.readings = Readings::default();
     }
 
     fn mark(&self, node: usize, at: Option<i64>, line: u64) -> Mark {
@@ -241,7 +263,7 @@ impl History {
     #[inline]
     fn place_of(&mut self, id: KeyId, mark: Mark) -> (Option<Place<'_>>, &mut Roles) {
         let voters = self.voters();
-        let (key, node) = (&mut self.keys[id], &self.nodes[usize::from(mark.node)]);
+        let (key, node) = (&mut self.keys[id], &mut self.nodes[usize::from(mark.node)]);
         let quorum = key.quorum(voters);
         let mut place = key.slot(mark.node).map(|slot| Place {
             id,

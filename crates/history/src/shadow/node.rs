@@ -2,6 +2,8 @@
 
 use std::collections::VecDeque;
 
+use super::connections::Connections;
+use super::silence::{MIN_STALL, Silences};
 use crate::cause::{Cause, Clue};
 use crate::client::Client;
 use crate::note::Note;
@@ -12,7 +14,6 @@ const MAX_EVENTS: usize = 256;
 /// A silence is unusual if it is this many times the mean time between commands.
 const STALL_FACTOR: i64 = 8;
 const MAX_CLIENTS: usize = 32;
-const MIN_STALL: i64 = 50_000;
 /// After a stall, the commands that have waited run within this time.
 const BURST: i64 = 20_000;
 
@@ -82,6 +83,8 @@ pub(crate) struct Node {
     pub(crate) has_keys: bool,
     /// Whether the log has notes. Then they tell the stalls.
     has_notes: bool,
+    pub(crate) silences: Silences,
+    pub(crate) connections: Connections,
     stalls: VecDeque<(i64, i64)>,
     evictions: VecDeque<(i64, i64)>,
 }
@@ -94,7 +97,11 @@ fn remember<T>(events: &mut VecDeque<T>, event: T) {
 }
 
 impl Node {
-    pub(crate) fn request(&mut self, at: i64, client: Client) {
+    /// A client has sent the command with this name.
+    pub(crate) fn request(&mut self, mark: Mark, client: Client, name: &[u8]) {
+        self.silences.hear(mark, client, name);
+        self.connections.hear(client);
+        let at = mark.at;
         let NodeStats { first, last, requests, .. } = self.stats;
         if requests == 0 && !self.has_notes {
             self.stats.first = at;
@@ -153,6 +160,7 @@ impl Node {
         if let NodeEvent::Gap(gap) = event {
             self.stats.gaps += u64::from(self.complete_since.take().is_some());
             self.last_gap = Some(gap);
+            self.silences.interrupt();
         }
         remember(&mut self.events, event);
         self.event_count += 1;
@@ -177,6 +185,11 @@ impl Node {
 
     pub(crate) fn has_evicted(&self, from: i64, until: i64) -> bool {
         self.evictions.iter().any(|it| it.0 <= until && from <= it.1)
+    }
+
+    /// Whether silences in this time can have been stalls.
+    pub(crate) fn may_have_stalled(&self, from: i64, until: i64) -> bool {
+        !self.has_notes || self.stalls.iter().any(|it| it.0 < until && from < it.1)
     }
 
     /// Whether a command that ran `at` has waited for the server since before `deadline`.

@@ -33,6 +33,9 @@ impl Place<'_> {
         }
         let (id, attempt) = self.present(claim, Role::Renew, source);
         let has_gap = self.copy(id).release.is_some_and(|it| self.node.has_gap_after(it.mark));
+        if attempt.has_succeeded && self.leases.all[id].acquired_by == Some(source.script) {
+            self.note_reentry(id, source);
+        }
         let copy = self.copy(id);
         copy.renewals_sent += 1;
         if copy.release.is_some() {
@@ -85,20 +88,21 @@ impl Place<'_> {
         if let Some((id, owed)) = known.zip(owed) {
             self.judge_second_release(id, owed, source);
         }
+        let releaser =
+            known.and_then(|id| Some(self.leases.all[id].at(self.mark.node)?.clients[1]));
+        let store = self.unchecked_store();
         let (id, attempt) = self.present(Claim { ttl: None, ..claim }, Role::Release, source);
         if attempt.has_succeeded {
             self.note_hold(id);
+            store.into_iter().for_each(|store| self.note_release_of_store(id, attempt, store));
         } else {
             self.release_without_key(id, attempt);
+            if let Some(releaser) = releaser.filter(|_| owed.is_none()) {
+                self.note_second_release(id, attempt, [releaser, source.client]);
+            }
         }
         let copy = self.copy(id);
-        if let Some(first) = copy.release {
-            // Each earlier try with this token may have a clean-up of its own.
-            let is_repeated =
-                first.has_succeeded && !attempt.has_succeeded && first.script == attempt.script;
-            if is_repeated && copy.open_tries == 0 && owed.is_none() {
-                copy.problems_mut().is_released_twice = true;
-            }
+        if copy.release.is_some() {
             copy.open_tries = copy.open_tries.saturating_sub(1);
         }
         copy.release.get_or_insert(attempt);
@@ -261,6 +265,10 @@ impl Place<'_> {
         let was_last = self.slot().last == Some(id);
         let releases = self.leases.all[id].copies.iter().filter_map(|it| it.release);
         let released = releases.filter(|it| it.has_succeeded).map(|it| it.mark.at).min();
+        let silences = self.leases.all[id]
+            .at(self.mark.node)
+            .filter(|it| it.has_expired())
+            .and_then(|it| self.node.silences.during(it.last_write.at..it.expires, it.clients));
         let copy = self.copy(id);
         if attempt.role != Role::Query {
             copy.forget_question();
@@ -295,6 +303,7 @@ impl Place<'_> {
             loss: copy.problems().loss.clone(),
             trust: copy.trust,
             was_last,
+            silences,
             is_repaired: false,
         };
         // The failure that has cost the majority stays.

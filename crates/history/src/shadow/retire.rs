@@ -115,6 +115,11 @@ impl History {
             let row = self.tally.row(key);
             let judge = Judge::new(id, key, &self.leases, &self.nodes, &self.roles, voters);
             self.tally.lease(row, &judge, is_lock);
+        } else if self.assume_locks
+            && lease.copies.iter().any(|it| it.problems().unchecked_store.is_some())
+        {
+            let judge = Judge::new(id, key, &self.leases, &self.nodes, &self.roles, voters);
+            judge.incidents(false).iter().for_each(|it| self.tally.possible_incident(key, it));
         } else if lease.acquired_by.is_some() && (!key.signs.is_data || key.may_count_holders()) {
             self.tally.other_key(key);
             if lease.copies.iter().any(|copy| copy.has_problems() || copy.blocked.is_some()) {

@@ -122,6 +122,8 @@ pub(super) enum Sign<'a> {
     DeadlineTakenOver,
     /// The holder replaces the value.
     StatusStored,
+    /// A client stores its token without a condition, and releases it with one.
+    StoredUnchecked,
     /// A client reads the token, and then renews or deletes the key.
     ReadBeforeWrite,
     /// A command without a token renews or deletes a holder's key.
@@ -164,6 +166,7 @@ impl Key {
             | Sign::AskedForToken
             | Sign::Occupied
             | Sign::HolderReplaced
+            | Sign::StoredUnchecked
             | Sign::StatusStored => is_named(),
             Sign::EmptyToken(id) => is_random(id),
             Sign::Polled(id) => reads == 0 && is_random(id),

@@ -25,7 +25,7 @@ pub(crate) struct Place<'a> {
     /// The index in [`Key::slots`].
     pub(crate) slot: usize,
     pub(crate) leases: &'a mut Leases,
-    pub(crate) node: &'a Node,
+    pub(crate) node: &'a mut Node,
     pub(crate) quorum: usize,
     pub(crate) mark: Mark,
     /// See [`Request::leeway`](crate::Request::leeway).
@@ -44,6 +44,8 @@ pub(crate) struct Source<'a> {
     /// Whether it has found or changed its key, if a reply or the server tells.
     pub(crate) has_effect: Option<bool>,
     pub(crate) is_from_proxy: bool,
+    /// Whether its connection has just made an attempt, on any key.
+    pub(crate) follows_attempt: bool,
 }
 
 impl KeyFacts for Option<Place<'_>> {
@@ -164,14 +166,15 @@ impl Place<'_> {
 
     /// Applies what has happened since the last command on the key.
     pub(crate) fn catch_up(&mut self) {
-        let node = self.node;
-        let known = std::mem::replace(&mut self.slot().known_events, node.event_count);
-        if known < node.event_count {
-            let (events, is_incomplete) = node.events_after(known);
+        let count = self.node.event_count;
+        let known = std::mem::replace(&mut self.slot().known_events, count);
+        if known < count {
+            let (events, is_incomplete) = self.node.events_after(known);
+            let events = Vec::from_iter(events.cloned());
             if is_incomplete {
                 self.gap(Gap { mark: self.mark, may_be_restart: false });
             }
-            for event in events {
+            for event in &events {
                 match event {
                     NodeEvent::Gap(gap) => {
                         self.expire(gap.mark.at);
@@ -357,12 +360,14 @@ impl Place<'_> {
 
     /// Another lease has got the lock while this one seemed to be released.
     pub(super) fn note_second_holder(&mut self, id: LeaseId, successor: LeaseId) {
-        let Some(lease) = self.leases.all.get(successor) else { return };
-        let Some(mark) = lease.stored().map(|copy| copy.first).max_by_key(|mark| mark.at) else {
-            return;
-        };
-        let second = SecondHolder { token: lease.token.clone(), mark };
+        let Some(second) = self.as_second_holder(successor) else { return };
         self.leases.all[id].successor.get_or_insert_with(|| Box::new((successor, second)));
+    }
+
+    pub(super) fn as_second_holder(&self, id: LeaseId) -> Option<SecondHolder> {
+        let lease = self.leases.all.get(id)?;
+        let mark = lease.stored().map(|copy| copy.first).max_by_key(|mark| mark.at)?;
+        Some(SecondHolder { token: lease.token.clone(), mark })
     }
 }
 
@@ -385,6 +390,9 @@ impl NodeLease {
             && self.last_write == self.first
             && ttl > 0
             && mark.at - self.first.at < (self.ttl / 100).min(ttl / 4);
+        if self.was_stored && !completes_grant && ttl < NEVER {
+            self.growth.note(ttl, mark.at);
+        }
         self.last_write = mark;
         self.full_ttl =
             if self.full_ttl < NEVER && !completes_grant { self.full_ttl.max(ttl) } else { ttl };

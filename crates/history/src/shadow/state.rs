@@ -4,7 +4,9 @@ use slotmap::new_key_type;
 use smallvec::SmallVec;
 
 pub(crate) use super::key::Key;
-pub(crate) use super::lease::{Attempt, Failure, Lease, Leases, NodeLease, Sender, Suspect};
+pub(crate) use super::lease::{
+    Attempt, Failure, Growth, Lease, Leases, NodeLease, Sender, Suspect,
+};
 use super::poll::Polling;
 use crate::client::Client;
 use crate::report::{Mark, Meaning};
@@ -77,6 +79,10 @@ pub(crate) struct Occupant {
     pub(crate) denied_all_until: i64,
     /// When it has turned out to be a lease that began before the log.
     pub(crate) released_at: i64,
+    /// Whether the key is known to have been free: before the data was stored, or while attempts are denied.
+    pub(crate) is_free: bool,
+    /// Whether a live capture has found it before the first attempt.
+    pub(crate) is_from_start: bool,
 }
 
 /// The latest attempt on a key.

@@ -194,10 +194,15 @@ impl Place<'_> {
         if source.has_effect == Some(false) {
             self.vanish(|_| true);
         }
+        let is_from_denied = self.follows_denial(Some(source.client));
         if let Some(occupant) =
             self.slot().occupant.as_mut().filter(|occupant| mark.at < occupant.until)
         {
             occupant.until = (mark.at + ttl).min(NEVER);
+            if occupant.is_from_start && !is_from_denied {
+                // Its holder is alive.
+                occupant.released_at = occupant.until;
+            }
             return;
         }
         let attempt =

@@ -120,13 +120,6 @@ fn a_holder_that_is_silent_for_far_longer_than_any_other_blocks_the_lock() {
 }
 
 #[test]
-fn a_second_release_is_counted_but_is_no_failure() {
-    let twice = report(&format!("{HEALTHY}; 100 a lock; 200 a unlock; 250 a unlock!"));
-    assert_eq!((found(&twice), twice.keys[0].repeated_releases), (vec![], 1));
-    assert_eq!(report(HEALTHY).keys[0].repeated_releases, 0);
-}
-
-#[test]
 fn a_long_hold_is_no_finding_for_a_leader() {
     let renewals: String = (1..200).map(|step| format!("; {} a renew", step * 500)).collect();
     let leader = report(&format!("100 a lock{renewals}"));

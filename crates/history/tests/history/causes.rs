@@ -67,7 +67,7 @@ fn ordinary_use_has_no_findings() {
         // The log begins while `a` holds the lock.
         "0 b lock; 1 b unlock!; 10 a renew; 20 a unlock",
         "0 b lock; 10 a renew; 20 a unlock; 3000 x PING",
-        "0 a lock; 10 a unlock; 11 a unlock!",
+        "0 a lock; 10 a unlock; 11 b EVALSHA u 1 k token-of-a | GET k",
         "0 a lock; 10 a renew; 20 a unlock; 21 a lock; 22 a renew; 23 a unlock",
         "0 a lock; 10 a renew; 20 x FLUSHDB; 30 b lock; 40 b unlock",
         "0 a lock; 10 a renew; OK; 3000 b renew; 3010 b unlock",

@@ -4,6 +4,7 @@
 mod accounting;
 mod applications;
 mod blocked;
+mod broken;
 mod causes;
 mod doubts;
 mod forms;

@@ -66,7 +66,7 @@ fn a_shared_lock_object_releases_the_lease_of_the_successor() {
 #[test]
 fn a_second_release_is_harmless_only_if_no_holder_of_its_machine_is_missing() {
     for (steps, is_harmless) in [
-        ("1200 q:1 take; 1400 q:1 free; 2000 q:1 free!", true),
+        ("1200 q:1 take; 1400 q:1 free; 2000 q:2 free!", true),
         ("1200 p:2 take; 1400 p:2 free; 2000 p:2 free!", false),
         ("1200 p:1 take; 1400 p:1 free; 2000 p:3 free!", false),
         ("1200 p:1 take; 1400 p:1 free; 1401 p:1 free!", false),

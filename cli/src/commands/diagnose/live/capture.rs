@@ -37,6 +37,8 @@ pub(super) fn run(args: &LiveArgs, options: Options) -> Result<Captured, Failure
     state_cost(&servers, duration);
 
     let names: Vec<String> = servers.iter().map(|server| server.name.clone()).collect();
+    let named_keys =
+        Vec::from_iter(options.keys.iter().filter(|key| !key.contains(['*', '?'])).cloned());
     let mut history = History::new(servers.len(), options);
     for (node, server) in servers.iter().enumerate() {
         history.set_clock_offset(node, server.sample.clock_offset(&servers[0].sample));
@@ -55,7 +57,12 @@ pub(super) fn run(args: &LiveArgs, options: Options) -> Result<Captured, Failure
         let (control, roster) = (Arc::clone(&control), Arc::clone(&roster));
         thread::spawn(move || cluster.follow(&roster, &control));
     }
-    let shared = Shared { control: &control, roster: &roster, first_nodes: servers.len() };
+    let shared = Shared {
+        control: &control,
+        roster: &roster,
+        first_nodes: servers.len(),
+        named_keys: &named_keys,
+    };
     let (names, coverage) = record(servers, shared, &mut recorder, duration);
     let (report, counts, saver) = recorder.finish();
 
@@ -88,7 +95,7 @@ fn record(
     recorder: &mut Recorder,
     duration: Duration,
 ) -> (Vec<String>, Vec<Coverage>) {
-    let Shared { control, roster, first_nodes } = shared;
+    let Shared { control, roster, first_nodes, .. } = shared;
     let first = servers[0].sample.clone();
     let mut queue = Queue::new();
     let progress = bar(duration.as_secs(), "capturing {bar:10} {pos} of {len} s", false);

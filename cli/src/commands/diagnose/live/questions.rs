@@ -51,6 +51,16 @@ impl<'a> Questioner<'a> {
         }
     }
 
+    /// Adds keys in the database of the URL. In a cluster, each primary is asked, and only one of them answers.
+    pub(super) fn ask_next(&self, keys: &[String]) {
+        let Ok(database) = u32::try_from(self.target.database()) else { return };
+        for key in keys {
+            let question =
+                Question { database, key: key.clone().into_bytes(), is_redirected: true };
+            self.roster.ask(self.node, question);
+        }
+    }
+
     /// Queues the next questions. Read their [`answers`](Self::answers) before other replies.
     pub(super) fn ask(&mut self, link: &mut Link) {
         self.open = self.roster.take_questions(self.node, MAX_PER_POLL);

@@ -88,6 +88,8 @@ pub(super) struct Shared<'a> {
     pub(super) roster: &'a Roster,
     /// How many servers there are at the start. If one of those refuses a monitor, nothing is captured.
     pub(super) first_nodes: usize,
+    /// The keys that `--key` names without a wildcard. They are read at the start and at the end.
+    pub(super) named_keys: &'a [String],
 }
 
 struct Watcher<'a> {
@@ -96,15 +98,23 @@ struct Watcher<'a> {
     sender: &'a Sender,
     control: &'a Control,
     roster: &'a Roster,
+    named_keys: &'a [String],
     coverage: Coverage,
 }
 
 /// Captures the server of a node until the end, or for as long as it is a primary after a failover.
 pub(super) fn watch(node: usize, server: Server, sender: &Sender, shared: Shared<'_>) -> Coverage {
-    let Shared { control, roster, first_nodes } = shared;
+    let Shared { control, roster, first_nodes, named_keys } = shared;
     let name = server.name.clone();
-    let mut watcher =
-        Watcher { node, server, sender, control, roster, coverage: Coverage::default() };
+    let mut watcher = Watcher {
+        node,
+        server,
+        sender,
+        control,
+        roster,
+        named_keys,
+        coverage: Coverage::default(),
+    };
     // The address of the last monitor.
     let mut watched = None;
     loop {
@@ -210,6 +220,7 @@ impl Watcher<'_> {
         // The times of the polls that the monitor has not shown yet.
         let mut unread = VecDeque::new();
         let mut end = None;
+        questioner.ask_next(self.named_keys);
         while end.is_none_or(|end| reader.read_until() < end) {
             if self.control.is_suspending() {
                 return Err(Problem::Refusal("the capture was suspended".to_owned()));
@@ -221,6 +232,9 @@ impl Watcher<'_> {
                 return disconnected("it failed over");
             }
             let has_ended = self.control.has_ended();
+            if has_ended && end.is_none() {
+                questioner.ask_next(self.named_keys);
+            }
             let asked = now();
             // In one write, so that a stall delays `INFO`, which tells when it and the questions ran.
             questioner.ask(link);

@@ -71,6 +71,7 @@ fn is_true(run: &Run, lease: &Lease, incident: &Incident) -> bool {
         Contention => lease.majorities.is_empty(),
         DeletedByAnothersRelease
         | DeletedByLateCleanup
+        | FreedByInnerRelease
         | RenewsAnothersLock
         | TwoPrimaries
         | Evicted

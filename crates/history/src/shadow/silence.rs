@@ -1,0 +1,124 @@
+//! The times in which a server has run nothing, and the commands around them.
+//!
+//! `MONITOR` shows a script when it starts. Redis 7 shows other commands when they end, and
+//! older versions when they start. So a slow command is the last before a silence, or the first after it.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+
+use super::state::TOLERANCE;
+use crate::client::Client;
+use crate::report::Mark;
+
+/// A shorter silence is no stall.
+pub(super) const MIN_STALL: i64 = 50_000;
+const MAX_SILENCES: usize = 256;
+const MAX_WAITERS: usize = 16;
+
+/// A command beside a silence.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Neighbour {
+    pub(crate) mark: Mark,
+    /// The start of its name, padded with zeros.
+    name: [u8; 16],
+    /// False for one whose time does not depend on the data, and for one on a lock.
+    may_be_slow: bool,
+}
+
+impl Neighbour {
+    pub(crate) fn name(&self) -> String {
+        let letters =
+            self.name.iter().filter(|it| it.is_ascii_alphanumeric() || b"._".contains(it));
+        letters.map(|letter| char::from(letter.to_ascii_uppercase())).collect()
+    }
+}
+
+#[derive(Clone, Debug)]
+struct Silence {
+    before: Neighbour,
+    after: Neighbour,
+    /// The connections whose commands have run right at its end.
+    waiters: smallvec::SmallVec<[Client; 2]>,
+}
+
+/// What the silences during one lease have in common.
+#[derive(Clone, Debug)]
+pub(crate) struct Pattern {
+    /// The command that comes before each of them, and the one that comes after each.
+    pub(crate) commands: Vec<Neighbour>,
+    /// Whether there are several, at whose ends other clients and the holder have been waiting.
+    pub(crate) is_repeated_stall: bool,
+}
+
+/// The latest ones of a server.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Silences {
+    last: Option<Neighbour>,
+    all: VecDeque<Silence>,
+}
+
+impl Silences {
+    /// A client has sent the command with this name.
+    #[inline]
+    pub(super) fn hear(&mut self, mark: Mark, client: Client, name: &[u8]) {
+        let may_be_slow = mark.verbs[0].is_some_and(|verb| verb.may_be_slow());
+        let mut command = Neighbour { mark, name: [0; 16], may_be_slow };
+        if may_be_slow {
+            command.name.iter_mut().zip(name).for_each(|(own, letter)| *own = *letter);
+        }
+        let Some(before) = self.last.replace(command) else { return };
+        if mark.at - before.mark.at > MIN_STALL {
+            if self.all.len() == MAX_SILENCES {
+                self.all.pop_front();
+            }
+            self.all.push_back(Silence {
+                before,
+                after: command,
+                waiters: smallvec::smallvec![client],
+            });
+        } else if let Some(Silence { after, waiters, .. }) = self.all.back_mut()
+            && mark.at - after.mark.at < TOLERANCE
+            && waiters.len() < MAX_WAITERS
+            && !waiters.contains(&client)
+        {
+            waiters.push(client);
+        }
+    }
+
+    /// The latest command concerns a lock. Waiters send those again and again, with pauses in between.
+    #[inline]
+    pub(super) fn acquit_last(&mut self) {
+        let Some(last) = self.last.as_mut().filter(|last| last.may_be_slow) else { return };
+        last.may_be_slow = false;
+        if let Some(silence) = self.all.back_mut().filter(|it| it.after.mark == last.mark) {
+            silence.after.may_be_slow = false;
+        }
+    }
+
+    /// Commands may be missing here.
+    pub(super) fn interrupt(&mut self) {
+        self.last = None;
+    }
+
+    /// For a lease that has run out in this time, and whose holder has these connections.
+    pub(super) fn during(&self, time: Range<i64>, holder: [Client; 2]) -> Option<Box<Pattern>> {
+        let recent = self.all.iter().rev().take_while(|it| it.after.mark.at > time.start);
+        let all = Vec::from_iter(recent.filter(|it| it.before.mark.at < time.end));
+        let common = |side: fn(&Silence) -> Neighbour| {
+            let first = side(all.last()?);
+            let is_alike =
+                |it: Neighbour| it.may_be_slow && it.name.eq_ignore_ascii_case(&first.name);
+            all.iter().all(|it| is_alike(side(it))).then_some(first)
+        };
+        let commands =
+            Vec::from_iter(common(|it| it.before).into_iter().chain(common(|it| it.after)));
+        let length =
+            |it: &&Silence| it.after.mark.at.min(time.end) - it.before.mark.at.max(time.start);
+        let crowded = || all.iter().filter(|it| it.waiters.len() > 1);
+        let is_repeated_stall = all.len() > 1
+            && all.iter().map(length).sum::<i64>() > (time.end - time.start) / 2
+            && 2 * crowded().count() >= all.len()
+            && crowded().any(|it| holder.iter().any(|own| it.waiters.contains(own)));
+        (!commands.is_empty()).then(|| Box::new(Pattern { commands, is_repeated_stall }))
+    }
+}
