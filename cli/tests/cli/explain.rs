@@ -284,6 +284,16 @@ fn a_symptom_is_recognized_in_everyday_words() {
 }
 
 #[test]
+fn a_match_by_words_is_marked_as_a_guess() {
+    for text in ["Unable to fully release the lock on swordfish", "two pods hold the same lock"] {
+        let (code, answer) = leasehold(root(), &["explain", text]).quiet();
+        assert!(code == 0 && answer.contains("guess") && !answer.contains("swordfish"), "{answer}");
+        assert_eq!(explained(text)["guess"], true);
+    }
+    assert_eq!(explained("the lock is stuck")["guess"], false);
+}
+
+#[test]
 fn a_symptom_replaces_no_other_answer() {
     for (name, failure) in [("deadlock", "stop_deadlocks"), ("ran twice", "ran_twice")] {
         assert!(matches!(&entries(name)[..], [entry] if entry.failure == failure));

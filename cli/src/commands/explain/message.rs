@@ -1,6 +1,6 @@
 //! The answer to a library's error message: its likely causes, and how to tell them apart.
 
-use leasehold_failures::log::Message;
+use leasehold_failures::log::{Message, Symptom};
 use serde_json::{Value, json};
 
 use super::recipes::RECIPES;
@@ -9,29 +9,50 @@ use crate::report::Report;
 
 pub(super) fn report(message: Message) -> Report<Value> {
     let Message { text, libraries, symptom, note } = message;
-    let causes: Vec<Entry> = symptom.causes.iter().copied().map(Entry::of).collect();
     let recipe = RECIPES.iter().map(|recipe| recipe.library).find(|it| libraries.contains(it));
-    let mut report = Report::new(json!({
+    let mut report = Report::new(data(message, recipe));
+    report.heading(1, format!("\"{text}\", as in {}", libraries.join(" and ")));
+    add_causes(&mut report, symptom, note);
+    if let Some(library) = recipe {
+        report.text(format!("A safe lock to copy: leasehold explain {library}"));
+    }
+    report
+}
+
+/// For a line of no known library.
+pub(super) fn guess(symptom: &'static Symptom) -> Report<Value> {
+    let mut data = data(Message { text: "", libraries: &[], symptom, note: None }, None);
+    data["guess"] = true.into();
+    let mut report = Report::new(data);
+    report.heading(1, "A guess from its words, if this is about a Redis lock");
+    add_causes(&mut report, symptom, None);
+    report
+}
+
+fn causes(symptom: &Symptom) -> Vec<Entry> {
+    symptom.causes.iter().copied().map(Entry::of).collect()
+}
+
+fn data(Message { text, libraries, symptom, note }: Message, recipe: Option<&str>) -> Value {
+    json!({
         "version": 1,
         "message": {
             "text": text, "libraries": libraries, "meaning": symptom.meaning, "note": note,
             "harmless": symptom.harmless, "next_step": symptom.next_step,
             "command": symptom.command, "recipe": recipe,
         },
-        "failures": causes,
-    }));
-    report.heading(1, format!("\"{text}\", as in {}", libraries.join(" and ")));
+        "failures": causes(symptom),
+    })
+}
+
+fn add_causes(report: &mut Report<Value>, symptom: &Symptom, note: Option<&str>) {
     for paragraph in [Some(symptom.meaning), note, symptom.harmless].into_iter().flatten() {
         report.text(paragraph);
     }
-    add_briefly(&mut report, "Likely causes", &causes);
+    add_briefly(report, "Likely causes", &causes(symptom));
     report.heading(2, "To tell them apart");
     report.text(symptom.next_step);
     report.verbatim(symptom.command);
-    if let Some(library) = recipe {
-        report.text(format!("A safe lock to copy: leasehold explain {library}"));
-    }
-    report
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! `leasehold explain`: what a failure is, how it happens, and how to fix it.
 
 mod articles;
+mod failed_call;
 mod fixes;
 mod input;
 mod message;
@@ -8,7 +9,7 @@ mod recipes;
 mod symptoms;
 mod wording;
 
-use leasehold_failures::log::{Message, failures_in};
+use leasehold_failures::log::{Message, NOT_RELEASED, NOT_RENEWED, WRONG_TYPE, failures_in};
 use leasehold_failures::{LockFailure, is_same_name, letters};
 use leasehold_model::description::{Caution, Library};
 use serde::Serialize;
@@ -18,6 +19,7 @@ use crate::exit::{ExitStatus, Failure, print_unchanged};
 use crate::layout::wrapped;
 use crate::report::Report;
 use articles::{Article, article};
+use failed_call::failed_call_in;
 pub(crate) use input::mark_words;
 use recipes::Recipe;
 use symptoms::{SYMPTOMS, Symptom};
@@ -156,8 +158,26 @@ fn answer(text: &str) -> Result<Report<Value>, Failure> {
     }
     caution(text)
         .or_else(|| Message::find(text).map(message::report))
-        .or_else(|| symptom_in(text).map(|it| report_on(&it.failures(), Some(it), |_, _| {})))
+        .or_else(|| guess(text))
         .ok_or_else(|| unknown(text))
+}
+
+/// By the words of a text that is no known message.
+fn guess(text: &str) -> Option<Report<Value>> {
+    let call = failed_call_in(text);
+    // Users describe a stuck lock with the same words, but a program that says them has mostly lost its lock.
+    let is_holders =
+        call.is_some_and(|it| [&NOT_RELEASED, &NOT_RENEWED, &WRONG_TYPE].contains(&it));
+    let Some(symptom) = symptom_in(text).filter(|_| !is_holders) else {
+        return call.map(message::guess);
+    };
+    let entries = Vec::from_iter(symptom.failures().into_iter().map(Entry::of));
+    let is_guess = !is_same_name(symptom.name, text);
+    let mut report = Report::new(
+        json!({ "version": 1, "failures": entries, "symptom": symptom.json(), "guess": is_guess }),
+    );
+    symptom.add_to(&mut report, is_guess);
+    Some(report)
 }
 
 /// What `add` says about the failures, followed by the symptom.
@@ -174,7 +194,7 @@ fn report_on(
     let mut report = Report::new(data);
     add(&mut report, &entries);
     if let Some(symptom) = symptom {
-        symptom.add_to(&mut report);
+        symptom.add_to(&mut report, false);
     }
     report
 }

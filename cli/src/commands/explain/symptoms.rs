@@ -146,8 +146,9 @@ impl Symptom {
         format!("- {} (\"{}\")", self.name, self.wordings.join("\", \""))
     }
 
-    pub(super) fn add_to(&self, report: &mut Report<Value>) {
-        report.heading(1, format!("Likely causes if {}", self.name));
+    pub(super) fn add_to(&self, report: &mut Report<Value>, is_guess: bool) {
+        let doubt = if is_guess { " (a guess from your words)" } else { "" };
+        report.heading(1, format!("Likely causes if {}{doubt}", self.name));
         for (failure, text) in self.causes {
             report.text(wrapped(&format!("- {}: {text}", failure.id()), 2));
         }

@@ -74,7 +74,19 @@ pub(super) fn symptom_in(text: &str) -> Option<&'static Symptom> {
     let negated: Vec<&str> =
         clauses.flat_map(|it| it.iter().take(NEGATED_WORDS)).copied().collect();
     let text = format!(" {} !{} ", words.join(" "), negated.join(" !"));
-    let has_phrase = |phrase: &str| text.contains(format!(" {phrase} ").trim_end_matches("* "));
-    let has_term = |term: &&str| term.split('|').any(has_phrase);
-    RULES.iter().find(|(_, terms)| terms.iter().all(has_term)).map(|(symptom, _)| *symptom)
+    let applies = |terms: &[&str]| terms.iter().all(|term| has_term(&text, term));
+    RULES.iter().find(|(_, terms)| applies(terms)).map(|(symptom, _)| *symptom)
+}
+
+/// `words` are in lower case, each between two spaces.
+pub(super) fn has_term(words: &str, term: &str) -> bool {
+    places(words, term).next().is_some()
+}
+
+/// Where the phrases of a term begin among such words.
+pub(super) fn places<'a>(words: &'a str, term: &'a str) -> impl Iterator<Item = usize> + 'a {
+    term.split('|').flat_map(|phrase| {
+        let phrase = format!(" {phrase} ");
+        Vec::from_iter(words.match_indices(phrase.trim_end_matches("* ")).map(|(place, _)| place))
+    })
 }

@@ -9,7 +9,7 @@ mod symptoms;
 mod tests;
 mod words;
 
-pub use symptoms::Symptom;
+pub use symptoms::{DENIED, LOST, NOT_RELEASED, NOT_RENEWED, Symptom, WRONG_TYPE};
 
 use crate::LockFailure;
 use crate::table::REPORT_IT;
@@ -73,6 +73,17 @@ fn failed_call(words: &Words) -> Option<&'static Symptom> {
     ];
     let mut named = calls.iter().filter(|(verbs, _)| verbs.iter().any(names_call));
     named.next().filter(|_| named.next().is_none()).map(|(_, symptom)| *symptom)
+}
+
+/// The words of a log in lower case, each between two spaces. Those of a name such as `tryLock` are apart.
+pub fn words_of(log: &str) -> String {
+    let (mut text, mut before) = (String::new(), ' ');
+    for letter in unescaped(log).chars() {
+        text.extend((letter.is_uppercase() && before.is_lowercase()).then_some(' '));
+        text.push(letter);
+        before = letter;
+    }
+    Words::of(&text).0
 }
 
 /// The failures that some lines of Leasehold's own output name.

@@ -2,9 +2,10 @@
 
 use crate::LockFailure::{
     self, BlockedByOwnKey, Contention, ExpiredNobodyHolds, GoneEarly, KeyHoldsData,
-    LateOrRepeatedCommand, LongHold, NeedsAllNodes, NeverReleased, NoTtl, ReleaseFailsJob,
-    ReleaseRefused, RenewalAfterOwnRelease, RenewerNeverStops, RestartedEmpty, ServerStalled,
-    TakenAfterExpiry, UnbalancedReentry, WaitsForAllNodes, WorksAfterDenial, WriteRefused,
+    LateOrRepeatedCommand, LongHold, NeedsAllNodes, NeverReleased, NoTtl, Overwritten,
+    ReleaseFailsJob, ReleaseRefused, RenewalAfterOwnRelease, RenewerNeverStops, RestartedEmpty,
+    ServerStalled, TakenAfterExpiry, UnbalancedReentry, WaitsForAllNodes, WorksAfterDenial,
+    WriteRefused,
 };
 
 /// What a client can tell about a failure. Several causes look the same to it.
@@ -43,7 +44,8 @@ const fn seen_in_program(meaning: &'static str, causes: &'static [LockFailure]) 
     }
 }
 
-pub(super) const DENIED: Symptom = Symptom {
+/// An attempt has failed.
+pub const DENIED: Symptom = Symptom {
     harmless: Some(
         "Often harmless: another client has the lock. Look further if nobody is working, or if it \
          does not end.",
@@ -66,7 +68,8 @@ pub(super) const REFUSED: Symptom = Symptom {
     )
 };
 
-pub(super) const NOT_RENEWED: Symptom = Symptom {
+/// A renewal has failed.
+pub const NOT_RENEWED: Symptom = Symptom {
     harmless: Some("Harmless to your data if the work had ended by then."),
     ..seen_in_traffic(
         "A renewal failed, so work that goes on may overlap with another holder.",
@@ -74,14 +77,22 @@ pub(super) const NOT_RENEWED: Symptom = Symptom {
     )
 };
 
-pub(super) const NOT_RELEASED: Symptom = seen_in_traffic(
+/// A release has failed.
+pub const NOT_RELEASED: Symptom = seen_in_traffic(
     "The release did not find its lock, so the work may have run without it.",
     &[ExpiredNobodyHolds, TakenAfterExpiry, ReleaseRefused, ReleaseFailsJob],
 );
 
-pub(super) const LOST: Symptom = seen_in_traffic(
+/// A holder has found that its lock is gone.
+pub const LOST: Symptom = seen_in_traffic(
     "The client no longer had its lock, so another may have worked at the same time.",
     &[ExpiredNobodyHolds, TakenAfterExpiry, GoneEarly],
+);
+
+/// The server has answered a command on a lock with `WRONGTYPE`.
+pub const WRONG_TYPE: Symptom = seen_in_traffic(
+    "The lock's key holds another type of value than the lock stores.",
+    &[Overwritten, KeyHoldsData],
 );
 
 pub(super) const RAN_OUT: Symptom = seen_in_traffic(

@@ -8,7 +8,7 @@ const ESCAPES: [&str; 7] = ["\\x1b[", "\\x1B[", "\\033[", "#033[", "\\e[", "^[["
 
 /// Words in lower case, each between two spaces.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Words(String);
+pub(super) struct Words(pub(super) String);
 
 impl Words {
     pub(super) fn of(text: &str) -> Words {
