@@ -65,6 +65,7 @@ mod status;
 #[cfg(all(feature = "servers", target_os = "linux"))]
 mod terminal;
 #[cfg(all(feature = "servers", target_os = "linux"))]
+mod test_broken;
 mod test_clients;
 #[cfg(all(feature = "servers", target_os = "linux"))]
 mod test_command;

@@ -168,6 +168,8 @@ pub enum Refusal {
     NoWaitForJob(bool),
     /// No lock was recognised, and no lines show work that a second copy could wait for.
     NoLock,
+    /// The only lock is stored without a condition, so it has no lease to disturb.
+    NoCondition,
     /// No lock was recognised, and two copies cannot meet, for this reason.
     NoMeeting(&'static str),
     /// No lock was recognised, and a second copy has printed these lines beside the first.

@@ -111,6 +111,9 @@ pub(crate) fn rule(
         | Hazard::LockOrderDeadlock => {
             return Err("a description has one key and one TTL, and its client always releases");
         }
+        Hazard::FailsAfterWaiting => {
+            return Err("a description counts each lease from the attempt that was granted");
+        }
         Hazard::ReleaseFailsJob => {
             return Err("a description does not say what follows an error of the release");
         }

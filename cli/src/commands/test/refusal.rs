@@ -38,6 +38,13 @@ impl Summary<'_> {
                         "fix that first; faults are played once the command succeeds",
                     ));
                 }
+                if self.with(Verdict::Found).next().is_some() {
+                    let reason = format!("without any fault, the job ended with {end}");
+                    return Some((
+                        reason,
+                        "fix what was found; faults are played once the command succeeds",
+                    ));
+                }
                 if self.test.settings.harness().has_check() {
                     let advice = if settings.setup.is_some() {
                         "let it succeed in every run, on the data of your --setup"
@@ -119,6 +126,10 @@ impl Summary<'_> {
                     "let it queue a job and wait until that is done, as by waiting for its result or polling its status",
                 ));
             }
+            Refusal::NoCondition => (
+                "the lock is stored without a condition",
+                "fix that first; faults are played once the lock can deny a client",
+            ),
             Refusal::NoLock if is_named => (
                 "no lease of the named key could be followed, and no steps of work repeat",
                 add_check,

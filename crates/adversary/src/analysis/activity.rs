@@ -19,6 +19,8 @@ pub(crate) struct Activity<'a> {
     pub(crate) steps: Vec<WorkDone<'a>>,
     /// The first of each kind.
     pub(crate) unprotected: Vec<Unprotected>,
+    /// The first line of a job without a lease, of which it is not known whether that job needs one. It is no step.
+    pub(crate) unclear_job: Option<&'a str>,
 }
 
 /// A request on a lock, and the state that it has met.
@@ -59,6 +61,7 @@ impl<'a> Activity<'a> {
             requests: Vec::new(),
             steps: Vec::new(),
             unprotected: Vec::new(),
+            unclear_job: None,
         };
         for (entry, &Entry { at, ref event, .. }) in log.entries() {
             if let Some(work) = recogniser.step(event).filter(|_| at <= shutdown) {
@@ -69,6 +72,11 @@ impl<'a> Activity<'a> {
                 if lease.is_some() || !profile.knows_all_leases() {
                     words_under_lock.extend(new_words);
                 } else if new_words.iter().any(|word| !words_under_lock.contains(word)) {
+                    continue;
+                } else if tracker.is_new_job(closest.map(|index| &copy.ledger.leases[index]))
+                    && !profile.work.needs_lock(event)
+                {
+                    copy.unclear_job = copy.unclear_job.or(event.line());
                     continue;
                 }
                 let step = WorkDone { at, entry, event, work, lease };

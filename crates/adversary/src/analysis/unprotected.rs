@@ -67,6 +67,14 @@ impl<'a> Tracker<'a> {
         }
     }
 
+    /// Whether a step without a lease belongs to another job than the lease that has ended `last`.
+    pub(super) fn is_new_job(&self, last: Option<&Lease>) -> bool {
+        last.is_none_or(|lease| {
+            lease.is_released
+                && self.last_attempt.is_some_and(|ran| ran.at > lease.until + OUTPUT_LAG)
+        })
+    }
+
     /// `copy` has all that came before the step. `last` is the index of the lease that has ended last.
     pub(super) fn step(&mut self, copy: &Activity<'_>, step: &WorkDone<'_>, last: Option<usize>) {
         if step.lease.is_some() || !self.profile.knows_all_leases() || !self.is_real(copy, step) {
@@ -76,10 +84,7 @@ impl<'a> Tracker<'a> {
             return self.starts(step, self.last_attempt.map_or("", |ran| &ran.request.key), None);
         };
         let (work, lease) = (&self.profile.work, &copy.ledger.leases[index]);
-        if lease.is_released
-            && self.last_attempt.is_some_and(|ran| ran.at > lease.until + OUTPUT_LAG)
-        {
-            // It is the next job.
+        if self.is_new_job(Some(lease)) {
             return self.starts(step, &lease.key, None);
         }
         if work.trails && (lease.is_released || work.may_trail() && lease.let_go.is_some()) {

@@ -19,6 +19,7 @@ mod tally;
 #[cfg(test)]
 mod tests;
 mod together;
+mod unconditional;
 mod undisturbed;
 mod without_work;
 
@@ -112,6 +113,7 @@ impl<'a, P: Player> Campaign<'a, P> {
         let contended = self.schedules(&logs, &mut results);
         self.settle_locks(&mut logs, &contended, &mut results);
         self.faults(&logs, &mut results);
+        self.add_unconditional_lock(&logs, &mut results);
         self.conclude(&mut results);
         results
     }
@@ -262,6 +264,9 @@ impl<'a, P: Player> Campaign<'a, P> {
                 }
             }
         });
+        for (scenario, tally) in scenarios.iter().zip(&mut tallies) {
+            self.acquit_latecomer(profile, scenario.lock, tally);
+        }
         self.confirm_the_rest(profile, &undisturbed, &scenarios, &mut tallies);
         let outcomes = scenarios.iter().zip(&tallies).map(|(scenario, tally)| {
             self.outcomes(scenario, tally, refuted.contains(&scenario.lock))

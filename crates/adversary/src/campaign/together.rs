@@ -1,16 +1,33 @@
 //! Which plans to play with several copies.
 
+use super::Campaign;
 use super::choice::{Choice, at_work, choose, first};
+use super::runner::Player;
 use super::scenarios::{Planner, Scenario};
+use super::tally::Tally;
 use crate::log::Admission;
+use crate::oracles::failed_waiter::{can_show_failed_waiter, have_all_succeeded};
 use crate::oracles::requirements::{Aim, ONLY_COPIES, open};
+use crate::play::Play;
 use crate::profile::{Exclusion, Sample};
 use crate::schedule::Target;
 use crate::verdict::Outcome;
-use crate::{Fault, Hazard, Plan, Role, Schedule, Step};
+use crate::{Fault, Hazard, Plan, Profile, Role, Schedule, Step};
 
 pub(super) fn plan(choice: Choice, steps: &[Step]) -> Plan {
     Plan { skip: choice.skip, ..Plan::together(steps) }
+}
+
+impl<P: Player> Campaign<'_, P> {
+    /// A copy that also fails when it starts after another has ended does not fail because it has waited.
+    pub(super) fn acquit_latecomer(&self, profile: &Profile, lock: usize, tally: &mut Tally) {
+        if tally.seen.contains_key(&Hazard::FailsAfterWaiting) {
+            let serial = Plan::scheduled(Schedule::new(Admission::Serial, 0));
+            if !have_all_succeeded(&self.runner.run(Some(&Play::new(profile, lock, serial)))) {
+                tally.seen.remove(&Hazard::FailsAfterWaiting);
+            }
+        }
+    }
 }
 
 impl Planner<'_> {
@@ -39,6 +56,8 @@ impl Planner<'_> {
             self.add_extra(Plan::scheduled(Schedule::new(Admission::Lockstep, 0)));
             self.disturb_holder();
             self.disturb_waiters();
+        } else if can_show_failed_waiter(self.profile, self.lock) {
+            self.add_extra(Plan::scheduled(Schedule::new(Admission::Lockstep, 0)));
         }
     }
 

@@ -12,9 +12,10 @@ use crate::analysis::activity::Activity;
 use crate::inference::service::time_to_watch;
 use crate::inference::test_runner::hidden_output;
 use crate::inference::{Hints, add_renewals, background, learn, with_roles};
-use crate::log::{Events, Log, SECOND};
+use crate::log::{End, Events, Log, SECOND};
 use crate::oracles::expired_lease::expired_leases;
 use crate::oracles::hit::escaped_pause;
+use crate::oracles::judgement::judge;
 use crate::play::Play;
 use crate::profile::Exclusion;
 use crate::verdict::{Refusal, Results};
@@ -140,7 +141,7 @@ impl<P: Player> Campaign<'_, P> {
         self.runner.player.show(Progress::Done);
         results.posed_as = pose.map(|pose| pose.deployment);
         results.has_waited_for_replicas = first.has_waited_for_replicas;
-        if !first.has_succeeded() && !self.has_overrun(&first) || first.leaves_its_job.is_some() {
+        if !first.has_succeeded() && !self.has_finding(&first) || first.leaves_its_job.is_some() {
             return vec![first];
         }
         if !self.runner.is_serial() && first.has_succeeded() {
@@ -162,11 +163,17 @@ impl<P: Player> Campaign<'_, P> {
         vec![first, second]
     }
 
-    /// Whether a lease has expired before its holder came back. If the command then fails, that is a finding.
-    fn has_overrun(&self, log: &Log) -> bool {
+    /// Whether the requests of a run that has failed may show why. A second run is to confirm that.
+    fn has_finding(&self, log: &Log) -> bool {
         let profile = learn(std::slice::from_ref(log), self.hints(), &BTreeSet::new());
+        let has_exited = matches!(log.end, End::Exited(_));
         let log = with_roles(&profile, log);
-        !expired_leases(&log, &Activity::new(&profile, log.of_copy(0)).ledger).is_empty()
+        let is_violated = || {
+            profile.locks.iter().any(|lock| lock.lease_count() > 0)
+                && !judge(&Play::undisturbed(&profile), &log).findings.is_empty()
+        };
+        has_exited && (!log.logged.is_empty() || is_violated())
+            || !expired_leases(&log, &Activity::new(&profile, log.of_copy(0)).ledger).is_empty()
     }
 
     /// Short runs that tell work from background activity, and let two copies meet.

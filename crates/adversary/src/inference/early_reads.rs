@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use super::template::mask;
+use super::words::names_lock;
 use crate::analysis::ledger::Lease;
-use crate::log::{Events, Key, Log, Operation, Request};
+use crate::log::{Effect, Events, Key, Log, Operation, Request};
 
 /// The patterns of all such keys.
 pub(super) fn read_then_written(logs: &[Log]) -> BTreeSet<String> {
@@ -20,6 +21,20 @@ pub(super) fn read_then_written(logs: &[Log]) -> BTreeSet<String> {
         }
     }
     patterns
+}
+
+/// See [`Profile::checked_then_set`](crate::Profile::checked_then_set).
+pub(super) fn checked_then_set(log: &Log) -> Option<&Key> {
+    let (mut read, mut created) = (BTreeSet::new(), BTreeSet::new());
+    log.requests().find_map(|(_, request @ Request { key, .. })| {
+        if !request.is_write {
+            read.insert(key);
+        } else if read.remove(key) && !request.is_conditional && request.effect() == Effect::Added {
+            created.insert(key);
+        }
+        let is_lock = request.effect() == Effect::Removed || names_lock(key);
+        created.get(key).copied().filter(|_| is_lock)
+    })
 }
 
 /// Whether a key is read before a lease and overwritten during it, unless a `GET` has come first. Fields of hashes

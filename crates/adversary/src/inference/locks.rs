@@ -2,12 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use leasehold_history::Cause;
 use wildmatch::WildMatch;
 
 use super::by_request;
 use super::template::mask;
 use super::words::names_lock;
-use crate::log::{Effect, End, Hint, Log, NEVER, Request, Token, tokens};
+use crate::Hazard;
+use crate::log::{Effect, End, Hint, Log, Logged, NEVER, Request, Token, tokens};
 use crate::profile::{Lock, Source, Usage};
 
 /// The requests on one key in one run, from the one that created it on a condition.
@@ -139,8 +141,16 @@ fn lock(pattern: &str, group: &Group<'_>, logs: &[Log], scripts: &[&String]) -> 
     let is_released = does(|usage| usage.releases);
     let is_renewed = requests().any(|request| request.effect() == Effect::Renewed);
     let shows_token = does(|usage| usage.has_token && (usage.releases || usage.renews));
-    let is_sure = (is_released || does(|usage| usage.renews))
-        && group.keys.iter().any(|(run, uses)| logs[*run].sure_locks.contains(&uses[0].key));
+    let is_served = is_released || does(|usage| usage.renews);
+    let is_sure = group.keys.iter().any(|(run, uses)| {
+        let (log, key) = (&logs[*run], &uses[0].key);
+        // Its holder may have tried to release it, in vain.
+        let is_broken = |it: &Logged| {
+            it.key == *key
+                && matches!(it.hazard, Hazard::Logged(Cause::Overwritten | Cause::ReleaseRefused))
+        };
+        log.sure_locks.contains(key) && (is_served || log.logged.iter().any(is_broken))
+    });
     let has_known_script = group
         .keys
         .iter()

@@ -72,6 +72,7 @@ pub(crate) fn learn(logs: &[Log], hints: Hints<'_>, background: &BTreeSet<String
         is_work_named: hints.work.is_some(),
         is_suite: test_runner::is_suite(hints.command, logs),
         read_then_written: early_reads::read_then_written(logs),
+        checked_then_set: logs.iter().find_map(early_reads::checked_then_set).cloned(),
         locks,
         skipped_keys: left_out(false),
         minor_locks: left_out(true),

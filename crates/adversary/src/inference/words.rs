@@ -41,7 +41,7 @@ pub(crate) const COMPLAINTS: Words = Words(&["error", "exception", "fail", "take
 pub(crate) const TIMEOUTS: Words = Words(&["timeout", "timed", "deadline"]);
 
 /// Such a key may be a lock, although it is neither released nor renewed.
-pub(super) fn names_lock(text: &str) -> bool {
+pub(crate) fn names_lock(text: &str) -> bool {
     LOCK_NAMES.are_in(text) || leasehold_history::says_lock(text.as_bytes())
 }
 

@@ -150,8 +150,25 @@ fn find_with(
         && !kinds.is_empty()
         && kinds.values().all(|kind| !kind.is_anonymous);
     work.gap = kinds.into_values().filter_map(|kind| median(kind.gaps)).min().unwrap_or(0);
+    if work.trails {
+        work.trailing_lines = trailing_lines(&work, runs);
+    }
     let logs: Vec<&Log> = runs.iter().map(|(log, _)| *log).collect();
     with_pace(work, &logs)
+}
+
+fn trailing_lines(work: &Work, runs: &[(&Log, &Activity<'_>)]) -> BTreeMap<String, bool> {
+    let recogniser = Recogniser::new(work);
+    let mut lines = BTreeMap::new();
+    for (log, activity) in runs {
+        for (at, event) in log.events().filter(|(_, event)| recogniser.step(event).is_some()) {
+            let Some(line) = event.line() else { continue };
+            // A line that may have been printed just after a release does not count as locked.
+            let is_locked = activity.ledger.leases.iter().any(|lease| lease.covers(at));
+            *lines.entry(line.to_owned()).or_insert(true) &= is_locked;
+        }
+    }
+    lines
 }
 
 /// A library's warnings are rarer than the steps of work, and come with its renewals. But a leader may have a slow

@@ -8,9 +8,12 @@ use leasehold_history::Cause;
 use leasehold_world::counted;
 
 use super::expired_lease::is_expiry_explained;
-use super::{Oracle, Violation};
+use super::judgement::Judgement;
+use super::{Basis, Oracle, Violation};
 use crate::analysis::Run;
+use crate::inference::words::names_lock;
 use crate::log::{Effect, End, Events, Log, Logged, Request};
+use crate::play::Play;
 use crate::{Hazard, Role};
 
 pub(super) struct History;
@@ -23,22 +26,31 @@ impl Oracle for History {
     fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
         let of_locks =
             run.log.logged.iter().filter(|logged| run.first().ledger.latest(&logged.key).is_some());
-        let violation = |Logged { hazard, key, at, count, remedy }: &Logged| {
-            let text = format!("{} of {key} in an undisturbed run", counted(*count, "lease"));
-            Violation { remedy: remedy.clone(), ..Violation::new(*hazard, *at, key, text) }
-        };
         of_locks.filter(|logged| !is_explained(run, logged)).map(violation).collect()
     }
 }
 
+fn violation(Logged { hazard, key, at, count, remedy }: &Logged) -> Violation {
+    let text = format!("{} of {key} in an undisturbed run", counted(*count, "lease"));
+    Violation { remedy: remedy.clone(), ..Violation::new(*hazard, *at, key, text) }
+}
+
+/// For a lock that has no lease in the profile, because no request creates it on a condition.
+pub(crate) fn without_lease(play: &Play, log: &Log, logged: &Logged) -> Judgement {
+    Judgement::only(&Run::new(play, log), violation(logged).on(Basis::Requests))
+}
+
 fn is_explained(run: &Run<'_>, Logged { hazard, key, .. }: &Logged) -> bool {
     use Cause::{ExpiredNobodyHolds, NeverReleased, TakenAfterExpiry, WriteRefused};
-    // To the history, a result is the token of another holder.
-    if run
-        .first()
-        .ledger
-        .latest(key)
-        .is_some_and(|lease| run.profile.locks[lease.lock].stores_result())
+    // A program may replace its marker with a result, and then try a release that is meant to do nothing.
+    let is_meant = *hazard != Hazard::Logged(Cause::Overwritten)
+        || run.log.has_succeeded() && !names_lock(key);
+    if is_meant
+        && run
+            .first()
+            .ledger
+            .latest(key)
+            .is_some_and(|lease| run.profile.locks[lease.lock].stores_result())
     {
         return true;
     }

@@ -13,7 +13,7 @@ use crate::verdict::{Finding, Outcome, Verdict};
 use crate::{Fault, Hazard};
 
 /// What one run proves.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Judgement {
     pub(crate) void: Option<Void>,
     /// The violations that count: one for each hazard.
@@ -72,6 +72,13 @@ pub(crate) fn are_aims_answered(run: &Run<'_>) -> bool {
 }
 
 impl Judgement {
+    /// Without asking the oracles.
+    pub(super) fn only(run: &Run<'_>, violation: Violation) -> Judgement {
+        let mut judgement = Judgement::default();
+        judgement.consider(run, violation);
+        judgement
+    }
+
     fn consider(&mut self, run: &Run<'_>, violation: Violation) {
         let Play { profile, plan, .. } = run.play;
         let seen_at = lock_of(run, &violation);

@@ -1,7 +1,8 @@
 //! A program releases its keys on paths of failure too.
 //!
 //! - **Violated** if it has ended with a key that it got while another was denied, before its next job, or inside
-//!   another lock that it has released.
+//!   another lock that it has released. Also if an undisturbed run leaves a key that it has last read in order to
+//!   release it, or one that never expires.
 //! - **Held** if a rival had the lock, and the program has left no such key.
 //! - **Unknown** for a service that holds several keys at once, because that never ends.
 
@@ -11,6 +12,7 @@ use super::requirements::{Aim, Program, open};
 use super::{Basis, Oracle, Violation};
 use crate::analysis::Run;
 use crate::analysis::ledger::Lease;
+use crate::inference::thresholds::OUTPUT_LAG;
 use crate::log::{End, Events, NEVER};
 use crate::{Fault, Hazard, Role};
 
@@ -40,6 +42,9 @@ impl Oracle for KeyLeft {
                 && lease.let_go.is_none()
                 && (log.until..NEVER).contains(&lease.until)
         };
+        if let Some(found) = copy.ledger.leases.iter().find_map(|lease| never_freed(run, lease)) {
+            return vec![found];
+        }
         let mut leases = copy.ledger.leases.iter().enumerate();
         let left = leases.find(|(index, lease)| stays(lease) && is_release_owed(run, *index));
         Vec::from_iter(left.map(|(_, Lease { key, until, .. })| {
@@ -56,6 +61,27 @@ impl Oracle for KeyLeft {
 
 const RELEASE_ALL: &str =
     "Release each key on every path, also after an exception or when the next key is denied.";
+
+/// A program that compares the token itself sends no release if the two never match.
+fn never_freed(run: &Run<'_>, lease: &Lease) -> Option<Violation> {
+    let Run { log, play, .. } = run;
+    let is_left = !lease.is_released && lease.let_go.is_none() && lease.until > log.until;
+    let last = run.first().requests.iter().rfind(|ran| ran.request.key == lease.key)?;
+    let has_compared = last.request.signature == "GET"
+        && run.first().steps.last().is_none_or(|step| step.at < last.at + OUTPUT_LAG);
+    let is_sure = play.plan.is_plain()
+        && !run.profile.is_suite
+        && run.profile.locks[lease.lock].is_confirmed();
+    (is_left && is_sure && (has_compared || lease.until >= NEVER)).then(|| {
+        let (how, remedy) = if has_compared {
+            ("read", "If the release compares the value with its token, they differ: store and compare it in one encoding.")
+        } else {
+            ("took", RELEASE_ALL)
+        };
+        let text = format!("it {how} {}, and ended without releasing it", lease.key);
+        Violation { remedy: remedy.to_owned(), ..Violation::new(Hazard::KeyLeft, log.until, &lease.key, text) }
+    })
+}
 
 /// Some programs let their keys expire on purpose. So other leases of the lock must have been released.
 fn is_release_owed(run: &Run<'_>, index: usize) -> bool {
@@ -79,6 +105,13 @@ mod tests {
     use super::*;
     use crate::SECOND;
     use crate::oracles::test_case::Case;
+
+    #[test]
+    fn a_key_without_a_ttl_must_be_released() {
+        let case = Case::new(Hazard::KeyLeft);
+        case.violated("0 acquire ttl=none, 900 exit 0", "ended without releasing it");
+        case.held("0 acquire ttl=none, 800 release, 900 exit 0");
+    }
 
     #[test]
     fn the_first_key_must_be_released_if_the_second_is_denied() {

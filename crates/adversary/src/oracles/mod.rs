@@ -19,9 +19,10 @@ mod deadlock;
 mod endless_renewer;
 pub(crate) mod expired_lease;
 mod failed_release;
+pub(crate) mod failed_waiter;
 mod futile_release;
 mod futile_renewal;
-mod history;
+pub(crate) mod history;
 mod key_left;
 mod key_per_instance;
 mod late_cleanup;
@@ -67,6 +68,7 @@ pub(crate) const ORACLES: &[&dyn Oracle] = &[
     &futile_release::FutileRelease,
     &crash_recovery::CrashRecovery,
     &failed_release::FailedRelease,
+    &failed_waiter::FailedWaiter,
     &key_per_instance::KeyPerInstance,
     &history::History,
     &stale_read::StaleRead,

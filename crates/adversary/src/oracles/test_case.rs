@@ -54,9 +54,21 @@ impl Case {
 
     /// A program with so many servers and this undisturbed run. Its lock keeps a second copy out.
     pub(super) fn learned(hazard: Hazard, servers: usize, undisturbed: &str) -> Case {
-        let log = Script::read(servers, undisturbed).log;
-        let hints =
-            Hints { keys: &["*".to_owned()], servers, patience: SECOND, ..Hints::default() };
+        Case::with_hints(hazard, Hints { servers, ..Hints::default() }, undisturbed)
+    }
+
+    /// The same, if lines after the release may be work.
+    pub(super) fn with_copies(hazard: Hazard, undisturbed: &str) -> Case {
+        Case::with_hints(
+            hazard,
+            Hints { servers: 1, has_copies: true, ..Hints::default() },
+            undisturbed,
+        )
+    }
+
+    fn with_hints(hazard: Hazard, hints: Hints<'_>, undisturbed: &str) -> Case {
+        let log = Script::read(hints.servers, undisturbed).log;
+        let hints = Hints { keys: &["*".to_owned()], patience: SECOND, ..hints };
         let mut profile = learn(&[log.clone(), log], hints, &BTreeSet::new());
         profile.locks[0].exclusion = Exclusion::Excluded;
         Case { hazard, profile, logged: Vec::new(), schedule: None }

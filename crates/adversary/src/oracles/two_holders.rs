@@ -160,7 +160,10 @@ fn violation(run: &Run<'_>, overlap: &Overlap<'_>) -> Violation {
             let Violation { hazard, basis, .. } = super::ownership::of_copy(intrusion);
             named(hazard).on(basis)
         }
-        (None, None) => named(Hazard::TwoHolders),
+        (None, None) => {
+            let key = run.profile.checked_then_set.as_ref().filter(|_| run.lock.is_opaque);
+            named(Hazard::TwoHolders).advising(key.map(|key| one_request(key)))
+        }
     }
 }
 

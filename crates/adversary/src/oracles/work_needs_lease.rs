@@ -18,7 +18,7 @@ use crate::analysis::unprotected::{Lapse, Unprotected};
 use crate::inference::thresholds::TIGHT_RENEWAL;
 use crate::log::{End, Events};
 use crate::verdict::Outcome;
-use crate::work::shortened;
+use crate::work::{quoted_line, shortened};
 use crate::{Fault, Hazard, Role, Step};
 
 pub(super) struct WorkNeedsLease;
@@ -85,6 +85,17 @@ impl Oracle for WorkNeedsLease {
         // After a late grant, a program rightly says that it has the lock. Its loop shows whether it works.
         let counts_each_line =
             is_about_waiting(hazard) || hazard == Hazard::StartsAfterExpiry && work.pace == 0;
+        let is_about_start = is_about_waiting(hazard) || hazard == Hazard::StartsAfterExpiry;
+        if let Some(line) = copy.unclear_job.filter(|_| is_about_start) {
+            let reason = format!(
+                "lines like {} also come without the lock when all is well",
+                quoted_line(line)
+            );
+            return Some(Outcome::doubt(
+                reason,
+                "test with only the jobs that need the lock, and release after them",
+            ));
+        }
         let doubt = left_out::begins(run, copy)
             .filter(|_| counts_each_line)
             .or_else(|| left_out::goes_on(run, copy));
@@ -247,6 +258,16 @@ mod tests {
             Case::new(hazard).held(&format!("{attempt}, 2300 exit 1"));
             Case::silent(hazard).unknown(&attempt, "no work was seen");
         }
+    }
+
+    #[test]
+    fn a_job_that_never_needs_the_lock_does_not_fail_open() {
+        let jobs =
+            "0 acquire, 100..500 print doing job 1, 550 release, 700..1200 print doing job 2";
+        let case = Case::with_copies(Hazard::FailsOpen, jobs);
+        let outage = "0 down acquire#1, 0 acquire";
+        case.violated(&format!("{outage}, 100..500 print doing job 1"), "the work began");
+        case.unknown(&format!("{outage}, 100..500 print doing job 2"), "when all is well");
     }
 
     #[test]

@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use leasehold_history::monitor::{Item, Parser};
 use leasehold_history::words::key_name;
-use leasehold_history::{Event, History, Note, Options, Reply, Request, advice};
+use leasehold_history::{Cause, Event, History, Note, Options, Reply, Request, advice};
 use leasehold_rig::proxy::resp;
 use redis::Value;
 use tokio::net::unix::OwnedWriteHalf;
@@ -27,7 +27,8 @@ pub(super) struct Monitor {
 
 impl Monitor {
     pub(super) fn new(nodes: usize, epoch: Micros) -> Monitor {
-        let mut history = History::new(nodes, Options { assume_locks: true, ..Options::default() });
+        let options = Options { assume_locks: true, starts_empty: true, ..Options::default() };
+        let mut history = History::new(nodes, options);
         // Stalls are measured apart, so a silence is that of the clients.
         for node in 0..nodes {
             history.request(node, &Note::Watching.request(epoch));
@@ -89,7 +90,9 @@ impl Monitor {
     pub(super) fn finish(mut self, until: Micros) -> Log {
         self.history.advance(self.epoch + until);
         let report = self.history.finish();
-        let logged = report.findings.iter().filter_map(|finding| {
+        // The user may have named such a key as a lock.
+        let possible = report.possible_findings.iter().filter(|it| it.cause == Cause::Overwritten);
+        let logged = report.findings.iter().chain(possible).filter_map(|finding| {
             let last = finding.examples.first()?.evidence.last()?;
             Some(Logged {
                 hazard: finding.cause.name().parse().ok()?,

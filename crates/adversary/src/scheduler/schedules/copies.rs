@@ -139,11 +139,12 @@ impl Copies {
     }
 
     /// Whether a copy that has been free to act `since` this time has ended. A service gets SIGTERM for that. Without
-    /// the user's check, nothing after its first lease matters.
+    /// the user's check, nothing after its first lease matters, except for the exit codes of a serial run.
     pub(super) fn await_end(&self, copy: usize, since: Micros, run: &mut RunState) -> bool {
         let state = &run.copies[copy];
         let lease = state.ledger.leases_of(self.play.lock).next();
-        if !self.play.is_checked() && lease.is_some_and(|lease| lease.let_go.is_some()) {
+        let needs_exit = self.play.is_checked() || self.schedule.admission == Admission::Serial;
+        if !needs_exit && lease.is_some_and(|lease| lease.let_go.is_some()) {
             return true;
         }
         if let Some(exit) = state.exit {

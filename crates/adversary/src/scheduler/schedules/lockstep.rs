@@ -7,6 +7,7 @@ use super::{QUIET, SETTLING, SLOWDOWN};
 use crate::analysis::Run;
 use crate::inference::template::mask;
 use crate::log::{Call, End, Entry, Event, Micros, REDIS, Request, SECOND, Scheduling};
+use crate::oracles::failed_waiter::can_show_failed_waiter;
 use crate::play::Play;
 use crate::scheduler::{Decision, HEAD_START, Message, Point, RunState};
 use crate::{MAX_NODES, Role};
@@ -150,13 +151,16 @@ impl Lockstep {
         if is_holding { None } else { copies.finish(since, run) }
     }
 
-    /// Without the user's check, the run ends once an overlap has had time to show.
+    /// Without the user's check, the run ends once an overlap has had time to show, and a waiter to do its job.
     fn has_shown_enough(&self, copies: &Copies, run: &RunState) -> bool {
         let Some(since) = copies.admitted(0) else { return self.parted.is_some() };
         let Run { profile, lock, overlaps, .. } = Run::new(&copies.play, &run.log);
         let work = &profile.work;
         let time =
             profile.time_to_work(lock) + work.time_to_notice() + SLOWDOWN * work.pace + QUIET;
-        overlaps.first.is_some() || run.now() > since + time
+        let has_waiter = can_show_failed_waiter(profile, lock)
+            && run.copies.iter().any(|copy| copy.exit.is_none())
+            && run.now() < since + SLOWDOWN * profile.duration + SECOND;
+        overlaps.first.is_some() || run.now() > since + time && !has_waiter
     }
 }

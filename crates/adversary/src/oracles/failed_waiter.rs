@@ -1,0 +1,62 @@
+//! A job that succeeds alone also succeeds once it has waited for the lock.
+//!
+//! - **Violated** if a copy in lockstep is denied, is then granted the lock, and ends with an exit code other than 0.
+//!   The campaign takes that back if a copy also fails that starts after another has ended.
+//!
+//! Reports list this hazard only if it is found.
+
+use leasehold_history::words::duration;
+
+use super::{Basis, Oracle, Violation};
+use crate::Hazard;
+use crate::analysis::activity::Activity;
+use crate::analysis::interleaving::Interleaving;
+use crate::log::{Admission, Event, Events, Log};
+use crate::profile::{Exclusion, Lock, Profile};
+
+pub(super) struct FailedWaiter;
+
+impl Oracle for FailedWaiter {
+    fn hazards(&self) -> &[Hazard] {
+        &[]
+    }
+
+    fn race(&self, turns: &Interleaving<'_>) -> Option<Violation> {
+        let run = turns.run;
+        let is_meant = turns.admission == Admission::Lockstep
+            && can_show_failed_waiter(run.profile, run.lock)
+            && !run.contention.has_wiped;
+        run.copies.iter().filter(|_| is_meant).find_map(|copy| violation(copy, run.play.lock))
+    }
+}
+
+/// A service has no exit code for each job, and the tests of a suite may expect a free lock.
+pub(crate) fn can_show_failed_waiter(profile: &Profile, lock: &Lock) -> bool {
+    lock.exclusion == Exclusion::Excluded
+        && !lock.is_opaque
+        && !(profile.is_service() || profile.is_suite || profile.ignores_work)
+}
+
+/// For a run of two copies.
+pub(crate) fn have_all_succeeded(log: &Log) -> bool {
+    (0..2)
+        .all(|copy| log.of_copy(copy).time_of(|it| matches!(it, Event::Exited(Some(0)))).is_some())
+}
+
+fn violation(copy: &Activity<'_>, lock: usize) -> Option<Violation> {
+    let lease = copy.leases(lock).next()?;
+    let denial =
+        copy.attempts().find(|ran| ran.request.is_denied() && ran.request.key == lease.key)?;
+    let (at, code) = copy.log.events().find_map(|(at, event)| {
+        if let Event::Exited(code) = event { Some((at, *code)) } else { None }
+    })?;
+    // A copy that has given up at a later denial has not failed because of its wait.
+    let has_given_up = copy.attempts().last().is_some_and(|ran| ran.request.is_denied());
+    let code = code.filter(|code| *code != 0 && denial.at < lease.from && !has_given_up)?;
+    let wait = duration(lease.from - denial.at);
+    let text = format!(
+        "it was granted {} after a wait of {wait}, and ended with exit code {code}",
+        lease.key
+    );
+    Some(Violation::new(Hazard::FailsAfterWaiting, at, &lease.key, text).on(Basis::Copies))
+}
