@@ -1,4 +1,4 @@
-//! Names of the first release (commit 4f57b8e), as aliases of today's. `docs/upgrading.md` lists
+//! Names of the first release (commit 4f57b8e), as aliases of today's. `CHANGELOG.md` lists
 //! those that cannot be aliases.
 
 use crate::clock::duration_of;

@@ -184,7 +184,7 @@ fn the_options_of_0_1_1_are_accepted() {
          redis/redis-py redislock github.com/bsm/redislock home-made",
     );
     accepts_each("sim --for", "8S PT8S 5M 1h");
-    // These are hidden, but `docs/upgrading.md` promises them.
+    // These are hidden, but `CHANGELOG.md` promises them.
     accepts_each("", "drift covers");
     accepts("drift --reports d");
     accepts("covers --reports d");

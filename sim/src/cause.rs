@@ -1,4 +1,4 @@
-//! The root causes of "lock already taken" errors and lost leases. `docs/root-causes.md` explains how
+//! The root causes of "lock already taken" errors and lost leases. `docs/internals/root-causes.md` explains how
 //! they are distinguished, with an example trace for each.
 
 use leasehold_world::{LockFailure, enum_table};

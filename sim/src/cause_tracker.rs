@@ -3,7 +3,7 @@
 //! The tracker follows every value at every node, and every renewal from sending to result. The
 //! cause of a denied renewal follows from the answers that the client received: what had happened
 //! to the lease's value at each node, and who held the key instead. A single missing node can cost
-//! the quorum, so the first cause that fits is chosen, in the order of `docs/root-causes.md`. The cause
+//! the quorum, so the first cause that fits is chosen, in the order of `docs/internals/root-causes.md`. The cause
 //! of an expired lease is whatever kept its renewals from succeeding: the client itself, or the
 //! nodes.
 

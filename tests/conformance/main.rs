@@ -1,6 +1,6 @@
 //! Compares the node of `world/` with real servers: random operations must give the same replies
 //! and leave the same keys, to the millisecond. The simulated server of `leasehold::testing` is
-//! compared in the same way. See `docs/conformance.md`.
+//! compared in the same way. See `docs/internals/conformance.md`.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "these are tests")]
 #![allow(clippy::wildcard_enum_match_arm, reason = "replies of Redis")]
 #![expect(clippy::print_stdout, reason = "coverage, shown by --nocapture")]

@@ -1,7 +1,7 @@
 //! A primary dies while clients take, renew and release locks, and a replica takes over. Or the slots of a
 //! cluster move to other shards.
 //!
-//! `./test.sh after_a_failover --nocapture` prints the results in `docs/client.md`.
+//! `./test.sh after_a_failover --nocapture` prints the results in `docs/internals/client.md`.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};

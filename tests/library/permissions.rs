@@ -1,4 +1,4 @@
-//! Locks of users with few permissions, on each installed server. `docs/permissions.md` lists what they
+//! Locks of users with few permissions, on each installed server. `docs/urls.md` lists what they
 //! need.
 
 use leasehold::Client;

@@ -1,7 +1,7 @@
 //! `SENTINEL FAILOVER` on real Sentinels, while clients compete for locks. The old primary accepts writes
 //! for about ten more seconds.
 //!
-//! `FAILOVERS=20 ./test.sh planned_failover --nocapture` prints the results in `docs/client.md`.
+//! `FAILOVERS=20 ./test.sh planned_failover --nocapture` prints the results in `docs/internals/client.md`.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};

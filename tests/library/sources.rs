@@ -137,11 +137,11 @@ fn is_target_folder(folder: &Path) -> bool {
     ["tests", "benches", "examples", "src/bin"].iter().any(|name| folder.ends_with(name))
 }
 
-/// The table of metrics in `docs/observability.md` must be the same as in the source, and complete.
+/// The table of metrics in `docs/library.md` must be the same as in the source, and complete.
 #[test]
 fn the_documentation_lists_every_metric() {
     let source = fs::read_to_string(root().join("src/metrics.rs")).unwrap();
-    let page = fs::read_to_string(root().join("docs/observability.md")).unwrap();
+    let page = fs::read_to_string(root().join("docs/library.md")).unwrap();
     let rows = |text: &str, prefix: &str| -> Vec<String> {
         let rows = text.lines().filter_map(|line| line.strip_prefix(prefix));
         rows.filter(|row| row.contains("leasehold_")).map(str::to_owned).collect()

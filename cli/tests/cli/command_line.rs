@@ -214,7 +214,7 @@ fn check_settings(folder: &Path, settings: &str) -> leasehold_tests::command::En
 #[test]
 fn the_scope_in_a_file_is_searched() {
     let folder = tempfile::tempdir().unwrap();
-    let documentation = fs::read_to_string(root().join("docs/checker.md")).unwrap();
+    let documentation = fs::read_to_string(root().join("docs/internals/checker.md")).unwrap();
     let (_, example) = documentation.split_once("```json\n").unwrap();
     let example = example.split_once("```").unwrap().0;
     let ended = check_settings(folder.path(), example);

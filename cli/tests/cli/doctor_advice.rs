@@ -1,5 +1,5 @@
 //! `leasehold doctor` recommends what helps: each test starts a server with a problem, does what
-//! `doctor` says, and runs it again. `docs/doctor.md` lists the problems and recommendations.
+//! `doctor` says, and runs it again. `docs/internals/doctor.md` lists the problems and recommendations.
 
 use std::collections::BTreeMap;
 use std::process::Command;
@@ -8,7 +8,7 @@ use std::thread;
 use leasehold_tests::{Server, binary, eventually};
 use serde_json::Value;
 
-const DOCUMENTATION: &str = include_str!("../../../docs/doctor.md");
+const DOCUMENTATION: &str = include_str!("../../../docs/internals/doctor.md");
 
 /// Runs `doctor` for one server, and returns its exit code and findings.
 fn doctor(url: &str, password: &str) -> (i32, Vec<Value>) {
@@ -35,7 +35,7 @@ fn advice(url: &str, level: &str, problem: &str, documented: &str) -> String {
     let advice = found["advice"].as_str().unwrap().to_owned();
     assert!(advice.contains(documented), "{advice}");
     let is_documented = |line: &str| line.contains(problem) && line.contains(documented);
-    assert!(DOCUMENTATION.lines().any(is_documented), "{problem:?} is not in docs/doctor.md");
+    assert!(DOCUMENTATION.lines().any(is_documented), "{problem:?} is not in docs/internals/doctor.md");
     advice
 }
 

@@ -485,5 +485,5 @@ fn the_generated_page_of_failures_is_up_to_date() {
     assert_generated("docs/causes.md", &page);
     let mut page = DEFECTS.to_owned();
     page.extend(ours.iter().map(|entry| section(entry).replacen("###", "##", 1)));
-    assert_generated("docs/defects.md", &page);
+    assert_generated("docs/internals/defects.md", &page);
 }

@@ -108,7 +108,7 @@ fn redis_py_works() {
     let Some(python) = available(library_paths(Vec::new()).redis_py_program("steps.py")) else {
         return;
     };
-    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/fake.md");
+    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/internals/fake.md");
     let page = std::fs::read_to_string(page).unwrap();
     let example = page.split("```python\n").nth(1).unwrap().split("```").next().unwrap();
     let folder = tempfile::tempdir().unwrap();

@@ -171,7 +171,7 @@ fn refused_commands_are_named_and_fail_if_they_concern_a_lock() {
 
 #[test]
 fn the_manual_lists_exactly_the_commands_that_exist() {
-    let page = include_str!("../../../docs/fake.md");
+    let page = include_str!("../../../docs/internals/fake.md");
     let section = page.split("\n## Commands of Redis\n").nth(1).unwrap();
     let rows = section.lines().filter(|line| line.starts_with('|'));
     let names: Vec<&str> = rows.flat_map(|row| row.split('`').skip(1).step_by(2)).collect();

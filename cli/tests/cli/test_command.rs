@@ -62,7 +62,7 @@ fn a_plan_shows_its_timeline_on_every_server_until_the_mistake_is_fixed() {
 
 #[test]
 fn the_manual_lists_every_hazard_point_and_fault() {
-    let page = include_str!("../../../docs/hazards.md");
+    let page = include_str!("../../../docs/internals/hazards.md");
     let severity = |hazard: &Hazard| format!("{:?}", hazard.severity()).to_lowercase();
     let hazards = Hazard::ALL.iter().map(|hazard| format!("| `{hazard}` | {} |", severity(hazard)));
     let words =

@@ -1,5 +1,5 @@
 //! Replays traces and violates assumptions of the lock on real servers, directly and with
-//! `leasehold validate`. See `docs/conformance.md`.
+//! `leasehold validate`. See `docs/internals/conformance.md`.
 #![expect(clippy::print_stdout, reason = "durations are printed with --nocapture")]
 
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! Theorems about the lock, and their connection to the code (see `docs/proof.md`).
+//! Theorems about the lock, and their connection to the code (see `docs/internals/proof.md`).
 //!
 //! 1. [`contract`] says what every call of [`Lease::handle`](leasehold_protocol::Lease::handle)
 //!    guarantees.

@@ -7,7 +7,7 @@
 //! It also checks that the inputs are possible, such as a reply to a command that was sent.
 //!
 //! A recording is a file with one JSON value per line; the repository describes it in
-//! `docs/recordings.md`. It contains tokens: with the token of a lease, anyone can release it.
+//! `docs/internals/recordings.md`. It contains tokens: with the token of a lease, anyone can release it.
 
 mod cluster;
 mod config;

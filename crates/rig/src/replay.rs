@@ -6,7 +6,7 @@
 //! answer and store the same key, to the millisecond; the replay ends at the first difference. So
 //! if a trace violates a property, real servers allow that violation.
 //!
-//! The servers' wall clocks are frozen until a step moves them. `docs/conformance.md` lists what
+//! The servers' wall clocks are frozen until a step moves them. `docs/internals/conformance.md` lists what
 //! each kind of step does on the servers.
 
 use std::collections::BTreeMap;

@@ -11,7 +11,7 @@
 //! ```
 //!
 //! The text after `|` is a comment, and so is a line that begins with `#` or `//`.
-//! `docs/trace.md` explains the format.
+//! `docs/internals/trace.md` explains the format.
 
 use std::fmt;
 use std::str::FromStr;

@@ -1,6 +1,6 @@
 //! Replays the hand-written traces in `tests/scenarios`: the interleavings of go-redsync #158, and
 //! some faults. Each must break exactly the expected properties and have the expected root causes.
-//! `docs/root-causes.md` lists them.
+//! `docs/internals/root-causes.md` lists them.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -326,7 +326,7 @@ fn every_interleaving_has_a_scenario_and_every_cause_occurs() {
 /// The page lists every cause, and every scenario with its causes.
 #[test]
 fn docs_causes_md_is_complete() {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/root-causes.md");
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/internals/root-causes.md");
     let page = fs::read_to_string(page).unwrap();
     for cause in Cause::ALL {
         assert!(page.contains(&format!("| {} |", cause.name())), "{cause:?}");

@@ -46,7 +46,7 @@ impl Nodes {
         }
     }
 
-    /// Adds a fault of `docs/proxy.md` to every proxy.
+    /// Adds a fault of `docs/internals/proxy.md` to every proxy.
     pub(super) fn add_fault(&self, fault: &str) {
         self.proxies.iter().for_each(|proxy| proxy.add(fault.parse().unwrap()));
     }

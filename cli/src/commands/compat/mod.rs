@@ -1,5 +1,5 @@
 //! Commands and options of the first release (commit 4f57b8e), as aliases of today's.
-//! `docs/upgrading.md` has the same list for users.
+//! `CHANGELOG.md` has the same list for users.
 
 use std::ffi::OsString;
 use std::path::PathBuf;

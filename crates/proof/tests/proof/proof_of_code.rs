@@ -169,7 +169,7 @@ const SUCCESSION: &str = "nothing: no theorem says who gets the lock after a han
 const REPORTS: &str = "nothing: no theorem is about reports";
 const MISSING_COMMANDS: &str = "nothing: the theorems allow that commands are not sent";
 
-const DOCUMENT: &str = include_str!("../../../../docs/proof.md");
+const DOCUMENT: &str = include_str!("../../../../docs/internals/proof.md");
 
 /// The first clause of the contract that a state machine violates.
 fn violated_by(

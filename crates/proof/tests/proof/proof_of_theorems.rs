@@ -128,7 +128,7 @@ fn proof_needs_every_clause_of_the_contract() {
 
 #[test]
 fn proof_md_lists_every_premise() {
-    let document = include_str!("../../../../docs/proof.md");
+    let document = include_str!("../../../../docs/internals/proof.md");
     let premises = release_order::PREMISES.into_iter().chain(exclusion::PREMISES);
     for premise in premises.chain(fencing::PREMISES) {
         assert!(document.contains(&format!("| {premise} |")), "{premise}");

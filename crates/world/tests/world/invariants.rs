@@ -1,4 +1,4 @@
-//! The invariants that z3 proves (see `docs/proof.md`) hold in random states of the model, and what a node
+//! The invariants that z3 proves (see `docs/internals/proof.md`) hold in random states of the model, and what a node
 //! does there is a step of the proof. So the proofs describe the same nodes and the same network.
 
 use std::collections::{BTreeMap, BTreeSet};
