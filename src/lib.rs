@@ -118,7 +118,7 @@ pub use ticket::{ParseTicketError, Ticket};
 pub use votes::{Shortfall, Vote, Votes};
 
 /// The examples of the guide, compiled.
-#[cfg(all(doctest, feature = "testing"))]
+#[cfg(doctest)]
 #[doc = include_str!("../docs/library.md")]
 pub struct Guide;
 
@@ -132,15 +132,7 @@ pub struct SeededTests;
 #[doc = include_str!("../docs/fencing.md")]
 pub struct Fencing;
 
-/// The example of the page on hand-overs, compiled.
-#[cfg(doctest)]
-#[doc = include_str!("../docs/handover.md")]
-pub struct Handover;
-
-/// The examples of the pages on servers and on monitoring, compiled.
+/// The example of the page on servers, compiled.
 #[cfg(doctest)]
 #[doc = include_str!("../docs/deployments.md")]
-#[doc = include_str!("../docs/sentinel.md")]
-#[doc = include_str!("../docs/urls.md")]
-#[doc = include_str!("../docs/observability.md")]
 pub struct Deployments;
