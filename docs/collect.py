@@ -15,8 +15,10 @@ ROOT = Path(__file__).resolve().parent.parent
 SUMMARY = ROOT / "docs/SUMMARY.md"
 PICTURES = {".svg", ".png"}
 UNLISTED = {"target", "node_modules", "__pycache__"}
-# In the built site, this link opens the playground itself instead of the page about it.
-INVITATION = "[playground](playground.md)"
+TUTORIAL = ROOT / "docs/tutorial.md"
+# In the built site, this link opens the playground itself instead of the section about it.
+INVITATION = "[playground](tutorial.md#the-playground)"
+PLAYGROUND_HEADING = "\n## The playground\n"
 
 # The targets of `[text](target)`, `[name]: target` and HTML attributes. Code matches first,
 # so that it is left alone.
@@ -88,9 +90,11 @@ def collect(directory: Path, has_playground: bool) -> None:
         page = relink(path, place(path).parent, linked)
         if has_playground:
             page = page.replace(INVITATION, "[playground](playground/index.html)")
-        if has_playground and path == ROOT / "docs/playground.md":
+        if has_playground and path == TUTORIAL:
+            if PLAYGROUND_HEADING not in page:
+                sys.exit(f"{path.relative_to(ROOT)}: no heading {PLAYGROUND_HEADING.strip()}")
             link = "**[Open the playground](playground/index.html)**"
-            page = page.replace("\n", f"\n\n{link}\n", 1)
+            page = page.replace(PLAYGROUND_HEADING, f"{PLAYGROUND_HEADING}\n{link}\n")
         write(directory / place(path), page.encode())
 
     # mdBook renders only the pages in its summary.
