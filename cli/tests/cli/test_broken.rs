@@ -22,6 +22,8 @@ fn a_lock_without_nx_is_found_if_its_name_or_the_user_says_that_it_is_one() {
     let by_name = Tested::script(&[], &job("lock:a"));
     assert!(is_found(&by_name, "overwritten") && by_name.code == 1, "{:#}", by_name.json);
     assert!(is_found(&Tested::script(&["--key", "job:*"], &job("job:7")), "overwritten"));
+    let without_token = "ask SET job:7 1 PX 2000; ask DEL job:7";
+    assert!(is_found(&Tested::script(&["--key", "job:*"], without_token), "overwritten"));
     assert!(!is_found(&Tested::script(&[], &job("session:7")), "overwritten"));
 }
 

@@ -83,7 +83,7 @@ fn hint(clue: &Clue) -> String {
         }
         Clue::ReleasedBefore => {
             "The lease had been released before, and nothing shows that this release was sent again. Any work \
-             between the two had no lock. Release once, after the work."
+             between the two had no lock. Release once, after the work; if the lock is re-entered, count that."
         }
         Clue::ReleasedAfterDenial => {
             "An earlier release had freed the key, right after a denial on its connection. If the denied task sent \

@@ -15,8 +15,8 @@ use crate::{
 /// The columns of [`Summary::key_row`].
 pub const KEY_COLUMNS: [&str; 8] = [
     "key",
-    "holds",
-    "longest hold",
+    "leases",
+    "longest lease",
     "waits",
     "longest wait",
     "denials",

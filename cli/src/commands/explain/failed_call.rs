@@ -15,18 +15,35 @@ const LOCK: &str = "lock|locks|locked|locking|unlock*|relock*|redlock*|rlock|try
                     semaphore*|setnx";
 const FAILED: &str = "fail*|unable|cannot|cant|can not|could not|couldnt|error*|err|exception|\
                       unsuccessful*|refused|rejected|denied|gave up|giving up|timeout|timed out|\
-                      exceed*|exhausted|not able|not possible|did not|didnt|attempt to|tried to|trying to";
-const RENEW: &str =
-    "renew*|extend*|extension|refresh*|prolong*|reacquir*|keep alive|keepalive|heartbeat";
+                      exceed*|exhausted|not able|not possible|did not|didnt|attempt to|tried to|trying to|\
+                      not successful|returned false|returned 0";
+const RENEW: &str = "renew*|extend*|extension|refresh*|prolong*|reacquir*|keep alive|keepalive|heartbeat|\
+                     expiration";
 const RELEASE: &str = "releas*|unlock*|un lock|free|freeing|delet*|remov*";
 const ACQUIRE: &str = "acqui*|aquir*|obtain*|get|getting|take|taking|grab*|claim*|wait*|to lock|not lock|\
                        cannot lock|cant lock|couldnt lock|try lock|trylock|locking|set lock|lock fail*|\
                        lock timeout|lock timed out|attempts|retries";
 const NOT_OWNED: &str = "lost|expired|stolen|no longer|not held|not hold*|not own*|dont own|doesnt own|\
-                         not the owner|not locked by|mismatch";
+                         not the owner|not locked by|mismatch|missing lock";
 const TAKEN: &str = "already locked|already held|already acquired|already taken|already exists|is locked|\
                      locked by|held by|is held|is taken|busy|in use|not acquired|not obtained|\
-                     not granted|not available|unavailable";
+                     not granted|not available|unavailable|conflict*";
+
+/// Logs of successful calls have the first few. The rest are Chinese.
+const REPLACEMENTS: [(&str, &str); 12] = [
+    (" err nil ", ""),
+    (" error nil ", ""),
+    (" error null ", ""),
+    ("加锁", "acquire lock"),
+    ("解锁", "unlock"),
+    ("锁", "lock"),
+    ("获取", "acquire"),
+    ("释放", "release"),
+    ("续期", "renew"),
+    ("失败", "failed"),
+    ("超时", "timeout"),
+    ("异常", "exception"),
+];
 
 const CALLS: [(&Symptom, &str); 3] =
     [(&NOT_RENEWED, RENEW), (&NOT_RELEASED, RELEASE), (&DENIED, ACQUIRE)];
@@ -40,13 +57,23 @@ const STATES: [(&Symptom, &str); 4] = [
 
 /// What some lines of a log seem to say about a lock. A lost lock matters more than a denied one.
 pub(super) fn failed_call_in(log: &str) -> Option<&'static Symptom> {
-    let lines = Vec::from_iter(log.lines().map(words_of));
+    let lines = Vec::from_iter(log.lines().map(words_of).map(in_plain_words));
     let mut of_locks = lines.iter().filter(|line| has_term(line, LOCK)).peekable();
     // Redis says this, and only the stack trace may name the lock.
     if of_locks.peek().is_some() && lines.iter().any(|line| has_term(line, "wrongtype")) {
         return Some(&WRONG_TYPE);
     }
     of_locks.filter_map(|line| failed_call(line)).min_by_key(|symptom| **symptom == DENIED)
+}
+
+/// Replaces what would be misread, or not read at all.
+fn in_plain_words(line: String) -> String {
+    let replace = |line: String, (from, to): &(&str, &str)| line.replace(from, &format!(" {to} "));
+    REPLACEMENTS
+        .iter()
+        .fold(line, replace)
+        .split_whitespace()
+        .fold(" ".to_owned(), |all, word| all + word + " ")
 }
 
 /// The call whose verb is closest to a word for a failure. Other verbs may name the job.
@@ -60,6 +87,22 @@ fn failed_call(line: &str) -> Option<&'static Symptom> {
         });
         distances.min_by_key(|(distance, _)| *distance).map(|(_, symptom)| symptom)
     };
+    // "Failed to delete the user: it is locked" is about no release.
+    let names_call = |verbs| {
+        places(line, verbs).take(MOST_PLACES).any(|place| {
+            let mut after = line[place..].split_whitespace().skip(1).filter(|word| *word != "the");
+            let mut beside =
+                after.next().into_iter().chain(line[..place].split_whitespace().next_back());
+            beside.any(|word| has_term(&format!(" {word} "), LOCK))
+        })
+    };
+    if has_term(line, TAKEN)
+        && !has_term(line, "unlock*")
+        && !names_call(RENEW)
+        && !names_call(RELEASE)
+    {
+        return Some(&DENIED);
+    }
     // Only a holder's calls find that the lock is not theirs.
     let call = closest(FAILED, &CALLS).or_else(|| closest(NOT_OWNED, &CALLS[..2]));
     call.or_else(|| {
@@ -80,6 +123,10 @@ mod tests {
             ("Illuminate\\Contracts\\Cache\\LockTimeoutException", Some(&DENIED)),
             ("could not get the mutex for job 7", Some(&DENIED)),
             ("job refresh-prices: failed to acquire lock", Some(&DENIED)),
+            ("Failed to delete user 7: resource is locked", Some(&DENIED)),
+            ("Failed to release the lock: it is held by another client", Some(&NOT_RELEASED)),
+            ("释放锁失败", Some(&NOT_RELEASED)),
+            ("released lock order:7 err=nil", None),
             ("order 7 is locked by another process", Some(&DENIED)),
             ("{\"msg\":\"lease renewal failed\",\"key\":\"a\"}", Some(&NOT_RENEWED)),
             ("the lock has expired", Some(&LOST)),

@@ -1,5 +1,7 @@
 //! Locks that are stored without a condition. They have no lease to disturb, so only the lock history finds them.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use leasehold_history::Cause;
 use wildmatch::WildMatch;
 
@@ -7,7 +9,7 @@ use super::Campaign;
 use super::runner::Player;
 use super::tally::Tally;
 use crate::inference::template::mask;
-use crate::log::{Effect, Event, Events, Log, Logged, Request};
+use crate::log::{Effect, Event, Events, Log, Logged, Micros, Operation, Request};
 use crate::oracles::history::without_lease;
 use crate::play::Play;
 use crate::profile::{Lock, Source};
@@ -34,7 +36,7 @@ impl<P: Player> Campaign<'_, P> {
         let mut tally = Tally::default();
         for (log, logged) in found() {
             let log = with_lock(log, &logged.key, play.lock);
-            tally.add(&play.plan, without_lease(&play, &log, logged));
+            tally.add(&play.plan, without_lease(&play, &log, &logged));
         }
         results.profile.locks.push(Lock { is_chosen: false, ..lock });
         results.add(tally.findings());
@@ -45,19 +47,42 @@ impl<P: Player> Campaign<'_, P> {
         }
     }
 
-    fn unconditional_lock<'l>(&self, log: &'l Log) -> Option<&'l Logged> {
+    fn unconditional_lock(&self, log: &Log) -> Option<Logged> {
         let keys = &self.options.keys;
-        log.logged.iter().find(|Logged { hazard, key, .. }| {
-            let is_lock = match keys[..] {
-                [] => log.sure_locks.contains(key),
-                _ => keys.iter().any(|pattern| WildMatch::new(pattern).matches(key)),
-            };
-            let mut requests = log.requests().filter(|(_, request)| request.key == *key);
-            *hazard == Hazard::Logged(Cause::Overwritten)
-                && is_lock
-                && requests.next().is_some_and(|(_, first)| first.is_write && !first.is_conditional)
-        })
+        let is_named = |key: &str| keys.iter().any(|pattern| WildMatch::new(pattern).matches(key));
+        let is_unchecked = |key: &str| {
+            let mut requests = log.requests().filter(|(_, request)| request.key == key);
+            requests.next().is_some_and(|(_, first)| first.is_write && !first.is_conditional)
+        };
+        let logged = log.logged.iter().find(|Logged { hazard, key, .. }| {
+            let is_lock =
+                if keys.is_empty() { log.sure_locks.contains(key) } else { is_named(key) };
+            *hazard == Hazard::Logged(Cause::Overwritten) && is_lock && is_unchecked(key)
+        });
+        // Without a token, only the user can tell such a lock from a flag.
+        logged.cloned().or_else(|| set_and_deleted(log, is_named))
     }
+}
+
+/// A key that gets nothing but plain writes, and is deleted again.
+fn set_and_deleted(log: &Log, is_named: impl Fn(&str) -> bool) -> Option<Logged> {
+    let mut plain: BTreeMap<&str, Option<Micros>> = BTreeMap::new();
+    let mut others = BTreeSet::new();
+    for (at, request) in log.requests().filter(|(_, request)| is_named(&request.key)) {
+        let key = request.key.as_str();
+        let operation = Operation::of(&request.signature, request.is_write, request.is_conditional);
+        match (operation, plain.get_mut(key)) {
+            (Some(Operation::Overwrite), _) => _ = plain.entry(key).or_default(),
+            (_, Some(deleted)) if request.effect() == Effect::Removed => *deleted = Some(at),
+            (None, _) if request.is_write => {}
+            _ => _ = others.insert(key),
+        }
+    }
+    plain.retain(|key, _| !others.contains(key));
+    let (key, at) =
+        plain.into_iter().find_map(|(key, deleted)| Some((key.to_owned(), deleted?)))?;
+    let hazard = Hazard::Logged(Cause::Overwritten);
+    Some(Logged { hazard, key, at, count: 1, remedy: hazard.remedy() })
 }
 
 /// The requests on this key, with their roles for the timeline.

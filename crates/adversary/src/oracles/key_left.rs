@@ -66,8 +66,16 @@ const RELEASE_ALL: &str =
 fn never_freed(run: &Run<'_>, lease: &Lease) -> Option<Violation> {
     let Run { log, play, .. } = run;
     let is_left = !lease.is_released && lease.let_go.is_none() && lease.until > log.until;
-    let last = run.first().requests.iter().rfind(|ran| ran.request.key == lease.key)?;
+    let own = || {
+        run.first()
+            .requests
+            .iter()
+            .filter(|ran| ran.request.key == lease.key && ran.at >= lease.from)
+    };
+    let last = own().next_back()?;
+    // A job that lets its key expire on purpose may read it before each step.
     let has_compared = last.request.signature == "GET"
+        && own().filter(|ran| ran.request.signature == "GET").count() == 1
         && run.first().steps.last().is_none_or(|step| step.at < last.at + OUTPUT_LAG);
     let is_sure = play.plan.is_plain()
         && !run.profile.is_suite

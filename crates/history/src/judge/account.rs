@@ -111,11 +111,12 @@ impl Judge<'_> {
     /// Attempts have been denied for a while, and the whole log shows no holder.
     fn denial_without_holder(&self) -> Option<Mark> {
         let copy = self.lease.copies.iter().find(|copy| copy.has_attempt)?;
-        let (since, meaning) =
-            self.key.slots[self.key.slot(copy.first.node)?].occupant.as_ref()?.shown_by;
+        let occupant = self.key.slots[self.key.slot(copy.first.node)?].occupant.as_ref()?;
+        let (since, meaning) = occupant.shown_by;
         let is_unseen =
             !self.key.has_had_holder && self.key.signs.grants == 0 && !self.key.has_held_neighbour;
-        (is_unseen && meaning == Meaning::Denied && copy.first.at - since.at > MIN_STUCK)
+        let is_old = meaning == Meaning::Denied && copy.first.at - since.at > MIN_STUCK;
+        (is_unseen && (is_old || occupant.is_from_start && occupant.released_at < copy.first.at))
             .then_some(copy.first)
     }
 

@@ -109,7 +109,9 @@ impl Judge<'_> {
         let stated =
             deadline(self.lease.token.reveal(), copy.first.at).map(|at| at - copy.first.at);
         let stated = stated.filter(|left| *left > CLEAN_UP_WITHIN);
-        let is_stuck = match stated.map(|left| 2 * left).or(self.key.finite_ttl) {
+        // If its own write has removed the TTL, the other holders' TTLs say nothing about it.
+        let usual = self.key.finite_ttl.filter(|_| copy.problems().own_write.is_none());
+        let is_stuck = match stated.map(|left| 2 * left).or(usual) {
             _ if self.lease.is_released() || copy.may_be_waiter() => false,
             // An attempt that was denied is not followed by its `EXPIRE` either.
             Some(usual) => {

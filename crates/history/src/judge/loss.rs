@@ -82,8 +82,10 @@ impl Judge<'_> {
         let clue = futility.map(|(clue, _)| clue);
         let silences = failure.silences.as_deref();
         let during_stall = node.was_stalled(expires - copy.ttl / 3, at)
-            || silences.is_some_and(|it| it.is_repeated_stall)
-                && node.may_have_stalled(last_write.at, expires);
+            || silences.is_some_and(|it| {
+                it.is_repeated_stall
+                    && node.has_measured_stall(last_write.at, expires).unwrap_or(it.has_scan())
+            });
         let cause = self.cause(
             copy,
             match loss {

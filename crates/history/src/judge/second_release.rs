@@ -1,7 +1,8 @@
 //! Who has freed the key, if a release with its token has worked and a later one has not.
 //!
 //! That is harmless only if the client has sent one release twice. It does so after it has given up the first
-//! connection, so the log must show the second on another one, and nothing more on the first.
+//! connection, so the log must show the first on the holder's own connection, nothing more on that, and the second on
+//! another. Any connection of a pool may fall silent by chance.
 
 use super::Judge;
 use crate::cause::{Cause, Clue};
@@ -9,13 +10,20 @@ use crate::classify::roles::Role;
 use crate::report::{Incident, Mark, Meaning};
 use crate::shadow::state::{CLEAN_UP_WITHIN, NodeLease, ROUND, Sender};
 
+/// A task that unlocks in its `finally` does so within this time of its denial.
+const FINALLY_WITHIN: i64 = 5_000;
+
 impl Judge<'_> {
     /// Whether the second release is the first one again, and nothing else fits.
     pub(crate) fn is_release_repeated(&self, copy: &NodeLease) -> bool {
         let has_rival_reading = self.is_reentered(copy)
             || copy.problems().suspect.as_ref().is_some_and(|it| it.sender != Sender::EarlierTry)
             || denial_before_release(copy, ROUND).is_some();
-        self.may_be_sent_again(copy) && (self.leases.tokens_are_fresh || !has_rival_reading)
+        let is_own = copy.problems().second_release.as_ref().is_some_and(|second| {
+            [copy.clients[0], copy.open_try_client].contains(&second.clients[0])
+        });
+        self.may_be_sent_again(copy)
+            && (self.leases.tokens_are_fresh || is_own && !has_rival_reading)
     }
 
     pub(super) fn may_be_sent_again(&self, copy: &NodeLease) -> bool {
@@ -28,7 +36,8 @@ impl Judge<'_> {
     }
 
     fn is_reentered(&self, copy: &NodeLease) -> bool {
-        copy.is_reentered || copy.has_met_own_key()
+        // A lock that has counted down is not freed by an inner release.
+        (copy.is_reentered || copy.has_met_own_key()) && copy.problems().counted_down.is_none()
     }
 
     pub(super) fn early_release(&self) -> Option<Incident> {
@@ -49,9 +58,11 @@ impl Judge<'_> {
             (Cause::ReleaseRefused, Some(Clue::ReleasedBefore))
         } else if matches!(suspect, Some(Sender::FormerHolder(_))) {
             (Cause::DeletedByAnothersRelease, Some(Clue::SharedToken))
-        } else if self.is_reentered(copy) {
+        } else if self.is_reentered(copy)
+            && (pause > CLEAN_UP_WITHIN || second.next_holder.is_some())
+        {
             (Cause::FreedByInnerRelease, None)
-        } else if let Some(denial) = denial_before_release(copy, CLEAN_UP_WITHIN)
+        } else if let Some(denial) = denial_before_release(copy, FINALLY_WITHIN)
             && releaser != acquirer
             && latecomer != releaser
         {

@@ -33,7 +33,7 @@ impl Place<'_> {
         let known = exact.or_else(|| self.current(whole.as_ref()?.reveal()));
         known.into_iter().for_each(|id| self.follow(id, true));
         if let Some(id) = known.filter(|_| claim.outcome != Outcome::Done) {
-            self.undo_rewrite(id, claim.token);
+            self.undo_rewrite(id, claim.token, source.client);
         }
         let copy = known.and_then(|id| self.leases.all[id].at(mark.node));
         let is_stored = copy.is_some_and(NodeLease::is_stored);

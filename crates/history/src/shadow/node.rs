@@ -187,9 +187,9 @@ impl Node {
         self.evictions.iter().any(|it| it.0 <= until && from <= it.1)
     }
 
-    /// Whether silences in this time can have been stalls.
-    pub(crate) fn may_have_stalled(&self, from: i64, until: i64) -> bool {
-        !self.has_notes || self.stalls.iter().any(|it| it.0 < until && from < it.1)
+    /// Whether a live capture has measured a stall in this time; `None` for any other log.
+    pub(crate) fn has_measured_stall(&self, from: i64, until: i64) -> Option<bool> {
+        self.has_notes.then(|| self.stalls.iter().any(|it| it.0 < until && from < it.1))
     }
 
     /// Whether a command that ran `at` has waited for the server since before `deadline`.

@@ -2,15 +2,19 @@
 
 use super::signs::Sign;
 use super::slot::{Place, Source};
-use super::state::{Attempt, CLEAN_UP_WITHIN, LeaseId, Occupant, Trust};
+use super::state::{Attempt, LeaseId, Occupant, Trust};
 use crate::NEVER;
 use crate::cause::Cause;
 use crate::classify::access::{Access, Condition};
 use crate::classify::{Claim, Form, MAX_TOKEN, Operation, Outcome};
 use crate::client::Client;
-use crate::names::says_lock;
+use crate::names::{deadline, looks_random, says_lock};
 use crate::report::{Mark, Meaning, Reason};
+use crate::request::number;
 use crate::verb::Verb;
+
+/// The winner of a key writes it again within this time.
+const SECOND_STEP_WITHIN: i64 = 1_000_000;
 
 impl Place<'_> {
     /// The operation, if the connection that has just won the key stores another value in it.
@@ -28,12 +32,21 @@ impl Place<'_> {
         let has_just_won = copy.has_attempt
             && !copy.is_unchecked
             && copy.clients[0] == client
-            && self.mark.at - copy.first.at < CLEAN_UP_WITHIN
-            && !self.follows_denial(Some(client));
-        let is_new = value != lease.token.reveal() && value.len() <= MAX_TOKEN;
+            && self.mark.at - copy.first.at < SECOND_STEP_WITHIN;
+        // Tasks may share the connection. One that was denied with this value is a rival.
+        let attempt = self
+            .leases
+            .latest(self.id, value)
+            .and_then(|id| self.leases.all[id].at(self.mark.node));
+        let is_rival = attempt.is_some_and(|it| !it.was_stored && it.first.at >= copy.first.at);
+        let is_takeover =
+            self.mark.verbs[0] == Some(Verb::GetSet) && deadline(value, self.mark.at).is_some();
+        let counts = number(value)
+            .zip(number(lease.token.reveal()))
+            .is_some_and(|(new, old)| new.abs_diff(old) == 1);
+        let is_new = value != lease.token.reveal() && value.len() <= MAX_TOKEN && !counts;
         let claim = Claim { token: value, outcome: Outcome::Done, ttl, form: Form::Unchecked };
-        (has_just_won && is_new && self.mark.verbs[0] != Some(Verb::GetSet))
-            .then_some(Operation::Rewrite(claim))
+        (has_just_won && is_new && !is_rival && !is_takeover).then_some(Operation::Rewrite(claim))
     }
 
     /// The lease goes on with the new value as its token.
@@ -51,20 +64,31 @@ impl Place<'_> {
     }
 
     /// Before a renewal or release that has not worked. If it names the token from before a rewrite, that was a loss.
-    pub(super) fn undo_rewrite(&mut self, id: LeaseId, token: &[u8]) {
+    pub(super) fn undo_rewrite(&mut self, id: LeaseId, token: &[u8], client: Client) {
         let lease = &self.leases.all[id];
         let is_outdated = lease.first_token.as_ref().is_some_and(|first| first.reveal() == token);
-        let Some(copy) = lease.at(self.mark.node).filter(|copy| is_outdated && copy.is_stored())
+        let Some(copy) = lease.at(self.mark.node).filter(|_| is_outdated) else { return };
+        // All clients may have the same placeholder, and clean up with it.
+        let is_holder =
+            looks_random(token) || copy.clients[0] == client && !self.follows_denial(Some(client));
+        let (Some(loss), until) =
+            (copy.problems().own_write.clone().filter(|_| is_holder), copy.expires)
         else {
             return;
         };
-        let (Some(loss), until) = (copy.problems().own_write.clone(), copy.expires) else { return };
         self.leases.replace_token(id, token);
         let copy = self.copy(id);
-        // The write was no renewal after all.
+        // The write was no renewal, and a release with its value was not the holder's.
         copy.last_write = copy.first;
-        self.empty(&loss);
-        self.occupy(Occupant::new((loss.mark, Meaning::DataStored), until));
+        copy.release = None;
+        copy.problems_mut().own_write = None;
+        if copy.is_stored() {
+            self.empty(&loss);
+            self.occupy(Occupant::new((loss.mark, Meaning::DataStored), until));
+        } else {
+            copy.gone_at = Some(loss.mark.at);
+            copy.problems_mut().loss = Some(loss);
+        }
     }
 
     /// The plain `SET` whose value the key has, if it was free before, and no client has ever asked whether it is.

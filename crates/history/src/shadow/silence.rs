@@ -9,6 +9,7 @@ use std::ops::Range;
 use super::state::TOLERANCE;
 use crate::client::Client;
 use crate::report::Mark;
+use crate::verb::Verb;
 
 /// A shorter silence is no stall.
 pub(super) const MIN_STALL: i64 = 50_000;
@@ -46,8 +47,16 @@ struct Silence {
 pub(crate) struct Pattern {
     /// The command that comes before each of them, and the one that comes after each.
     pub(crate) commands: Vec<Neighbour>,
-    /// Whether there are several, at whose ends other clients and the holder have been waiting.
+    /// Whether there are several, at whose ends other clients and the holder seem to have been waiting.
     pub(crate) is_repeated_stall: bool,
+}
+
+impl Pattern {
+    /// A job that rests between its steps looks the same, if it has two connections. So without a measurement, only a
+    /// command that goes through all keys makes the server the likelier cause.
+    pub(crate) fn has_scan(&self) -> bool {
+        self.commands.iter().any(|command| command.mark.verbs[0] == Some(Verb::Keys))
+    }
 }
 
 /// The latest ones of a server.

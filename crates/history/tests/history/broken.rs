@@ -44,6 +44,14 @@ fn a_release_is_a_repetition_only_if_its_first_connection_has_ended() {
 }
 
 #[test]
+fn any_connection_of_a_pool_may_fall_silent() {
+    for steps in ["200 p:2 free; 500 p:1 free!", "200 p:2 free; 500 p:3 free!"] {
+        let report = report(&one_token(&format!("100 p:1 take; {steps}")));
+        assert_eq!((report.keys[0].repeated_releases, report.unexplained.len()), (0, 1), "{steps}");
+    }
+}
+
+#[test]
 fn an_inner_release_frees_the_lock() {
     for inner in ["enter", "take"] {
         let steps =
@@ -98,6 +106,14 @@ fn the_winner_of_a_key_may_write_it_again() {
             (&format!("{claim}; 150 b SETNX k waiting; 160 a renew; 200 a unlock; {next}"), &[]),
             (&format!("{claim}; 199 a WATCH k; 200 a GET k; 201 a DEL k; {next}"), &[]),
             ("100 a lock; 101 a SETEX k 600 done; 200 a unlock!", &[Overwritten]),
+            (
+                "100 a lock; 101 a SET k token-of-b PX 1000; 150 b unlock; 200 a unlock!",
+                &[Overwritten],
+            ),
+            (
+                "100 a SET k $ NX PX 9000; 101 a SET k other; 500 b lock; 1000 b lock; 1500 b lock",
+                &[NoTtl],
+            ),
             ("100 a lock; 101 b SET k $ PX 1000; 200 a unlock!", &[Overwritten]),
             (
                 "100 a lock; 101 a SET k token-of-b NX PX 1000; 102 a SET k token-of-b PX 1000; 200 a unlock!",
@@ -200,7 +216,8 @@ fn the_command_at_each_silence_of_the_server_is_named() {
     // On an idle server, nobody has waited for the end of a silence.
     let health_check = "1 s PING; 400 s PING; 800 s PING";
     let waiters = shown_at_start.replace("s KEYS *", "b lock");
-    for steps in [health_check, &waiters] {
+    let resting_job = shown_at_end.replace("KEYS *", "HGETALL y");
+    for steps in [health_check, &waiters, &resting_job] {
         assert_eq!(
             report(&format!("0 a lock; {steps}; {end}")).findings[0].cause,
             TakenAfterExpiry
