@@ -19,7 +19,7 @@ MANUAL = [
     ROOT / "reports/README.md",
 ]
 # These also name commands and options that are gone, or in code blocks, deprecated.
-HISTORY = [ROOT / "CHANGELOG.md", ROOT / "docs/upgrading.md"]
+HISTORY = [ROOT / "CHANGELOG.md"]
 
 BLOCK = re.compile(r"^ *```([^\n]*)\n(.*?)^ *```$", re.DOTALL | re.MULTILINE)
 # The program's arguments, up to the end of the shell command.
@@ -79,12 +79,12 @@ def outdated_bench_rows() -> Iterator[str]:
 @functools.cache
 def options(program: Path, command: str) -> set[str] | None:
     """The options in the help of a command, or None if the program does not list it."""
-    overview = subprocess.check_output([program, "--help"], text=True)
+    overview = subprocess.check_output([program, "--help-all"], text=True)
     if command and not re.search(rf"^  {re.escape(command)}  ", overview, re.MULTILINE):
         return None
-    text = subprocess.check_output([program, *command.split(), "--help"], text=True)
+    text = subprocess.check_output([program, *command.split(), "--help-all"], text=True)
     found = re.findall(r"^  (?:(-\w), |    )(--[\w-]+)", text, re.MULTILINE)
-    return {name for names in found for name in names if name}
+    return {"--help-all", *(name for names in found for name in names if name)}
 
 
 def is_accepted(program: Path, command: str, option: str) -> bool:

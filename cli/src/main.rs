@@ -47,11 +47,11 @@ struct Cli {
 
 #[derive(Subcommand, Debug)]
 enum Command {
-    /// Explain the lock failures of any program from the output of `redis-cli monitor`
+    /// Find out why a lock failed or is stuck, from the commands in Redis
     Diagnose(Box<commands::diagnose::DiagnoseArgs>),
-    /// Say what a failure or an error in your log means, and how to fix it
+    /// Say what a failure, a symptom or an error in your log means
     Explain(commands::explain::ExplainArgs),
-    /// Write a description of your lock, for check, sim and advise
+    /// Write a description of your lock, to edit and then check
     Init(commands::init::InitArgs),
     /// Try every order of events for your lock, and show how it can fail
     Check(commands::check::CheckArgs),
@@ -63,7 +63,7 @@ enum Command {
     Sim(commands::sim::SimArgs),
     /// Join the results of check or sim from many machines
     Merge(shard::args::MergeArgs),
-    /// Show a run of check or sim step by step, with the cause of its failure
+    /// Show a failure of check or sim step by step, or confirm its fix
     Replay(commands::replay::ReplayArgs),
     /// Reduce a failing run to the steps that cause the failure
     Shrink(commands::shrink::ShrinkArgs),

@@ -10,9 +10,9 @@ use crate::servers::job;
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum Command {
-    /// Find the lock bugs of your own program, in any language, by playing faults against it
+    /// Find the races and lock bugs of your own program, in any language
     Test(Box<test::TestArgs>),
-    /// Test Leasehold's library on your servers, or repeat saved runs on real ones
+    /// Repeat a failure on real Redis, or test the library on your servers
     Validate(validate::ValidateArgs),
     /// Check whether Redis servers are suitable for locks
     Doctor(doctor::DoctorArgs),

@@ -3,8 +3,8 @@
 use std::fmt::Write;
 use std::path::Path;
 
-use super::TASKS;
 use super::topics::{ENVIRONMENT, EXIT_CODES, TOPICS, Topic};
+use super::{HELP_ALL, TASKS};
 use crate::command;
 
 const INTRODUCTION: &str = "\
@@ -12,9 +12,9 @@ const INTRODUCTION: &str = "\
 
 # Commands and exit codes
 
-This page lists every command of the program `leasehold`, with its options. `leasehold COMMAND --help`
+This page lists every command of the program `leasehold`, with its options. `leasehold COMMAND --help-all`
 prints the same in a terminal. `leasehold --version` prints the version, the commit and the
-[build](campaigns.md#what-a-merge-accepts).
+[build](ci.md#what-a-merge-accepts).
 ";
 
 const CONVENTIONS: &str = "
@@ -112,7 +112,9 @@ fn section(command: &mut clap::Command, topic: &Topic) -> String {
         writeln!(text, "# {purpose}\n{example}").unwrap();
     }
     text += "```\n";
-    let is_listed = |option: &&clap::Arg| !option.is_hide_set() && option.get_id() != "help";
+    let is_listed = |option: &&clap::Arg| {
+        !option.is_hide_set() && !["help", HELP_ALL].contains(&option.get_id().as_str())
+    };
     let options: Vec<&clap::Arg> = command.get_arguments().filter(is_listed).collect();
     let mut headings = vec![None];
     for heading in options.iter().map(|option| option.get_help_heading()) {

@@ -98,7 +98,7 @@ pub(super) const TOPICS: &[Topic] = &[
     },
     Topic {
         name: "fake",
-        page: Some("fake.md"),
+        page: Some("connections.md"),
         examples: &[
             (
                 "Run tests 20 times, with delays that provoke races",
@@ -190,7 +190,7 @@ pub(super) const TOPICS: &[Topic] = &[
     },
     Topic {
         name: "proxy",
-        page: Some("proxy.md"),
+        page: Some("connections.md"),
         examples: &[
             (
                 "Record the lock traffic for `diagnose`",
@@ -224,7 +224,7 @@ pub(super) const TOPICS: &[Topic] = &[
     },
     Topic {
         name: "check",
-        page: Some("tutorial.md"),
+        page: Some("description.md"),
         examples: &[
             ("Check your lock", "leasehold check lock.toml"),
             ("Check it in CI", "leasehold check lock.toml --junit results.xml"),
@@ -250,7 +250,7 @@ pub(super) const TOPICS: &[Topic] = &[
     },
     Topic {
         name: "sim",
-        page: Some("simulator.md"),
+        page: Some("validation.md"),
         examples: &[
             ("Simulate your lock 1,000 times", "leasehold sim lock.toml"),
             ("Simulate as many runs as fit into ten minutes", "leasehold sim lock.toml --for 10m"),
@@ -291,7 +291,7 @@ pub(super) const TOPICS: &[Topic] = &[
     },
     Topic {
         name: "merge",
-        page: Some("campaigns.md"),
+        page: Some("ci.md"),
         examples: &[(
             "Join the results of --shard 1/2 and --shard 2/2",
             "leasehold merge 1.json 2.json",
@@ -310,7 +310,7 @@ pub(super) const TOPICS: &[Topic] = &[
     },
     Topic {
         name: "replay",
-        page: Some("trace.md"),
+        page: Some("validation.md"),
         examples: &[
             (
                 "Show a saved failure, also as a web page",
@@ -340,7 +340,7 @@ pub(super) const TOPICS: &[Topic] = &[
     },
     Topic {
         name: "shrink",
-        page: Some("simulator.md"),
+        page: Some("validation.md"),
         examples: &[
             ("Shorten a saved failure", "leasehold shrink long.trace --save short.trace"),
             (
@@ -358,7 +358,7 @@ pub(super) const TOPICS: &[Topic] = &[
     },
     Topic {
         name: "doctor",
-        page: Some("doctor.md"),
+        page: Some("deployments.md"),
         examples: &[
             ("Check one server", "leasehold doctor --node redis://localhost"),
             (
@@ -452,7 +452,7 @@ pub(super) const TOPICS: &[Topic] = &[
     },
     Topic {
         name: "status",
-        page: Some("status.md"),
+        page: Some("run.md"),
         examples: &[("See who holds a lock", "leasehold status --node redis://db --key job")],
         notes: &[
             PASSWORD,
@@ -474,11 +474,11 @@ pub(super) const TOPICS: &[Topic] = &[
         name: "validate",
         page: Some("validation.md"),
         examples: &[
+            ("Repeat a saved failure on servers started for it", "leasehold validate race.trace"),
             (
                 "Test the library on your running server",
                 "leasehold validate --node redis://localhost",
             ),
-            ("Repeat a saved failure on servers started for it", "leasehold validate race.trace"),
         ],
         notes: &[
             "With --node, all keys are under a random prefix and are removed at the end. Nothing is \
@@ -503,14 +503,14 @@ pub(super) const TOPICS: &[Topic] = &[
     },
     Topic {
         name: "explore",
-        page: Some("checker.md"),
+        page: Some("internals/checker.md"),
         examples: &[("Step through the bug of go-redsync #158", "leasehold explore")],
         notes: &[],
         exit_codes: &[],
     },
     Topic {
         name: "soak",
-        page: Some("soak.md"),
+        page: Some("internals/soak.md"),
         examples: &[("Test the library for ten minutes", "leasehold soak --for 10m")],
         notes: &["Starts 5 Redis servers and 8 processes, in which 64 tasks compete for 8 locks. \
                   Meanwhile servers and processes are paused and killed, connections fail, and the \
@@ -528,7 +528,7 @@ pub(super) const TOPICS: &[Topic] = &[
     },
     Topic {
         name: "conform",
-        page: Some("recordings.md"),
+        page: Some("internals/recordings.md"),
         examples: &[("Check all recordings in a directory", "leasehold conform recordings")],
         notes: &[
             "To record clients, compile them with the feature `record`. `Builder::record(DIR)` records \

@@ -37,7 +37,7 @@ impl Shard {
             return Ok(());
         }
         let verb = if total == 1 { "is" } else { "are" };
-        let (work, shards) = (counted_as(total, one, many), counted(total, "shard"));
+        let (work, shards) = (counted_as(total, one, many), counted(total, "part"));
         Err(Failure::Argument(format!(
             "--shard {self}: there {verb} only {work}; use at most {shards}"
         )))
@@ -139,8 +139,8 @@ impl Stamp {
             report.finding(Level::Warning, format!("INCOMPLETE: {text}"), "");
         }
         if let Some(shard) = self.shard {
-            let advice = "save each shard with --json, and give all files to `leasehold merge`";
-            report.finding(Level::Note, format!("this is only shard {shard}"), advice);
+            let advice = "save each part with --json, and give all files to `leasehold merge`";
+            report.finding(Level::Note, format!("this is only part {shard}"), advice);
         }
     }
 }

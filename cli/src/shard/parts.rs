@@ -75,9 +75,9 @@ impl Part {
         let (ours, theirs) = (&self.stamp, &other.stamp);
         let campaign = |stamp: &Stamp| match (&stamp.campaign, stamp.shard) {
             (Some(campaign), Some(shard)) => {
-                format!("{campaign} in {}", counted(shard.count, "shard"))
+                format!("{campaign} in {}", counted(shard.count, "part"))
             }
-            _ => "no shard".to_owned(),
+            _ => "no part".to_owned(),
         };
         let build = |stamp: &Stamp| stamp.build.clone().unwrap_or_else(|| "0.1.0".to_owned());
         let reason = if self.kind != other.kind {
@@ -132,7 +132,7 @@ impl Parts {
         }
         for Part { path, stamp, .. } in files.iter().filter(|part| part.stamp.truncated) {
             missing.push(match stamp.shard {
-                Some(shard) => format!("shard {shard} was interrupted ({})", path.display()),
+                Some(shard) => format!("part {shard} was interrupted ({})", path.display()),
                 None => format!("{} lacks some of its seeds", path.display()),
             });
         }
@@ -150,7 +150,7 @@ fn missing_shards(files: &[Part]) -> Result<Option<String>, Failure> {
         let Some(shard) = part.stamp.shard else { continue };
         count = shard.count;
         if let Some(other) = present.insert(shard.index, part) {
-            return Err(other.conflict(part, &format!("are both shard {shard}; leave one out")));
+            return Err(other.conflict(part, &format!("are both part {shard}; leave one out")));
         }
     }
     let absent: Vec<u32> = (1..=count).filter(|index| !present.contains_key(index)).collect();
@@ -162,7 +162,7 @@ fn missing_shards(files: &[Part]) -> Result<Option<String>, Failure> {
     let names = runs.collect::<Vec<_>>().join(", ");
     Ok(match absent.len() {
         0 => None,
-        1 => Some(format!("shard {names} is missing")),
-        _ => Some(format!("shards {names} are missing")),
+        1 => Some(format!("part {names} is missing")),
+        _ => Some(format!("parts {names} are missing")),
     })
 }

@@ -35,7 +35,10 @@ fn advice(url: &str, level: &str, problem: &str, documented: &str) -> String {
     let advice = found["advice"].as_str().unwrap().to_owned();
     assert!(advice.contains(documented), "{advice}");
     let is_documented = |line: &str| line.contains(problem) && line.contains(documented);
-    assert!(DOCUMENTATION.lines().any(is_documented), "{problem:?} is not in docs/internals/doctor.md");
+    assert!(
+        DOCUMENTATION.lines().any(is_documented),
+        "{problem:?} is not in docs/internals/doctor.md"
+    );
     advice
 }
 

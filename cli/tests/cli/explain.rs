@@ -381,14 +381,14 @@ leasehold explain 'job runs twice'
 
 Then run the command beside it, and follow the link of the cause that it names. `COMMAND` starts your program, `HOST` is your Redis
 server, and `KEY` is the key of the lock. [`test`](test.md) runs your program many times on a Redis server of its own, so give it only
-test data. [`diagnose`](capture.md) watches a real server, so the symptom must occur while it runs.
+test data. [`diagnose`](diagnose.md) watches a real server, so the symptom must occur while it runs.
 
 | symptom | likely causes | to tell them apart |
 |---|---|---|
 ";
 
 const AFTER_SYMPTOMS: &str = "
-[Find races in short transactions](races.md) explains `--once` and `--verify`, and the [recipes](recipes.md) are safe locks to copy.
+[Find races in transactions](races.md) explains `--once` and `--verify`, and the [recipes](recipes.md) are safe locks to copy.
 If you do have an error message, [start from that](diagnose.md#start-from-an-error-message).
 ";
 
@@ -436,7 +436,7 @@ const DEFECTS: &str = "\
 
 <!-- Generated from `leasehold explain --json` by cli/tests/cli/explain.rs. -->
 
-The tests of Leasehold's own client and model look for these. The [failures of your lock](causes.md) have a page of their own.
+The tests of Leasehold's own client and model look for these. The [failures of your lock](../causes.md) have a page of their own.
 ";
 
 fn section(entry: &Entry) -> String {

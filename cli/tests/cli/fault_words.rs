@@ -1,4 +1,4 @@
-//! A fault has one word in all commands. The glossary lists the words, and where they are accepted.
+//! A fault has one word in all commands. The manual lists the words, and where they are accepted.
 
 use std::collections::BTreeSet;
 
@@ -8,9 +8,9 @@ use serde_json::json;
 
 use crate::released_files::Files;
 
-/// The faults that the glossary lists for a place, each with its earlier word there.
+/// The faults that the manual lists for a place, each with its earlier word there.
 fn listed(place: &str) -> Vec<(&'static str, Option<&'static str>)> {
-    let page = include_str!("../../../docs/glossary.md");
+    let page = include_str!("../../../docs/internals/methods.md");
     let table = page.split_once("| earlier words |\n").unwrap().1.split_once("\n\n").unwrap().0;
     let row = |line: &'static str| {
         let cells: Vec<_> = line.split('|').map(str::trim).collect();
@@ -24,7 +24,7 @@ fn listed(place: &str) -> Vec<(&'static str, Option<&'static str>)> {
 }
 
 #[test]
-fn the_glossary_has_the_faults_of_descriptions_and_profiles() {
+fn the_manual_has_the_faults_of_descriptions_and_profiles() {
     let words = |place| listed(place).into_iter().map(|(word, _)| word).collect::<BTreeSet<_>>();
     assert_eq!(words("description"), description::Fault::ALL.map(description::Fault::name).into());
     assert_eq!(words("profile"), leasehold_sim::Fault::ALL.map(leasehold_sim::Fault::name).into());
@@ -58,8 +58,8 @@ fn a_trace_with_the_words_has_the_same_steps() {
 
 #[test]
 #[cfg(feature = "servers")]
-fn plans_and_rules_take_the_words() {
-    for (word, earlier) in listed("plan") {
+fn client_runs_and_rules_take_the_words() {
+    for (word, earlier) in listed("client run") {
         let kind: leasehold_client_sim::FaultKind = serde_json::from_value(json!(word)).unwrap();
         assert_eq!(json!(kind), earlier.unwrap_or(word));
     }

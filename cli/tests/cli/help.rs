@@ -1,6 +1,23 @@
-//! `--version`, `completions` and `man`.
+//! `--help`, `--version`, `completions` and `man`.
 
 use crate::released_files::Files;
+
+#[test]
+fn the_help_fits_one_screen_and_the_rest_is_in_help_all() {
+    let files = Files::new();
+    let (brief, all) = (files.run("--help").stdout, files.run("--help-all").stdout);
+    assert!(brief.lines().count() < 24 && brief.lines().all(|line| line.len() <= 80), "{brief}");
+    let listed = brief.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+    let main = ["init", "check", "sim", "replay", "validate", "test", "diagnose", "explain"];
+    assert!(listed.eq(main) || !cfg!(servers), "{brief}");
+    assert!(!brief.contains("shrink") && all.contains("shrink"));
+
+    let has_mutants = |line| files.run(line).stdout.contains("--mutants");
+    assert!(!has_mutants("check --help") && !has_mutants("help check"));
+    assert!(has_mutants("check --help-all") && has_mutants("completions bash"));
+    assert!(files.run("check -h").stdout.contains("--help-all"));
+    assert!(files.run("explain --help-all").stdout.contains("Usage:"));
+}
 
 #[test]
 fn the_version_names_the_build_that_results_name() {

@@ -91,6 +91,10 @@ fn the_tutorial_shows_tested_code() {
     let go = blocks(TUTORIAL, "go");
     assert!(include_str!("../../../tests/interop/go-redsync/tutorial/bug.go").contains(go[0]));
     assert!(include_str!("../../../tests/interop/go-redsync/tutorial/fix.go").contains(go[1]));
+    let recipes = include_str!("../../../docs/recipes.md");
+    for part in go[2..].iter().flat_map(|block| block.split("// ...\n")) {
+        assert!(recipes.contains(part.trim()), "{part}");
+    }
 }
 
 #[test]

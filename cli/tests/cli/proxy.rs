@@ -242,7 +242,8 @@ fn invalid_arguments_are_refused_in_one_line() {
 fn help_and_documentation_contain_the_syntax_of_faults() {
     let output = Command::new(binary()).args(["proxy", "--help"]).output().unwrap();
     let help = String::from_utf8(output.stdout).unwrap();
-    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/internals/proxy.md"));
+    let page =
+        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/internals/proxy.md"));
     let page = page.unwrap();
     for line in leasehold_rig::proxy::SYNTAX.lines() {
         assert!(help.contains(line), "{line} is not in --help");

@@ -62,14 +62,14 @@ fn a_missing_shard_is_named_and_does_not_pass() {
         let files = shards(line);
         files.write("empty.json", "");
         for (names, missing) in [
-            ("2.json 3.json", "shard 1/3 is missing"),
-            ("1.json empty.json 3.json", "shard 2/3 is missing"),
-            ("1.json 2.json nowhere.json", "shard 3/3 is missing"),
-            ("1.json", "shards 2/3 to 3/3 are missing"),
+            ("2.json 3.json", "part 1/3 is missing"),
+            ("1.json empty.json 3.json", "part 2/3 is missing"),
+            ("1.json 2.json nowhere.json", "part 3/3 is missing"),
+            ("1.json", "parts 2/3 to 3/3 are missing"),
         ] {
             assert_ends(&files, &format!("merge {names}"), 3, missing);
         }
-        assert_eq!(files.json("merge 1.json 3.json").1["missing"], json!(["shard 2/3 is missing"]));
+        assert_eq!(files.json("merge 1.json 3.json").1["missing"], json!(["part 2/3 is missing"]));
         assert_ends(
             &files,
             "merge 1.json 2.json 3.json nowhere.json",
@@ -93,7 +93,7 @@ fn a_violation_is_final_and_the_merge_saves_its_trace() {
 #[test]
 fn duplicates_and_strangers_are_refused() {
     let files = shards("sim --seeds 0..30");
-    assert_ends(&files, "merge 1.json 2.json 2.json 3.json", 2, "are both shard 2/3");
+    assert_ends(&files, "merge 1.json 2.json 2.json 3.json", 2, "are both part 2/3");
     for (line, reason) in [
         ("sim --seeds 0..31 --shard 3/3", "different campaigns"),
         ("sim --seeds 0..30 --shard 3/4", "different campaigns"),
@@ -121,12 +121,7 @@ fn duplicates_and_strangers_are_refused() {
 fn shards_without_work_or_without_an_end_are_refused() {
     let files = Files::new();
     assert_ends(&files, "sim --shard 0/4", 2, "I from 1 to N");
-    assert_ends(
-        &files,
-        "sim --seeds 0..3 --shard 1/4",
-        2,
-        "are only 3 seeds; use at most 3 shards",
-    );
+    assert_ends(&files, "sim --seeds 0..3 --shard 1/4", 2, "are only 3 seeds; use at most 3 parts");
     assert_ends(&files, "sim --seeds 0..1 --shard 1/2", 2, "is only 1 seed; use at most 1 shard");
     assert_ends(&files, "sim --for 1h --shard 1/4", 2, "also give --seeds");
     assert_ends(&files, &format!("{CHECK} --shard 1/99"), 2, "only 5 searches");
@@ -181,7 +176,7 @@ fn sigterm_keeps_the_results_so_far() {
         assert_eq!(code, 3, "{line}: {output}");
         files.write("part.json", output);
         let words =
-            if line.contains("--shard") { "shard 1/1 was interrupted" } else { "part.json lacks" };
+            if line.contains("--shard") { "part 1/1 was interrupted" } else { "part.json lacks" };
         assert_ends(&files, "merge part.json", 3, words);
     }
 }

@@ -113,7 +113,7 @@ failures! {
     LongHold "long_hold" []
         "The lock was held for many TTLs: a long job, or a renewer that nobody stopped."
         "If no job takes that long, stop the renewer on every path, and limit the time of a \
-         hold.";
+         lease.";
     Contention "contention" []
         "A client was denied again and again, and gave up."
         "Wait for longer, or hold the lock for a shorter time.";

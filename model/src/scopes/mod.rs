@@ -2,7 +2,7 @@
 //!
 //! - `quick`: the table of lifecycles, fast enough to run during development;
 //! - `ci`: larger constants, the other faults, and every pair of faults against any number of clients;
-//! - `nightly`: six faults at once, more nodes, and real clients in place of the abstract rivals.
+//! - `nightly`: five faults at once, more nodes, and real clients in place of the abstract rivals.
 //!
 //! A scope consists of groups, and each group can also be checked by its own name.
 //!
@@ -91,7 +91,7 @@ pub enum Group {
     HandOver,
     /// Two faults in one search.
     Pairs,
-    /// Six faults in one search.
+    /// Five faults in one search, with repair.
     Combined,
     /// More nodes, more clients.
     Sizes,
@@ -187,7 +187,7 @@ pub enum ScopeName {
     Quick,
     /// Larger constants, and every pair of faults.
     Ci,
-    /// Six faults at once, and more nodes and real clients.
+    /// Five faults at once, and more nodes and real clients.
     Nightly,
     /// One group.
     Only(Group),

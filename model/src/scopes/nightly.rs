@@ -1,4 +1,4 @@
-//! The scope `nightly`: six faults at once, more nodes, and real clients where `ci` has rivals.
+//! The scope `nightly`: five faults at once, more nodes, and real clients where `ci` has rivals.
 
 use leasehold_protocol::Transport;
 use leasehold_world::{Faults, Role, Settings};
@@ -12,7 +12,7 @@ use super::{
 pub(super) fn cases() -> Vec<Case> {
     let mut cases = real_clients();
     cases.push(fencing_case("a node restarts without its data", 1, false));
-    cases.push(pairs::six_faults());
+    cases.push(pairs::five_faults());
     cases.extend(sizes());
     cases
 }

@@ -10,8 +10,8 @@ const UNLIMITED: u8 = u8::MAX;
 /// Adds a fault to a scope, together with the protection against it.
 type Change = fn(&mut Settings);
 
-/// The faults that the library tolerates and that rivals can have. A slip comes first, because it makes
-/// the TTL longer.
+/// The nine faults that the library tolerates and that rivals can have, and two of its features. A slip comes
+/// first, because it makes the TTL longer.
 const FAULTS: [(&str, Change); 11] = [
     ("slip", |settings| {
         settings.faults.node_slips = 1;
@@ -63,6 +63,6 @@ pub(super) fn pairs() -> Vec<Case> {
         .collect()
 }
 
-pub(super) fn six_faults() -> Case {
+pub(super) fn five_faults() -> Case {
     together(Group::Combined, &["slip", "restart", "reset", "pause", "cancel", "repair"])
 }

@@ -152,7 +152,7 @@ fn scope_help() -> String {
     let groups = Group::ALL.map(Group::name).join(", ");
     format!(
         "The built-in searches to run: quick (seconds), ci (every pair of faults, minutes), nightly \
-         (six faults at once), or one group: {groups}"
+         (five faults at once), or one group: {groups}"
     )
 }
 

@@ -162,7 +162,7 @@ impl Results {
         for part in &parts.files {
             let invalid = |reason: String| Failure::Input {
                 path: part.path.clone(),
-                reason: reason + "; run this shard again",
+                reason: reason + "; run this part again",
             };
             let mut shard: StoredShard = part.parse()?;
             sum.scope = Some(shard.scope.parse().map_err(|error| invalid(format!("{error}")))?);
@@ -174,7 +174,7 @@ impl Results {
             shard.mismatches.retain(|text| !sum.mismatches.contains(text));
             sum.mismatches.extend(shard.mismatches);
             if shard.verdicts.is_empty() {
-                return Err(invalid("the shard has no verdicts".to_owned()));
+                return Err(invalid("the part has no verdicts".to_owned()));
             }
             for (turn, mut verdict) in shard.verdicts.into_iter().enumerate() {
                 let case = Case::named(&verdict.case, verdict.settings.clone())

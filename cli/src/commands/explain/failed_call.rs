@@ -21,8 +21,7 @@ const RENEW: &str = "renew*|extend*|extension|refresh*|prolong*|reacquir*|keep a
                      expiration";
 const RELEASE: &str = "releas*|unlock*|un lock|free|freeing|delet*|remov*";
 const ACQUIRE: &str = "acqui*|aquir*|obtain*|get|getting|take|taking|grab*|claim*|wait*|to lock|not lock|\
-                       cannot lock|cant lock|couldnt lock|try lock|trylock|locking|set lock|lock fail*|\
-                       lock timeout|lock timed out|attempts|retries";
+                       cannot lock|cant lock|couldnt lock|try lock|trylock|locking|set lock|attempts|retries";
 const NOT_OWNED: &str = "lost|expired|stolen|no longer|not held|not hold*|not own*|dont own|doesnt own|\
                          not the owner|not locked by|mismatch|missing lock";
 const TAKEN: &str = "already locked|already held|already acquired|already taken|already exists|is locked|\
@@ -52,7 +51,7 @@ const STATES: [(&Symptom, &str); 4] = [
     (&NOT_RENEWED, "not renewed|not extended|not refreshed"),
     (&LOST, NOT_OWNED),
     (&DENIED, TAKEN),
-    (&DENIED, "lock error|lock exception|lock conflict|lock contention"),
+    (&DENIED, "lock fail*|lock timeout|lock timed out|lock error|lock exception|lock contention"),
 ];
 
 /// What some lines of a log seem to say about a lock. A lost lock matters more than a denied one.

@@ -22,7 +22,8 @@ pub(crate) fn mark_words(mut arguments: Vec<OsString>) -> Vec<OsString> {
         word == "--"
             || !word.contains(' ') && name.is_some_and(|it| it.starts_with(char::is_alphabetic))
     };
-    let wants_help = words.last().is_some_and(|word| word == "-h" || word == "--help");
+    let wants_help =
+        words.last().is_some_and(|word| ["-h", "--help", "--help-all"].contains(&word.as_str()));
     if !wants_help && !words.first().is_some_and(is_option) {
         arguments.truncate(2);
         arguments

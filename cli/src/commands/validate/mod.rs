@@ -64,7 +64,7 @@ pub(crate) struct ValidateArgs {
     json: bool,
     #[command(flatten)]
     connection: ConnectionArgs,
-    /// The directory `reports` of a checkout, to replay all traces of that checkout
+    /// The directory `reports` of a checkout, to repeat all traces of that checkout
     #[arg(long, value_name = "DIR", help_heading = RESEARCH)]
     from: Option<PathBuf>,
     /// Write the report to DIR, or to `reports`
@@ -72,7 +72,7 @@ pub(crate) struct ValidateArgs {
         conflicts_with = "traces")]
     #[arg(help_heading = RESEARCH)]
     write: Option<PathBuf>,
-    /// Run this library and other lock libraries under the same faults, instead of replaying runs
+    /// Run this library and other lock libraries under the same faults, instead of repeating runs
     #[arg(long, conflicts_with_all = ["traces", "server"], help_heading = RESEARCH)]
     libraries: bool,
     /// With --libraries: the duration of each trial
@@ -194,7 +194,7 @@ fn replay(args: &ValidateArgs, stop: &AtomicBool) -> Result<ExitStatus, Failure>
         }
     }
     for failure in &invalid {
-        report.finding(Level::Error, format!("not replayed: {failure}"), "");
+        report.finding(Level::Error, format!("not repeated: {failure}"), "");
     }
     if files.len() > 1 {
         let good = replayed.iter().filter(|replayed| replayed.confirmed).count();
@@ -202,7 +202,7 @@ fn replay(args: &ValidateArgs, stop: &AtomicBool) -> Result<ExitStatus, Failure>
     }
     if truncated {
         let (done, all) = (replayed.len(), counted(files.len(), "trace"));
-        report.finding(Level::Warning, format!("TRUNCATED: {done} of {all} replayed"), "");
+        report.finding(Level::Warning, format!("TRUNCATED: {done} of {all} repeated"), "");
     }
     report.print(args.json)?;
     invalid.into_iter().next().map_or(Ok(ExitStatus::of(confirmed, truncated)), Err)

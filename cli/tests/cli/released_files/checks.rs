@@ -34,7 +34,7 @@ pub(super) fn campaign_is_read(files: &Files, name: &str, expected_code: i32) {
 pub(super) fn merge_shards(files: &Files, campaign: &str, expected_code: i32) -> Value {
     let (code, part) = files.json(&format!("merge {campaign}-shard-2.json"));
     let incomplete_code = if expected_code == 0 { 3 } else { expected_code };
-    assert_eq!((code, &part["missing"]), (incomplete_code, &json!(["shard 1/2 is missing"])));
+    assert_eq!((code, &part["missing"]), (incomplete_code, &json!(["part 1/2 is missing"])));
     let (code, merged) =
         files.json(&format!("merge {campaign}-shard-2.json {campaign}-shard-1.json"));
     assert_eq!((code, &merged["truncated"]), (expected_code, &json!(false)), "{merged}");

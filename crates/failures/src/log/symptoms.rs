@@ -112,7 +112,7 @@ pub(super) const LOCKED_TWICE: Symptom = seen_in_traffic(
 );
 
 pub(super) const HELD_TOO_LONG: Symptom = seen_in_traffic(
-    "The hold has reached the limit in your settings, so the lock is not renewed any more.",
+    "The lease has reached the limit in your settings, so the lock is not renewed any more.",
     &[LongHold, RenewerNeverStops, TakenAfterExpiry],
 );
 

@@ -59,7 +59,7 @@ impl Verdict {
             Verdict::Undecided => (Level::Error, "UNDECIDED: the run could not be completed."),
             Verdict::Unchecked => (
                 Level::Error,
-                "UNCHECKED: every trace was skipped on a server; replay them without --node.",
+                "UNCHECKED: every trace was skipped on a server; repeat them without --node.",
             ),
         };
         coloured(level, text)
