@@ -40,9 +40,9 @@ def unlisted_pages() -> Iterator[str]:
 
 def missing_paths() -> Iterator[str]:
     """The map of the repository names its paths without links."""
-    for path in re.findall(r"`([\w.]+/[\w./-]+)", read(ROOT / "docs/repository.md")):
+    for path in re.findall(r"`([\w.]+/[\w./-]+)", read(ROOT / "docs/internals/repository.md")):
         if not path.startswith("target/") and not (ROOT / path).exists():
-            yield f"docs/repository.md: {path} does not exist"
+            yield f"docs/internals/repository.md: {path} does not exist"
 
 
 def broken_playground_links() -> Iterator[str]:
