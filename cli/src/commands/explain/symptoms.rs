@@ -22,6 +22,7 @@ pub(super) const SYMPTOMS: [&Symptom; 5] =
     [&RAN_TWICE, &LOST_UPDATE, &TWO_AT_ONCE, &STUCK, &NEVER_GRANTED];
 
 const DIAGNOSE: &str = "leasehold diagnose --node redis://HOST --key KEY --for 10m";
+const STATUS: &str = "leasehold status --node redis://HOST --key KEY";
 const TEST: &str = "leasehold test -- COMMAND";
 
 pub(super) const RAN_TWICE: Symptom = Symptom {
@@ -97,7 +98,7 @@ pub(super) const STUCK: Symptom = Symptom {
         (F::LockOrderDeadlock, "Two clients take two locks in opposite orders."),
     ],
     next_steps: &[
-        ("See whether the key will expire:", "leasehold status --node redis://HOST --key KEY"),
+        ("See whether the key will expire:", STATUS),
         ("Then watch who takes, renews and releases it:", DIAGNOSE),
         ("If a job takes several locks, let two meet:", "leasehold test --verify CHECK -- COMMAND"),
     ],
@@ -107,6 +108,7 @@ pub(super) const NEVER_GRANTED: Symptom = Symptom {
     name: "the lock is never granted",
     wordings: &["cannot get the lock", "acquire always fails"],
     causes: &[
+        (F::NoTtl, "A dead holder has left a key without a TTL. Delete it."),
         (F::KeyHoldsData, "The lock has the same key as your data."),
         (F::BlockedByOlderKey, "The key of an earlier holder is still there."),
         (F::Contention, "Others hold the lock for longer than this client waits."),
@@ -114,6 +116,7 @@ pub(super) const NEVER_GRANTED: Symptom = Symptom {
         (F::NeedsAllNodes, "One of several servers is down, and the client needs all."),
     ],
     next_steps: &[
+        ("See whether the key will expire:", STATUS),
         ("Watch the server while a client tries:", DIAGNOSE),
         (
             "If nothing denies it, check the connection and the permissions:",

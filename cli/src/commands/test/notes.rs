@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use leasehold_adversary::{Deployment, Verdict};
+use leasehold_adversary::{Deployment, Disturbance, Verdict};
 use leasehold_history::words::list;
 use leasehold_world::counted;
 
@@ -38,7 +38,7 @@ impl Summary<'_> {
         let skipped = (coverage.skipped > 0).then(|| {
             format!(
                 "{} skipped as equivalent; that assumes that no view, trigger or cache ties different tables or keys \
-                 together, that work without a request lies next to the lock, and that a holder who waits briefly for \
+                 together, that files and unwatched servers are used only right at the lock, and that a holder who waits briefly for \
                  a request would also wait longer",
                 counted(coverage.skipped, "further hold")
             )
@@ -57,6 +57,9 @@ impl Summary<'_> {
             format!("the check can fail: it did when the lock let every copy in ({schedule})")
         });
         let untried = coverage.disturbed.iter().filter(|(_, count)| **count == 0);
+        // A server or worker cannot be restarted for one copy.
+        let is_possible = |by| by != Disturbance::Crash || settings.daemon_option().is_none();
+        let untried = untried.filter(|(by, _)| is_possible(**by));
         let untried = untried.map(|(by, _)| format!("--{}", by.words().option));
         let untried = list(
             untried.chain((settings.harness().copies() == 2).then(|| "--copies 3".to_owned())),
