@@ -84,7 +84,7 @@ impl Judge<'_> {
     /// Jitter adds little, and a back-off stops at its limit.
     pub(super) fn rising_ttl(&self) -> Option<Incident> {
         self.at_majority(self.lease.stored(), |copy| {
-            let Growth { first, longest, rises, last_rise } = copy.growth;
+            let Growth { first, longest, rises, last_rise } = *copy.growth.as_deref()?;
             let is_recent =
                 copy.last_write.at - last_rise <= (copy.last_write.at - copy.first.at) / 4;
             (rises >= MIN_RISES && longest > first + first / 2 && is_recent).then(|| Incident {

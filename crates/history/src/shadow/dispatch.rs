@@ -365,7 +365,7 @@ impl History {
                     return false;
                 }
                 let data = self.data.take(id).filter(|data| data.mark.node == mark.node);
-                let reading = self.readings.remove(&(mark.node, id));
+                let reading = self.take_reading(mark.node, id);
                 let Some(mut place) = self.place(name, source.field, mark, begins).0 else {
                     return false;
                 };

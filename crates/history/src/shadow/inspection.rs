@@ -23,6 +23,11 @@ pub(super) struct Reading {
 pub(super) type Readings = Map<(u8, u64), Reading>;
 
 impl History {
+    #[inline]
+    pub(super) fn take_reading(&mut self, node: u8, key: u64) -> Option<Reading> {
+        if self.readings.is_empty() { None } else { self.readings.remove(&(node, key)) }
+    }
+
     /// `PTTL` has answered `ttl_ms`.
     pub(super) fn inspect(&mut self, name: (u32, &[u8]), ttl_ms: i64, mark: Mark) {
         let until = match ttl_ms {

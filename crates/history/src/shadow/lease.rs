@@ -115,7 +115,8 @@ pub(crate) struct NodeLease {
     pub(crate) open_try_client: Client,
     /// The longest TTL that it has had.
     pub(crate) full_ttl: i64,
-    pub(crate) growth: Growth,
+    /// Once a renewal has set a longer TTL than the lease had.
+    pub(crate) growth: Option<Box<Growth>>,
     pub(crate) blocked: Option<Box<Blocked>>,
     pub(crate) trust: Trust,
     pub(crate) ttl: i64,
@@ -143,11 +144,8 @@ pub(crate) struct Growth {
 
 impl Growth {
     pub(crate) fn note(&mut self, ttl: i64, at: i64) {
-        if ttl > self.longest {
-            let first = if self.rises == 0 { ttl } else { self.first };
-            *self =
-                Growth { first, longest: ttl, rises: self.rises.saturating_add(1), last_rise: at };
-        }
+        let first = if self.rises == 0 { ttl } else { self.first };
+        *self = Growth { first, longest: ttl, rises: self.rises.saturating_add(1), last_rise: at };
     }
 }
 
@@ -422,7 +420,7 @@ impl Leases {
         if lease.first_token.is_none() {
             lease.first_token = Some(Box::new(old));
         } else {
-            self.forget_token(id, key, &old);
+            forget_token(&mut self.by_token, id, key, &old);
         }
         let earlier = self.by_token.insert(crate::fingerprint((key, token)), id);
         if let Some(earlier) = earlier.filter(|it| *it != id).and_then(|it| self.all.get_mut(it)) {
@@ -431,14 +429,16 @@ impl Leases {
     }
 
     pub(crate) fn remove(&mut self, id: LeaseId) {
-        let Some(lease) = self.all.remove(id) else { return };
+        let Some(lease) = self.all.get(id) else { return };
         for token in std::iter::once(&lease.token).chain(lease.first_token.as_deref()) {
-            self.forget_token(id, lease.key, token);
+            forget_token(&mut self.by_token, id, lease.key, token);
         }
+        self.all.remove(id);
     }
+}
 
-    fn forget_token(&mut self, id: LeaseId, key: KeyId, token: &Token) {
-        let entry = self.by_token.entry(crate::fingerprint((key, token.reveal())));
-        entry.and_replace_entry_with(|_, latest| (latest != id).then_some(latest));
-    }
+#[inline]
+fn forget_token(by_token: &mut Map<u64, LeaseId>, id: LeaseId, key: KeyId, token: &Token) {
+    let entry = by_token.entry(crate::fingerprint((key, token.reveal())));
+    entry.and_replace_entry_with(|_, latest| (latest != id).then_some(latest));
 }

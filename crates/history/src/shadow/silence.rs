@@ -20,14 +20,30 @@ const MAX_WAITERS: usize = 16;
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Neighbour {
     pub(crate) mark: Mark,
-    /// The start of its name, padded with zeros.
+    /// The start of its name, padded with zeros, unless the mark has that.
     name: [u8; 16],
-    /// False for one whose time does not depend on the data, and for one on a lock.
-    may_be_slow: bool,
+    is_on_lock: bool,
 }
 
 impl Neighbour {
+    /// This runs for every request, so it does little.
+    #[inline]
+    fn set(&mut self, mark: Mark, name: &[u8]) {
+        self.mark = mark;
+        self.is_on_lock = false;
+        if mark.verbs[0] == Some(Verb::Other) {
+            self.name = std::array::from_fn(|index| name.get(index).copied().unwrap_or(0));
+        }
+    }
+
+    fn may_be_slow(&self) -> bool {
+        !self.is_on_lock && self.mark.verbs[0].is_some_and(Verb::may_be_slow)
+    }
+
     pub(crate) fn name(&self) -> String {
+        if self.mark.verbs[0] != Some(Verb::Other) {
+            return self.mark.command();
+        }
         let letters =
             self.name.iter().filter(|it| it.is_ascii_alphanumeric() || b"._".contains(it));
         letters.map(|letter| char::from(letter.to_ascii_uppercase())).collect()
@@ -62,7 +78,11 @@ impl Pattern {
 /// The latest ones of a server.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Silences {
-    last: Option<Neighbour>,
+    last: Neighbour,
+    /// Whether no command may be missing since `last`.
+    is_unbroken: bool,
+    /// Until when commands count as having waited for the end of the latest silence.
+    burst_until: i64,
     all: VecDeque<Silence>,
 }
 
@@ -70,23 +90,36 @@ impl Silences {
     /// A client has sent the command with this name.
     #[inline]
     pub(super) fn hear(&mut self, mark: Mark, client: Client, name: &[u8]) {
-        let may_be_slow = mark.verbs[0].is_some_and(|verb| verb.may_be_slow());
-        let mut command = Neighbour { mark, name: [0; 16], may_be_slow };
-        if may_be_slow {
-            command.name.iter_mut().zip(name).for_each(|(own, letter)| *own = *letter);
-        }
-        let Some(before) = self.last.replace(command) else { return };
-        if mark.at - before.mark.at > MIN_STALL {
-            if self.all.len() == MAX_SILENCES {
-                self.all.pop_front();
+        let (before, was_unbroken) =
+            (self.last.mark.at, std::mem::replace(&mut self.is_unbroken, true));
+        if mark.at - before > MIN_STALL && was_unbroken {
+            let before = self.last;
+            self.last.set(mark, name);
+            self.add(before, client);
+        } else {
+            self.last.set(mark, name);
+            if mark.at < self.burst_until {
+                self.add_waiter(client);
             }
-            self.all.push_back(Silence {
-                before,
-                after: command,
-                waiters: smallvec::smallvec![client],
-            });
-        } else if let Some(Silence { after, waiters, .. }) = self.all.back_mut()
-            && mark.at - after.mark.at < TOLERANCE
+        }
+    }
+
+    #[cold]
+    fn add(&mut self, before: Neighbour, client: Client) {
+        if self.all.len() == MAX_SILENCES {
+            self.all.pop_front();
+        }
+        self.all.push_back(Silence {
+            before,
+            after: self.last,
+            waiters: smallvec::smallvec![client],
+        });
+        self.burst_until = self.last.mark.at + TOLERANCE;
+    }
+
+    #[cold]
+    fn add_waiter(&mut self, client: Client) {
+        if let Some(Silence { waiters, .. }) = self.all.back_mut()
             && waiters.len() < MAX_WAITERS
             && !waiters.contains(&client)
         {
@@ -97,16 +130,17 @@ impl Silences {
     /// The latest command concerns a lock. Waiters send those again and again, with pauses in between.
     #[inline]
     pub(super) fn acquit_last(&mut self) {
-        let Some(last) = self.last.as_mut().filter(|last| last.may_be_slow) else { return };
-        last.may_be_slow = false;
-        if let Some(silence) = self.all.back_mut().filter(|it| it.after.mark == last.mark) {
-            silence.after.may_be_slow = false;
+        self.last.is_on_lock = true;
+        if self.last.mark.at < self.burst_until
+            && let Some(silence) = self.all.back_mut().filter(|it| it.after.mark == self.last.mark)
+        {
+            silence.after.is_on_lock = true;
         }
     }
 
     /// Commands may be missing here.
     pub(super) fn interrupt(&mut self) {
-        self.last = None;
+        self.is_unbroken = false;
     }
 
     /// For a lease that has run out in this time, and whose holder has these connections.
@@ -115,8 +149,7 @@ impl Silences {
         let all = Vec::from_iter(recent.filter(|it| it.before.mark.at < time.end));
         let common = |side: fn(&Silence) -> Neighbour| {
             let first = side(all.last()?);
-            let is_alike =
-                |it: Neighbour| it.may_be_slow && it.name.eq_ignore_ascii_case(&first.name);
+            let is_alike = |it: Neighbour| it.may_be_slow() && it.name() == first.name();
             all.iter().all(|it| is_alike(side(it))).then_some(first)
         };
         let commands =

@@ -390,8 +390,8 @@ impl NodeLease {
             && self.last_write == self.first
             && ttl > 0
             && mark.at - self.first.at < (self.ttl / 100).min(ttl / 4);
-        if self.was_stored && !completes_grant && ttl < NEVER {
-            self.growth.note(ttl, mark.at);
+        if self.was_stored && !completes_grant && (self.full_ttl + 1..NEVER).contains(&ttl) {
+            self.growth.get_or_insert_default().note(ttl, mark.at);
         }
         self.last_write = mark;
         self.full_ttl =
