@@ -1,4 +1,4 @@
-//! Locks that are stored without a condition. They have no lease to disturb, so only the lock history finds them.
+//! Locks that are stored without a condition. They have no lease to disturb, so only the undisturbed runs show them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,9 @@ use super::Campaign;
 use super::runner::Player;
 use super::tally::Tally;
 use crate::inference::template::mask;
-use crate::log::{Effect, Event, Events, Log, Logged, Micros, Operation, Request};
+use crate::log::{
+    Effect, Event, Events, Hint, Log, Logged, Micros, NEVER, Operation, Request, Stored,
+};
 use crate::oracles::history::without_lease;
 use crate::play::Play;
 use crate::profile::{Lock, Source};
@@ -73,7 +75,7 @@ fn set_and_deleted(log: &Log, is_named: impl Fn(&str) -> bool) -> Option<Logged>
         let operation = Operation::of(&request.signature, request.is_write, request.is_conditional);
         match (operation, plain.get_mut(key)) {
             (Some(Operation::Overwrite), _) => _ = plain.entry(key).or_default(),
-            (_, Some(deleted)) if request.effect() == Effect::Removed => *deleted = Some(at),
+            (_, Some(deleted)) if request.hint == Hint::Deletes => *deleted = Some(at),
             (None, _) if request.is_write => {}
             _ => _ = others.insert(key),
         }
@@ -85,12 +87,19 @@ fn set_and_deleted(log: &Log, is_named: impl Fn(&str) -> bool) -> Option<Logged>
     Some(Logged { hazard, key, at, count: 1, remedy: hazard.remedy() })
 }
 
-/// The requests on this key, with their roles for the timeline.
+/// The requests on this key, with their roles and effects for the timeline. No probe shows those of a plain write.
 fn with_lock(log: &Log, key: &str, lock: usize) -> Log {
     let writes = log.requests().filter(|(_, request)| request.key == key && request.is_write);
     let events = writes.map(|(at, request)| {
-        let role = if request.effect() == Effect::Removed { Role::Release } else { Role::Acquire };
-        let request = Request { part: Some((lock, role)), ..request.clone() };
+        let stored =
+            Some(Stored { tokens: vec![0], content: 0, expires: NEVER, is_deadline: false });
+        let (role, before, after) =
+            if request.hint == Hint::Deletes || request.effect() == Effect::Removed {
+                (Role::Release, stored, None)
+            } else {
+                (Role::Acquire, None, stored)
+            };
+        let request = Request { part: Some((lock, role)), before, after, ..request.clone() };
         (at, Event::Request(Box::new(request)))
     });
     Log { until: log.until, end: log.end, ..Log::of(events) }

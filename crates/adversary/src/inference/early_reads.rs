@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::template::mask;
 use super::words::names_lock;
 use crate::analysis::ledger::Lease;
-use crate::log::{Effect, Events, Key, Log, Operation, Request};
+use crate::log::{Events, Hint, Key, Log, Operation, Request};
 
 /// The patterns of all such keys.
 pub(super) fn read_then_written(logs: &[Log]) -> BTreeSet<String> {
@@ -29,10 +29,13 @@ pub(super) fn checked_then_set(log: &Log) -> Option<&Key> {
     log.requests().find_map(|(_, request @ Request { key, .. })| {
         if !request.is_write {
             read.insert(key);
-        } else if read.remove(key) && !request.is_conditional && request.effect() == Effect::Added {
+        } else if read.remove(key)
+            && Operation::of(&request.signature, true, request.is_conditional)
+                == Some(Operation::Overwrite)
+        {
             created.insert(key);
         }
-        let is_lock = request.effect() == Effect::Removed || names_lock(key);
+        let is_lock = request.hint == Hint::Deletes || names_lock(key);
         created.get(key).copied().filter(|_| is_lock)
     })
 }
@@ -57,4 +60,27 @@ pub(super) fn has_early_read(log: &Log, lease: &Lease) -> bool {
         }
         stale.contains(&request.key) && overwrites(request)
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::log::Event;
+
+    #[test]
+    fn a_key_that_is_checked_and_set_is_a_lock_if_it_is_deleted_again() {
+        let is_found = |signatures: &[&str]| {
+            let requests = signatures.iter().map(|&signature| Request {
+                key: "report".to_owned(),
+                signature: signature.to_owned(),
+                is_write: signature != "EXISTS",
+                hint: if signature == "DEL" { Hint::Deletes } else { Hint::None },
+                ..Request::default()
+            });
+            checked_then_set(&Log::of(requests.map(|it| (0, Event::Request(Box::new(it))))))
+                .is_some()
+        };
+        assert!(is_found(&["EXISTS", "SET", "DEL"]));
+        assert!(!is_found(&["EXISTS", "SET"]) && !is_found(&["SET", "DEL"]));
+    }
 }
