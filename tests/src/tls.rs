@@ -70,6 +70,7 @@ impl TlsServer {
     ) -> rustls::ConfigBuilder<ClientConfig, rustls::client::WantsClientCert> {
         let mut roots = RootCertStore::empty();
         roots.add(self.authority.der().clone()).unwrap();
+        #[allow(deprecated, reason = "ring is the only provider that the project builds")]
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let config = ClientConfig::builder_with_provider(provider);
         config.with_safe_default_protocol_versions().unwrap().with_root_certificates(roots)

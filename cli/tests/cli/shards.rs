@@ -122,7 +122,7 @@ fn shards_without_work_or_without_an_end_are_refused() {
     let files = Files::new();
     assert_ends(&files, "sim --shard 0/4", 2, "I from 1 to N");
     assert_ends(&files, "sim --seeds 0..3 --shard 1/4", 2, "are only 3 seeds; use at most 3 parts");
-    assert_ends(&files, "sim --seeds 0..1 --shard 1/2", 2, "is only 1 seed; use at most 1 shard");
+    assert_ends(&files, "sim --seeds 0..1 --shard 1/2", 2, "is only 1 seed; use at most 1 part");
     assert_ends(&files, "sim --for 1h --shard 1/4", 2, "also give --seeds");
     assert_ends(&files, &format!("{CHECK} --shard 1/99"), 2, "only 5 searches");
     assert_ends(&files, "check --mutants --shard 1/2", 2, "cannot be used with");
