@@ -301,11 +301,31 @@ fn a_service_gets_sigterm_after_its_job() {
 fn a_plan_is_replayed_until_the_race_is_fixed() {
     let plan = || Program::new(LATE_WRITE).test("late_write").plan();
     Program::new(LATE_WRITE).replaying(plan()).test("replayed").is(Verdict::Found, "");
-    let fixed = Program::new(CORRECT).replaying(plan()).test("replayed_fix");
-    assert_eq!(fixed.is(Verdict::Clean, "").results.coverage.as_ref().unwrap().played, 2);
+    Program::new(CORRECT).replaying(plan()).test("replayed_fix").is(Verdict::Clean, "");
     // The plan's message is gone, and the race is not.
     let other_key = "key lock:new, lock, load, unlock, store";
     Program::new(other_key).replaying(plan()).test("replayed_wrong_fix").is(Verdict::Found, "");
+}
+
+#[test]
+fn a_plan_passes_by_itself_only_if_it_leaves_no_order_to_chance() {
+    let plan = || Program::new("load, store").test("without_lock").plan();
+    // The plan holds the first write. Whether the waiter then comes before the second is up to chance.
+    let program = Program::new("lock, load, store, unlock, store").replaying(plan());
+    program.test("replayed_with_waiter").is(Verdict::Found, "");
+    let played = |copies| {
+        let gives_up = "try 1, if denied exit 1, load, store, unlock";
+        let mut plan = plan();
+        plan.copies = copies;
+        let program = Program::new(gives_up).replaying(plan).with(|program| {
+            program.options.harness.copies = Some(copies);
+            program.verify =
+                |data, exits| data["count"] == exits.iter().filter(|code| **code == 0).count();
+        });
+        program.test(&format!("replayed_with_{copies}_copies")).results.coverage.unwrap().played
+    };
+    assert_eq!(played(2), 2);
+    assert!(played(3) > 2);
 }
 
 #[test]

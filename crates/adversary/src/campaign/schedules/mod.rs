@@ -19,7 +19,7 @@ use super::tally::ROUNDS;
 use super::{Campaign, Task};
 use crate::analysis::footprint::sent;
 use crate::inference::baseline::{Baseline, calls, solo};
-use crate::log::{Admission, Call, End, Event, Events, Log, REDIS, is_readable};
+use crate::log::{Admission, Call, End, Event, Events, HoldEnd, Log, REDIS, is_readable};
 use crate::oracles::void::Void;
 use crate::profile::Lock;
 use crate::schedule::CallId;
@@ -168,7 +168,8 @@ impl<P: Player> Campaign<'_, P> {
     }
 
     /// Returns the outcome if the plan has shown its hazard again. A fix changes the requests, so a plan acquits by
-    /// itself only if its message is readable, and is still there.
+    /// itself only if its message is readable, and is still there. It must also leave no order to chance, or the
+    /// failure may just have stayed away this time. So the only other copy must end during the hold.
     fn replay_schedule(
         &self,
         search: &mut Search<'_, P>,
@@ -184,6 +185,8 @@ impl<P: Player> Campaign<'_, P> {
             }
             search.confirm(&mut trial, ROUNDS);
             if trial.void.is_none()
+                && trial.schedule.copies == 2
+                && trial.hold_end == Some(HoldEnd::Ended)
                 && trial.have_met
                 && trial.has_follower_acted
                 && schedule.rules.len() == 1
