@@ -30,7 +30,9 @@ struct Kind {
     most_in_a_lease: usize,
     /// Whether one came while no worker waited for a lock.
     is_apart_from_waiters: bool,
-    is_apart_from_renewals: bool,
+    /// How many came under a lease, and how many of these were not close to a renewal.
+    under_lease: usize,
+    apart_from_renewals: usize,
     /// Whether one came before the release of its lease.
     is_before_release: bool,
     /// Whether one does not name the key of a lease that covers it.
@@ -74,7 +76,9 @@ fn find_with(
     let mut left_out: BTreeMap<String, bool> = kinds
         .iter()
         .filter(|(name, kind)| regex.is_none() && kind.is_locked() && !background.contains(*name))
-        .map(|(name, kind)| (name.clone(), kind.runs == runs.len() && kind.is_apart_from_renewals))
+        .map(|(name, kind)| {
+            (name.clone(), kind.runs == runs.len() && kind.is_apart_from_renewals())
+        })
         .collect();
     kinds.retain(|name, kind| {
         !work.patterns.contains(name) || kind.count >= LINES_OF_A_PATTERN * runs.len()
@@ -141,7 +145,7 @@ fn find_with(
         drop_rare_lines(&mut kinds, &mut work, is_leader);
         left_out.retain(|name, _| !kinds.contains_key(name));
         work.left_out = left_out;
-        work.follows_renewals = kinds.values().all(|kind| !kind.is_apart_from_renewals);
+        work.follows_renewals = kinds.values().all(|kind| !kind.is_apart_from_renewals());
         for (name, kind) in &kinds {
             if kind.is_line { &mut work.lines } else { &mut work.writes }.insert(name.clone());
         }
@@ -176,12 +180,13 @@ fn trailing_lines(work: &Work, runs: &[(&Log, &Activity<'_>)]) -> BTreeMap<Strin
 fn drop_rare_lines(kinds: &mut BTreeMap<String, Kind>, work: &mut Work, is_leader: bool) {
     let lines = kinds.values().filter(|kind| kind.is_line);
     let most = lines.map(|kind| kind.count).max().unwrap_or(0);
-    let is_leaders = |kind: &Kind| is_leader && kind.is_line && kind.is_apart_from_renewals;
+    let is_leaders = |kind: &Kind| is_leader && kind.is_line && kind.is_apart_from_renewals();
     let of_leader = kinds.values().filter(|kind| is_leaders(kind));
     work.slowest_gap = of_leader.filter_map(|kind| median(kind.gaps.clone())).max().unwrap_or(0);
     kinds.retain(|_, kind| {
-        let is_frequent =
-            kind.count * if kind.is_apart_from_renewals { RARE } else { RARE_WITH_RENEWALS } > most;
+        let is_frequent = kind.count
+            * if kind.is_apart_from_renewals() { RARE } else { RARE_WITH_RENEWALS }
+            > most;
         !kind.is_line || is_leaders(kind) || is_frequent
     });
 }
@@ -305,8 +310,13 @@ impl Kind {
         self.outside.is_none() && self.is_before_release && self.is_apart_from_waiters
     }
 
+    /// On a busy machine, a renewer's own line may come late now and then.
+    fn is_apart_from_renewals(&self) -> bool {
+        self.apart_from_renewals * RARE > self.under_lease
+    }
+
     fn is_renewers(&self, name: &str) -> bool {
-        !self.is_apart_from_renewals && is_about_lease(name)
+        !self.is_apart_from_renewals() && is_about_lease(name)
     }
 
     fn may_be_work(&self, name: &str) -> bool {
@@ -366,8 +376,9 @@ fn count<'t>(
             || last_of_key[lease.key.as_str()] > index && has_between(&denials, lease.from, *at);
         kind.is_before_release |= *at < end(lease) - OUTPUT_LAG;
         kind.is_apart_from_waiters |= !has_waiter;
-        kind.is_apart_from_renewals |=
-            !has_between(&renewals, at - NEAR_RENEWAL, at + NEAR_RENEWAL);
+        kind.under_lease += 1;
+        kind.apart_from_renewals +=
+            usize::from(!has_between(&renewals, at - NEAR_RENEWAL, at + NEAR_RENEWAL));
         let (count, last, counted) = in_lease.entry((step.kind, index)).or_insert((0, *at, *at));
         kind.gaps.extend((*count > 0).then_some(at - *last));
         // A service prints its banner under the lock too, but all at once.
@@ -380,5 +391,55 @@ fn count<'t>(
     }
     for name in BTreeSet::from_iter(in_lease.into_keys().map(|(name, _)| name)) {
         kinds.entry(name).or_default().runs += 1;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::inference::learn;
+    use crate::log::{MS, Request, SECOND, Stored};
+
+    /// The work of a job that renews 20 times, and prints `line` after each renewal with this lag.
+    fn work(line: &str, lag: impl Fn(Micros) -> Micros) -> Work {
+        let request = |at, signature: &str, before: Option<Micros>, after: Option<Micros>| {
+            let stored = |set_at| Stored {
+                tokens: vec![1],
+                content: 1,
+                expires: set_at + SECOND,
+                is_deadline: false,
+            };
+            let request = Request {
+                key: "lock".to_owned(),
+                signature: signature.to_owned(),
+                is_conditional: true,
+                is_write: true,
+                token: Some(1),
+                before: before.map(stored),
+                after: after.map(stored),
+                dump: vec![1],
+                ..Request::default()
+            };
+            (at, Event::Request(Box::new(request)))
+        };
+        let period = 200 * MS;
+        let mut events = vec![request(0, "SET NX", None, Some(0))];
+        for number in 1..=20 {
+            let at = number * period;
+            events.push(request(at, "script renew", Some(at - period), Some(at)));
+            events.push((at + lag(number), Event::Line(line.to_owned())));
+        }
+        events.push(request(21 * period, "script release", Some(20 * period), None));
+        let log = Log { until: 22 * period, end: End::Exited(Some(0)), ..Log::of(events) };
+        learn(&[log.clone(), log], Hints { servers: 1, ..Hints::default() }, &BTreeSet::new()).work
+    }
+
+    #[test]
+    fn one_late_line_does_not_set_its_kind_apart_from_the_renewals() {
+        let one_is_late = |number| if number == 7 { 2 * NEAR_RENEWAL } else { MS };
+        let apart = work("billing", |_| 100 * MS);
+        assert!(!apart.follows_renewals && apart.lines.len() == 1, "{apart:?}");
+        assert!(work("billing", one_is_late).follows_renewals);
+        assert!(work("lock renewed", one_is_late).lines.is_empty());
     }
 }
