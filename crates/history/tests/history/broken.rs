@@ -126,6 +126,15 @@ fn the_winner_of_a_key_may_write_it_again() {
 }
 
 #[test]
+fn a_plain_set_wins_no_key() {
+    // Two tasks share a connection, and both have found the key free.
+    let both = "100 a EXISTS k; 101 a EXISTS k; 102 a SET k token-of-a PX 1000; \
+                103 a SET k token-of-b PX 1000; 150 b unlock";
+    let causes = Vec::from_iter(named(both).findings.iter().map(|finding| finding.cause));
+    assert_eq!(causes, [Overwritten]);
+}
+
+#[test]
 fn a_lock_without_nx_needs_no_rival_to_be_found() {
     let job = |start: u64, client| {
         format!("{start} {client} SET k $ PX 1000; {} {client} unlock", start + 50)
