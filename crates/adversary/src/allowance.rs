@@ -23,6 +23,11 @@ impl Allowance {
     }
 }
 
+/// The hazards that the user accepts at this lock in particular.
+pub(crate) fn allowed_at(allowed: &[Allowance], lock: &Lock) -> Vec<Hazard> {
+    allowed.iter().filter(|it| it.names(lock)).map(|it| it.hazard).collect()
+}
+
 /// Whether the user accepts an outcome: its hazard at every lock, or at the locks that it is about.
 pub(crate) fn is_allowed(
     allowed: &[Allowance],

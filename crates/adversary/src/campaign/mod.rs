@@ -265,7 +265,7 @@ impl<'a, P: Player> Campaign<'a, P> {
             }
         });
         for (scenario, tally) in scenarios.iter().zip(&mut tallies) {
-            self.acquit_latecomer(profile, scenario.lock, tally);
+            self.rule_out_failure_without_waiting(profile, scenario.lock, tally);
         }
         self.confirm_the_rest(profile, &undisturbed, &scenarios, &mut tallies);
         let outcomes = scenarios.iter().zip(&tallies).map(|(scenario, tally)| {

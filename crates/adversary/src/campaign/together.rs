@@ -20,7 +20,12 @@ pub(super) fn plan(choice: Choice, steps: &[Step]) -> Plan {
 
 impl<P: Player> Campaign<'_, P> {
     /// A copy that also fails when it starts after another has ended does not fail because it has waited.
-    pub(super) fn acquit_latecomer(&self, profile: &Profile, lock: usize, tally: &mut Tally) {
+    pub(super) fn rule_out_failure_without_waiting(
+        &self,
+        profile: &Profile,
+        lock: usize,
+        tally: &mut Tally,
+    ) {
         if tally.seen.contains_key(&Hazard::FailsAfterWaiting) {
             let serial = Plan::scheduled(Schedule::new(Admission::Serial, 0));
             if !have_all_succeeded(&self.runner.run(Some(&Play::new(profile, lock, serial)))) {

@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use leasehold_history::Cause;
-use wildmatch::WildMatch;
 
 use super::Campaign;
 use super::runner::Player;
 use super::tally::Tally;
+use crate::allowance::allowed_at;
+use crate::inference::locks::matches_any;
 use crate::inference::template::mask;
 use crate::log::{
     Effect, Event, Events, Hint, Log, Logged, Micros, NEVER, Operation, Request, Stored,
@@ -21,8 +22,9 @@ use crate::{Hazard, Role};
 impl<P: Player> Campaign<'_, P> {
     /// Call this after all faults, since it adds a lock to the profile that none can hit.
     pub(super) fn add_unconditional_lock(&self, logs: &[Log], results: &mut Results) {
-        let found = || logs.iter().filter_map(|log| Some((log, self.unconditional_lock(log)?)));
-        let Some((_, first)) = found().next() else { return };
+        let found = logs.iter().filter_map(|log| Some((log, self.unconditional_lock(log)?)));
+        let found = Vec::from_iter(found);
+        let Some((_, first)) = found.first() else { return };
         let mut lock = Lock {
             pattern: mask(&first.key, '*'),
             example: first.key.clone(),
@@ -30,13 +32,12 @@ impl<P: Player> Campaign<'_, P> {
             is_chosen: true,
             ..Lock::default()
         };
-        let allowed = self.options.allowed.iter().filter(|allowance| allowance.names(&lock));
-        lock.allowed = allowed.map(|allowance| allowance.hazard).collect();
+        lock.allowed = allowed_at(&self.options.allowed, &lock);
         let mut play = Play::undisturbed(&results.profile);
         play.lock = play.profile.locks.len();
         play.profile.locks.push(lock.clone());
         let mut tally = Tally::default();
-        for (log, logged) in found() {
+        for (log, logged) in found {
             let log = with_lock(log, &logged.key, play.lock);
             tally.add(&play.plan, without_lease(&play, &log, &logged));
         }
@@ -51,7 +52,7 @@ impl<P: Player> Campaign<'_, P> {
 
     fn unconditional_lock(&self, log: &Log) -> Option<Logged> {
         let keys = &self.options.keys;
-        let is_named = |key: &str| keys.iter().any(|pattern| WildMatch::new(pattern).matches(key));
+        let is_named = matches_any(keys);
         let is_unchecked = |key: &str| {
             let mut requests = log.requests().filter(|(_, request)| request.key == key);
             requests.next().is_some_and(|(_, first)| first.is_write && !first.is_conditional)

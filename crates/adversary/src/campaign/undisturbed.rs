@@ -9,6 +9,7 @@ use super::scenarios::provocations;
 use super::tally::ROUNDS;
 use super::{Campaign, Task};
 use crate::analysis::activity::Activity;
+use crate::inference::locks::matches_any;
 use crate::inference::service::time_to_watch;
 use crate::inference::test_runner::hidden_output;
 use crate::inference::{Hints, add_renewals, background, learn, with_roles};
@@ -118,11 +119,9 @@ impl<P: Player> Campaign<'_, P> {
     }
 
     fn writes_named_key(&self, logs: &[Log]) -> bool {
-        let writes =
-            || logs.iter().flat_map(Events::requests).filter(|(_, request)| request.is_write);
-        let mut patterns =
-            self.options.keys.iter().map(|pattern| wildmatch::WildMatch::new(pattern));
-        patterns.any(|pattern| writes().any(|(_, request)| pattern.matches(&request.key)))
+        let is_named = matches_any(&self.options.keys);
+        let mut requests = logs.iter().flat_map(Events::requests);
+        requests.any(|(_, request)| request.is_write && is_named(&request.key))
     }
 
     fn watch(&self) -> Log {

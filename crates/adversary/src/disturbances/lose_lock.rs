@@ -2,10 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use wildmatch::WildMatch;
-
 use super::{Behaviour, Disturbance, Obstacle, Words};
 use crate::inference::baseline::calls;
+use crate::inference::locks::matches_any;
 use crate::log::{Key, Operation};
 use crate::schedule::Target;
 use crate::scheduler::RunState;
@@ -52,7 +51,7 @@ impl Behaviour for LoseLock {
 
 /// The known locks among the named keys. If there are none, a named key has a form whose leases are unknown.
 fn keys_to_lose(patterns: &[String], run: &RunState) -> BTreeSet<Key> {
-    let is_named = |key: &&Key| patterns.iter().any(|pattern| WildMatch::new(pattern).matches(key));
+    let is_named = matches_any(patterns);
     let leased = run.leases().map(|lease| &lease.key);
     let locks: BTreeSet<Key> =
         leased.filter(|key| patterns.is_empty() || is_named(key)).cloned().collect();
@@ -61,5 +60,5 @@ fn keys_to_lose(patterns: &[String], run: &RunState) -> BTreeSet<Key> {
     }
     let uses = calls(&run.log.entries).flat_map(|call| &call.uses);
     let written = uses.filter(|used| used.operation != Operation::Read);
-    written.map(|used| &used.key).filter(is_named).cloned().collect()
+    written.map(|used| &used.key).filter(|key| is_named(key)).cloned().collect()
 }

@@ -23,6 +23,12 @@ struct Group<'a> {
     is_chosen: bool,
 }
 
+/// Tells whether a key matches one of these patterns, such as those of `--key`.
+pub(crate) fn matches_any(patterns: &[String]) -> impl Fn(&str) -> bool {
+    let patterns = Vec::from_iter(patterns.iter().map(|pattern| WildMatch::new(pattern)));
+    move |key| patterns.iter().any(|pattern| pattern.matches(key))
+}
+
 /// The keys that may be locks; first those that the user has chosen.
 pub(super) fn find(logs: &[Log], chosen: &[String]) -> Vec<Lock> {
     let filters: Vec<WildMatch> = chosen.iter().map(|pattern| WildMatch::new(pattern)).collect();

@@ -3,7 +3,7 @@
 pub(crate) mod baseline;
 mod early_reads;
 pub(crate) mod exclusion;
-mod locks;
+pub(crate) mod locks;
 pub(crate) mod opaque;
 mod samples;
 pub(crate) mod service;
@@ -16,6 +16,7 @@ mod work;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::allowance::allowed_at;
 use crate::analysis::activity::Activity;
 use crate::analysis::ledger::{Lease, Ledger};
 use crate::inference::template::digest;
@@ -56,8 +57,7 @@ pub(crate) fn learn(logs: &[Log], hints: Hints<'_>, background: &BTreeSet<String
         if hints.locks.is_some() {
             lock.source = lock.source.max(Source::Observed);
         }
-        let allowed = hints.allowed.iter().filter(|allowance| allowance.names(lock));
-        lock.allowed = allowed.map(|allowance| allowance.hazard).collect();
+        lock.allowed = allowed_at(hints.allowed, lock);
     }
     let left_out = |is_confirmed: bool| {
         let meant =

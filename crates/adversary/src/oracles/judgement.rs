@@ -72,7 +72,7 @@ pub(crate) fn are_aims_answered(run: &Run<'_>) -> bool {
 }
 
 impl Judgement {
-    /// Without asking the oracles.
+    /// The judgement of a run with this one violation. No oracle looks at the run.
     pub(super) fn only(run: &Run<'_>, violation: Violation) -> Judgement {
         let mut judgement = Judgement::default();
         judgement.consider(run, violation);

@@ -17,11 +17,11 @@ impl Connections {
     }
 
     #[inline]
-    pub(crate) fn hear(&mut self, client: Client) {
+    pub(crate) fn note_command(&mut self, client: Client) {
         if !self.0.is_empty()
-            && let Some(is_heard) = self.0.get_mut(&client)
+            && let Some(has_sent) = self.0.get_mut(&client)
         {
-            *is_heard = true;
+            *has_sent = true;
         }
     }
 

@@ -7,7 +7,7 @@ use crate::report::{Mark, Meaning};
 /// At least so many are remembered.
 const MAX_KEYS: usize = 4_096;
 
-/// A write.
+/// The latest write to a key that is not known as a lock.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Data {
     pub(super) mark: Mark,

@@ -120,7 +120,7 @@ impl History {
             }
         }
         if concerns_lock {
-            self.nodes[node].silences.acquit_last();
+            self.nodes[node].silences.note_last_is_on_lock();
         }
         self.retire_old_leases();
         concerns_lock

@@ -19,7 +19,7 @@ use crate::report::{Mark, Meaning, SecondHolder, Spread};
 pub(crate) struct Lease {
     pub(crate) key: KeyId,
     pub(crate) token: Token,
-    /// That of its attempt, if its client has replaced it.
+    /// The token that its attempt has stored, if its client has since written another.
     pub(crate) first_token: Option<Box<Token>>,
     pub(crate) acquired_by: Option<ScriptId>,
     pub(crate) copies: SmallVec<[NodeLease; 1]>,

@@ -99,8 +99,8 @@ fn remember<T>(events: &mut VecDeque<T>, event: T) {
 impl Node {
     /// A client has sent the command with this name.
     pub(crate) fn request(&mut self, mark: Mark, client: Client, name: &[u8]) {
-        self.silences.hear(mark, client, name);
-        self.connections.hear(client);
+        self.silences.note_command(mark, client, name);
+        self.connections.note_command(client);
         let at = mark.at;
         let NodeStats { first, last, requests, .. } = self.stats;
         if requests == 0 && !self.has_notes {

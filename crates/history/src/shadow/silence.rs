@@ -89,7 +89,7 @@ pub(crate) struct Silences {
 impl Silences {
     /// A client has sent the command with this name.
     #[inline]
-    pub(super) fn hear(&mut self, mark: Mark, client: Client, name: &[u8]) {
+    pub(super) fn note_command(&mut self, mark: Mark, client: Client, name: &[u8]) {
         let (before, was_unbroken) =
             (self.last.mark.at, std::mem::replace(&mut self.is_unbroken, true));
         if mark.at - before > MIN_STALL && was_unbroken {
@@ -129,7 +129,7 @@ impl Silences {
 
     /// The latest command concerns a lock. Waiters send those again and again, with pauses in between.
     #[inline]
-    pub(super) fn acquit_last(&mut self) {
+    pub(super) fn note_last_is_on_lock(&mut self) {
         self.last.is_on_lock = true;
         if self.last.mark.at < self.burst_until
             && let Some(silence) = self.all.back_mut().filter(|it| it.after.mark == self.last.mark)
