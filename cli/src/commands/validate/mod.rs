@@ -10,7 +10,6 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use leasehold_model::description::describe_clients;
 use leasehold_rig::Program;
 use leasehold_rig::replay::{Replayer, ServerReplay, breaks_a_script};
 use leasehold_world::{Named, Property, Trace, counted, failure_of};
@@ -20,7 +19,7 @@ use crate::duration::positive_duration;
 use crate::exit::{ExitStatus, Failure, print_line};
 use crate::help::RESEARCH;
 use crate::output::{check_folder, write};
-use crate::playback::timeline::{time, time_unit};
+use crate::playback::timeline::{settings, time, time_unit};
 use crate::progress::stop_on_signal;
 use crate::report::{Level, Report};
 use crate::servers::connection::ConnectionArgs;
@@ -237,17 +236,8 @@ fn reproduces(trace: &Trace) -> String {
 
 fn add_replay<T: Serialize>(report: &mut Report<T>, replayed: &Replayed) {
     let Replayed { file, replay, trace, .. } = replayed;
-    let settings = trace.scope.settings();
     report.heading(1, Path::display(file).to_string());
-    report.text(format!(
-        "{} with {} over {}: {}, {}, on {}",
-        describe_clients(&trace.scope),
-        settings.extend,
-        settings.transport,
-        counted(settings.nodes, "node"),
-        counted(settings.roles.len(), "client"),
-        replay.server,
-    ));
+    report.text(format!("{}; on {}", settings(trace), replay.server));
     let header = ["step", time_unit(trace), "what happens", "reply", "stored"];
     let notes = leasehold_sim::notes(trace).unwrap_or_default();
     let rows = replay.steps.iter().enumerate().map(|(index, step)| {
