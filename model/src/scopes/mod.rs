@@ -167,7 +167,7 @@ impl Group {
             Group::Fencing => "A later holder gets a greater fencing token",
             Group::HandOver => "A lease is handed over, and its ticket is used at any time",
             Group::Pairs => "Every pair of faults, with any number of clients",
-            Group::Combined => "Six faults at once, with any number of clients",
+            Group::Combined => "Five faults at once, with any number of clients",
             Group::Sizes => "More nodes and more clients",
             Group::File => "Settings from a file",
         }
