@@ -233,3 +233,29 @@ fn the_command_at_each_silence_of_the_server_is_named() {
         );
     }
 }
+
+#[test]
+fn a_read_after_a_denial_is_no_question_of_the_holder() {
+    // A sender locks, and a worker unlocks. The sender reads the key after each of its denied attempts.
+    let steps = |attempt: &str| {
+        format!(
+            "0 p:1 SET lock:k first-token-1 NX PX 2000; 100 p:1 GET lock:k; 101 p:2 DEL lock:k; \
+             200 p:1 SET lock:k first-token-2 NX PX 2000; {attempt}501 p:2 DEL lock:k; 502 p:1 GET lock:k"
+        )
+    };
+    assert_eq!(found(&report(&steps("500 p:1 SET lock:k other-token-3 NX PX 2000; "))), []);
+    assert_eq!(found(&report(&steps(""))), [(DeletedByThirdParty, 1, 0)]);
+}
+
+#[test]
+fn nil_from_a_script_without_its_text_is_only_a_denial_at_a_lock() {
+    let unexplained = |key: &str, keys: &[&str]| {
+        let call = |client, id| format!("{client} EVALSHA q 1 {key} {id} 604800000 => nil");
+        let (first, second) = (call("a", "4f9a7c21e8b3d605"), call("b", "77c1e0b95d2a4f38"));
+        let steps = format!("100 {first}; 101 {second}; 110 {second}; 2000 {second}");
+        let keys = keys.iter().map(|key| (*key).to_owned()).collect();
+        read(&[log(&steps)], Options { keys, ..Options::default() }).unexplained.len()
+    };
+    assert_eq!(unexplained("queue", &[]), 0);
+    assert_eq!((unexplained("queue", &["queue"]), unexplained("queue:lock", &[])), (1, 1));
+}
