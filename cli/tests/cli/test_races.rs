@@ -157,7 +157,7 @@ fn a_write_after_the_release_is_shown_side_by_side_and_replayed_until_it_is_fixe
 
     let replay = ["--replay", "counterexamples/verify_failed.toml"];
     project.verify(&replay, faulty).says(1, "FAILED");
-    project.verify(&replay, CORRECT).says(0, "Passed");
+    assert_eq!(project.verify(&replay, CORRECT).says(0, "Passed").json["schedules"]["played"], 2);
     // The plan's script is gone, and the race is not.
     project.verify(&replay, "lock; load; r del lock:job; store").says(1, "FAILED");
     let both = [&replay[..], &["--once", "sent"]].concat();

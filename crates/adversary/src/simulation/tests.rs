@@ -301,7 +301,8 @@ fn a_service_gets_sigterm_after_its_job() {
 fn a_plan_is_replayed_until_the_race_is_fixed() {
     let plan = || Program::new(LATE_WRITE).test("late_write").plan();
     Program::new(LATE_WRITE).replaying(plan()).test("replayed").is(Verdict::Found, "");
-    Program::new(CORRECT).replaying(plan()).test("replayed_fix").is(Verdict::Clean, "");
+    let fixed = Program::new(CORRECT).replaying(plan()).test("replayed_fix");
+    assert_eq!(fixed.is(Verdict::Clean, "").results.coverage.as_ref().unwrap().played, 2);
     // The plan's message is gone, and the race is not.
     let other_key = "key lock:new, lock, load, unlock, store";
     Program::new(other_key).replaying(plan()).test("replayed_wrong_fix").is(Verdict::Found, "");

@@ -108,17 +108,13 @@ impl Place<'_> {
             && lease.successor.is_some()
             && self.key.slots[self.slot].checked_at > 0
             && lease.token.reveal() == b"1";
-        // If the lease has only just denied this client, that asks who has the lock, and the release came between.
-        let asks_for_holder = self.follows_denial(Some(client))
-            && copy.blocked.as_ref().is_some_and(|blocked| {
-                let last_try = self.key.slots[self.slot].last_try;
-                blocked.own == 0 && last_try.is_some_and(|last| last.at == blocked.last.at)
-            });
+        if !copy.is_stored() && self.has_just_denied(copy, client) {
+            // The client wants to know who has denied it. It is no holder that finds its lease gone.
+            return;
+        }
         if copy.is_stored() {
             self.copy(id).unknown_outcomes += u32::from(is_compared && reply.is_none());
             self.read_elsewhere(client);
-        } else if asks_for_holder {
-            // It shows no loss.
         } else if (lease.has_unique_token() || counts_down)
             && !lease.is_released()
             && self.is_taken_away(copy)
@@ -128,6 +124,15 @@ impl Place<'_> {
         } else {
             self.read_elsewhere(client);
         }
+    }
+
+    /// Whether this lease has denied the latest attempt, which this client has just made with another token.
+    fn has_just_denied(&self, copy: &NodeLease, client: Client) -> bool {
+        let last_try = self.key.slots[self.slot].last_try;
+        self.follows_denial(Some(client))
+            && copy.blocked.as_ref().is_some_and(|blocked| {
+                blocked.own == 0 && last_try.is_some_and(|last| last.at == blocked.last.at)
+            })
     }
 
     /// With a pool, the question of an expired lease comes from any connection. The judge counts them.
