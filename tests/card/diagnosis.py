@@ -60,6 +60,8 @@ class Diagnosis:
     # About keys that may be locks.
     possible_findings: list[Finding]
     unexplained_keys: list[str]
+    # Those for which it asks for the texts of scripts.
+    keys_without_scripts: list[str]
     # Whether it says that a failure may be missing from its findings.
     has_caveat: bool
 
@@ -160,6 +162,9 @@ def diagnose(program: Path, run: Path, form: str) -> Diagnosis:
         findings=list(map(finding_of, report["findings"])),
         possible_findings=list(map(finding_of, report.get("possible_findings", []))),
         unexplained_keys=list(map(key_of, report.get("unexplained", []))),
+        keys_without_scripts=[
+            key_of(key) for key in report.get("keys", []) if key["blind_spot"] == "unknown_scripts"
+        ],
         has_caveat=not kinds.isdisjoint(["no_trace", "unexplained"]),
     )
 

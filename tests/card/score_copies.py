@@ -66,7 +66,16 @@ class Case:
         return self.subject.is_service and not self.diagnosis.plan and not self.overlap
 
     def has_false_alarm(self) -> bool:
-        keys = [finding.key for finding in self.alarms()] + self.diagnosis.unexplained_keys
+        return self.is_false_alarm_with(self.diagnosis.unexplained_keys)
+
+    def has_avoidable_false_alarm(self) -> bool:
+        """Without its text, the nil of a queue's script looks like the denial of a stuck lock."""
+        unknown = self.diagnosis.keys_without_scripts
+        unexplained = [key for key in self.diagnosis.unexplained_keys if key not in unknown]
+        return self.is_false_alarm_with(unexplained)
+
+    def is_false_alarm_with(self, unexplained_keys: list[str]) -> bool:
+        keys = [finding.key for finding in self.alarms()] + unexplained_keys
         names_no_lock = not all(map(self.subject.is_lock, keys))
         return self.is_healthy() and (self.diagnosis.has_error() or names_no_lock)
 
@@ -87,7 +96,8 @@ class Case:
     def misses(self) -> list[str]:
         """Those in capitals count against a target."""
         labels = [f"SEEN BUT WRONG {finding.cause}" for finding in self.wrongly_seen()]
-        labels += ["FALSE ALARM"] * self.has_false_alarm()
+        if self.has_false_alarm():
+            labels.append("FALSE ALARM" if self.has_avoidable_false_alarm() else "false alarm")
         if self.overlap and not self.is_reported():
             why = self.overlap["kind"] if self.came_back() else "never came back"
             labels.append("NOT REPORTED" if self.came_back("lost") else f"not reported ({why})")
@@ -176,6 +186,6 @@ def missed_targets(cases: list[Case]) -> list[str]:
             problems.append(f"{form}: {share_of(lost)} overlaps are reported, not {TARGET} %")
         if wrong := sum(len(case.wrongly_seen()) for case in column):
             problems.append(f"{form}: {wrong} of the findings that are marked as seen are wrong")
-        if alarms := sum(map(Case.has_false_alarm, column)):
+        if alarms := sum(map(Case.has_avoidable_false_alarm, column)):
             problems.append(f"{form}: {alarms} healthy logs get a false alarm")
     return [f"real copies, {problem}" for problem in problems]

@@ -6,7 +6,6 @@ use super::Judge;
 use super::blocked::MIN_STUCK;
 use crate::cause::Cause;
 use crate::classify::roles::Role;
-use crate::names::says_lock;
 use crate::report::{BlindSpot, LeaseEnd, Mark, Meaning, Reason};
 use crate::shadow::state::{CLEAN_UP_WITHIN, NodeLease, Trust};
 
@@ -102,20 +101,11 @@ impl Judge<'_> {
         let is_open = match self.end().0 {
             LeaseEnd::Expired => true,
             LeaseEnd::Held => {
-                copy.trust == Trust::Guessed
-                    && denied_until - copy.first.at > MIN_STUCK
-                    && self.are_denials_known()
+                copy.trust == Trust::Guessed && denied_until - copy.first.at > MIN_STUCK
             }
             LeaseEnd::Released | LeaseEnd::Removed => false,
         };
         (is_open || copy.may_be_waiter()).then_some(copy.first)
-    }
-
-    /// A queue's script answers nil too. Without the script's text, that is a denial only if the key is named as a lock.
-    fn are_denials_known(&self) -> bool {
-        let key = self.key;
-        let has_only_replies = key.log.has_replies && key.log.has_unknown_scripts;
-        !has_only_replies || key.signs.is_chosen || says_lock(&key.name)
     }
 
     /// Attempts have been denied for a while, and the whole log shows no holder.
@@ -126,9 +116,7 @@ impl Judge<'_> {
         let is_unseen =
             !self.key.has_had_holder && self.key.signs.grants == 0 && !self.key.has_held_neighbour;
         let is_old = meaning == Meaning::Denied && copy.first.at - since.at > MIN_STUCK;
-        (is_unseen
-            && self.are_denials_known()
-            && (is_old || occupant.is_from_start && occupant.released_at < copy.first.at))
+        (is_unseen && (is_old || occupant.is_from_start && occupant.released_at < copy.first.at))
             .then_some(copy.first)
     }
 

@@ -248,14 +248,12 @@ fn a_read_after_a_denial_is_no_question_of_the_holder() {
 }
 
 #[test]
-fn nil_from_a_script_without_its_text_is_only_a_denial_at_a_lock() {
-    let unexplained = |key: &str, keys: &[&str]| {
+fn nil_from_a_script_without_its_text_may_be_a_denial_whatever_the_key_is_called() {
+    for key in ["orders:42", "orders:42:lock"] {
         let call = |client, id| format!("{client} EVALSHA q 1 {key} {id} 604800000 => nil");
         let (first, second) = (call("a", "4f9a7c21e8b3d605"), call("b", "77c1e0b95d2a4f38"));
         let steps = format!("100 {first}; 101 {second}; 110 {second}; 2000 {second}");
-        let keys = keys.iter().map(|key| (*key).to_owned()).collect();
-        read(&[log(&steps)], Options { keys, ..Options::default() }).unexplained.len()
-    };
-    assert_eq!(unexplained("queue", &[]), 0);
-    assert_eq!((unexplained("queue", &["queue"]), unexplained("queue:lock", &[])), (1, 1));
+        let report = read(&[log(&steps)], Options::default());
+        assert_eq!(report.unexplained.len(), 1, "{key}");
+    }
 }
