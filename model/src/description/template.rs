@@ -56,7 +56,7 @@ ttl = "8s"
 
 {lifecycle}
 [timeouts]
-# command = "{timeout}"    # how long a call waits for a reply, with all resends
+# command = "{timeout}"    # the default for how long a call waits for a reply, with all resends
 
 [clocks]
 # drift = "200ppm"    # how much too fast or too slow each clock can run
