@@ -190,10 +190,5 @@ pub(crate) fn scope_text(searches: &[Searched]) -> String {
             if *truncated { ", TRUNCATED" } else { "" }
         )
     });
-    let stalls = searches.iter().any(|it| it.settings.faults.stalls > 0);
-    format!(
-        "Searched: {}. Any message may be late or lost{}.",
-        texts.collect::<Vec<_>>().join("; "),
-        if stalls { ", and the renewer may stall" } else { "" }
-    )
+    format!("Searched: {}. {}", texts.collect::<Vec<_>>().join("; "), verdict::faults(searches))
 }

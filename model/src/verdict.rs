@@ -442,6 +442,26 @@ pub fn summary(description: &Description) -> String {
     )
 }
 
+/// What could go wrong in these searches, and the faults that none of them had.
+pub fn faults(searches: &[Searched]) -> String {
+    let any = |count: fn(&Settings) -> u8| searches.iter().any(|it| count(&it.settings) > 0);
+    let stalls = if any(|it| it.faults.stalls) { ", and the renewer may stall" } else { "" };
+    let text = format!("Any message may be late or lost{stalls}.");
+    let unchecked: Vec<&str> = [
+        (Fault::Pause, any(|it| it.faults.pauses)),
+        (Fault::Crash, any(|it| it.faults.crashes_keeping)),
+        (Fault::Amnesia, any(|it| it.faults.crashes_losing)),
+        (Fault::Failover, any(|it| it.faults.failovers)),
+    ]
+    .into_iter()
+    .filter_map(|(fault, is_checked)| (!is_checked).then_some(fault.name()))
+    .collect();
+    if unchecked.is_empty() {
+        return text;
+    }
+    format!("{text} Faults not checked: {}.", unchecked.join(", "))
+}
+
 /// What a verdict on this lock takes for granted.
 pub fn premises(description: &Description) -> String {
     let preset = description.library.preset();

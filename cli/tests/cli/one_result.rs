@@ -27,6 +27,18 @@ fn a_failure_ends_with_a_fix_for_each_error_and_leaves_the_method_to_verbose() {
 }
 
 #[test]
+fn a_pass_names_the_faults_that_were_not_checked() {
+    let said = |faults: &str| {
+        let lock = format!("library = 'leasehold'\nnodes = 1\nttl = '8s'\nfaults = [{faults}]\n");
+        let output = Folder::with("lock.toml", &lock).run("check lock.toml", 0);
+        output.split_whitespace().collect::<Vec<_>>().join(" ")
+    };
+    let (without, with) = (said(""), said("'pause', 'crash'"));
+    assert!(without.contains("Faults not checked: pause, crash, amnesia, failover."), "{without}");
+    assert!(with.contains("Faults not checked: amnesia, failover."), "{with}");
+}
+
+#[test]
 fn the_page_and_the_picture_of_a_seed_have_the_steps_of_the_terminal() {
     let folder = Folder::with("lock.toml", RACY);
     let seed = &folder.json("sim lock.toml", 1)["findings"][0]["seed"];

@@ -16,7 +16,8 @@ pub(crate) fn check(description: &Description, max_states: usize) -> Result<Outc
     verdict::ensure_checkable(description).map_err(Error::invalid)?;
     let found = verdict::check(description, &BreadthFirst { description, max_states })?;
     let ticks = verdict::ticks(&description.mapping());
-    Ok(Outcome::new(&found, description, format!("Any message may be late or lost. {ticks}")))
+    let faults = verdict::faults(&found.searches);
+    Ok(Outcome::new(&found, description, format!("{faults} {ticks}")))
 }
 
 struct BreadthFirst<'a> {
