@@ -8,7 +8,8 @@ use super::ledger::Lease;
 use crate::Role;
 use crate::inference::template::{is_clock, words};
 use crate::inference::thresholds::{
-    BATCHED_GAP, BREAK_IN_WORK, GAP_SPREAD, OUTPUT_LAG, SHORTEST_OVERLAP, SLOWEST_OVERLAP, STEPS,
+    BATCHED_GAP, BEAT, BREAK_IN_WORK, GAP_SPREAD, OUTPUT_LAG, SHORTEST_OVERLAP, SLOWEST_OVERLAP,
+    STEPS,
 };
 use crate::log::{Entry, Event, Key, Micros};
 use crate::play::Play;
@@ -78,11 +79,16 @@ impl<'a> Overlaps<'a> {
 fn overlap<'a>(work: &Work, one: &Stretch<'a>, other: &Stretch<'a>) -> Option<Overlap<'a>> {
     let from = one.steps.first()?.0.max(other.steps.first()?.0);
     let until = one.steps.last()?.0.min(other.steps.last()?.0);
-    let counts = [one, other].map(|stretch| {
-        beats(stretch.steps.iter().map(|(at, _)| *at).filter(|at| (from..=until).contains(at)))
-            .len()
-    });
-    let (least, most) = (counts[0].min(counts[1]), counts[0].max(counts[1]));
+    let counts = |margin: Micros| {
+        [one, other].map(|stretch| {
+            let times = stretch.steps.iter().map(|(at, _)| *at);
+            beats(times.filter(|at| (from - margin..=until + margin).contains(at))).len()
+        })
+    };
+    // A pause ends at a step of the other copy, so from then on both step at the same moments. Chance must not
+    // decide whether the steps of that copy at both ends count.
+    let (within, with_ends) = (counts(0), counts(BEAT));
+    let (least, most) = (with_ends[0].min(with_ends[1]), within[0].max(within[1]));
     // After a pause, a batch from before it and a last one at the exit are two beats without any work.
     let is_batched = work.gap < work.pace / GAP_SPREAD && work.gap < BATCHED_GAP;
     let needed = work.steps_to_notice() + usize::from(is_batched);

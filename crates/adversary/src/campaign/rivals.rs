@@ -3,10 +3,11 @@
 use super::Campaign;
 use super::runner::Player;
 use super::scenarios::Scenario;
-use super::tally::Tally;
+use super::tally::{ROUNDS, Tally};
 use crate::analysis::Run;
 use crate::inference::thresholds::{PACES_AT_WORK, STEPS};
 use crate::oracles::judgement::judge;
+use crate::oracles::void::Void;
 use crate::play::Play;
 use crate::profile::{Exclusion, Profile};
 use crate::verdict::{Finding, Outcome};
@@ -49,9 +50,12 @@ impl<P: Player> Campaign<'_, P> {
             step.fault = Fault::Amnesia;
         }
         let play = Play::new(profile, finding.lock, plan);
+        // A run that the machine has spoilt says nothing against the program.
+        let logs = (0..2 + ROUNDS).map(|_| self.runner.run(Some(&play)));
+        let mut logs = logs.filter(|log| judge(&play, log).void != Some(Void::Stalled));
         play.target().exclusion == Exclusion::Excluded
             && profile.shows_work_of(play.target())
-            && (0..2).all(|_| has_yielded(&Run::new(&play, &self.runner.run(Some(&play)))))
+            && (0..2).all(|_| logs.next().is_some_and(|log| has_yielded(&Run::new(&play, &log))))
     }
 }
 

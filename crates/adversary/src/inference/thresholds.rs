@@ -138,7 +138,7 @@ pub(crate) const BATCHED_GAP: Micros = MS;
 
 /// The machine may stall for this much of the TTL, within the next two limits.
 pub(crate) const TOLERATED_STALL: Percent = Percent(10);
-/// A stall up to this length never spoils a run.
+/// A stall up to this length costs no lease, and fires no timeout.
 pub(crate) const HARMLESS_STALL: Micros = 100 * MS;
 /// A longer stall always may.
 pub(crate) const HARMFUL_STALL: Micros = 400 * MS;

@@ -170,8 +170,13 @@ impl Log {
 
     /// Whether the machine has stalled for more than `limit` at some time between `from` and `until`.
     pub(crate) fn has_stalled(&self, limit: Micros, from: Micros, until: Micros) -> bool {
-        self.events().any(|(at, event)| {
-            matches!(event, Event::Stalled(time) if *time > limit && at >= from && at - time <= until)
+        self.stalls().any(|(at, time)| time > limit && at >= from && at - time <= until)
+    }
+
+    /// When each stall of the machine has ended, and how long it was.
+    pub(crate) fn stalls(&self) -> impl Iterator<Item = (Micros, Micros)> {
+        self.events().filter_map(|(at, event)| {
+            if let Event::Stalled(time) = event { Some((at, *time)) } else { None }
         })
     }
 

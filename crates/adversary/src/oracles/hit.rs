@@ -21,8 +21,11 @@ pub(super) fn missed_faults(run: &Run<'_>) -> Result<Option<Void>, Outcome> {
     if let Some(obstacle) = escaped_pause(log) {
         return Err(obstacle);
     }
+    if has_stall_delayed_pause(run) {
+        return Ok(Some(Void::Stalled));
+    }
     let Some(copy) = run.alone() else {
-        if have_stalls_upset_a_copy(run) {
+        if have_stalls_upset_a_copy(run) || may_stall_hide_overlap(run) {
             return Ok(Some(Void::Stalled));
         }
         let is_hit = (0..steps.len()).all(|index| log.fired(index).is_some())
@@ -42,15 +45,45 @@ pub(super) fn missed_faults(run: &Run<'_>) -> Result<Option<Void>, Outcome> {
     })
 }
 
+/// Whether the first copy has done another step while a stall kept its pause from beginning. That step is then
+/// missing after the pause, where it would have been late.
+fn has_stall_delayed_pause(run: &Run<'_>) -> bool {
+    let first = run.first();
+    let Some((due, ..)) = first.log.faults().find(|(_, fault, _)| *fault == Fault::Pause) else {
+        return false;
+    };
+    // Lines that were read together have almost the same time, so only their order tells.
+    let is_pause = |entry: &Entry| matches!(entry.event, Event::Fault { fault: Fault::Pause, .. });
+    let pause = run.log.entries.iter().position(is_pause).unwrap_or(0);
+    let until = first.resumption().unwrap_or(run.log.until);
+    let slipped = first.steps.iter().find(|step| step.entry > pause && step.at < until);
+    run.overlaps.first.is_none()
+        && slipped.is_some_and(|step| run.log.has_stalled(0, due - OUTPUT_LAG, step.at))
+}
+
+/// Whether the first copy has done enough late steps for an overlap, but during a stall. Their times are then those
+/// at which they were read, and do not show it.
+fn may_stall_hide_overlap(run: &Run<'_>) -> bool {
+    let first = run.first();
+    let Some(resumed) = first.resumption() else { return false };
+    let mut late = first.steps.iter().filter(|step| step.at >= resumed && step.lease.is_none());
+    let last = late.nth(run.profile.work.steps_to_notice() - 1);
+    run.overlaps.first.is_none()
+        && last.is_some_and(|step| {
+            run.log.has_stalled(
+                0,
+                resumed,
+                step.at.min(resumed + run.profile.work.time_to_notice()),
+            )
+        })
+}
+
 /// Whether a copy has failed, or printed something new, right after stalls that add up to more than is harmless. They
 /// may have fired its timeouts, and a copy that has stopped working shows no overlap. A denial explains that too.
 fn have_stalls_upset_a_copy(run: &Run<'_>) -> bool {
     let Run { log, profile, .. } = run;
     let since = run.first().admission().unwrap_or(0);
-    let stalls = log.events().filter_map(|(at, event)| {
-        if let Event::Stalled(time) = event { (at > since).then_some((at, *time)) } else { None }
-    });
-    let stalls = Vec::from_iter(stalls);
+    let stalls = Vec::from_iter(log.stalls().filter(|(at, _)| *at > since));
     let mut is_denied = vec![false; log.copy_count()];
     let is_upset = |Entry { at: now, copy, event }: &Entry| {
         is_denied[*copy] = event.request().map_or(is_denied[*copy], Request::is_denied);

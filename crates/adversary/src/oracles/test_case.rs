@@ -9,7 +9,8 @@
 //! | `expire`, `set`, `del`, `clear` | two renewals, a release and a clean-up that do not compare the token |
 //! | `work`, `print TEXT` | a step of work, and any other line |
 //! | `steal renew#1` | a fault, as in a plan |
-//! | `resume`, `stall`, `flush` | a pause ends, the machine has stalled, the program empties its server |
+//! | `resume`, `flush` | a pause ends, the program empties its server |
+//! | `stall`, `stall MS` | the machine has stalled for a second, or for this time |
 //! | `read KEY`, `write KEY`, `update KEY` | a call on data; `KEY.1` is a field of a hash |
 //! | `hold`, `hold long`, `unhold`, `hang_up`, `verify CODE` | in a schedule: its hold, a timeout, and the end of the run |
 //! | `exit CODE` | the end of the run; otherwise it is cut off after its last item |
@@ -219,7 +220,8 @@ impl Script {
                 Event::Exited(Some(0))
             }
             ("resume", _) => Event::Resumed,
-            ("stall", _) => Event::Stalled(SECOND),
+            ("stall", "") => Event::Stalled(SECOND),
+            ("stall", time) => Event::Stalled(micros(time)),
             ("flush", _) => Event::Flushed { node: 0, database: None },
             ("exit", code) => {
                 self.log.end = End::Exited(code.parse().ok());

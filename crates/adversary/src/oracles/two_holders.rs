@@ -257,6 +257,35 @@ mod tests {
         case.missed(&format!("{denied}, 500 stall, 510 print timed out"));
     }
 
+    /// The first copy is paused after a step, and goes on when the second has done two.
+    const PAUSE: &str = "0 acquire, 100 work, 100 pause work#1, 2200 b acquire, 2301 resume";
+
+    #[test]
+    fn copies_overlap_although_they_step_at_the_same_moments() {
+        let second = "2200..2400 b work, 2504..2904 b work";
+        Case::new(Hazard::WorksAfterPause)
+            .violated(&format!("{PAUSE}, {second}, 2302..2502 work"), "two copies worked at once");
+        Case::new(Hazard::WorksAfterPause).held(&format!("{PAUSE}, {second}, 2302..2402 work"));
+    }
+
+    #[test]
+    fn a_pause_that_a_stall_has_delayed_shows_nothing() {
+        let case = Case::new(Hazard::WorksAfterPause);
+        let rest = format!("{PAUSE}, 2200..2900 b work, 2302..2402 work");
+        case.missed(&format!("{rest}, 200 work, 200 stall 90"));
+        case.held(&format!("{rest}, 200 stall 90"));
+        case.held(&format!("{rest}, 101 work"));
+        case.missed("0 acquire, 100 work, 100 pause work#1, 200 work, 200 stall 90, 2200 resume");
+    }
+
+    #[test]
+    fn late_steps_that_were_read_together_after_a_stall_show_nothing() {
+        let case = Case::new(Hazard::WorksAfterPause);
+        let rest = format!("{PAUSE}, 2200..2900 b work, 2302 work, 2495 stall 90");
+        case.missed(&format!("{rest}, 2495 work, 2502 work"));
+        case.held(&rest);
+    }
+
     #[test]
     fn an_overlap_with_a_known_cause_has_the_name_of_that() {
         let log = "0 acquire, 100..900 work, 130 b acquire, 150..950 b work";
