@@ -344,6 +344,12 @@ fn count<'t>(
     let has_between = |times: &[Micros], from: Micros, until: Micros| {
         times.get(times.partition_point(|at| *at < from)).is_some_and(|at| *at <= until)
     };
+    // A line that is read when a stall ends may have been printed when it began.
+    let stalls = Vec::from_iter(log.stalls());
+    let stall_before = |read: Micros| {
+        let later = &stalls[stalls.partition_point(|(at, _)| *at < read - BEAT)..];
+        later.first().filter(|(at, _)| *at <= read + BEAT).map_or(0, |(_, time)| *time)
+    };
     let last_of_key: BTreeMap<&str, usize> =
         leases.iter().enumerate().map(|(index, lease)| (lease.key.as_str(), index)).collect();
     let is_service = log.end == End::Stopped;
@@ -377,8 +383,9 @@ fn count<'t>(
         kind.is_before_release |= *at < end(lease) - OUTPUT_LAG;
         kind.is_apart_from_waiters |= !has_waiter;
         kind.under_lease += 1;
+        let printed = at - stall_before(*at);
         kind.apart_from_renewals +=
-            usize::from(!has_between(&renewals, at - NEAR_RENEWAL, at + NEAR_RENEWAL));
+            usize::from(!has_between(&renewals, printed - NEAR_RENEWAL, at + NEAR_RENEWAL));
         let (count, last, counted) = in_lease.entry((step.kind, index)).or_insert((0, *at, *at));
         kind.gaps.extend((*count > 0).then_some(at - *last));
         // A service prints its banner under the lock too, but all at once.
@@ -402,6 +409,15 @@ mod tests {
 
     /// The work of a job that renews 20 times, and prints `line` after each renewal with this lag.
     fn work(line: &str, lag: impl Fn(Micros) -> Micros) -> Work {
+        work_with_stalls(line, lag, |_| None)
+    }
+
+    /// The same, if the machine has stalled for so long before a line is read.
+    fn work_with_stalls(
+        line: &str,
+        lag: impl Fn(Micros) -> Micros,
+        stall: impl Fn(Micros) -> Option<Micros>,
+    ) -> Work {
         let request = |at, signature: &str, before: Option<Micros>, after: Option<Micros>| {
             let stored = |set_at| Stored {
                 tokens: vec![1],
@@ -428,6 +444,7 @@ mod tests {
             let at = number * period;
             events.push(request(at, "script renew", Some(at - period), Some(at)));
             events.push((at + lag(number), Event::Line(line.to_owned())));
+            events.extend(stall(number).map(|time| (at + lag(number), Event::Stalled(time))));
         }
         events.push(request(21 * period, "script release", Some(20 * period), None));
         let log = Log { until: 22 * period, end: End::Exited(Some(0)), ..Log::of(events) };
@@ -441,5 +458,11 @@ mod tests {
         assert!(!apart.follows_renewals && apart.lines.len() == 1, "{apart:?}");
         assert!(work("billing", one_is_late).follows_renewals);
         assert!(work("lock renewed", one_is_late).lines.is_empty());
+    }
+
+    #[test]
+    fn lines_that_were_read_late_after_stalls_are_not_apart_from_the_renewals() {
+        assert!(work_with_stalls("billing", |_| 80 * MS, |_| Some(60 * MS)).follows_renewals);
+        assert!(!work_with_stalls("billing", |_| 150 * MS, |_| Some(60 * MS)).follows_renewals);
     }
 }
