@@ -444,18 +444,11 @@ pub fn summary(description: &Description) -> String {
 
 /// What could go wrong in these searches, and the faults that none of them had.
 pub fn faults(searches: &[Searched]) -> String {
-    let any = |count: fn(&Settings) -> u8| searches.iter().any(|it| count(&it.settings) > 0);
-    let stalls = if any(|it| it.faults.stalls) { ", and the renewer may stall" } else { "" };
+    let stalls = searches.iter().any(|it| it.settings.faults.stalls > 0);
+    let stalls = if stalls { ", and the renewer may stall" } else { "" };
     let text = format!("Any message may be late or lost{stalls}.");
-    let unchecked: Vec<&str> = [
-        (Fault::Pause, any(|it| it.faults.pauses)),
-        (Fault::Crash, any(|it| it.faults.crashes_keeping)),
-        (Fault::Amnesia, any(|it| it.faults.crashes_losing)),
-        (Fault::Failover, any(|it| it.faults.failovers)),
-    ]
-    .into_iter()
-    .filter_map(|(fault, is_checked)| (!is_checked).then_some(fault.name()))
-    .collect();
+    let is_unchecked = |fault: &Fault| !searches.iter().any(|it| fault.is_covered_by(&it.settings));
+    let unchecked = Vec::from_iter(Fault::ALL.into_iter().filter(is_unchecked).map(Fault::name));
     if unchecked.is_empty() {
         return text;
     }

@@ -36,6 +36,10 @@ fn a_pass_names_the_faults_that_were_not_checked() {
     let (without, with) = (said(""), said("'pause', 'crash'"));
     assert!(without.contains("Faults not checked: pause, crash, amnesia, failover."), "{without}");
     assert!(with.contains("Faults not checked: amnesia, failover."), "{with}");
+
+    let plain = Folder::with("plain.json", r#"{"ttl": 4}"#).run("check plain.json", 0);
+    let plain = plain.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(plain.contains("Faults not checked: pause, reset, resend, crash,"), "{plain}");
 }
 
 #[test]

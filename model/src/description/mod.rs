@@ -79,6 +79,19 @@ impl Fault {
             }
         }
     }
+
+    /// Whether a search with these settings covers the fault.
+    pub(crate) fn is_covered_by(self, settings: &Settings) -> bool {
+        let faults = &settings.faults;
+        match self {
+            Fault::Pause => faults.pauses > 0,
+            // Two ways to handle a failed connection. Most libraries know only one.
+            Fault::Reset | Fault::Resend => faults.resets > 0 || faults.resends > 0,
+            Fault::Crash => faults.crashes_keeping > 0,
+            Fault::Amnesia => faults.crashes_losing > 0,
+            Fault::Failover => faults.failovers > 0,
+        }
+    }
 }
 
 /// A valid description. [`str::parse`] reads one.
