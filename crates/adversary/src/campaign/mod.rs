@@ -27,7 +27,6 @@ use crate::inference::service::longest_ttl;
 use crate::inference::{Hints, with_roles};
 use crate::log::{Log, Micros};
 use crate::oracles::judgement::judge;
-use crate::oracles::void::Void;
 use crate::play::Play;
 use crate::profile::Apart;
 use crate::verdict::{Outcome, Results, Scope, Verdict};
@@ -318,8 +317,7 @@ impl<'a, P: Player> Campaign<'a, P> {
             )
         };
         // An extra makes nothing clean. But if the machine has spoilt all its runs, it may have missed a hazard.
-        let is_spoilt =
-            scenario.aims.is_empty() && tally.count(Some(Void::Stalled)) == tally.voids.len();
+        let is_spoilt = scenario.aims.is_empty() && tally.is_spoilt();
         let missed = is_spoilt.then(|| (Hazard::WorksAfterExpiry, Outcome::clean()));
         tally.findings().chain(scenario.aims.iter().chain(&missed).map(unseen)).collect()
     }

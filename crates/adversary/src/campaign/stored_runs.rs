@@ -421,6 +421,27 @@ fn a_timeout_of_the_delayed_release_is_no_complaint_about_a_renewal() {
 }
 
 #[test]
+fn an_extra_that_has_missed_during_a_stall_is_not_dropped() {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/runs/library-redis-py.json.gz");
+    // In the runs that pause one of two copies, this event takes the place of the pause's end.
+    let verdict = |event: serde_json::Value| {
+        let mut test: serde_json::Value = serde_json::from_str(&unpacked(&path)).unwrap();
+        let runs = test["runs"].as_array_mut().unwrap().iter_mut();
+        for run in runs.filter(|run| run["play"]["plan"]["others"] == 1) {
+            let is_paused = run["play"]["plan"]["steps"][0] == "pause work#1";
+            let events = run["trace"]["events"].as_array_mut().unwrap().iter_mut();
+            events
+                .filter(|it| is_paused && it[1] == "Resumed")
+                .for_each(|it| it[1] = event.clone());
+        }
+        let Judged { results, .. } = Judged::new(&path, &test.to_string());
+        results.outcomes[&(Hazard::WorksAfterExpiry, crate::Scope::Program)].verdict
+    };
+    assert_eq!(verdict(serde_json::json!({ "Stalled": SECOND / 20 })), Verdict::Clean);
+    assert_eq!(verdict(serde_json::json!({ "Stalled": SECOND })), Verdict::Inconclusive);
+}
+
+#[test]
 fn every_hazard_is_found_in_one_run_and_clean_in_another() {
     // The hazards that only schedules show come last. `checked` and `simulation` have those.
     for &hazard in Hazard::ALL.iter().filter(|hazard| **hazard < Hazard::ReadBeforeLock) {

@@ -23,6 +23,8 @@ pub(crate) struct Tally {
     plans: Vec<Plan>,
     /// For each run.
     pub(crate) voids: Vec<Option<Void>>,
+    /// How many of them the machine has spoilt, or may have.
+    spoilt: usize,
     /// Of the runs that have hit.
     reservations: BTreeMap<Hazard, Outcome>,
     /// The reservations of the other runs.
@@ -36,6 +38,8 @@ impl Tally {
     pub(crate) fn add(&mut self, plan: &Plan, judgement: Judgement) {
         self.plans.push(plan.clone());
         self.voids.push(judgement.void);
+        self.spoilt +=
+            usize::from(judgement.void == Some(Void::Stalled) || judgement.has_missed_in_stall);
         self.has_overlap |= judgement.has_overlap;
         self.has_passed_rival |= judgement.has_passed_rival;
         let reservations =
@@ -66,7 +70,13 @@ impl Tally {
     /// Whether the program, and not chance, has kept the faults from hitting.
     fn is_obstructed(&self) -> bool {
         self.misses() > 1
+            && !self.is_spoilt()
             && self.obstacles.values().any(|obstacle| obstacle.verdict == Verdict::NotChecked)
+    }
+
+    /// Whether no run has shown the program on a machine that kept up.
+    pub(crate) fn is_spoilt(&self) -> bool {
+        self.spoilt == self.voids.len()
     }
 
     /// How many runs were void for this reason, or with `None` have counted.
@@ -124,7 +134,7 @@ impl<P: Player> Campaign<'_, P> {
             let is_shown = if scenario.plans[0].schedule.is_some() {
                 round > 1 || !tally.seen.is_empty()
             } else if wanted.is_empty() {
-                tally.count(Some(Void::Stalled)) < tally.voids.len()
+                !tally.is_spoilt()
             } else {
                 wanted.iter().all(|hazard| tally.seen.contains_key(hazard))
                     || (round >= scenario.plans.len() && tally.is_obstructed())
@@ -175,10 +185,11 @@ impl<P: Player> Campaign<'_, P> {
             Outcome::not_checked(Void::BlockedWork.reason(), Void::BlockedWork.hint())
         } else if let Some(obstacle) =
             tally.obstacles.get(&hazard).filter(|obstacle| obstacle.verdict == Verdict::NotChecked)
+            && !tally.is_spoilt()
         {
             obstacle.clone()
-        } else if let stalls @ 1.. = tally.count(Some(Void::Stalled)) {
-            let reason = format!("{} in {stalls} of {runs} runs", Void::Stalled.reason());
+        } else if tally.spoilt > 0 {
+            let reason = format!("{} in {} of {runs} runs", Void::Stalled.reason(), tally.spoilt);
             let jobs = if self.runner.is_serial() { "" } else { "lower --jobs, or " };
             Outcome::new(Verdict::Inconclusive, reason, &format!("{jobs}{}", Void::Stalled.hint()))
         } else {

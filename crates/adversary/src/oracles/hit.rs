@@ -18,11 +18,11 @@ pub(super) fn missed_faults(run: &Run<'_>) -> Result<Option<Void>, Outcome> {
     if run.contention.has_wiped {
         return Err(Outcome::without_copies(Apart::Wipes));
     }
-    if let Some(obstacle) = escaped_pause(log) {
-        return Err(obstacle);
-    }
     if has_stall_delayed_pause(run) {
         return Ok(Some(Void::Stalled));
+    }
+    if let Some(obstacle) = escaped_pause(log) {
+        return Err(obstacle);
     }
     let Some(copy) = run.alone() else {
         if have_stalls_upset_a_copy(run) || may_stall_hide_overlap(run) {
@@ -110,6 +110,15 @@ pub(super) fn has_stalled(run: &Run<'_>, lock: &Lock, until: Micros) -> bool {
         until - lock.ttl.unwrap_or(ASSUMED_TTL)
     };
     run.log.has_stalled(lock.tolerated_stall(), from, until)
+}
+
+/// Whether the machine, and not the program, may be why the faults of a run have not hit.
+pub(super) fn may_stall_explain_miss(run: &Run<'_>) -> bool {
+    let Run { log, lock, play, .. } = run;
+    let first_request = log.requests().next();
+    play.plan.schedule.is_none()
+        && first_request
+            .is_some_and(|(at, _)| log.has_stalled(lock.tolerated_stall(), at, log.until))
 }
 
 /// Why a run proves nothing, if the first copy has gone on during its pause.

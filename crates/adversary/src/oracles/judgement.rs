@@ -1,6 +1,6 @@
 //! Asks all oracles about a run, and keeps the violations that count.
 
-use super::hit::{escaped_pause, has_stalled, is_spoilt_by_any_stall};
+use super::hit::{escaped_pause, has_stalled, is_spoilt_by_any_stall, may_stall_explain_miss};
 use super::void::{Void, void};
 use super::{Basis, ORACLES, Violation, oracle_of};
 use crate::analysis::Run;
@@ -16,6 +16,8 @@ use crate::{Fault, Hazard};
 #[derive(Debug, Default)]
 pub(crate) struct Judgement {
     pub(crate) void: Option<Void>,
+    /// Whether its faults have not hit, and the machine has stalled meanwhile.
+    pub(crate) has_missed_in_stall: bool,
     /// The violations that count: one for each hazard.
     pub(crate) findings: Vec<(Hazard, Finding)>,
     /// The hazards that the run aims at and that are unknown, or have held with a remark.
@@ -36,6 +38,7 @@ pub(crate) fn judge(play: &Play, log: &Log) -> Judgement {
     let mut judgement = Judgement {
         reservations: reservations.collect(),
         void,
+        has_missed_in_stall: void == Some(Void::NotReached) && may_stall_explain_miss(&run),
         findings: Vec::new(),
         has_overlap: run.overlaps.first.is_some(),
         // A busy rival leaves by itself.

@@ -273,6 +273,7 @@ mod tests {
         let case = Case::new(Hazard::WorksAfterPause);
         let rest = format!("{PAUSE}, 2200..2900 b work, 2302..2402 work");
         case.missed(&format!("{rest}, 200 work, 200 stall 90"));
+        case.missed(&format!("{rest}, 500 work, 500 stall 390"));
         case.held(&format!("{rest}, 200 stall 90"));
         case.held(&format!("{rest}, 101 work"));
         case.missed("0 acquire, 100 work, 100 pause work#1, 200 work, 200 stall 90, 2200 resume");
