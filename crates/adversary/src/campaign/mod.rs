@@ -30,7 +30,7 @@ use crate::oracles::judgement::judge;
 use crate::play::Play;
 use crate::profile::Apart;
 use crate::verdict::{Outcome, Results, Scope, Verdict};
-use crate::{Allowance, Harness, Hazard, PlanFile, Profile};
+use crate::{Allowance, Fault, Harness, Hazard, PlanFile, Profile};
 use explore::explore;
 use rivals::{may_be_fenced, refute_rivals, rests_on_rival, stale_rival};
 pub use runner::{Player, Progress};
@@ -318,7 +318,9 @@ impl<'a, P: Player> Campaign<'a, P> {
         };
         // An extra makes nothing clean. But if the machine has spoilt all its runs, it may have missed a hazard.
         let is_spoilt = scenario.aims.is_empty() && tally.is_spoilt();
-        let missed = is_spoilt.then(|| (Hazard::WorksAfterExpiry, Outcome::clean()));
+        let is_pause = scenario.plans[0].has(Fault::Pause);
+        let hazard = if is_pause { Hazard::WorksAfterPause } else { Hazard::WorksAfterExpiry };
+        let missed = is_spoilt.then(|| (hazard, Outcome::clean()));
         tally.findings().chain(scenario.aims.iter().chain(&missed).map(unseen)).collect()
     }
 

@@ -435,7 +435,7 @@ fn an_extra_that_has_missed_during_a_stall_is_not_dropped() {
                 .for_each(|it| it[1] = event.clone());
         }
         let Judged { results, .. } = Judged::new(&path, &test.to_string());
-        results.outcomes[&(Hazard::WorksAfterExpiry, crate::Scope::Program)].verdict
+        results.outcomes[&(Hazard::WorksAfterPause, crate::Scope::Program)].verdict
     };
     assert_eq!(verdict(serde_json::json!({ "Stalled": SECOND / 20 })), Verdict::Clean);
     assert_eq!(verdict(serde_json::json!({ "Stalled": SECOND })), Verdict::Inconclusive);
