@@ -5,10 +5,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use indicatif::{HumanCount, ProgressBar, ProgressFinish};
-use leasehold_model::verdict::{Explored, Searched, Searcher};
-use leasehold_model::{Control, search_case, shortest, with_real_rival};
 #[cfg(servers)]
-use leasehold_model::{description::Description, verdict};
+use leasehold_model::description::Description;
+use leasehold_model::verdict::{self, Explored, Searched, Searcher};
+use leasehold_model::{Control, search_case, shortest, with_real_rival};
 use leasehold_world::{Property, Scope, Trace, counted};
 
 use crate::exit::Failure;
