@@ -49,13 +49,13 @@ pub(super) fn missed_faults(run: &Run<'_>) -> Result<Option<Void>, Outcome> {
 /// missing after the pause, where it would have been late.
 fn has_stall_delayed_pause(run: &Run<'_>) -> bool {
     let first = run.first();
-    let Some((due, ..)) = first.log.faults().find(|(_, fault, _)| *fault == Fault::Pause) else {
+    let is_pause = |entry: &Entry| matches!(entry.event, Event::Fault { fault: Fault::Pause, .. });
+    let Some((pause, &Entry { at: due, .. })) = first.log.entries().find(|(_, it)| is_pause(it))
+    else {
         return false;
     };
-    // Lines that were read together have almost the same time, so only their order tells.
-    let is_pause = |entry: &Entry| matches!(entry.event, Event::Fault { fault: Fault::Pause, .. });
-    let pause = run.log.entries.iter().position(is_pause).unwrap_or(0);
     let until = first.resumption().unwrap_or(run.log.until);
+    // Lines that were read together have almost the same time, so only their order tells.
     let slipped = first.steps.iter().find(|step| step.entry > pause && step.at < until);
     run.overlaps.first.is_none()
         && slipped.is_some_and(|step| run.log.has_stalled(0, due - OUTPUT_LAG, step.at))
