@@ -1,4 +1,4 @@
-//! Every command, flag and named value of the releases db5fa1c, b36f5d9 and 0.1.1 to 0.1.3 must
+//! Every command, flag and named value of the releases db5fa1c, b36f5d9 and 0.1.1 to 0.1.4 must
 //! still be accepted. Left out are the hidden commands that only the program itself calls.
 
 use clap::Parser;
@@ -264,6 +264,27 @@ fn the_options_of_test_in_0_1_3_are_accepted() {
     accepts(&format!("test jobs {options} --replay a.toml --json"));
     let hazards = "read_before_lock,verify_failed,ran_twice";
     accepts(&format!("test --allow {hazards} --require {hazards} -- true"));
+}
+
+#[test]
+fn the_options_of_0_1_4_are_accepted() {
+    accepts("diagnose a.log --allow freed_by_inner_release");
+    for line in ["leasehold --help-all", "leasehold check --help-all"] {
+        let answer = crate::command().try_get_matches_from(line.split(' ')).unwrap_err();
+        assert_eq!(answer.kind(), ErrorKind::DisplayHelp, "{line}");
+    }
+}
+
+#[cfg(servers)]
+#[test]
+fn the_options_of_test_in_0_1_4_are_accepted() {
+    let both =
+        "--verify ./check --via A --description a.toml --fail-requests --fail-fast --all-holds";
+    for options in ["--crash --copies 4", "--worker ./worker --serve ./server --copies 2"] {
+        accepts(&format!("test {both} {options} -- ls -l"));
+        accepts(&format!("test jobs {both} {options} --replay a.toml --json"));
+    }
+    accepts("test --allow lock_order_deadlock,fails_after_waiting,freed_by_inner_release -- true");
 }
 
 #[test]

@@ -11,12 +11,13 @@ use serde_json::{Value, json};
 
 use crate::released_files::Files;
 
-const FIELDS: [&str; 5] = [
+const FIELDS: [&str; 6] = [
     include_str!("../released/json-fields.txt"),
     include_str!("../released/b36f5d9/json-fields.txt"),
     include_str!("../released/1d794d2/json-fields.txt"),
     include_str!("../released/d72e991/json-fields.txt"),
     include_str!("../released/dfb613dc/json-fields.txt"),
+    include_str!("../released/26d07f72/json-fields.txt"),
 ];
 
 /// Each command line with its fields. A line is repeated if a later release added fields.

@@ -402,6 +402,16 @@ description = "lock.toml"
         }
     }
 
+    /// A replay takes its fault and its copies from the plan, so it would not notice if these fields were ignored.
+    #[test]
+    fn the_faults_and_copies_of_0_1_4_keep_their_meaning() {
+        let text = include_str!("../../../tests/released/26d07f72/leasehold.toml");
+        let tests = parse(text, Path::new("")).unwrap().tests;
+        let settings = tests.into_iter().map(|test| Settings::default().or(test.settings));
+        let read = Vec::from_iter(settings.map(|it| (it.crash, it.fail_requests, it.copies)));
+        assert_eq!(read[..3], [(true, false, None), (false, true, None), (false, false, Some(3))]);
+    }
+
     #[test]
     fn the_command_line_wins() {
         let file = parse(FILE, Path::new("")).unwrap().tests.remove(0).settings;

@@ -86,6 +86,7 @@ mod of_test {
     use leasehold_adversary::{Hazard, PlanFile};
     use leasehold_tests::Server;
 
+    use super::checks::assert_same_finding;
     use super::*;
     use crate::released_json::assert_released_fields;
 
@@ -112,33 +113,9 @@ mod of_test {
         assert_read(&expected, &json!(file.plan().schedule));
     }
 
-    /// So the release can replay today's plans, unless they have something new.
     #[test]
     fn plans_are_written_as_the_release_wrote_them() {
-        let files = files();
-        let without_comments =
-            |text: &str| text.lines().filter(|line| !line.starts_with('#')).collect::<String>();
-        for test in checks::stored(&files, "replays.json").as_object().unwrap().keys() {
-            let text = files.read(&format!("plans/{test}.toml"));
-            let read: PlanFile = text.parse().unwrap();
-            let work = read.work.as_deref();
-            let written = PlanFile::new(read.hazard, read.nodes, &read.lock, work, &read.plan())
-                .for_service(read.service_time);
-            assert_eq!(without_comments(&written.to_string()), without_comments(&text));
-        }
-    }
-
-    /// Replays the plan of one test of the project file, and compares with the release's answer.
-    fn assert_same_finding(files: &Files, test: &str) {
-        let stored = &checks::stored(files, "replays.json")[test];
-        let (code, output) = files.json(&format!("test {test} --quiet --replay plans/{test}.toml"));
-        assert_eq!(stored["code"], code, "{output}");
-        let mut hazards = output["hazards"].as_array().unwrap().iter();
-        let hazard = hazards.find(|hazard| hazard["name"] == stored["hazard"]["name"]);
-        assert_read(&stored["hazard"], hazard.unwrap_or_else(|| panic!("{output}")));
-        // If the plan no longer fitted, all schedules would be played, and find the race too.
-        let schedules = ["played", "lost_keys", "servers"].map(|name| &output["schedules"][name]);
-        assert_eq!(stored["schedules"], json!(schedules), "{test}");
+        checks::plans_are_written_the_same(&files());
     }
 
     #[test]
