@@ -45,6 +45,7 @@ mod b36f5d9;
 mod protocol;
 mod v0_1_1;
 mod v0_1_3;
+mod v0_1_4;
 
 fn connecting(tls: rustls::ClientConfig) {
     let builder = Client::builder()

@@ -51,6 +51,9 @@ static V0_1_2: Release =
 static V0_1_3: Release =
     Release::new("dfb613dc7d509eae16b0f79bfd68015fb2fb2b6d", &["hand_over", "label"]);
 
+static V0_1_4: Release =
+    Release::new("26d07f72ca73b440f3334699e007dad6c193dba5", &["hand_over", "label"]);
+
 /// Builds [`SOURCE`] as a program of the released package, with that release's dependencies.
 fn build(commit: &str, abilities: &[&str]) -> Option<PathBuf> {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(commit);
@@ -252,10 +255,10 @@ fn assert_compatible(release: &Release, urls: &[String], servers: &[Server], dat
 /// Makes a test of each function for each release.
 macro_rules! for_each_release {
     ($($test:ident),*) => {
-        mod v0_1_3 {
+        mod v0_1_4 {
             $(#[test]
             fn $test() {
-                super::$test(&super::V0_1_3);
+                super::$test(&super::V0_1_4);
             })*
         }
         mod db5fa1c {
@@ -286,6 +289,13 @@ macro_rules! for_each_release {
                 super::$test(&super::V0_1_2);
             })*
         }
+        mod v0_1_3 {
+            $(#[test]
+            #[ignore = "nightly: builds an older release"]
+            fn $test() {
+                super::$test(&super::V0_1_3);
+            })*
+        }
     };
 }
 
@@ -310,8 +320,14 @@ fn v0_1_2_and_this_version_read_each_others_labels() {
 }
 
 #[test]
+#[ignore = "nightly: builds an older release"]
 fn v0_1_3_and_this_version_read_each_others_labels() {
     read_each_others_labels(&V0_1_3);
+}
+
+#[test]
+fn v0_1_4_and_this_version_read_each_others_labels() {
+    read_each_others_labels(&V0_1_4);
 }
 
 fn read_each_others_labels(release: &Release) {
