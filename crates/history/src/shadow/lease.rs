@@ -30,7 +30,7 @@ pub(crate) struct Lease {
     /// Whether a later lease has the same token.
     pub(crate) is_superseded: bool,
     /// A bit for each node at which its token has made an attempt, also in earlier leases.
-    pub(crate) nodes_tried: u64,
+    pub(crate) nodes_tried: u128,
     /// The holder before it.
     pub(crate) predecessor: Option<LeaseId>,
     pub(crate) successor: Option<Box<(LeaseId, SecondHolder)>>,

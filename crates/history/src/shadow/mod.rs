@@ -122,7 +122,7 @@ pub struct History {
 }
 
 impl History {
-    /// An empty history of up to [`MAX_NODES`] nodes.
+    /// An empty history of up to 128 nodes: `fake` can have more servers than [`MAX_NODES`].
     pub fn new(nodes: usize, options: Options) -> History {
         History {
             nodes: vec![Node::default(); nodes],
