@@ -92,6 +92,27 @@ mod of_test {
     }
 
     #[test]
+    fn a_project_replays_a_failed_waiter_and_its_fix() {
+        for (steps, verdict) in [
+            ("lock load work store unlock fail_if_waited", "found"),
+            ("lock load work store unlock", "clean"),
+            ("lock load work store unlock fail_if_second", "not_checked"),
+            ("lock_or_leave load work store unlock", "not_checked"),
+        ] {
+            let files = files();
+            let more_steps = "fail_if_second() { exit \"${count:-0}\"; }\n\
+                              lock_or_leave() { try || exit 0; }\nfor step;";
+            files.edit("job.sh", "for step;", more_steps);
+            files.edit("leasehold.toml", "lock load work store unlock fail_if_waited", steps);
+            let (_, output) =
+                files.json("test failed-waiter --quiet --replay plans/failed-waiter.toml");
+            let hazards = columns(&output["hazards"], &["name", "verdict"]);
+            let expected = json!(["fails_after_waiting", verdict]);
+            assert!(hazards.as_array().unwrap().contains(&expected), "{steps}: {output}");
+        }
+    }
+
+    #[test]
     fn a_project_replays_a_contradiction_of_its_description() {
         let output = assert_same_finding(&files(), "described");
         assert_released_fields("test described --quiet --replay plans/described.toml", &output);

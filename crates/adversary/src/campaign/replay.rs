@@ -83,6 +83,15 @@ impl<P: Player> Campaign<'_, P> {
         {
             self.repeat(play, 1, &mut tally);
         }
+        if hazard == Hazard::FailsAfterWaiting && tally.replayed(hazard).is_some() {
+            self.rule_out_failure_without_waiting(&play.profile, play.lock, &mut tally);
+            return tally.replayed(hazard).unwrap_or_else(|| {
+                Outcome::not_checked(
+                    "a second copy also fails if it does not wait",
+                    "fix that first",
+                )
+            });
+        }
         let mut overruled = tally.clone();
         self.overrule_rivals(&play.profile, &mut overruled);
         // After other faults, a holder may just happen to stop when its successor begins.

@@ -2,23 +2,26 @@
 //!
 //! - **Violated** if a copy in lockstep is denied, is then granted the lock, and ends with an exit code other than 0.
 //!   The campaign takes that back if a copy also fails that starts after another has ended.
+//! - **Unknown** unless a copy has waited for the lock, and both have succeeded.
 //!
-//! Reports list this hazard only if it is found.
+//! Reports list this hazard only if it is found, or if its plan is replayed.
 
 use leasehold_history::words::duration;
 
 use super::{Basis, Oracle, Violation};
 use crate::Hazard;
+use crate::analysis::Run;
 use crate::analysis::activity::Activity;
 use crate::analysis::interleaving::Interleaving;
-use crate::log::{Admission, Event, Events, Log};
+use crate::log::{Admission, Event, Events, Log, Micros};
 use crate::profile::{Exclusion, Lock, Profile};
+use crate::verdict::Outcome;
 
 pub(super) struct FailedWaiter;
 
 impl Oracle for FailedWaiter {
     fn hazards(&self) -> &[Hazard] {
-        &[]
+        &[Hazard::FailsAfterWaiting]
     }
 
     fn race(&self, turns: &Interleaving<'_>) -> Option<Violation> {
@@ -27,6 +30,16 @@ impl Oracle for FailedWaiter {
             && can_show_failed_waiter(run.profile, run.lock)
             && !run.contention.has_wiped;
         run.copies.iter().filter(|_| is_meant).find_map(|copy| violation(copy, run.play.lock))
+    }
+
+    fn unknown(&self, _: Hazard, run: &Run<'_>) -> Option<Outcome> {
+        let has_waited = |copy| wait(copy, run.play.lock).is_some();
+        let has_waiter_succeeded = can_show_failed_waiter(run.profile, run.lock)
+            && run.copies.iter().any(has_waited)
+            && have_all_succeeded(run.log);
+        let reason = "no copy was seen to wait for the lock and then succeed";
+        let hint = "if the program no longer waits, delete the plan";
+        (!has_waiter_succeeded).then(|| Outcome::not_checked(reason, hint))
     }
 }
 
@@ -43,17 +56,23 @@ pub(crate) fn have_all_succeeded(log: &Log) -> bool {
         .all(|copy| log.of_copy(copy).time_of(|it| matches!(it, Event::Exited(Some(0)))).is_some())
 }
 
-fn violation(copy: &Activity<'_>, lock: usize) -> Option<Violation> {
+/// The time from a copy's first denial to its first lease, unless it got the lock at once or never.
+fn wait(copy: &Activity<'_>, lock: usize) -> Option<Micros> {
     let lease = copy.leases(lock).next()?;
     let denial =
         copy.attempts().find(|ran| ran.request.is_denied() && ran.request.key == lease.key)?;
+    (denial.at < lease.from).then(|| lease.from - denial.at)
+}
+
+fn violation(copy: &Activity<'_>, lock: usize) -> Option<Violation> {
+    let lease = copy.leases(lock).next()?;
     let (at, code) = copy.log.events().find_map(|(at, event)| {
         if let Event::Exited(code) = event { Some((at, *code)) } else { None }
     })?;
     // A copy that has given up at a later denial has not failed because of its wait.
     let has_given_up = copy.attempts().last().is_some_and(|ran| ran.request.is_denied());
-    let code = code.filter(|code| *code != 0 && denial.at < lease.from && !has_given_up)?;
-    let wait = duration(lease.from - denial.at);
+    let code = code.filter(|code| *code != 0 && !has_given_up)?;
+    let wait = duration(wait(copy, lock)?);
     let text = format!(
         "it was granted {} after a wait of {wait}, and ended with exit code {code}",
         lease.key

@@ -126,9 +126,10 @@ impl Table {
     pub(crate) fn fits(&self, hazard: Hazard, copies: usize) -> bool {
         let leader = usize::from(self.other_leads);
         let rules: Option<Vec<Rule>> = self.rules.iter().map(RuleTable::rule).collect();
+        let shows_in_lockstep = matches!(hazard, Hazard::TwoHolders | Hazard::FailsAfterWaiting);
         match (&self.order, rules.as_deref()) {
             (Turns::HoldAttempt, Some([])) => hazard == Hazard::ReadBeforeLock && copies == 2,
-            (Turns::Lockstep, Some([])) if hazard == Hazard::TwoHolders => copies == 2,
+            (Turns::Lockstep, Some([])) if shows_in_lockstep => copies == 2,
             _ if !hazard.is_users_check() || copies < 2 => false,
             (_, Some([])) => true,
             (Turns::Serial, Some([rule])) => rule.until == Until::Lost && rule.copy == leader,
