@@ -500,6 +500,10 @@ impl Node {
     /// Sends `CLIENT KILL` for each failed connection that may still execute commands. Must be the
     /// first request on a new connection. Returns the number of connections.
     pub(crate) fn kill_failed_connections(&mut self) -> usize {
+        debug_assert!(
+            self.unanswered.is_empty(),
+            "a release that is sent before CLIENT KILL can overtake a command of the failed connection"
+        );
         let (connection, unanswered) = (&mut self.connection, &mut self.unanswered);
         let failed = self.process.kill();
         for &id in failed {

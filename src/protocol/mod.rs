@@ -62,6 +62,9 @@
 //!   lease is handed over.
 //! - At no node does a release overtake an earlier command of its lease.
 //!
+//! Property tests check these for a lease on its own. Debug assertions check them during a hand-over, and
+//! where the library has to keep them too: in what it tells a guard, and on a new connection.
+//!
 //! # Modules
 //!
 //! Read them in this order: [`validity`] (the drift formula), [`round`] (one command to N nodes),

@@ -183,6 +183,10 @@ impl LeaseState {
         }
         self.schedule_queued_extends(now);
         self.publish_stop(reporter);
+        debug_assert!(
+            self.published_end() <= self.managed.lease.valid_until(),
+            "a guard believes in its lease for longer than the state machine"
+        );
         let end = match self.progress() {
             _ if self.denied.is_some() => self.conclude_denial(&input, context, random, reporter),
             after if after == before => None,

@@ -33,6 +33,7 @@ use super::validity;
 
 pub mod hand_over;
 mod interface;
+mod invariants;
 mod mutants;
 mod symmetry;
 
@@ -178,6 +179,7 @@ impl<I: Instant, V: Copy> Lease<I, V> {
     /// Handles one input. Returns the commands to send now and the event to report, if any.
     pub fn handle(&mut self, config: &Config, moment: Moment<I>, input: Input<V>) -> Output<I> {
         let mut step = Step { config, moment, output: Output::NOTHING };
+        let before = (cfg!(debug_assertions) && self.transfer != Transfer::None).then_some(*self);
         // The loss comes first. A late reply must not revive an expired lease, because another
         // client may have held the lock in between.
         if self.phase == Phase::Held && !validity::believed(moment.now, self.valid_until) {
@@ -199,6 +201,9 @@ impl<I: Instant, V: Copy> Lease<I, V> {
             Input::Connected { node, new_process } => {
                 self.connected(&mut step, node, new_process);
             }
+        }
+        if let Some(before) = before {
+            self.assert_invariants(&before, input, &step);
         }
         step.output
     }
