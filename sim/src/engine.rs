@@ -213,7 +213,7 @@ impl<'a, I: WorldTime, const N: usize, const C: usize> Engine<'a, I, N, C> {
     /// Takes a step, and schedules its consequences.
     fn take(&mut self, step: Step<I, N, C>) {
         let scope = &self.plan.scope;
-        debug_assert!(self.world.permits(scope, &step), "seed {}: {step}", self.plan.seed);
+        debug_assert!(self.permits(&step), "seed {}: {step}", self.plan.seed);
         if self.has_outgrown_model() {
             return;
         }
@@ -241,16 +241,20 @@ impl<'a, I: WorldTime, const N: usize, const C: usize> Engine<'a, I, N, C> {
         }
     }
 
+    /// [`World::permits`] without an allocation. Overwrites `choices`.
+    fn permits(&mut self, step: &Step<I, N, C>) -> bool {
+        let scope = &self.plan.scope;
+        if matches!(step, Step::Advance { .. }) {
+            return self.world.permits(scope, step);
+        }
+        self.choices.clear();
+        self.world.similar_steps(scope, step, &mut self.choices);
+        self.choices.contains(step)
+    }
+
     /// Takes a step if the world permits it now.
     fn try_take(&mut self, step: Step<I, N, C>) -> bool {
-        let scope = &self.plan.scope;
-        let permitted = if matches!(step, Step::Advance { .. }) {
-            self.world.permits(scope, &step)
-        } else {
-            self.choices.clear();
-            self.world.similar_steps(scope, &step, &mut self.choices);
-            self.choices.contains(&step)
-        };
+        let permitted = self.permits(&step);
         if permitted {
             self.take(step);
         }
