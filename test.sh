@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
-# Runs tests, and installs the programs that they need. tests/groups.txt says which tests are quick.
+# Runs tests, and installs the programs that they need. tests/groups.txt says which tests are quick, and which run on
+# the optimized build. All others run with debug assertions and overflow checks.
 set -euo pipefail
 cd "$(dirname "$0")"
 
 usage() {
     cat <<'END'
-usage: ./test.sh          the quick tests of every crate, and a real run of every command
-       ./test.sh --all    also the slow ones, and those with other languages, programs and server versions
+usage: ./test.sh          the quick tests, and a real run of every command
+       ./test.sh --all    also the others, among them those with other languages, programs and server versions
        ./test.sh --rest   only what --all adds
        ./test.sh NAME     any test whose name contains NAME
 
@@ -61,61 +62,120 @@ fi
 export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(($(getconf _NPROCESSORS_ONLN) * 2))}
 export RUSTC_WRAPPER=${RUSTC_WRAPPER:-$PWD/.ci/rustc}
 
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+
+# `cargo_test PROFILE [OPTION...]`. Every call selects the same packages, so that all share their builds.
 cargo_test() {
-    cargo test --release --locked --no-fail-fast --workspace --exclude leasehold-benches \
-        --features leasehold/metrics "$@"
+    cargo test --locked --no-fail-fast --workspace --exclude leasehold-benches --features leasehold/metrics \
+        --profile "$@"
+}
+
+# In the lists below, a line is the kind of a test and its name, as in tests/groups.txt.
+
+# `patterns GROUP...` prints the lines of these groups.
+patterns() {
+    awk -v groups=" $* " '
+        /^\[/ { is_wanted = index(groups, " " substr($1, 2, length($1) - 2) " "); next }
+        is_wanted && /^[^#]/' tests/groups.txt
+}
+
+# `among GROUP...` keeps the tests of these groups.
+among() { grep -Ef <(patterns "$@" | sed -E 's/^[^ ]+$/[^ ]+ (&)/; s/^/^/') || [ $? = 1 ]; }
+
+# `except FILE` drops the tests that are in the file.
+except() { grep -vxFf "$1" || [ $? = 1 ]; }
+
+# `select_targets` sets `targets` to the options with which Cargo builds the tests on its input, and no others.
+select_targets() {
+    local kind
+    targets=()
+    while read -r kind; do
+        case $kind in
+        lib) targets+=(--lib) ;;
+        main) targets+=(--bin=leasehold) ;;
+        # Each of these starts a program that Cargo builds only with the other.
+        cli | library) targets+=(--test=cli --test=library) ;;
+        *) targets+=("--test=$kind") ;;
+        esac
+    done < <(cut -d ' ' -f 1 | sort -u)
+}
+
+# `list PROFILE [OPTION...]` prints the tests of `targets`.
+list() {
+    cargo_test "$1" --color never "${targets[@]}" -- --list "${@:2}" >"$work/list" 2>&1 ||
+        { cat "$work/list" >&2 && exit 2; }
+    awk '$1 == "Running" && $2 == "unittests" { kind = $3 ~ /main\.rs$/ ? "main" : "lib" }
+        $1 == "Running" && $2 != "unittests" { kind = $NF; sub(/.*\//, "", kind); sub(/-[^-]*$/, "", kind) }
+        sub(/: test$/, "") { print kind, $0 }' "$work/list"
+}
+
+# `run PROFILE [OPTION...]` runs tests, and goes on if they fail.
+status=0
+run() { cargo_test "$@" 2>&1 | tee -a "$work/log" || status=$?; }
+
+# `run_listed PROFILE FILE [OPTION...]` runs the tests that are in the file.
+run_listed() {
+    local names=() name
+    [ -s "$2" ] || return 0
+    # The tests of the examples start them, and Cargo builds those only if no target is named.
+    ! grep -q '^run ' "$2" || cargo_test "$1" --no-run
+    select_targets <"$2"
+    while read -r _ name; do names+=("$name"); done <"$2"
+    run "$1" "${targets[@]}" -- --exact "${names[@]}" "${@:3}"
 }
 
 if [[ " $* " == *" --list "* ]]; then
-    cargo_test -- "$@"
+    cargo_test test -- "$@"
     exit
 fi
 
-work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
-cargo_test --no-run
-
-# `list [OPTION...]` prints the names of tests. Those in the documentation are left out: they are all quick.
-list() { cargo_test --quiet --tests -- --list "$@" | sed -n 's/: test$//p'; }
-
-# `among GROUP...` keeps the names of the tests in these groups.
-among() {
-    awk -v groups=" $* " '
-        NR == FNR && /^\[/ { is_wanted = index(groups, " " substr($1, 2, length($1) - 2) " "); next }
-        NR == FNR { if (is_wanted && /^[^#]/) pattern = pattern "|" $0; next }
-        pattern && $0 ~ "^(" substr(pattern, 2) ")"' tests/groups.txt -
-}
-
-# `except FILE` drops the names that are in the file.
-except() { grep -vxFf "$1" || true; }
-
-list "$@" >"$work/chosen"
-among slow external <"$work/chosen" >"$work/rest"
-case $mode in
-quick) cp "$work/rest" "$work/left-out" ;;
-rest) except "$work/rest" <"$work/chosen" >"$work/left-out" ;;
-*) : >"$work/left-out" ;;
-esac
-except "$work/left-out" <"$work/chosen" | among "$missing" >"$work/skipped"
-
 if [ "$mode" = quick ]; then
     export LEASEHOLD_QUICK_TESTS=1
-elif [ -n "$(among external <"$work/chosen")" ] && ! tests/get_servers.sh; then
+    select_targets < <(patterns quick)
+else
+    targets=(--tests)
+fi
+cargo_test test "${targets[@]}" --no-run
+
+list test "$@" >"$work/all"
+list test --ignored >"$work/nightly"
+among slow external <"$work/all" | cat - "$work/nightly" >"$work/never-quick"
+among quick <"$work/all" | except "$work/never-quick" >"$work/quick"
+case $mode in
+quick) cp "$work/quick" "$work/chosen" ;;
+rest) except "$work/quick" <"$work/all" >"$work/chosen" ;;
+*) cp "$work/all" "$work/chosen" ;;
+esac
+
+# Without this check, a test that was renamed would silently leave the quick ones.
+if [ "$mode" = quick ]; then
+    while read -r pattern; do
+        grep -qE "^$pattern" "$work/quick" || { echo "tests/groups.txt: no quick test matches: $pattern" && exit 2; }
+    done < <(patterns quick)
+fi
+
+if [ -n "$(among external <"$work/chosen")" ] && ! tests/get_servers.sh; then
     [ "${REQUIRE_ALL:-}" != 1 ] || exit 1
     echo "tests on missing servers are skipped"
 fi
 
-arguments=(-- "$@")
-[ "$mode" != rest ] || arguments=(--tests "${arguments[@]}")
-[ "$mode" = named ] || arguments+=(--exact)
-while read -r name; do arguments+=("--skip=$name"); done < <(cat "$work/left-out" "$work/skipped")
-status=0
-cargo_test "${arguments[@]}" 2>&1 | tee "$work/log" || status=$?
+among "$missing" <"$work/chosen" >"$work/skipped"
+except "$work/skipped" <"$work/chosen" | among slow external >"$work/optimized"
+except "$work/skipped" <"$work/chosen" | except "$work/optimized" >"$work/checked"
+
+: >"$work/log"
+# The tests refuse a second --exact.
+options=()
+for option; do [ "$option" = --exact ] || options+=("$option"); done
+run_listed test "$work/checked" ${options[@]+"${options[@]}"}
+[ "$mode" = quick ] || run test --doc -- "$@"
+run_listed release "$work/optimized" ${options[@]+"${options[@]}"}
 
 echo
 sed -n 's/^test \(.*\) \.\.\. ignored, \(.*\)/not run here: \1 (\2)/p' "$work/log"
 for program in $missing; do
-    among "$program" <"$work/skipped" | sed "s/.*/SKIPPED: & ($program is missing)/" >>"$work/log"
+    among "$program" <"$work/skipped" | sed "s/[^ ]* \(.*\)/SKIPPED: \1 ($program is missing)/" >>"$work/log"
 done
 sed -n 's/.*\(SKIPPED: \)/\1/p' "$work/log" | sort -u | tee "$work/skips"
 sed -n 's/^test \(.*\) \.\.\. FAILED$/FAILED: \1/p' "$work/log"
@@ -126,9 +186,7 @@ awk -v skipped="$skipped" '/^test result: / { passed += $4; failed += $6 }
     exit 1
 }
 if [ "$mode" = quick ]; then
-    list --ignored >"$work/nightly"
-    echo "./test.sh --all adds $(except "$work/nightly" <"$work/rest" | grep -c '') tests: long searches and runs," \
-        "five more server versions, lock libraries"
-    echo "in Go, Node and Python, the last release, PostgreSQL and Chromium."
+    echo "./test.sh --all adds the other tests of each command, the examples, long searches and runs, five more"
+    echo "server versions, lock libraries in Go, Node and Python, the last release, PostgreSQL and Chromium."
 fi
 exit $status

@@ -200,6 +200,13 @@ fn the_bug_fails_and_replays_and_the_fix_passes() {
 }
 
 #[test]
+fn the_file_from_init_fails_with_issue_158() {
+    let folder = Folder::with("other.toml", "");
+    folder.run("init --library redis-py", 0);
+    folder.expect("check lock.toml", 1, "[renewal_after_own_release]");
+}
+
+#[test]
 fn init_writes_a_file_for_every_command_and_replaces_none() {
     for library in Library::ALL {
         let code = i32::from(library != Library::Leasehold);
