@@ -13,9 +13,13 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stage: [audit, lint, search, test, programs, races, playground, slurm, packages]
+        stage: [
+          lint, search, large-search, seeds, agreement, exclusion, reductions, upgrades, ignored, test,
+          without-servers, card-lint, card-1, card-2, copies, compare, services-1, services-2, clients, races-1,
+          races-2, playground, slurm, packages, wheel, audit
+          ]
     runs-on: ubuntu-latest
-    timeout-minutes: 360
+    timeout-minutes: 60
     # As for pull requests. The test on Slurm also creates network namespaces.
     container:
       image: rust:1.95-bookworm
@@ -47,3 +51,4 @@ jobs:
           init-shell: none
 
       - run: .ci/nightly ${{ matrix.stage }}
+        timeout-minutes: 45

@@ -3,6 +3,7 @@
 import argparse
 import hashlib
 import json
+import math
 import os
 import shutil
 import signal
@@ -20,7 +21,8 @@ HERE = Path(__file__).resolve().parent
 RUNS = HERE.parents[1] / "target" / "service-runs"
 LIMIT_SECONDS = 240
 GRACE_SECONDS = 30
-MOST_CAUTIOUS = 2
+# The share of the services that may be graded as cautious.
+CAUTIOUS_SHARE = 1 / 8
 
 Grade = Literal["right", "cautious", "wrong"]
 
@@ -123,7 +125,7 @@ def main() -> int:
     print(", ".join(f"{grades.count(grade)} {grade}" for grade in get_args(Grade)))
     print(f"The reports are in {RUNS}")
     has_failed = "wrong" in grades or "right" not in grades
-    return int(has_failed or grades.count("cautious") > MOST_CAUTIOUS)
+    return int(has_failed or grades.count("cautious") > math.ceil(CAUTIOUS_SHARE * len(grades)))
 
 
 if __name__ == "__main__":
