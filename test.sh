@@ -101,9 +101,9 @@ select_targets() {
     done < <(cut -d ' ' -f 1 | sort -u)
 }
 
-# `list PROFILE [OPTION...]` prints the tests of `targets`.
+# `list [OPTION...]` prints the tests of `targets`.
 list() {
-    cargo_test "$1" --color never "${targets[@]}" -- --list "${@:2}" >"$work/list" 2>&1 ||
+    cargo_test test --color never "${targets[@]}" -- --list "$@" >"$work/list" 2>&1 ||
         { cat "$work/list" >&2 && exit 2; }
     awk '$1 == "Running" && $2 == "unittests" { kind = $3 ~ /main\.rs$/ ? "main" : "lib" }
         $1 == "Running" && $2 != "unittests" { kind = $NF; sub(/.*\//, "", kind); sub(/-[^-]*$/, "", kind) }
@@ -138,9 +138,9 @@ else
 fi
 cargo_test test "${targets[@]}" --no-run
 
-list test "$@" >"$work/all"
-list test --ignored >"$work/nightly"
-among slow external <"$work/all" | cat - "$work/nightly" >"$work/never-quick"
+list "$@" >"$work/all"
+list --ignored >"$work/ignored"
+among slow external <"$work/all" | cat - "$work/ignored" >"$work/never-quick"
 among quick <"$work/all" | except "$work/never-quick" >"$work/quick"
 case $mode in
 quick) cp "$work/quick" "$work/chosen" ;;
