@@ -60,31 +60,23 @@ fi
 
 # Many tests only wait for servers most of the time.
 export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(($(getconf _NPROCESSORS_ONLN) * 2))}
-export RUSTC_WRAPPER=${RUSTC_WRAPPER:-$PWD/.ci/rustc}
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-# `cargo_test PROFILE [OPTION...]`. Every call selects the same packages, so that all share their builds.
-cargo_test() {
-    cargo test --locked --no-fail-fast --workspace --exclude leasehold-benches --features leasehold/metrics \
-        --profile "$@"
-}
+# shellcheck source=.ci/tests.sh
+. .ci/tests.sh
 
 # In the lists below, a line is the kind of a test and its name, as in tests/groups.txt.
-
-# `patterns GROUP...` prints the lines of these groups.
-patterns() {
-    awk -v groups=" $* " '
-        /^\[/ { is_wanted = index(groups, " " substr($1, 2, length($1) - 2) " "); next }
-        is_wanted && /^[^#]/' tests/groups.txt
-}
 
 # `among GROUP...` keeps the tests of these groups.
 among() { grep -Ef <(patterns "$@" | sed -E 's/^[^ ]+$/[^ ]+ (&)/; s/^/^/') || [ $? = 1 ]; }
 
 # `except FILE` drops the tests that are in the file.
 except() { grep -vxFf "$1" || [ $? = 1 ]; }
+
+# `worth_optimizing` drops the tests of the examples. For those, Cargo would build every test program once more.
+worth_optimizing() { grep -v '^run ' || [ $? = 1 ]; }
 
 # `select_targets` sets `targets` to the options with which Cargo builds the tests on its input, and no others.
 select_targets() {
@@ -161,7 +153,7 @@ if [ -n "$(among external <"$work/chosen")" ] && ! tests/get_servers.sh; then
 fi
 
 among "$missing" <"$work/chosen" >"$work/skipped"
-except "$work/skipped" <"$work/chosen" | among slow external >"$work/optimized"
+except "$work/skipped" <"$work/chosen" | among slow external | worth_optimizing >"$work/optimized"
 except "$work/skipped" <"$work/chosen" | except "$work/optimized" >"$work/checked"
 
 : >"$work/log"
@@ -169,8 +161,13 @@ except "$work/skipped" <"$work/chosen" | except "$work/optimized" >"$work/checke
 options=()
 for option; do [ "$option" = --exact ] || options+=("$option"); done
 run_listed test "$work/checked" ${options[@]+"${options[@]}"}
-[ "$mode" = quick ] || run test --doc -- "$@"
 run_listed release "$work/optimized" ${options[@]+"${options[@]}"}
+# For the examples in comments, Cargo reuses an optimized build, but would repeat half of the other.
+if [ -s "$work/optimized" ]; then
+    run release --doc -- "$@"
+elif [ "$mode" != quick ]; then
+    run test --doc -- "$@"
+fi
 
 echo
 sed -n 's/^test \(.*\) \.\.\. ignored, \(.*\)/not run here: \1 (\2)/p' "$work/log"

@@ -3,6 +3,7 @@
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::process::Child;
+use std::sync::Mutex;
 use std::thread;
 
 use leasehold_tests::command::command;
@@ -35,6 +36,20 @@ impl Drop for Explorer {
     }
 }
 
+/// Sends a first request, and lets no other connection open before its reply. Of several connections that arrive at
+/// once, stateright's server may leave one waiting until another closes, which can take a browser five minutes.
+fn connect_in_turn(explorer: SocketAddr, request: &[u8]) -> io::Result<TcpStream> {
+    static TURN: Mutex<()> = Mutex::new(());
+    if request.is_empty() {
+        return Err(io::ErrorKind::UnexpectedEof.into());
+    }
+    let _turn = TURN.lock().unwrap();
+    let mut server = TcpStream::connect(explorer)?;
+    server.write_all(request)?;
+    server.peek(&mut [0])?;
+    Ok(server)
+}
+
 /// Serves `page` as `/frames`, and relays all else to the explorer: a script can look only into
 /// frames of its own origin.
 fn serve_beside(explorer: SocketAddr, page: String) -> SocketAddr {
@@ -47,7 +62,8 @@ fn serve_beside(explorer: SocketAddr, page: String) -> SocketAddr {
             write!(browser, "{head}\r\nContent-Length: {}\r\n\r\n{page}", page.len())?;
             return io::copy(&mut request, &mut io::sink());
         }
-        let mut server = TcpStream::connect(explorer)?;
+        let mut server = connect_in_turn(explorer, request.buffer())?;
+        request.consume(request.buffer().len());
         let mut replies = server.try_clone()?;
         thread::spawn(move || io::copy(&mut replies, &mut browser));
         let relayed = io::copy(&mut request, &mut server);
