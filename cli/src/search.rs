@@ -43,6 +43,11 @@ impl Limits {
         }
     }
 
+    /// Whether Ctrl-C or the time limit has ended all searches.
+    pub(crate) fn is_stopped(&self) -> bool {
+        self.stop.load(Ordering::Relaxed) || self.deadline.is_some_and(|deadline| now() >= deadline)
+    }
+
     /// Runs one search within the limits. Returns its result and how long it took. `on_progress` is
     /// called with the number of states so far.
     pub(crate) fn run<T>(
@@ -54,9 +59,8 @@ impl Limits {
         let progress = |states: usize| {
             on_progress(states);
             let is_over = |deadline: Instant| now() >= deadline;
-            let timed_out = self.deadline.is_some_and(is_over)
-                || self.case_timeout.is_some_and(|limit| is_over(started + limit));
-            !timed_out && !self.stop.load(Ordering::Relaxed) && memory_in_use() < self.memory_bytes
+            let timed_out = self.case_timeout.is_some_and(|limit| is_over(started + limit));
+            !timed_out && !self.is_stopped() && memory_in_use() < self.memory_bytes
         };
         let control = Control {
             threads: self.threads,

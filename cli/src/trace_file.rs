@@ -1,6 +1,8 @@
 //! Reads and writes the files that hold the steps of a run.
 
-use std::path::Path;
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
 
 use leasehold_world::Trace;
 
@@ -30,4 +32,45 @@ pub(crate) fn write_trace(folder: &Path, name: &str, trace: &Trace) -> Result<()
     let diagram = root_causes::diagram(trace)
         .map_err(|error| Failure::Replay { path: path.clone(), error })?;
     write(&folder.join(name + ".svg"), &diagram)
+}
+
+/// The traces in these directories and their subdirectories. There must be at least one.
+pub(crate) fn list(directories: &[PathBuf]) -> Result<Vec<PathBuf>, Failure> {
+    let mut traces = Vec::new();
+    for directory in directories {
+        collect(directory, &mut BTreeSet::new(), &mut traces)?;
+    }
+    if traces.is_empty() {
+        let names: Vec<String> = directories.iter().map(|it| it.display().to_string()).collect();
+        return Err(Failure::Argument(format!(
+            "{}: no file ends with .trace, so nothing would be checked; name a directory with \
+             traces that `check` or `sim` has saved",
+            names.join(", ")
+        )));
+    }
+    Ok(traces)
+}
+
+fn collect(
+    directory: &Path,
+    visited: &mut BTreeSet<PathBuf>,
+    traces: &mut Vec<PathBuf>,
+) -> Result<(), Failure> {
+    let failed = |error| Failure::Read { path: directory.to_owned(), error };
+    // Symbolic links may form a cycle.
+    if !visited.insert(directory.canonicalize().map_err(failed)?) {
+        return Ok(());
+    }
+    let entries = fs::read_dir(directory).map_err(failed)?;
+    let paths: Result<Vec<PathBuf>, _> = entries.map(|entry| Ok(entry?.path())).collect();
+    let mut paths = paths.map_err(failed)?;
+    paths.sort();
+    for path in paths {
+        if path.is_dir() {
+            collect(&path, visited, traces)?;
+        } else if path.extension().is_some_and(|extension| extension == "trace") {
+            traces.push(path);
+        }
+    }
+    Ok(())
 }

@@ -34,6 +34,17 @@ pub fn concretize<const N: usize, const C: usize>(
     path: &[TickWorld<N, C>],
     property: Property,
 ) -> Result<Trace, UnsoundReduction> {
+    Ok(Trace { breaks: Some(property), ..trace_of(model, path)? })
+}
+
+/// Returns the trace that follows `path`, which begins with the initial state of `model`.
+///
+/// # Errors
+/// No step leads from one state of the path to the next.
+pub fn trace_of<const N: usize, const C: usize>(
+    model: &WorldModel<N, C>,
+    path: &[TickWorld<N, C>],
+) -> Result<Trace, UnsoundReduction> {
     let scope = &model.scope;
     let mut world: TickWorld<N, C> = World::new(scope);
     let mut lines = Vec::with_capacity(path.len());
@@ -49,7 +60,7 @@ pub fn concretize<const N: usize, const C: usize>(
     Ok(Trace {
         unit: Ticks::UNIT.to_owned(),
         scope: scope.clone(),
-        breaks: Some(property),
+        breaks: None,
         seed: None,
         steps: lines,
     })

@@ -1,7 +1,7 @@
 //! The properties that a search has found violated, and those that it has put to the test. Shared by
 //! its threads.
 
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use leasehold_world::{ClientSet, Property, PropertySet, Scope, World, WorldTime, covered};
 
@@ -22,7 +22,7 @@ pub struct Findings {
 }
 
 #[derive(Debug, Default)]
-struct AtomicPropertySet(AtomicU32);
+struct AtomicPropertySet(AtomicU64);
 
 impl AtomicPropertySet {
     fn load(&self) -> PropertySet {

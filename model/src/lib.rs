@@ -13,6 +13,7 @@ pub mod description;
 pub mod dfs;
 pub mod fencing;
 pub mod findings;
+pub mod guarantees;
 pub mod inclusion;
 pub mod model;
 mod real_rival;

@@ -20,11 +20,12 @@ const MAX_STATES: usize = 300_000;
 
 /// Looks for a run of two real clients that does the harm which `trace` shows to be possible.
 pub fn with_real_rival(trace: &Trace, control: &Control<'_>) -> Option<Trace> {
-    // A rival that has denied a try needs another lease to meet the next.
+    // A rival that has denied a try needs another lease to meet the next, or to ask a node after its restart.
     let starts = trace.scope.role(0).starts;
-    let retries = trace.scope.tasks().calls.retries_acquisition;
+    let asks_again = trace.scope.tasks().calls.retries_acquisition
+        || trace.scope.settings().faults.crashes_losing > 0;
     with_rival(trace, starts, control)
-        .or_else(|| retries.then(|| with_rival(trace, starts.saturating_add(1), control))?)
+        .or_else(|| asks_again.then(|| with_rival(trace, starts.saturating_add(1), control))?)
 }
 
 fn with_rival(trace: &Trace, starts: u8, control: &Control<'_>) -> Option<Trace> {

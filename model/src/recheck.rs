@@ -6,7 +6,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-use leasehold_protocol::Ticks;
+use leasehold_protocol::{Extend, Ticks};
 use leasehold_world::{
     LockFailure, Named, Property, PropertySet, Role, Scope, ScopeError, Settings, Trace, WorldTime,
     failure_of, replay,
@@ -44,6 +44,10 @@ pub struct Answer {
     pub truncated: bool,
     /// The searches of the checker.
     pub searches: Vec<Searched>,
+    /// The names of the searches that could not have found the failure, and were left out.
+    pub needless: Vec<String>,
+    /// Whether only the simulator looks for the failure, so that its absence is not proved.
+    pub is_only_sampled: bool,
     /// The number of seeds that were simulated.
     pub seeds: u64,
     /// All properties that were violated on the way.
@@ -66,6 +70,8 @@ pub struct Sampled {
     pub truncated: bool,
     /// The violated properties.
     pub violated: PropertySet,
+    /// Why the seeds do not show whether the lock works again.
+    pub unseen_progress: Vec<String>,
     /// A violation of [`Question::pick`].
     pub found: Option<Violation>,
 }
@@ -74,8 +80,14 @@ impl<'a> Question<'a> {
     /// Asks for the failure that violates `property`.
     pub fn new(description: &'a Description, property: Property) -> Question<'a> {
         let failure = property.for_real_clients().failure();
-        let asked: PropertySet =
+        let mut asked: PropertySet =
             PropertySet::ALL.filter(|it| it.for_real_clients().failure() == failure).collect();
+        // A renewal that stores the key after the release has another name if its call has timed out first.
+        if failure == LockFailure::RenewalAfterOwnRelease
+            && description.scope.config.extend() == Extend::TouchOrSet
+        {
+            asked.insert(Property::NoZombie);
+        }
         let severity = |property| description.policy.severity(property);
         let possible = asked.filter(|it| !description.rules_out(*it));
         let worst = possible.clone().map(severity).min();
@@ -125,14 +137,14 @@ impl<'a> Question<'a> {
 
     /// What the `old` run had and this lock is not tested with. Leaving that out fixes nothing.
     pub fn differences(&self, old: &Trace) -> Vec<String> {
-        let Description { library, faults, skew, .. } = self.description;
+        let Description { library, faults, connection_faults, skew, .. } = self.description;
         let mut differences = Vec::new();
         if let Some(other) = Library::of(&old.scope).filter(|other| other != library) {
             let (other, own) = (other.name(), library.name());
             differences
                 .push(format!("the saved run is one of {other}, and the file describes {own}"));
         }
-        let is_tested = |it: &Fault| faults.contains(it) || library.preset().faults.contains(it);
+        let is_tested = |it: &Fault| faults.contains(it) || connection_faults.contains(it);
         let dropped = Fault::ALL.into_iter().filter(|it| it.occurs_in(old) && !is_tested(it));
         differences.extend(dropped.map(|fault| {
             format!("the saved run has the fault {:?}, which the file does not list", fault.name())
@@ -159,11 +171,18 @@ impl<'a> Question<'a> {
         if self.decisive.is_empty() {
             return Ok(Answer { is_ruled_out: true, ..answer });
         }
-        if !self.is_tested()? {
+        let tested = self.tested()?;
+        if tested.is_empty() {
             answer.unchecked.push(self.why_untested());
             return Ok(answer);
         }
+        answer.is_only_sampled = tested.without(PropertySet::PROGRESS).is_empty();
         match ensure_checkable(self.description) {
+            _ if answer.is_only_sampled => {
+                answer
+                    .unchecked
+                    .extend(ensure_simulable(self.description).err().map(|it| it.problem));
+            }
             Ok(()) => self.check(searcher, &mut answer)?,
             Err(_) => answer.unchecked.push(format!(
                 "the checker cannot search {} nodes, and seeds alone confirm no fix; ask again \
@@ -173,7 +192,10 @@ impl<'a> Question<'a> {
         }
         if answer.found.is_none() && !answer.truncated && ensure_simulable(self.description).is_ok()
         {
-            let Sampled { seeds, truncated, violated, found } = simulate()?;
+            let Sampled { seeds, truncated, violated, found, unseen_progress } = simulate()?;
+            if !tested.and(PropertySet::PROGRESS).is_empty() && !truncated {
+                answer.unchecked.extend(unseen_progress);
+            }
             let violated = violated.or(answer.violated);
             answer = Answer { found, truncated, seeds, violated, ..answer };
         }
@@ -187,17 +209,19 @@ impl<'a> Question<'a> {
         focused.policy = focused.policy.failing_only(self.decisive);
         let searcher = Focused {
             inner: searcher,
-            wanted: self.decisive,
+            wanted: self.asked,
+            decisive: self.decisive,
             violated: Mutex::default(),
             is_settled: AtomicBool::new(false),
         };
-        let verdict = verdict::check(&focused, &searcher)?;
+        let verdict = verdict::check_for(self.asked, &focused, &searcher)?;
         let found = verdict.violations().iter().find(|it| self.decisive.contains(it.property));
         answer.found = found.map(|found| Violation {
             severity: self.description.policy.severity(found.property),
             ..found.clone()
         });
         answer.violated = searcher.violated.into_inner().unwrap_or_else(PoisonError::into_inner);
+        answer.needless = verdict.needless;
         answer.searches = verdict.searches;
         answer.searches.retain(|search| search.states > 0);
         if answer.found.is_none() {
@@ -224,13 +248,13 @@ impl<'a> Question<'a> {
         }
     }
 
-    /// Whether the simulator or any search of the checker looks for the failure.
-    fn is_tested(&self) -> Result<bool, ScopeError> {
+    /// The properties of the failure that the simulator or any search of the checker tests.
+    fn tested(&self) -> Result<PropertySet, ScopeError> {
         let mut tested = Verdict::of_simulation(self.description)?.properties;
         for search in self.description.searches() {
             tested = tested.or(PropertySet::of_scope(&Scope::new(search.settings)?));
         }
-        Ok(!tested.and(self.asked).is_empty())
+        Ok(tested.and(self.asked))
     }
 
     fn why_untested(&self) -> String {
@@ -245,10 +269,11 @@ impl<'a> Question<'a> {
     }
 }
 
-/// Shows the checker only the `wanted` violations, and searches no further once it has one.
+/// Shows the checker only the `wanted` violations, and searches no further once it has a `decisive` one.
 struct Focused<'a, S> {
     inner: &'a S,
     wanted: PropertySet,
+    decisive: PropertySet,
     /// All violations, also the hidden ones.
     violated: Mutex<PropertySet>,
     is_settled: AtomicBool,
@@ -266,7 +291,8 @@ impl<S: Searcher> Searcher for Focused<'_, S> {
         let mut violated = self.violated.lock().unwrap_or_else(PoisonError::into_inner);
         *violated = violated.or(PropertySet::of(&explored.broken));
         explored.broken.retain(|property| self.wanted.contains(*property));
-        self.is_settled.store(!explored.broken.is_empty(), Ordering::Relaxed);
+        let is_settled = explored.broken.iter().any(|property| self.decisive.contains(*property));
+        self.is_settled.store(is_settled, Ordering::Relaxed);
         Ok(explored)
     }
 

@@ -3,6 +3,9 @@
 //! The program and the playground share these rules. Each brings its own [`Searcher`], because only
 //! the program has threads and a clock.
 
+mod checker;
+
+use leasehold_world::calm::Calm;
 use leasehold_world::{
     Named, Property, PropertySet, Scope, ScopeError, Settings, Trace, counted, failure_of,
 };
@@ -12,12 +15,10 @@ use crate::Unseen;
 use crate::description::{
     Description, Fault, InvalidFile, Policy, Search, Severity, TickMapping, format_duration,
 };
+use checker::Checker;
 
 /// The checker is compiled for no more.
 const MAX_NODES: u8 = 5;
-
-/// Once a lock has failed, no further search is worth a long wait.
-const STATES_AFTER_FAILURE: usize = 1_000_000;
 
 /// The verdict in a word.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
@@ -122,6 +123,10 @@ pub struct Verdict {
     pub properties: PropertySet,
     /// The searches of the checker.
     pub searches: Vec<Searched>,
+    /// The names of the searches that were left out, because they could have found nothing new.
+    pub needless: Vec<String>,
+    /// Whether searches were left out or reduced after an error.
+    pub is_cut_short: bool,
     /// Whether the clocks are known to cause an error, which a simulation may be too short to show.
     is_failed_by_clocks: bool,
 }
@@ -133,10 +138,14 @@ impl Verdict {
     /// The settings are not valid for two clients.
     pub fn of_simulation(description: &Description) -> Result<Verdict, ScopeError> {
         let roles = vec![description.scope.role(0); 2];
-        let pair = Scope::new(Settings { roles, ..description.with_faults() })?;
+        let pair = Settings { roles, ..description.with_faults() };
+        let tested = |silent_nodes| {
+            let scope = Scope::new(Settings { calm: Some(Calm { silent_nodes }), ..pair.clone() });
+            scope.map(|scope| PropertySet::of_scope(&scope))
+        };
         let is_error = |it: &Property| description.policy.severity(*it) == Severity::Error;
         Ok(Verdict {
-            properties: PropertySet::of_scope(&pair),
+            properties: tested(0)?.or(tested((pair.nodes - 1) / 2)?),
             is_failed_by_clocks: description.violated_by_clocks().iter().any(is_error),
             ..Verdict::default()
         })
@@ -184,7 +193,14 @@ impl Verdict {
         idle.dedup();
         idle.iter()
             .map(|failure| {
-                format!("The file denies {}, which cannot happen to this lock.", failure.id())
+                let is_left_to_sim = self.properties.and(PropertySet::PROGRESS).is_empty()
+                    && PropertySet::PROGRESS.into_iter().any(|it| it.failure() == *failure);
+                let reason = if is_left_to_sim {
+                    "only `leasehold sim` looks for"
+                } else {
+                    "cannot happen to this lock"
+                };
+                format!("The file denies {}, which {reason}.", failure.id())
             })
             .collect()
     }
@@ -275,8 +291,18 @@ pub fn ensure_simulable(description: &Description) -> Result<(), InvalidFile> {
 /// # Errors
 /// Those of the searcher.
 pub fn check<S: Searcher>(description: &Description, searcher: &S) -> Result<Verdict, S::Error> {
+    check_for(PropertySet::ALL, description, searcher)
+}
+
+/// Runs the searches of a description that can tell something about the `wanted` properties.
+pub(crate) fn check_for<S: Searcher>(
+    wanted: PropertySet,
+    description: &Description,
+    searcher: &S,
+) -> Result<Verdict, S::Error> {
     let policy = &description.policy;
-    Checker { searcher, policy, expects_renewal: None, drops_idle_client: true }
+    let nodes = description.scope.config.nodes();
+    Checker { searcher, policy, expects_renewal: None, drops_idle_client: true, nodes, wanted }
         .run(description.searches())
 }
 
@@ -295,120 +321,19 @@ pub fn check_settings<S: Searcher>(
         policy: &Policy::default(),
         expects_renewal: Some(expects_renewal),
         drops_idle_client: false,
+        nodes: settings.nodes,
+        wanted: PropertySet::ALL,
     }
     .run(vec![search])?;
+    if settings.calm.is_some() {
+        verdict.unchecked.push("only `leasehold sim` has a calm phase; remove calm".to_owned());
+    }
     if let Some(mutant) = settings.mutant.as_ref().filter(|_| verdict.status() == Status::Passes) {
         verdict.unchecked.push(format!(
             "nothing is violated, so the search may never reach the mutant {mutant}"
         ));
     }
     Ok(verdict)
-}
-
-struct Checker<'a, S> {
-    searcher: &'a S,
-    policy: &'a Policy,
-    /// `None` if that depends on whether the clients of each search renew.
-    expects_renewal: Option<bool>,
-    /// Whether a trace loses its second client if that takes no part. It would only widen the picture.
-    drops_idle_client: bool,
-}
-
-impl<S: Searcher> Checker<'_, S> {
-    fn run(&self, searches: Vec<Search>) -> Result<Verdict, S::Error> {
-        let mut verdict = Verdict::default();
-        for search in searches {
-            let (search, max_states) = if verdict.status() == Status::Fails {
-                (search.after_failure(), STATES_AFTER_FAILURE)
-            } else {
-                (Some(search), usize::MAX)
-            };
-            let Some(search) = search else { continue };
-            let (name, settings) = (search.name(), search.settings);
-            let scope = Scope::new(settings.clone())?;
-            let Explored { states, truncated, mut broken, unseen } =
-                self.searcher.explore(&name, &scope, max_states)?;
-            let violated = broken.iter().map(|property| property.name()).collect();
-            broken.retain(|property| !verdict.has(*property));
-            let traces = self.traces(&name, &scope, &broken)?;
-            for property in broken {
-                verdict.add(self.violation(property, &traces, &scope));
-            }
-            if !truncated {
-                let gaps = unchecked(&unseen, self.expects_renewal.unwrap_or(scope.renews()));
-                verdict.unchecked.extend(gaps.iter().map(|gap| format!("{name}: {gap}")));
-            }
-            verdict.truncated |= truncated;
-            verdict.properties = verdict.properties.or(PropertySet::of_scope(&scope));
-            verdict.searches.push(Searched { name, states, truncated, violated, settings });
-            self.searcher.report_progress(&verdict);
-        }
-        Ok(verdict)
-    }
-
-    /// Names the harm to real clients if a trace shows it, and otherwise what rivals make possible.
-    fn violation(&self, found: Property, traces: &[Trace], scope: &Scope) -> Violation {
-        let harm = found.for_real_clients();
-        let is_real = |trace: &&Trace| trace.breaks == Some(harm) && !trace.scope.settings().rivals;
-        if let Some(real) = traces.iter().find(is_real) {
-            return Violation::new(harm, Some(real.clone()), scope, self.policy);
-        }
-        let trace = traces.iter().find(|trace| trace.breaks == Some(found));
-        let violation = Violation::new(found, trace.cloned(), scope, self.policy);
-        let is_unconfirmed = scope.settings().rivals && violation.severity != Severity::Harmless;
-        if is_unconfirmed { violation.possible_only() } else { violation }
-    }
-
-    /// The shortest counterexamples, except of harmless violations.
-    fn traces(
-        &self,
-        name: &str,
-        scope: &Scope,
-        violated: &[Property],
-    ) -> Result<Vec<Trace>, S::Error> {
-        let mut wanted = violated.to_vec();
-        wanted.retain(|property| self.policy.severity(*property) != Severity::Harmless);
-        if scope.settings().rivals {
-            return self.traces_of_real_clients(name, scope, wanted);
-        }
-        let mut traces = self.searcher.shortest(name, scope, &wanted)?;
-        for trace in traces.iter_mut().filter(|_| self.drops_idle_client && scope.clients() > 1) {
-            if trace.steps.iter().all(|line| !line.step.contains("c1")) {
-                let roles = vec![scope.role(0)];
-                let alone = Scope::new(Settings { roles, ..scope.settings().clone() })?;
-                let found = self.searcher.shortest(name, &alone, trace.breaks.as_slice())?;
-                found.into_iter().for_each(|narrower| *trace = narrower);
-            }
-        }
-        Ok(traces)
-    }
-
-    /// Rivals can do more than real clients. So a trace has one real client if that suffices, or else
-    /// two, or else rivals. A trace of real clients names what they violate.
-    fn traces_of_real_clients(
-        &self,
-        name: &str,
-        scope: &Scope,
-        mut wanted: Vec<Property>,
-    ) -> Result<Vec<Trace>, S::Error> {
-        let alone = Scope::new(Settings { rivals: false, ..scope.settings().clone() })?;
-        let own: Vec<_> = wanted.iter().copied().filter(|it| it.applies(&alone)).collect();
-        let mut traces = self.searcher.shortest(name, &alone, &own)?;
-        wanted.retain(|property| traces.iter().all(|trace| trace.breaks != Some(*property)));
-        for possible in self.searcher.shortest(name, scope, &wanted)? {
-            // A client that loses its keys by itself leads to the shortest story.
-            let unbacked =
-                traces.iter().find(|trace| trace.breaks == Some(Property::ValidityBacked));
-            let guide = unbacked.filter(|_| possible.breaks == Some(Property::Claimed));
-            let guide = guide.map(|trace| Trace { breaks: possible.breaks, ..trace.clone() });
-            let real = guide
-                .iter()
-                .chain([&possible])
-                .find_map(|guide| self.searcher.with_real_rival(name, guide));
-            traces.push(real.unwrap_or(possible));
-        }
-        Ok(traces)
-    }
 }
 
 /// Why a complete search has not put the lock to the test, each with a remedy.
@@ -420,7 +345,7 @@ pub fn unchecked(unseen: &Unseen, expects_renewal: bool) -> Vec<String> {
     let renewal = "renew_every is set, but no renewal succeeded; a role needs renewals, and a lease time for one";
     let faults = unseen.faults.iter().map(|fault| format!(
         "the fault {fault:?} never happened; remove it, or add what it needs (failovers: replicas; \
-         resets: the transport fifo; stalls and overlaps: a renewer task; cancels: the lifecycle joined)"));
+         resets: the transport fifo; stalls and overlaps: a renewer task; cancels: the lifecycle joined or custom)"));
     (expects_renewal && unseen.renewal)
         .then(|| renewal.to_owned())
         .into_iter()
@@ -453,6 +378,25 @@ pub fn faults(searches: &[Searched]) -> String {
         return text;
     }
     format!("{text} Faults not checked: {}.", unchecked.join(", "))
+}
+
+/// What a pass of the checker leaves to the simulator.
+pub const PROGRESS_IS_SIMULATED: &str =
+    "`leasehold sim` tests whether the lock works again after faults, and with a silent server.";
+
+/// Names the searches that were left out, if there are any.
+pub fn needless(names: &[String]) -> Option<String> {
+    let reason = "the client's own steps rule out every failure that was still in question";
+    (!names.is_empty()).then(|| format!("Not needed, because {reason}: {}.", names.join("; ")))
+}
+
+/// Says so if `trace` has fewer servers than the lock, which has `nodes`.
+pub fn fewer_servers(trace: &Trace, nodes: u8) -> Option<String> {
+    match trace.scope.config.nodes() {
+        shown if shown >= nodes => None,
+        1 => Some(format!("One server stands for all {nodes}.")),
+        shown => Some(format!("{shown} servers stand for all {nodes}.")),
+    }
 }
 
 /// What a verdict on this lock takes for granted.

@@ -23,6 +23,8 @@ enum KeyState {
     /// The lease's own release deleted it. Also used if it was gone before the release ran, unless
     /// another client had taken its place.
     Released,
+    /// The clean-up of a failed try or renewal deleted it, before the stop had sent its release.
+    CleanedUp,
     Expired,
     /// It expired, but would not have if the node's clock had stayed within the drift allowance.
     ExpiredEarly,
@@ -90,7 +92,10 @@ impl Denial {
             Cause::StrayRenewalAfterRelease => self.state == KeyState::Released,
             Cause::ExpiredNobodyHolds => self.state == KeyState::Expired,
             Cause::LateOrRepeatedCommand => {
-                matches!(self.state, KeyState::Released | KeyState::NeverStored)
+                matches!(
+                    self.state,
+                    KeyState::Released | KeyState::CleanedUp | KeyState::NeverStored
+                )
             }
         }
     }
@@ -143,7 +148,10 @@ impl Renewal {
             Cause::RealContention
         } else if in_state(KeyState::Released) && self.after_stop {
             Cause::StrayRenewalAfterRelease
-        } else if in_state(KeyState::Expired) && !in_state(KeyState::Released) {
+        } else if in_state(KeyState::Expired)
+            && !in_state(KeyState::Released)
+            && !in_state(KeyState::CleanedUp)
+        {
             Cause::ExpiredNobodyHolds
         } else {
             Cause::LateOrRepeatedCommand
@@ -307,8 +315,15 @@ impl CauseTracker {
             }
         }
         let now = world.clients[c].now.offset();
+        let is_before_release = world.clients[c].value(client) == value
+            && world.clients[c].task_client().is_some_and(|tasks| !tasks.has_released());
         let Some(history) = self.history(world, n, value) else { return };
         match command {
+            Command::Release if is_before_release => {
+                if history.state == KeyState::Stored {
+                    history.state = KeyState::CleanedUp;
+                }
+            }
             Command::Release => {
                 history.released = true;
                 if history.state == KeyState::Stored {

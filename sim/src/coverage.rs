@@ -82,6 +82,11 @@ fn expects_danger(options: &Options, danger: Property) -> bool {
         | Property::ClosedStaysEmpty
         | Property::WorkExclusion
         | Property::TimelyGrant
+        | Property::NoAbandonedRenewer
+        | Property::RenewerEnds
+        | Property::Recovery
+        | Property::TimelyRecovery
+        | Property::MajoritySuffices
         | Property::CallsEnd
         | Property::Contract => false,
         Property::ValidityBacked

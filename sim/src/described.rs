@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use leasehold_protocol::{Drift, Span};
+use leasehold_world::calm::Calm;
 use leasehold_world::lifecycle::WorkEnds;
 use leasehold_world::{Faults, Property, Role, Scope, Settings, Skew, Trace};
 
@@ -24,6 +25,9 @@ const ROUGH_PPM: u32 = 400_000;
 
 /// The share of seeds with the worst case for a given drift. Its window is too short to hit by chance.
 const WORST_DRIFT_PPM: u32 = 20_000;
+
+/// In one of so many seeds, a minority of the nodes stays silent in the calm phase.
+const SILENT_EVERY: u64 = 4;
 
 /// A lock with exact durations, in microseconds. All clients are like the first one of its scope, and
 /// every fault with a budget occurs in some seeds.
@@ -77,6 +81,23 @@ impl DescribedLock {
         events
             .chain(faults.map(|fault| format!("the fault {:?} never happened", fault.name())))
             .collect()
+    }
+
+    /// Why these seeds do not show whether the lock works again.
+    pub fn unseen_progress(&self, stats: &Stats) -> Vec<String> {
+        let mut unseen = Vec::new();
+        if stats.has_unfinished_calm {
+            let text = "a renewer went on after its work for more steps than a seed has; to see whether it \
+                        ever ends, raise renew_every";
+            unseen.push(text.to_owned());
+        }
+        if stats.coverage.of(Property::Recovery) == 0 {
+            unseen.push("no seed showed whether the lock works again after its faults".to_owned());
+        }
+        if self.scope.config.nodes() >= 3 && stats.coverage.of(Property::MajoritySuffices) == 0 {
+            unseen.push("no seed showed whether the lock works with a silent server".to_owned());
+        }
+        unseen
     }
 
     /// The faults that are injected.
@@ -149,7 +170,11 @@ impl DescribedLock {
         let clients = rng.pick(if is_rough { [2, 2, 3, 3] } else { [1, 2, 2, 3] });
         let (fewest, most) = if is_rough { (30, 60) } else { (1, 10) };
         let role = |_| Role { starts: rng.between(fewest, most) as u8, ..self.scope.role(0) };
+        // Drawing this would change the runs that released seeds stand for.
+        let has_silence = seed % SILENT_EVERY == SILENT_EVERY - 1;
+        let silent_nodes = if has_silence { (given.nodes - 1) / 2 } else { 0 };
         let settings = Settings {
+            calm: Some(Calm { silent_nodes }),
             roles: (0..clients).map(role).collect(),
             faults: Faults { heals: 0, ..faults.budgets() },
             ..given.clone()

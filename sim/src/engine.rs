@@ -1,14 +1,16 @@
 //! Simulates one run: an event queue in true time drives the world.
 //!
 //! The world makes no decisions. The engine decides when messages arrive, what users do, which
-//! faults occur and how long everything takes. At the end of a run, all faults end, all clients but
-//! one die, and the last one must acquire the lock within a bound.
+//! faults occur and how long everything takes. At the end of a run, all faults end, and the lock must
+//! [work again](liveness).
+
+mod liveness;
 
 use leasehold_protocol::{NodeSet, Span};
 use leasehold_world::effects::Violation;
 use leasehold_world::message::{CAPACITY, Link};
 use leasehold_world::step::TaskMove;
-use leasehold_world::{Effects, MessageTags, Observer, Property, Report, Step, World, WorldTime};
+use leasehold_world::{Effects, MessageTags, Observer, Report, Step, World, WorldTime};
 
 use crate::clock::{Clock, NANOS, TrueTime};
 use crate::event_queue::{Event, EventQueue};
@@ -19,10 +21,8 @@ use crate::plan::{Latency, Plan};
 use crate::rng::Rng;
 use crate::run_stats::RunStats;
 
-/// The maximum number of steps until all faults end, and from then on until the last client holds
-/// the lock.
+/// The maximum number of steps until all faults end.
 const MAX_STEPS: u32 = 1_000;
-const MAX_STEPS_AFTER_FAULTS: u32 = 20_000;
 
 /// The arrival time of a message that never arrives.
 const NEVER: TrueTime = TrueTime::MAX;
@@ -119,8 +119,9 @@ impl<'a, I: WorldTime, const N: usize, const C: usize> Engine<'a, I, N, C> {
         while engine.stats.steps() < max_steps && engine.now < end && engine.process_next() {}
         engine.test_liveness();
         let clocks = engine.world.clients.iter().map(|client| client.now.offset());
-        let leases = engine.leases.map(|leases| leases.finish(clocks)).unwrap_or_default();
+        let leases = engine.leases.take().map(|leases| leases.finish(clocks)).unwrap_or_default();
         let virtual_us = (engine.now / NANOS).unsigned_abs();
+        engine.test_progress();
         let outcome = engine.stats.finish(plan, virtual_us, leases);
         Recording { outcome, steps: engine.recording.unwrap_or_default() }
     }
@@ -193,13 +194,13 @@ impl<'a, I: WorldTime, const N: usize, const C: usize> Engine<'a, I, N, C> {
         }
     }
 
-    /// The number of nodes in use. The world may have room for more.
     /// Whether a described lock has more messages in transit than a pipe has room for. That is no
     /// failure of the lock, so its run ends before that step. Other libraries set no limit to them.
     fn has_outgrown_model(&self) -> bool {
         self.world.violations.contains(Violation::PipeFull) && self.plan.scope.is_custom()
     }
 
+    /// The number of nodes in use. The world may have room for more.
     fn nodes(&self) -> u8 {
         self.plan.scope.config.nodes()
     }
@@ -666,8 +667,14 @@ impl<'a, I: WorldTime, const N: usize, const C: usize> Engine<'a, I, N, C> {
             self.users[c].started_at = self.world.clients[c].now;
             self.maybe_pause(client);
             if self.sample_fault(Fault::Cancel).is_some() {
-                let node_timeout = scope.config.settings().node_timeout;
-                let at = self.now + self.rng.below(node_timeout * NANOS);
+                // The timeouts of other libraries are far longer than most acquisitions.
+                let within = match self.plan.latency {
+                    Latency::Uniform(_, slowest) if scope.is_custom() => 2 * slowest,
+                    Latency::Uniform(..) | Latency::RoundTrip(_) => {
+                        scope.config.settings().node_timeout
+                    }
+                };
+                let at = self.now + self.rng.below(within * NANOS);
                 let cancel = Event::Inject { fault: Fault::Cancel, client, node: 0, length: 0 };
                 self.schedule(at, cancel);
             }
@@ -783,53 +790,5 @@ impl<'a, I: WorldTime, const N: usize, const C: usize> Engine<'a, I, N, C> {
         let max_duration =
             if immediately { workload.retry.delay_min } else { workload.longest_idle };
         self.rng.below(max_duration * NANOS)
-    }
-
-    // ---- liveness ----------------------------------------------------------------------------
-
-    /// Tests liveness: all faults end, all clients but one die, and the network delivers its
-    /// remaining messages. Then the last client must acquire the lock within a bound.
-    fn test_liveness(&mut self) {
-        if self.world.faults.heals == 0 {
-            return;
-        }
-        let survivor = usize::from(self.clients() - 1);
-        self.client_clocks[survivor].is_stopped = false;
-        self.take(Step::Heal(survivor as u8));
-        let last_step = self.stats.steps() + MAX_STEPS_AFTER_FAULTS;
-        let mut ticks_left = 4 * self.plan.scope.config.ttl();
-        while self.stats.steps() < last_step {
-            self.choices.clear();
-            self.world.healing_steps(&self.plan.scope, &mut self.choices);
-            if !self.choices.is_empty() {
-                let step = self.choices[self.rng.below(self.choices.len() as i64) as usize];
-                self.take(step);
-            } else if I::IN_TICKS && ticks_left > 0 {
-                ticks_left -= 1;
-                self.advance_to(self.end_of_instant());
-            } else if I::IN_TICKS
-                || self.world.clients[survivor].ghost.served
-                || !Property::BoundedAcquire.holds(&self.world, &self.plan.scope)
-            {
-                return;
-            } else {
-                self.advance_to(self.next_change(survivor));
-            }
-        }
-    }
-
-    /// Returns when the last client should try again: when a key expires, or when a restart guard
-    /// or a deadline ends.
-    fn next_change(&self, survivor: usize) -> TrueTime {
-        let scope = &self.plan.scope;
-        let client = &self.world.clients[survivor];
-        let keys = self.world.nodes.iter().zip(&self.node_clocks);
-        let keys = keys
-            .filter(|(node, _)| !node.key.is_none())
-            .map(|(node, clock)| clock.until(node.gone_at.since(node.now)));
-        let own = self.world.guarded_until[survivor].iter().copied().chain(client.next_due(scope));
-        let own = own.map(|at| self.client_clocks[survivor].until(at.since(client.now)));
-        let soonest = keys.chain(own).filter(|&after| after > 0).min();
-        self.now + soonest.unwrap_or(scope.config.ttl() * NANOS)
     }
 }

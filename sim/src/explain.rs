@@ -3,7 +3,7 @@
 
 use leasehold_world::{
     Effects, LockFailure, Observer, Property, Replay, ReplayError, Scope, Step, Trace, World,
-    WorldTime, observe,
+    WorldTime, failure_of, observe, replay,
 };
 
 use crate::cause::Cause;
@@ -82,6 +82,24 @@ pub fn explain(trace: &Trace) -> Result<Vec<Explanation>, ReplayError> {
 /// As for [`explain`].
 pub fn cause_of(trace: &Trace) -> Result<Option<Cause>, ReplayError> {
     Ok(explain(trace)?.last().map(|explained| explained.cause))
+}
+
+/// The steps of `trace` up to the first failure that has this `cause`. A violated property is preferred to a lost
+/// lease or an error.
+///
+/// # Errors
+/// As for [`explain`].
+pub fn up_to_cause(trace: &Trace, cause: LockFailure) -> Result<Option<Trace>, ReplayError> {
+    let mut broken = replay(trace)?.broken.into_iter();
+    let violation = broken.find(|(_, property)| failure_of(*property, trace).cause == Some(cause));
+    let explained =
+        explain(trace)?.into_iter().find(|it| [it.failure, it.cause.failure()].contains(&cause));
+    let last_step = violation.map(|(step, _)| step).or(explained.map(|it| it.step));
+    Ok(last_step.map(|step| {
+        let mut cut = Trace { breaks: violation.map(|(_, property)| property), ..trace.clone() };
+        cut.truncate(step);
+        cut
+    }))
 }
 
 #[derive(Default)]

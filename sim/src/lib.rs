@@ -42,7 +42,7 @@ pub use campaign::{
 pub use cause::Cause;
 pub use coverage::not_covered;
 pub use described::DescribedLock;
-pub use explain::{Explanation, Reason, cause_of, explain, main_violation};
+pub use explain::{Explanation, Reason, cause_of, explain, main_violation, up_to_cause};
 pub use fault::{Fault, FaultPlan, FaultRate, Profile, UnknownProfile};
 pub use lease_stats::LeaseStats;
 pub use mutation::{Kill, MutantCampaign, mutant_campaigns};
@@ -78,18 +78,20 @@ fn simulate_plan_in(plan: &Plan, queue: &mut EventQueue) -> Outcome {
     dispatch(plan, queue, false).outcome
 }
 
-/// Runs a plan and returns all of its steps.
+/// Runs a plan and returns all of its steps. Those of a calm phase end with its last failure.
 pub fn record_plan(plan: &Plan) -> (Outcome, Trace) {
     let Recording { outcome, steps } = dispatch(plan, &mut EventQueue::default(), true);
     let unit = if plan.in_ticks { Ticks::UNIT } else { Micros::UNIT };
     let line = |step| Line { number: 0, step, note: String::new() };
-    let trace = Trace {
+    let mut trace = Trace {
         unit: unit.to_owned(),
         scope: plan.scope.clone(),
         breaks: None,
         seed: Some(plan.seed),
         steps: steps.into_iter().map(line).collect(),
     };
+    let length = outcome.broken.iter().map(|broken| broken.step).fold(outcome.steps, u32::max);
+    trace.truncate(length as usize);
     (outcome, trace)
 }
 
@@ -121,7 +123,7 @@ fn record_plan_breaking(plan: &Plan, property: Property) -> Option<Trace> {
 }
 
 fn up_to(mut trace: Trace, broken: Broken) -> Trace {
-    trace.steps.truncate(broken.step as usize);
+    trace.truncate(broken.step as usize);
     trace.breaks = Some(broken.property);
     trace
 }

@@ -2,6 +2,7 @@
 
 use std::hash::{Hash, Hasher};
 
+use leasehold_world::calm::Waiter;
 use leasehold_world::{
     Effects, Observer, PortableHasher, Property, PropertySet, Scope, Step, World, WorldTime,
     affected, affected_covers, affected_properties, covered,
@@ -53,7 +54,7 @@ impl RunStats {
             causes: CauseTracker::default(),
             broken: Vec::new(),
             unbroken: PropertySet::of_scope(&plan.scope),
-            uncovered: PropertySet::ALL.filter(can_occur).collect(),
+            uncovered: PropertySet::ALL.without(PropertySet::PROGRESS).filter(can_occur).collect(),
         }
     }
 
@@ -63,6 +64,39 @@ impl RunStats {
 
     pub(crate) fn count_fault(&mut self, fault: Fault) {
         self.stats.faults.count(fault, self.seed);
+    }
+
+    fn count_broken(&mut self, property: Property, step: u32) {
+        self.unbroken.remove(property);
+        self.stats.broken.count(property, self.seed);
+        self.broken.push(Broken { property, step });
+    }
+
+    /// Checks the properties of the calm phase after its step `number`.
+    pub(crate) fn after_calm_step<I: WorldTime, const N: usize, const C: usize>(
+        &mut self,
+        world: &World<I, N, C>,
+        scope: &Scope,
+        number: u32,
+    ) {
+        for property in self.unbroken.and(PropertySet::PROGRESS) {
+            if !property.holds(world, scope) {
+                self.count_broken(property, self.steps + number);
+            }
+        }
+    }
+
+    pub(crate) fn cut_off_calm(&mut self) {
+        self.stats.has_unfinished_calm = true;
+    }
+
+    /// Counts a calm phase as evidence if it has come to a result.
+    pub(crate) fn end_calm(&mut self, waiter: Waiter, scope: &Scope) {
+        for property in [Property::Recovery, Property::MajoritySuffices] {
+            if waiter.has_result() && property.applies(scope) {
+                self.stats.coverage.count(property, self.seed);
+            }
+        }
     }
 
     pub(crate) fn finish(self, plan: &Plan, virtual_us: u64, leases: LeaseStats) -> Outcome {
@@ -106,9 +140,7 @@ impl Observer for RunStats {
         }
         for property in self.unbroken.and(affected_properties(step, effects, world.violations)) {
             if !property.holds_among(among, world, scope) {
-                self.unbroken.remove(property);
-                self.stats.broken.count(property, self.seed);
-                self.broken.push(Broken { property, step: self.steps });
+                self.count_broken(property, self.steps);
             }
         }
     }

@@ -131,6 +131,9 @@ pub struct Stats {
     pub already_taken: Counter<Cause>,
     /// The root causes of lost leases.
     pub lost: Counter<Cause>,
+    /// Whether the calm phase of some run had too many steps, and was cut off.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_unfinished_calm: bool,
 }
 
 impl Statistics for Stats {
@@ -153,5 +156,6 @@ impl Statistics for Stats {
         self.broken.add(&other.broken);
         self.already_taken.add(&other.already_taken);
         self.lost.add(&other.lost);
+        self.has_unfinished_calm |= other.has_unfinished_calm;
     }
 }

@@ -149,7 +149,7 @@ fn covers<const K: usize, const N: usize, const C: usize>(
 macro_rules! for_each_property {
     ($condition:ident) => {
         for_each_property!($condition: 0 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20 21 22 23
-            24 25 26 27 28 29 30 31)
+            24 25 26 27 28 29 30 31 32)
     };
     ($condition:ident: $($number:literal)+) => {
         Property::ALL.into_iter().zip([

@@ -40,6 +40,9 @@ pub(crate) struct Finding {
     /// The option with which a replay gives the same verdict.
     #[serde(skip)]
     description_option: String,
+    /// Says that the trace has fewer servers than the lock.
+    #[serde(skip)]
+    pub(super) fewer_servers: Option<String>,
     trace_file: Option<String>,
     picture_file: Option<String>,
     /// `None` if the search for it was stopped.
@@ -74,6 +77,7 @@ impl Finding {
             seed: trace.as_ref().and_then(|trace| trace.seed),
             seed_command: None,
             description_option: String::new(),
+            fewer_servers: None,
             trace_file: None,
             picture_file: None,
             trace,
@@ -111,6 +115,7 @@ impl Finding {
     pub(super) fn next_steps(&self) -> Vec<String> {
         let trace = self.trace_file.as_ref().map(|file| shell_word(file.as_ref()));
         let lines = [
+            self.fewer_servers.clone(),
             self.picture_file.as_ref().map(|file| format!("picture: {}", printable(file))),
             self.seed.map(|seed| format!("seed:    {seed}")),
             self.seed_command.as_ref().map(|command| format!("rerun:   {command}")),

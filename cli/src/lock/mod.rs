@@ -16,7 +16,7 @@ use leasehold_world::{Property, Scope};
 
 use finding::Finding;
 pub(crate) use finding::{by_cause, property_word, same_cause};
-pub(crate) use outcome::Outcome;
+pub(crate) use outcome::{Outcome, pass_word};
 pub(crate) use settings::SettingsFile;
 pub(crate) use story::{short_story, story};
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use leasehold_model::description::{Caution, Description, Library, Lines, Policy, Severity};
-use leasehold_model::verdict::{Status, Verdict, summary};
+use leasehold_model::verdict::{Status, Verdict, fewer_servers, summary};
 use leasehold_world::{LockFailure, PropertySet, counted};
 use serde::Serialize;
 
@@ -47,6 +47,8 @@ pub(crate) struct Outcome {
     status: Status,
     #[serde(skip)]
     is_home_made: bool,
+    #[serde(skip)]
+    assumes_end_of_work: bool,
 }
 
 impl Outcome {
@@ -58,6 +60,7 @@ impl Outcome {
             findings: violations.map(|it| Finding::new(it, policy, lines)).collect(),
             unchecked: verdict.unchecked.clone(),
             truncated: verdict.truncated,
+            is_cut_short: verdict.is_cut_short,
             scope: verdict.idle_denials(policy),
             properties: verdict.properties,
             status: verdict.status(),
@@ -67,7 +70,8 @@ impl Outcome {
 
     /// The caller names the file, and adds to the scope.
     pub(crate) fn of_description(verdict: &Verdict, description: &Description) -> Outcome {
-        Outcome {
+        let mut outcome = Outcome {
+            assumes_end_of_work: description.assumes_end_of_work(),
             lock: summary(description),
             assumption: description.assumption(),
             cautions: description.cautions(),
@@ -77,7 +81,13 @@ impl Outcome {
             ruled_out: PropertySet::ALL.filter(|it| description.rules_out(*it)).collect(),
             is_home_made: description.library == Library::Custom,
             ..Outcome::new(verdict, &description.policy, Some(&description.lines))
+        };
+        for finding in &mut outcome.findings {
+            let nodes = description.scope.config.nodes();
+            finding.fewer_servers =
+                finding.trace.as_ref().and_then(|trace| fewer_servers(trace, nodes));
         }
+        outcome
     }
 
     pub(crate) fn with(&self, severity: Severity) -> impl Iterator<Item = &Finding> {
@@ -98,7 +108,7 @@ impl Outcome {
             Status::Fails => coloured(Level::Error, "FAILS"),
             Status::NotChecked => coloured(Level::Error, "NOT CHECKED"),
             Status::Incomplete => coloured(Level::Warning, "TRUNCATED"),
-            Status::Passes => coloured(Level::Ok, "passes"),
+            Status::Passes => pass_word(self.assumes_end_of_work),
         }
     }
 
@@ -180,6 +190,15 @@ impl Outcome {
     /// The failures that were looked for.
     pub(crate) fn looked_for(&self) -> BTreeSet<LockFailure> {
         self.properties.map(|property| property.for_real_clients().failure()).collect()
+    }
+}
+
+/// The verdict on a lock without an error.
+pub(crate) fn pass_word(assumes_end_of_work: bool) -> String {
+    if assumes_end_of_work {
+        coloured(Level::Warning, "partly checked")
+    } else {
+        coloured(Level::Ok, "passes")
     }
 }
 

@@ -26,12 +26,14 @@ pub(crate) fn story(trace: &Trace) -> Vec<String> {
     }
     if trace.breaks == Some(Property::WorkExclusion) {
         lines.push("    The earlier lease has ended, but its work goes on.".to_owned());
+    } else if trace.breaks == Some(Property::MajoritySuffices) {
+        lines.push("    The lock was free, but the client has no valid lease.".to_owned());
     }
     lines
 }
 
 /// The [`story`] in about `most` lines. If it is longer, it loses the replies after which a client only
-/// goes on waiting, and then its beginning, apart from what a wrong clock does there.
+/// goes on waiting, and then its beginning, apart from what a wrong clock or a crash does there.
 pub(crate) fn short_story(trace: &Trace, most: usize) -> Vec<String> {
     let mut lines = story(trace);
     if lines.len() > most {
@@ -39,7 +41,7 @@ pub(crate) fn short_story(trace: &Trace, most: usize) -> Vec<String> {
     }
     if lines.len() > most {
         let end = lines.split_off(lines.len() + 1 - most);
-        lines.retain(|line| line.contains("'s clock"));
+        lines.retain(|line| line.contains("'s clock") || line.contains(" crashes "));
         lines.push("…".to_owned());
         lines.extend(end);
     }

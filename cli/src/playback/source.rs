@@ -35,24 +35,38 @@ pub(crate) struct Run {
 }
 
 impl Run {
-    /// A run of `lock` that shows the failure which the user has asked for.
-    pub(crate) fn showing(name: PathBuf, trace: Trace, lock: &Description) -> Run {
+    /// The run in a trace file.
+    pub(crate) fn of_file(name: PathBuf, trace: Trace, lock: Option<Description>) -> Run {
         Run {
             name,
             trace,
-            is_file: false,
+            is_file: true,
             is_new: false,
-            is_cut_on_request: true,
+            is_cut_on_request: false,
             is_never_acquired: false,
-            lock: Some(lock.clone()),
+            lock,
             findings: None,
         }
+    }
+
+    /// A run of `lock` that shows the failure which the user has asked for.
+    pub(crate) fn showing(name: PathBuf, trace: Trace, lock: &Description) -> Run {
+        Run {
+            is_file: false,
+            is_cut_on_request: true,
+            ..Run::of_file(name, trace, Some(lock.clone()))
+        }
+    }
+
+    /// Whether it ends with the lost lease or the error whose cause the user has asked for.
+    pub(crate) fn ends_with_lost_lease(&self) -> bool {
+        self.is_cut_on_request && self.trace.breaks.is_none()
     }
 
     /// Drops the steps after the main failure.
     pub(crate) fn end_at_main_failure(&mut self) {
         if let Some(main) = self.findings.as_ref().and_then(|all| all.shown().next()) {
-            self.trace.steps.truncate(main.step);
+            self.trace.truncate(main.step);
             self.trace.breaks = Some(main.property);
         }
     }
@@ -61,7 +75,7 @@ impl Run {
 /// The arguments that name a run.
 #[derive(clap::Args, Debug)]
 pub(crate) struct Source {
-    /// A file that `check` or `sim` has saved, or a seed of `sim`
+    /// A file that `check` or `sim` has saved, or a seed of `sim`. `replay` also takes a directory
     #[arg(value_name = "SEED|FILE")]
     pub(crate) name: String,
     /// Your lock, which says what is an error. Without this, every failure is one, and a seed is
@@ -102,14 +116,9 @@ impl Source {
         };
         let lock = self.description.as_deref().map(read_description).transpose()?;
         Ok(Run {
-            name,
-            trace,
             is_file: self.seed().is_none(),
-            is_new: false,
             is_cut_on_request: property.is_some(),
-            is_never_acquired: false,
-            lock,
-            findings: None,
+            ..Run::of_file(name, trace, lock)
         })
     }
 
@@ -117,11 +126,14 @@ impl Source {
     pub(crate) fn on_real_redis(
         &self,
         options: &SeedOptions,
+        run: &Run,
         found: &Found,
     ) -> Result<String, Failure> {
         let Some(seed) = self.seed() else {
             return Ok(format!("leasehold validate {}", shell_word(self.name.as_ref())));
         };
+        // A search for a cause may have found it in another seed.
+        let seed = run.trace.seed.unwrap_or(seed);
         let lock = match &self.description {
             Some(path) => format!(" --description {}", shell_word(path)),
             None => command_line(&options.options()?),
@@ -174,7 +186,7 @@ pub(crate) fn record(
     let asked = findings.shown().find(|found| Some(found.property) == wanted);
     let errors = findings.shown().filter(|found| found.severity == Severity::Error);
     if let Some(last) = asked.or(errors.min_by_key(|found| std::cmp::Reverse(found.step))) {
-        trace.steps.truncate(last.step);
+        trace.truncate(last.step);
         trace.breaks = Some(last.property);
     }
     let is_cut_on_request = asked.is_some();

@@ -16,6 +16,9 @@ pub(crate) const CANCEL: &str = "options.cancel";
 pub(crate) const ACQUIRE_TIMEOUT: &str = "timeouts.acquire";
 const STOP: &str = "lifecycle.stop";
 const WORK_ENDS: &str = "lifecycle.work_ends";
+const RETRIES: &str = "calls.retries";
+const LATE_REPLY: &str = "calls.late_reply";
+const REPORTS_LOSS: &str = "calls.reports_loss";
 const TOKEN: &str = "options.token";
 const ACQUIRE: &str = "options.acquire";
 const RENEWAL: &str = "options.renewal";
@@ -63,7 +66,9 @@ pub(crate) fn rule(
             let suspects = [fields.stop(), fields.recreation(), fields.home_made(&[CANCEL])];
             rule(&[NoRevival], &[NoZombie], suspects.concat())
         }
-        Hazard::RenewalAfterOwnRelease => rule(&[NoStrayMessage], &[], fields.stop()),
+        Hazard::RenewalAfterOwnRelease => {
+            rule(&[NoStrayMessage], &[], [fields.if_set(REPORTS_LOSS), fields.stop()].concat())
+        }
         Hazard::DeletedByAnothersRelease => {
             in_one_request(rule(&[OwnKeysOnly], &[], fields.home_made(&[RELEASE, TOKEN])))
         }
@@ -103,7 +108,9 @@ pub(crate) fn rule(
             return Err("a description cannot say that a renewal has the wrong token or TTL");
         }
         Hazard::RenewerNeverStops => {
-            return Err("a description cannot say that the program forgets to stop");
+            return Err(
+                "a description has one stop, and cannot say that some path of the program skips it",
+            );
         }
         Hazard::KeyPerInstance
         | Hazard::KeyLeft
@@ -128,6 +135,10 @@ pub(crate) fn rule(
 struct Suspects<'a>(&'a DescriptionFile);
 
 impl Suspects<'_> {
+    fn if_set(&self, field: &'static str) -> Vec<&'static str> {
+        Vec::from_iter(self.0.get(field).map(|_| field))
+    }
+
     fn home_made(&self, options: &[&'static str]) -> Vec<&'static str> {
         if self.0.description.library == Library::Custom { options.to_vec() } else { Vec::new() }
     }
@@ -163,7 +174,9 @@ impl Suspects<'_> {
 
     fn token_of_each_try(&self) -> Vec<&'static str> {
         let calls = &self.0.description.library.preset().calls;
-        if calls.as_ref().is_some_and(|calls| calls.releases_each_try) {
+        if self.0.get(RETRIES).is_some() {
+            vec![RETRIES]
+        } else if calls.as_ref().is_some_and(|calls| calls.releases_each_try) {
             vec!["options.tries"]
         } else {
             self.home_made(&[TOKEN, RELEASE])
@@ -183,7 +196,7 @@ impl Suspects<'_> {
         } else if scope.tasks().calls.accepts_late_replies {
             vec![ACQUIRE_TIMEOUT]
         } else {
-            Vec::new()
+            self.if_set(LATE_REPLY)
         }
     }
 }

@@ -25,6 +25,7 @@ pub(crate) fn step_labels<I: WorldTime, const N: usize, const C: usize>(
         Step::Tick(c) => client(c, "deadline"),
         Step::HandOver(c) => client(c, "hand over"),
         Step::Adopt(c) => client(c, "adopt"),
+        Step::Stop(c) if effects.cancels_acquisition => client_fault(c, "caller gives up"),
         Step::Stop(c) => client(c, "stop"),
         Step::Task(c, task) => client(c, task_name(task)),
         Step::Stall(c) => client_fault(c, "renewer stalls"),
@@ -55,6 +56,11 @@ pub(crate) fn step_labels<I: WorldTime, const N: usize, const C: usize>(
         Step::LoseScripts(node) => node_fault(node, "loses its scripts"),
         Step::MeetRival { .. } => (vec![], None),
         Step::LoadScripts(node) => (label(Lane::Node(node), "a rival loads scripts", false), None),
+        Step::Heal(c) if effects.calm.is_some() => {
+            let silent =
+                scope.silent_nodes().into_iter().flat_map(|n| node_fault(n, "stays silent").0);
+            (silent.chain(client_fault(c, "starts afresh").0).collect(), None)
+        }
         Step::Heal(c) => client_fault(c, "all faults end"),
         Step::Advance { nodes, clients } => {
             (clock_labels(&nodes, &clients, scope.config.ttl()), None)

@@ -135,7 +135,7 @@ failures! {
     RenewalRecreatesKey "renewal_recreates_key" ["no zombie", "zombie"]
         "A renewal created a missing key, which hides that the lock was lost or released."
         "Renew only a key that still has your token.";
-    RenewerNeverStops "renewer_never_stops" []
+    RenewerNeverStops "renewer_never_stops" ["no abandoned renewer", "renewer ends"]
         "A renewer went on although its job had ended."
         "Stop the renewer on every path, also on errors and cancellation.";
     StartsAfterExpiry "starts_after_expiry" ["timely grant", "late grant"]
@@ -156,7 +156,7 @@ failures! {
     NeedsAllNodes "needs_all_nodes" []
         "The lock failed when one of its servers was down."
         "Be content with a majority, and wait for the other servers far less than the TTL.";
-    WaitsForAllNodes "waits_for_all_nodes" []
+    WaitsForAllNodes "waits_for_all_nodes" ["majority suffices"]
         "The lock failed when one of its servers was silent."
         "Give each server a timeout far below the TTL, and check that the client obeys it.";
     KeyPerInstance "key_per_instance" []
@@ -221,6 +221,12 @@ failures! {
     HangsOnTiedVote "hangs_on_tied_vote" ["calls end", "tied vote"]
         "A call never returned, because half of the servers agreed and half did not."
         "Use an odd number of servers.";
+    NeverRecovers "never_recovers" ["recovery"]
+        "All faults and all work had ended and every server answered, but the lock stayed blocked."
+        "Give every key a TTL, and end the renewer on every path.";
+    RecoversLate "recovers_late" ["timely recovery"]
+        "The lock stayed blocked for more than one TTL after all faults and all work had ended."
+        "Cancel the renewer as soon as the work ends, wait until it has ended, then release.";
     KeyLeft "key_left" ["no leftover", "leftover key"]
         "A server still stored the key after its client had finished with the lock."
         "Release on every server, also after a failed try. Let other clients keep trying for \

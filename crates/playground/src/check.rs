@@ -17,7 +17,9 @@ pub(crate) fn check(description: &Description, max_states: usize) -> Result<Outc
     let found = verdict::check(description, &BreadthFirst { description, max_states })?;
     let ticks = verdict::ticks(&description.mapping());
     let faults = verdict::faults(&found.searches);
-    Ok(Outcome::new(&found, description, format!("{faults} {ticks}")))
+    let needless = verdict::needless(&found.needless).map_or(String::new(), |text| text + " ");
+    let progress = verdict::PROGRESS_IS_SIMULATED;
+    Ok(Outcome::new(&found, description, format!("{needless}{faults} {progress} {ticks}")))
 }
 
 struct BreadthFirst<'a> {

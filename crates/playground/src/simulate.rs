@@ -32,7 +32,9 @@ pub(crate) fn simulate(description: &Description, seeds: Range<u64>) -> Result<O
         verdict.add(Violation::new(property, trace, &lock.scope, &description.policy));
         Reply::Partial(Outcome::partial(&verdict, description)).send();
     }
-    verdict.require_seen(&lock.unseen(&results.stats));
+    verdict.require_seen(
+        &[lock.unseen(&results.stats), lock.unseen_progress(&results.stats)].concat(),
+    );
     let faults: Vec<&str> = lock.faults().map(leasehold_sim::Fault::name).collect();
     let method = format!(
         "Simulated: seeds {:?} with the exact durations and 1 to 3 clients; leases: {}, \

@@ -16,11 +16,20 @@ use crate::time::WorldTime;
 
 /// A set of properties, or of the covers with the same names.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct PropertySet(u32);
+pub struct PropertySet(u64);
 
 impl PropertySet {
     /// Every property.
-    pub const ALL: PropertySet = PropertySet(u32::MAX >> (32 - Property::ALL.len()));
+    pub const ALL: PropertySet = PropertySet(u64::MAX >> (64 - Property::ALL.len()));
+
+    /// The properties of the [calm phase](crate::calm), which only the simulator has. It tests them after every
+    /// step of that phase, so the tables below leave them out.
+    pub const PROGRESS: PropertySet = PropertySet::of(&[
+        Property::RenewerEnds,
+        Property::Recovery,
+        Property::TimelyRecovery,
+        Property::MajoritySuffices,
+    ]);
 
     /// The set of `properties`.
     pub const fn of(properties: &[Property]) -> PropertySet {
@@ -39,12 +48,12 @@ impl PropertySet {
     }
 
     /// The set with these [`bits`](Self::bits).
-    pub fn from_bits(bits: u32) -> PropertySet {
+    pub fn from_bits(bits: u64) -> PropertySet {
         PropertySet(bits).and(PropertySet::ALL)
     }
 
     /// The set as bits.
-    pub fn bits(self) -> u32 {
+    pub fn bits(self) -> u64 {
         self.0
     }
 
@@ -181,6 +190,7 @@ const BY_CLIENTS: PropertySet = PropertySet::of(&[
     Property::Succession,
     Property::WorkExclusion,
     Property::CallsEnd,
+    Property::NoAbandonedRenewer,
 ]);
 /// The same for a reply after which the client neither sends nor reports anything.
 const BY_QUIET_REPLIES: PropertySet = PropertySet::of(&[

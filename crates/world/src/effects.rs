@@ -82,6 +82,10 @@ pub struct Effects<I> {
     pub changed: NodeSet,
     /// The clause of the contract that the state machine has broken.
     pub broken_clause: Option<Clause>,
+    /// Whether the caller of another library has abandoned its acquisition.
+    pub cancels_acquisition: bool,
+    /// The nodes that stay silent, if the step begins a [calm phase](crate::calm).
+    pub calm: Option<NodeSet>,
 }
 
 impl<I> Default for Effects<I> {
@@ -97,6 +101,8 @@ impl<I> Default for Effects<I> {
             report: None,
             changed,
             broken_clause: None,
+            cancels_acquisition: false,
+            calm: None,
         }
     }
 }

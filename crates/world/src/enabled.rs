@@ -92,8 +92,13 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
     pub fn healing_steps(&self, scope: &Scope, steps: &mut Vec<Step<I, N, C>>) {
         let Some(survivor) = self.recovery.survivor() else { return };
         self.message_steps(scope, steps);
-        self.client_steps(scope, survivor, steps);
-        steps.retain(|step| !matches!(step, Step::Stop(_) | Step::HandOver(_) | Step::Stall(_)));
+        if self.waiter(scope).is_some() {
+            (0..scope.clients() as u8).for_each(|c| self.client_steps(scope, c, steps));
+        } else {
+            self.client_steps(scope, survivor, steps);
+            steps
+                .retain(|step| !matches!(step, Step::Stop(_) | Step::HandOver(_) | Step::Stall(_)));
+        }
         let down = (0..scope.config.nodes()).filter(|&node| self.nodes[usize::from(node)].down);
         steps.extend(down.map(Step::Restart));
     }
@@ -106,8 +111,10 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
             }
             return;
         }
+        let is_calm = self.waiter(scope).is_some();
         let starts = match self.recovery.survivor() {
             None => client.starts_left > 0,
+            Some(_) if is_calm => self.starts_in_calm(scope, c),
             Some(_) => self.retries_now(c) && !client.ghost.served,
         };
         let role = scope.role(c);
@@ -121,7 +128,11 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
         if role.hands_over && client.may_believe() {
             steps.push(Step::HandOver(c));
         }
-        if role.stops && client.may_stop(self.faults.cancels > 0) {
+        let stops = if is_calm { self.stops_in_calm(scope, c) } else { role.stops };
+        // The built-in lifecycles of go-redsync do not say what a cancelled acquisition does.
+        let may_cancel =
+            self.faults.cancels > 0 && (scope.is_custom() || client.leasehold().is_some());
+        if stops && client.may_stop(may_cancel) {
             steps.push(Step::Stop(c));
         }
         let tasks = client.tasks();
@@ -147,7 +158,8 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
     fn pipe_steps(&self, scope: &Scope, client: u8, node: u8, steps: &mut Vec<Step<I, N, C>>) {
         let ordered = scope.ordered();
         let pipe = &self.pipes[usize::from(client)][usize::from(node)];
-        let up = !self.nodes[usize::from(node)].down;
+        let is_silent = self.waiter(scope).is_some() && scope.silent_nodes().contains(node);
+        let up = !self.nodes[usize::from(node)].down && !is_silent;
         let is_paused = self.clients[usize::from(client)].paused;
         for (index, is_reply) in pipe.deliverable(ordered) {
             if is_reply && !is_paused {
@@ -163,7 +175,7 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
     }
 
     fn fault_steps(&self, scope: &Scope, steps: &mut Vec<Step<I, N, C>>) {
-        if self.faults.resets > 0 && scope.ordered() {
+        if self.faults.resets > 0 && (scope.ordered() || scope.is_custom()) {
             for (client, node) in pairs(scope) {
                 let up = self.pipes[usize::from(client)][usize::from(node)].link.is_up();
                 if up && !self.clients[usize::from(client)].paused {
@@ -187,7 +199,7 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
                 steps.extend(next.map(|at| Step::Refuse { client, node, index: at as u8 }));
             }
         }
-        if self.faults.heals > 0 {
+        if self.faults.heals > 0 || self.may_begin_calm(scope) {
             // Any client may be the remaining one: with equal roles, the checker may have swapped
             // their numbers.
             steps.extend((0..scope.clients() as u8).map(Step::Heal));
@@ -253,6 +265,11 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
                 && slipped_nodes + slipped_clients <= 1
                 && slipped_nodes <= self.faults.node_slips
                 && slipped_clients <= self.faults.client_slips;
+        }
+        let (of_nodes, of_clients) = used_clocks(scope, nodes, clients);
+        let clocks_agree = || of_nodes.iter().chain(of_clients).all(|by| *by == clients[0]);
+        if self.waiter(scope).is_some() && !clocks_agree() {
+            return false;
         }
         let keeps_deadline = |client: &Client<I>, by: I| {
             let due = client.next_due(scope).filter(|_| !client.paused);

@@ -58,6 +58,10 @@ impl Property {
             Property::WorkExclusion => &[WorksAfterExpiry, WorksAfterPause],
             Property::TimelyGrant => &[StartsAfterExpiry],
             Property::CallsEnd => &[HangsOnTiedVote],
+            Property::NoAbandonedRenewer | Property::RenewerEnds => &[RenewerNeverStops],
+            Property::Recovery => &[NeverRecovers],
+            Property::TimelyRecovery => &[RecoversLate],
+            Property::MajoritySuffices => &[WaitsForAllNodes],
         }
     }
 
@@ -137,6 +141,16 @@ pub fn failure_of(property: Property, trace: &Trace) -> Named {
     witness.named.unwrap_or(general)
 }
 
+/// Whether the failure of `trace` comes from a silent minority, or from one server that loses its data or gives an
+/// error. Readers trust a majority to survive that, so only a trace with all servers convinces them.
+pub fn is_due_to_one_server(trace: &Trace) -> bool {
+    let cause = trace.breaks.and_then(|property| failure_of(property, trace).cause);
+    let releases_on_error = trace.scope.tasks().calls.extend_error_releases;
+    trace.breaks == Some(Property::MajoritySuffices)
+        || cause == Some(LockFailure::RestartedEmpty)
+        || cause == Some(LockFailure::ReleasedByFailedRenewal) && releases_on_error
+}
+
 /// Follows a trace up to the first violation of a property.
 struct Witness {
     property: Property,
@@ -189,6 +203,13 @@ impl Witness {
         step: &Step<I, N, C>,
         effects: &Effects<I>,
     ) {
+        if matches!(step, Step::Crash { .. }) && scope.tasks().calls.extend_error_releases {
+            // The error reaches every client whose renewal is under way.
+            let renewed = self.leases.iter_mut().filter(|lease| lease.has_renewed);
+            for lease in renewed.filter(|_| !effects.sent.release.is_empty()) {
+                lease.early_release = Some(LockFailure::ReleasedByFailedRenewal);
+            }
+        }
         let Some(client) = step.client() else { return };
         let lease = &mut self.leases[usize::from(client)];
         let calls = &scope.tasks().calls;
@@ -200,7 +221,7 @@ impl Witness {
             // A clean-up that has run by now was in time.
             lease.damage.clear();
             lease.early_release = Some(LockFailure::DeletedByLateCleanup);
-        } else if calls.failed_extend_releases
+        } else if calls.renewal_may_release()
             && lease.has_renewed
             && !effects.sent.release.is_empty()
         {

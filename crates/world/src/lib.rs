@@ -12,6 +12,7 @@
 
 pub mod action;
 pub mod affected_properties;
+pub mod calm;
 pub mod canonical;
 pub mod client;
 mod conformance;
@@ -57,7 +58,7 @@ pub use conformance::{
     judge_recording,
 };
 pub use effects::{Effects, Executed, Report, Violation, Violations};
-pub use failure::{Named, failure_of};
+pub use failure::{Named, failure_of, is_due_to_one_server};
 pub use hashing::PortableHasher;
 pub use leasehold_failures::LockFailure;
 pub use lifecycle::Lifecycle;

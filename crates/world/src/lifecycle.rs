@@ -135,6 +135,18 @@ enum_table! {
     Never "never";
 }
 
+enum_table! {
+    /// What becomes of an acquisition whose caller has abandoned it.
+    OnCancel;
+
+    /// The library sends a release.
+    Releases "releases";
+    /// A key that was stored stays until it expires.
+    LeavesKey "leaves_key";
+    /// The acquisition goes on, and a grant starts the renewer.
+    KeepsRenewing "keeps_renewing";
+}
+
 /// The program of a [`TaskClient`](crate::task_client::TaskClient).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -151,6 +163,9 @@ pub struct Tasks {
     pub on_failure: OnFailure,
     /// How the library behaves.
     pub calls: Calls,
+    /// The name of the library, if a description has changed the calls by which it is recognized.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub library: Option<String>,
 }
 
 impl Default for Tasks {
@@ -161,6 +176,7 @@ impl Default for Tasks {
             sleep: None,
             on_failure: OnFailure::Continue,
             calls: Calls::default(),
+            library: None,
         }
     }
 }
@@ -220,9 +236,26 @@ pub struct Calls {
     /// The same for a release.
     #[serde(skip_serializing_if = "is_zero")]
     pub releases_any_value: bool,
+    /// With `acquire_leaves_keys`: not even the keys that some nodes have granted are released.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub leaves_granted_keys: bool,
+    /// An error or a timeout at one node makes a renewal release the lock at all of them.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub extend_error_releases: bool,
+    /// Nobody is told of a renewal that fails after the stop has begun.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub ignores_loss_after_stop: bool,
+    /// What a cancelled acquisition does; `None` if it releases, or is never cancelled.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub on_cancel: Option<OnCancel>,
 }
 
 impl Calls {
+    /// Whether a renewal can release the lock.
+    pub fn renewal_may_release(&self) -> bool {
+        self.failed_extend_releases || self.extend_error_releases
+    }
+
     /// Whether each call is one command, which changes no key of another lease. Only then may
     /// [rivals](crate::rivals) stand for other clients, and this library's scripts for the calls.
     pub fn are_atomic_and_compare(&self) -> bool {

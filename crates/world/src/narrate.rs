@@ -47,6 +47,9 @@ fn step_text<I: WorldTime, const N: usize, const C: usize>(
         Step::Start(c) => format!("c{c} tries to acquire the lock"),
         Step::Tick(c) if effects.sent.extend.is_empty() => format!("c{c}'s timer fires"),
         Step::Tick(c) => format!("c{c} renews the lease"),
+        Step::Stop(c) if effects.cancels_acquisition => {
+            format!("c{c}'s caller abandons the acquisition, and will not release the lock")
+        }
         Step::Stop(c) => format!("c{c} stops: it no longer believes that it holds the lock"),
         Step::HandOver(c) => {
             format!("c{c} hands over: it no longer believes that it holds the lock")
@@ -98,7 +101,13 @@ fn step_text<I: WorldTime, const N: usize, const C: usize>(
         Step::LoseScripts(node) => format!("n{node} loses its script cache"),
         Step::MeetRival { node, .. } => format!("a rival has the key at n{node} for a moment"),
         Step::LoadScripts(node) => format!("a rival loads the scripts at n{node}"),
-        Step::Heal(c) => format!("all faults end; only c{c} keeps running"),
+        Step::Heal(c) => match effects.calm {
+            None => format!("all faults end; only c{c} keeps running"),
+            Some(NodeSet::EMPTY) => format!("all faults and all work end; c{c} starts afresh"),
+            Some(silent) => {
+                format!("all work ends; c{c} starts afresh; silent from now on: {}", names(silent))
+            }
+        },
         Step::Advance { nodes, clients } => time_text(nodes, clients),
     }
 }

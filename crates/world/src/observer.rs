@@ -52,9 +52,11 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
                 }
                 // If a late `SET` has stored the value before, it is an orphan and not a zombie.
                 if stores && before.is_none() {
+                    // The release by a failed renewal is not that of the stop.
+                    let has_stopped = !present || client.is_past_stop(scope);
                     let is_awaited = scope.is_custom() && present && client.renewing();
                     let is_abandoned = calls.cancel_abandons_renewal && message.age() == 0;
-                    self.violations.insert(if is_awaited || is_abandoned {
+                    self.violations.insert(if has_stopped && (is_awaited || is_abandoned) {
                         Violation::Revival
                     } else {
                         Violation::Zombie
@@ -75,7 +77,10 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
             let releasing = client.releasing();
             let other = rival_may_believe || believers > u32::from(believes[c]);
             let ghost = &mut client.ghost;
-            if self.recovery.survivor() == Some(c as u8) && believes[c] {
+            if self.recovery.survivor() == Some(c as u8)
+                && believes[c]
+                && scope.settings().calm.is_none()
+            {
                 ghost.served = true;
                 self.recovery.waited = I::default();
             }

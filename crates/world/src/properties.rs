@@ -7,6 +7,7 @@ use leasehold_failures::is_same_name;
 use leasehold_protocol::{Command, Drift, Extend, LossCause, NodeSet};
 
 use crate::affected_properties::{Affected, ClientSet};
+use crate::calm::Waiter;
 use crate::client::Client;
 use crate::effects::Violation;
 use crate::enum_table;
@@ -245,6 +246,36 @@ enum_table! {
         verdict: "a call never ends: half of the nodes have agreed, and half have not",
         situation: "",
     };
+    /// No lock is renewed whose caller has abandoned the acquisition. Assumes nothing.
+    NoAbandonedRenewer "no abandoned renewer", Texts {
+        alias: "no abandoned renewer",
+        verdict: "a lock is renewed although its caller never got it",
+        situation: "",
+    };
+    /// In the [calm phase](crate::calm), every renewer ends after its stop.
+    RenewerEnds "renewer ends", Texts {
+        alias: "renewer ends",
+        verdict: "a renewer still runs long after its stop",
+        situation: "",
+    };
+    /// In the calm phase, a waiting client gets the lock if all nodes answer.
+    Recovery "recovery", Texts {
+        alias: "recovery",
+        verdict: "all faults and all work have ended, but the lock stays blocked",
+        situation: "a client asks for the lock after all faults have ended",
+    };
+    /// A lock that recovers does so within one TTL.
+    TimelyRecovery "timely recovery", Texts {
+        alias: "timely recovery",
+        verdict: "the lock was blocked for more than a TTL after all faults and all work had ended",
+        situation: "",
+    };
+    /// In the calm phase, a client gets a free lock and renews it in time, although a minority is silent.
+    MajoritySuffices "majority suffices", Texts {
+        alias: "majority suffices",
+        verdict: "a silent minority of the nodes kept a client from getting or keeping a free lock",
+        situation: "a client asks for a free lock while a minority is silent",
+    };
 }
 
 impl Property {
@@ -291,6 +322,7 @@ impl Property {
                 | Property::Succession
                 | Property::WorkExclusion
                 | Property::CallsEnd
+                | Property::NoAbandonedRenewer
         )
     }
 
@@ -336,6 +368,14 @@ impl Property {
                 calls.accepts_late_replies && scope.settings().work_ends != Some(WorkEnds::AtExpiry)
             }
             Property::CallsEnd => calls.hangs_on_ties && scope.config.nodes().is_multiple_of(2),
+            Property::NoAbandonedRenewer => {
+                scope.is_custom() && scope.renews() && scope.settings().faults.cancels > 0
+            }
+            Property::RenewerEnds => scope.is_custom() && Property::Recovery.applies(scope),
+            Property::Recovery | Property::TimelyRecovery => {
+                scope.settings().calm.is_some() && scope.silent_nodes().is_empty()
+            }
+            Property::MajoritySuffices => !scope.silent_nodes().is_empty(),
             Property::StopEnds => scope.stops() && scope.tasks().stop_waits(),
             Property::BoundedStop => scope.renews() && Property::StopEnds.applies(scope),
             Property::NoRevival => {
@@ -385,6 +425,11 @@ impl Property {
             Property::WorkExclusion => work_exclusion(world, scope),
             Property::TimelyGrant => !world.violations.contains(Violation::LateGrant),
             Property::CallsEnd => no_tasks(&|tasks, _| tasks.hangs(scope)),
+            Property::NoAbandonedRenewer => no_tasks(&|tasks, _| tasks.renews_abandoned_lock()),
+            Property::RenewerEnds => !world.renewer_outlives_work(scope),
+            Property::Recovery => world.recovery.waiter != Waiter::Blocked,
+            Property::TimelyRecovery => world.recovery.waiter != Waiter::ServedLate,
+            Property::MajoritySuffices => world.recovery.waiter != Waiter::DefeatedBySilence,
             Property::Claimed => {
                 !(scope.settings().rivals && world.clients[0].believes())
                     || world.claims(0) >= majority(scope.config.nodes())

@@ -166,6 +166,11 @@ impl<I: WorldTime, const N: usize, const C: usize> ClientView<'_, I, N, C> {
             | Property::Contract
             | Property::WorkExclusion
             | Property::TimelyGrant
+            | Property::NoAbandonedRenewer
+            | Property::RenewerEnds
+            | Property::Recovery
+            | Property::TimelyRecovery
+            | Property::MajoritySuffices
             | Property::CallsEnd => false,
         }
     }

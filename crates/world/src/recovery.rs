@@ -1,5 +1,6 @@
 //! The end of all faults: from then on, a single client must acquire the lock within a time limit.
 
+use crate::calm::Waiter;
 use crate::scope::Faults;
 use crate::time::WorldTime;
 use crate::world::World;
@@ -14,6 +15,8 @@ pub struct Recovery<I> {
     pub(crate) tried: bool,
     /// How long it has waited for its first lease; the origin after it has had one.
     pub waited: I,
+    /// How far that client has come in the [calm phase](crate::calm) of a described lock.
+    pub waiter: Waiter,
 }
 
 impl<I> Recovery<I> {

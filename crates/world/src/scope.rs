@@ -11,6 +11,7 @@ use leasehold_protocol::{
 };
 use serde::{Deserialize, Serialize};
 
+use crate::calm::Calm;
 use crate::lifecycle::{Lifecycle, Operation, Tasks, TasksError, UnknownLifecycle, WorkEnds};
 
 /// What a client may do.
@@ -42,7 +43,7 @@ pub struct Role {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Faults {
-    /// Failed connections (`fifo` only). Their commands become strays, which may still run.
+    /// Failed connections (`fifo` or `custom` only). Their commands become strays, which may still run.
     #[serde(alias = "reset")]
     pub resets: u8,
     /// Crashes of servers that keep their data.
@@ -77,7 +78,7 @@ pub struct Faults {
     #[serde(alias = "refusal", skip_serializing_if = "is_zero")]
     pub refusals: u8,
     /// Acquisitions and hand-overs that the user cancels.
-    #[serde(alias = "cancel", skip_serializing_if = "is_zero")]
+    #[serde(alias = "cancel", alias = "cancelled_acquisition", skip_serializing_if = "is_zero")]
     pub cancels: u8,
     /// Leases that start while the renewer of the previous lease is still running. Both use the
     /// same lock object, so the renewer continues with the new lease.
@@ -232,6 +233,9 @@ pub struct Settings {
     /// The name of a [`Mutant`], if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mutant: Option<String>,
+    /// The [calm phase](crate::calm) with which a run of the simulator ends, if any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub calm: Option<Calm>,
 }
 
 impl Default for Settings {
@@ -266,6 +270,7 @@ impl Default for Settings {
             repair: false,
             rivals: false,
             mutant: None,
+            calm: None,
         }
     }
 }
@@ -339,6 +344,9 @@ pub enum ScopeError {
          role with hands_over"
     )]
     HandOver,
+    /// No lock can work without a majority.
+    #[error("{0} silent nodes are not a minority: lower silent_nodes")]
+    SilentNodes(u8),
 }
 
 /// Valid constants. Every step of the model depends on them.
@@ -399,6 +407,11 @@ impl Scope {
         {
             return Err(ScopeError::Rivals);
         }
+        if let Some(Calm { silent_nodes }) = settings.calm
+            && silent_nodes > settings.nodes.saturating_sub(1) / 2
+        {
+            return Err(ScopeError::SilentNodes(silent_nodes));
+        }
         let hands_over = settings.roles.iter().any(|role| role.hands_over);
         if hands_over && (lifecycle != Lifecycle::Joined || settings.rivals)
             || !hands_over && settings.roles.iter().any(|role| role.adopts)
@@ -434,6 +447,10 @@ impl Scope {
     #[inline]
     pub fn settings(&self) -> &Settings {
         &self.settings
+    }
+
+    pub(crate) fn remove_calm(&mut self) {
+        self.settings.calm = None;
     }
 
     /// The steps of the lifecycle. Those of `joined` are empty: it runs the library's state machine.

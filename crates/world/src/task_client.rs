@@ -46,13 +46,15 @@ struct Tries {
     owed: NodeSet,
     /// Whether the library tries again if the call in progress fails.
     has_another: bool,
+    /// Whether the caller has left, while the library goes on acquiring.
+    is_abandoned: bool,
 }
 
 impl Hash for Tries {
     #[inline(always)]
     fn hash<H: Hasher>(&self, state: &mut H) {
         if *self != Tries::default() {
-            (self.owed, self.has_another).hash(state);
+            (self.owed, self.has_another, self.is_abandoned).hash(state);
         }
     }
 }
@@ -75,6 +77,8 @@ pub enum Main {
     Done,
     /// Between two tries of an acquisition.
     Retrying,
+    /// The lock was granted after its caller had left. Nobody works under it, or will stop it.
+    Abandoned,
 }
 
 /// The state of the renewer task.
@@ -143,7 +147,7 @@ impl<I: WorldTime> ClientProgram<I> for TaskClient<I> {
 
     fn stopped(&self) -> bool {
         match self.main {
-            Main::Stopping | Main::Unlocking | Main::Done => true,
+            Main::Stopping | Main::Unlocking | Main::Done | Main::Abandoned => true,
             Main::Idle | Main::Acquiring | Main::Retrying | Main::Working => false,
         }
     }
@@ -175,12 +179,16 @@ impl<I: WorldTime> ClientProgram<I> for TaskClient<I> {
     }
 
     fn may_start(&self) -> bool {
-        let idle = matches!(self.main, Main::Idle | Main::Done);
+        let idle = matches!(self.main, Main::Idle | Main::Done | Main::Abandoned);
         idle && self.stop_left == 0 && self.renewer == Renewer::Off
     }
 
     fn may_overlap(&self) -> bool {
         self.main == Main::Done && self.stop_left == 0 && self.renewer != Renewer::Off
+    }
+
+    fn may_stop(&self, may_cancel: bool) -> bool {
+        self.held() || may_cancel && self.main == Main::Acquiring && !self.tries.is_abandoned
     }
 
     fn due(&self, scope: &Scope, renewals_left: u8) -> Option<I> {
@@ -243,8 +251,13 @@ impl<I: WorldTime> ClientProgram<I> for TaskClient<I> {
     }
 
     fn stop(&mut self, context: &Context<'_, I>) -> Action<I> {
-        self.begin_stop(context.scope, context.moment.now);
-        Action::nothing(context.generation)
+        let mut action = Action::nothing(context.generation);
+        if self.is_acquiring() {
+            self.cancel_acquisition(context.scope, &mut action);
+        } else {
+            self.begin_stop(context.scope, context.moment.now);
+        }
+        action
     }
 
     fn run(&mut self, context: &Context<'_, I>, task: TaskMove) -> Action<I> {

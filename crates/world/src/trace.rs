@@ -42,6 +42,17 @@ pub struct Trace {
     pub steps: Vec<Line>,
 }
 
+impl Trace {
+    /// Keeps the first steps. If that drops the calm phase, the scope loses it too, so that versions without
+    /// such a phase can read the trace.
+    pub fn truncate(&mut self, steps: usize) {
+        self.steps.truncate(steps);
+        if !self.steps.iter().any(|line| line.step.starts_with("heal")) {
+            self.scope.remove_calm();
+        }
+    }
+}
+
 /// A step as text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Line {

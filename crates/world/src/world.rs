@@ -79,6 +79,7 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
             Step::Stop(c) => {
                 if !self.clients[usize::from(c)].may_believe() {
                     self.faults.cancels = spend(self.faults.cancels);
+                    effects.cancels_acquisition = scope.is_custom();
                 }
                 self.act(
                     scope,
@@ -143,6 +144,7 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
                 self.meet_rival(scope, client, node, index, &mut effects);
             }
             Step::LoadScripts(node) => self.nodes[usize::from(node)].scripts_lost = false,
+            Step::Heal(c) if self.may_begin_calm(scope) => self.begin_calm(scope, c, &mut effects),
             Step::Heal(c) => self.heal(c),
             Step::Advance { nodes, clients } => self.advance(scope, nodes, clients, &mut effects),
         }
@@ -151,6 +153,9 @@ impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
                 self.observe_closures(scope, &step);
             }
             self.observe(scope);
+        }
+        if !I::IN_TICKS {
+            self.observe_waiter(scope, &step, &effects);
         }
         effects
     }

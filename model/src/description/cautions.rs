@@ -21,7 +21,12 @@ pub struct Caution {
 
 impl Caution {
     /// The identifier of each kind, and what it means.
-    pub const KINDS: [(&str, &str); 4] = [
+    pub const KINDS: [(&str, &str); 5] = [
+        (
+            "contradicting_fields",
+            "Two fields of the description cannot both be true. The warning says which one was \
+             used. Correct the one that does not match your code.",
+        ),
         (
             "left_out_of_the_model",
             "One way to use your library can give two holders, and a description cannot say whether \
@@ -61,6 +66,11 @@ impl Description {
         self.open_end().filter(|caution| !self.allows(caution))
     }
 
+    /// Whether the file leaves open when the work ends, so that a pass is only partly checked.
+    pub fn assumes_end_of_work(&self) -> bool {
+        self.scope.settings().work_ends.is_none()
+    }
+
     /// All other cautions that the file does not allow.
     pub fn cautions(&self) -> Vec<Caution> {
         self.risks().filter(|caution| !self.allows(caution)).collect()
@@ -77,8 +87,7 @@ impl Description {
 
     fn open_end(&self) -> Option<Caution> {
         let text = "assumed: work ends when the lease expires, or two holders follow; set lifecycle.work_ends";
-        let is_open = self.scope.settings().work_ends.is_none();
-        is_open.then_some(Caution {
+        self.assumes_end_of_work().then_some(Caution {
             name: "assumed end of the work",
             line: self.lines.work_ends,
             text: text.to_owned(),
@@ -91,7 +100,12 @@ impl Description {
             line: self.lines.library,
             text: format!("not checked, and can give two holders: {risk}"),
         });
-        self.late_renewal().into_iter().chain(self.margin_not_kept()).chain(risks)
+        self.contradictions
+            .iter()
+            .cloned()
+            .chain(self.late_renewal())
+            .chain(self.margin_not_kept())
+            .chain(risks)
     }
 
     fn margin_not_kept(&self) -> Option<Caution> {

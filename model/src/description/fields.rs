@@ -141,6 +141,11 @@ impl<'a> Field<'a> {
         self.as_str().is_some_and(|text| is_same_name(text, "never"))
     }
 
+    /// The field and its value as the file spells it, if it is set.
+    pub(super) fn assignment(&self) -> Option<String> {
+        Some(format!("{} = {}", self.path, self.text.get(self.value?.span())?))
+    }
+
     pub(super) fn line(&self) -> usize {
         line_at(self.text, self.offset)
     }
@@ -168,6 +173,9 @@ impl<'a> Field<'a> {
             }
             _ if home.is_some() => {
                 format!("move it below the line [{}]", home.map_or("", |(table, _)| table))
+            }
+            _ if super::calls::fields().contains(&key.get_ref().as_ref()) => {
+                "move it below the line [calls]".to_owned()
             }
             _ if super::parse::FIELDS.contains(&key.get_ref().as_ref()) => {
                 "move it above the first [table]".to_owned()

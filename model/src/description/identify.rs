@@ -1,4 +1,4 @@
-//! Names the library of a trace. A trace has no name in it, but it lists how the library's calls behave.
+//! Names the library of a trace. Most traces have no name in them, but list how the library's calls behave.
 
 use leasehold_world::lifecycle::Calls;
 use leasehold_world::{Lifecycle, Scope};
@@ -12,6 +12,9 @@ impl Library {
             let is_ours = scope.lifecycle == Lifecycle::Joined && scope.mutant.is_none();
             return is_ours.then_some(Library::Leasehold);
         }
+        if let Some(name) = &scope.tasks().library {
+            return name.parse().ok();
+        }
         let calls = without_options(&scope.tasks().calls);
         Library::ALL.into_iter().find(|library| {
             library.preset().calls.as_ref().is_some_and(|known| without_options(known) == calls)
@@ -19,7 +22,7 @@ impl Library {
     }
 }
 
-/// The part of `calls` that no field of a description changes.
+/// The part of `calls` that only the table `calls` of a description changes.
 fn without_options(calls: &Calls) -> Calls {
     Calls {
         acquire_leaves_keys: calls.acquire_leaves_keys,

@@ -1,7 +1,9 @@
 //! The description of a user's lock: one TOML file for the checker, the simulator and `advise`.
 
+mod calls;
 mod cautions;
 mod clocks;
+mod contradictions;
 mod fields;
 mod home_made;
 mod identify;
@@ -53,11 +55,18 @@ enum_table! {
     Amnesia "amnesia";
     /// A replica that lags takes over.
     Failover "failover";
+    /// The caller abandons an acquisition that is under way.
+    CancelledAcquisition "cancelled_acquisition";
 }
 
 impl Fault {
     /// Whether a step of `trace` is this fault.
     pub fn occurs_in(self, trace: &Trace) -> bool {
+        if self == Fault::CancelledAcquisition {
+            // The step is called `stop`, like the end of the work.
+            return trace.scope.settings().faults.cancels > 0
+                && trace.steps.iter().any(|line| line.step.starts_with("stop"));
+        }
         trace.steps.iter().any(|line| {
             let word = line.step.split_whitespace().next().unwrap_or_default();
             self.name() == if line.step.ends_with(" lose") { Fault::Amnesia.name() } else { word }
@@ -68,6 +77,7 @@ impl Fault {
     fn add_to(self, settings: &mut Settings) {
         let faults = &mut settings.faults;
         match self {
+            Fault::CancelledAcquisition => faults.cancels = 1,
             Fault::Pause => faults.pauses = 1,
             Fault::Reset => faults.resets = 1,
             Fault::Resend => faults.resends = 1,
@@ -84,6 +94,7 @@ impl Fault {
     pub(crate) fn is_covered_by(self, settings: &Settings) -> bool {
         let faults = &settings.faults;
         match self {
+            Fault::CancelledAcquisition => faults.cancels > 0,
             Fault::Pause => faults.pauses > 0,
             // Two ways to handle a failed connection. Most libraries know only one.
             Fault::Reset | Fault::Resend => faults.resets > 0 || faults.resends > 0,
@@ -101,8 +112,10 @@ pub struct Description {
     pub library: Library,
     /// One client with the exact durations, in microseconds, and without the faults below.
     pub scope: Scope,
-    /// The faults that the file asks for. Those of the [`Preset`] come on top.
+    /// The faults that the file asks for.
     pub faults: Vec<Fault>,
+    /// What the Redis client does when a connection fails. Every check has these faults.
+    pub connection_faults: Vec<Fault>,
     /// The errors of the clocks. Without any, they drift only as far as the margin allows.
     pub skew: Option<Skew>,
     /// Which violations fail.
@@ -112,6 +125,9 @@ pub struct Description {
     /// Whether the file describes a renewer and a stop.
     has_lifecycle: bool,
     home_made: Option<HomeMade>,
+    /// The choices in the table `calls`, in words.
+    changed_calls: Vec<String>,
+    contradictions: Vec<Caution>,
 }
 
 /// The lines of the fields that messages point to. A missing field has the line of its table.
@@ -128,6 +144,8 @@ pub struct Lines {
     on_failure: usize,
     work_ends: usize,
     options: usize,
+    renewal_releases: Option<usize>,
+    on_cancel: usize,
     renew_every: Option<usize>,
     margin: Option<usize>,
 }
@@ -141,6 +159,10 @@ impl Lines {
             _ if named.cause == Some(LockFailure::ClockJumped) => self.clocks,
             _ if property == Property::RenewalsRetried => self.on_failure,
             _ if property == Property::WorkExclusion => self.work_ends,
+            _ if property == Property::NoAbandonedRenewer => self.on_cancel,
+            _ if named.cause == Some(LockFailure::ReleasedByFailedRenewal) => {
+                self.renewal_releases.unwrap_or(self.options)
+            }
             _ if property == Property::CallsEnd => self.nodes,
             Origin::Lifecycle if is_about_calls => self.options,
             Origin::Lifecycle | Origin::Step => self.stop,
@@ -154,7 +176,7 @@ impl Description {
     /// The exact settings with all faults.
     pub fn with_faults(&self) -> Settings {
         let mut settings = self.with_listed_faults();
-        self.library.preset().faults.iter().for_each(|fault| fault.add_to(&mut settings));
+        self.connection_faults.iter().for_each(|fault| fault.add_to(&mut settings));
         settings
     }
 
@@ -197,6 +219,7 @@ impl Description {
         parts.extend(work.map(str::to_owned));
         parts.extend(has_one_try.then(|| "1 try".to_owned()));
         parts.extend(self.home_made.map(|lock| lock.describe(self.scope.renews())));
+        parts.extend((!self.changed_calls.is_empty()).then(|| self.changed_calls.join(", ")));
         parts.join("; ")
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::str::FromStr;
 
-use leasehold_protocol::{ConfigError, Extend, Span, Transport};
+use leasehold_protocol::{ConfigError, Extend, Span};
 use leasehold_world::lifecycle::{Calls, OnFailure, Operation, Tasks, WorkEnds};
 use leasehold_world::{
     Faults, Lifecycle, LockFailure, Named, Property, Role, Scope, ScopeError, Settings,
@@ -22,7 +22,7 @@ const MAX_BYTES: usize = 64 << 10;
 /// The library's default for the restart guard.
 const MAX_TTL: Span = 30_000 * MS;
 
-pub(super) const FIELDS: [&str; 11] = [
+pub(super) const FIELDS: [&str; 12] = [
     "version",
     "library",
     "nodes",
@@ -33,6 +33,7 @@ pub(super) const FIELDS: [&str; 11] = [
     "lifecycle",
     "timeouts",
     "options",
+    "calls",
     "properties",
 ];
 
@@ -54,7 +55,7 @@ impl FromStr for Description {
         let options: Vec<&str> = preset.options.iter().map(String::as_str).collect();
         file.get("options").has_only(&options)?;
 
-        let mut settings = basics(&file, preset)?;
+        let mut settings = basics(&file, library)?;
         // A function that runs the work has the library's margin, and the work does not see its lease.
         let is_run_by_library = preset.built_in.as_ref().is_some_and(|it| it.work != Work::Apart)
             && renews(&file)
@@ -74,6 +75,12 @@ impl FromStr for Description {
             lock.apply(&mut tasks.calls, renews(&file)).name().clone_into(&mut settings.extend);
         }
         let faults = faults(&file.get("faults"), &settings)?;
+        let calls = file.get("calls");
+        let changes = super::calls::read(&calls, library, &faults, &mut settings)?;
+        let contradictions = match &mut settings.tasks {
+            Some(tasks) => super::contradictions::settle(&file, settings.work_ends, tasks)?,
+            None => Vec::new(),
+        };
         let scope = Scope::new(settings).map_err(|error| locate(&file, &error))?;
         let line_if_set = |field: Field<'_>| field.is_set().then(|| field.line());
         let mut description = Description {
@@ -83,6 +90,9 @@ impl FromStr for Description {
             skew,
             has_lifecycle: has_lifecycle(&file),
             home_made,
+            connection_faults: changes.connection_faults,
+            changed_calls: changes.summary,
+            contradictions,
             policy: policy(&file.get("properties"), preset)?,
             lines: Lines {
                 library: file.get("library").line(),
@@ -93,10 +103,13 @@ impl FromStr for Description {
                 on_failure: lifecycle.get("on_failure").line(),
                 work_ends: lifecycle.get("work_ends").line(),
                 options: line_if_set(options).unwrap_or(file.get("library").line()),
+                renewal_releases: line_if_set(calls.get("renewal_releases")),
+                on_cancel: line_if_set(calls.get("on_cancel")).unwrap_or(file.get("faults").line()),
                 renew_every: line_if_set(file.get("renew_every")),
                 margin: line_if_set(file.get("clocks").get("margin")),
             },
         };
+        description.policy.add_limits_of(&description.scope);
         description.policy.overrun =
             description.runs_work().map(|function| function.overrun.as_str());
         description.policy.skew = description.remedy_for_skew();
@@ -124,12 +137,14 @@ fn renews(file: &Field<'_>) -> bool {
     !file.get("renew_every").is_never()
 }
 
-fn basics(file: &Field<'_>, preset: &Preset) -> Result<Settings> {
+fn basics(file: &Field<'_>, library: Library) -> Result<Settings> {
+    let preset = library.preset();
     let nodes = file.get("nodes");
-    let nodes = if preset.single_node {
+    let nodes = if preset.single_node && library != Library::Custom {
         nodes.number(1, "is not possible: this library locks on one server; write 1")?.unwrap_or(1)
     } else {
-        nodes.number(9, "is not a number of servers from 1 to 9; write, say, 3")?.unwrap_or(3)
+        let usual = if preset.single_node { 1 } else { 3 };
+        nodes.number(9, "is not a number of servers from 1 to 9; write, say, 3")?.unwrap_or(usual)
     };
     let field = file.get("ttl");
     let ttl = field
@@ -187,9 +202,6 @@ fn other_library(
         }
         Some(_) | None => {}
     }
-    if settings.work_ends == Some(WorkEnds::OnFailure) && !calls.renews_silently {
-        tasks.on_failure = OnFailure::Stop;
-    }
 
     let timeouts = file.get("timeouts");
     timeouts.has_only(&["command", "acquire"])?;
@@ -203,19 +215,8 @@ fn other_library(
     settings.node_timeout = acquire.unwrap_or(settings.ttl);
     tasks.calls.acquire_never_times_out = acquire.is_none();
 
-    let options = file.get("options");
-    if let Some(tries) =
-        options.get("tries").number(u64::MAX, "is not a number from 1 on; write 1 for one try")?
-    {
-        tasks.calls.retries_acquisition &= tries > 1;
-        tasks.calls.retries_renewal &= tries > 1;
-    }
-    if options.get("set_nx_on_extend").flag()? == Some(true) {
+    if file.get("options").get("set_nx_on_extend").flag()? == Some(true) {
         Extend::TouchOrSet.name().clone_into(&mut settings.extend);
-    }
-    if options.get("fail_fast").flag()? == Some(true) {
-        tasks.calls.acquire_waits_for_all = false;
-        tasks.calls.extend_returns_early = true;
     }
     Lifecycle::Custom.name().clone_into(&mut settings.lifecycle);
     settings.tasks = Some(tasks);
@@ -279,7 +280,7 @@ fn lifecycle(table: &Field<'_>) -> Result<Tasks> {
         stop: stop.unwrap_or(default.stop),
         sleep: table.get("sleep").duration()?,
         on_failure: on_failure.unwrap_or(default.on_failure),
-        calls: default.calls,
+        ..Tasks::default()
     };
     if tasks.sleep.is_some() && !tasks.stop.contains(&Operation::Sleep) {
         return Err(table.get("sleep").error("has no effect; add \"sleep\" to stop, or remove it"));
@@ -313,12 +314,6 @@ fn faults(field: &Field<'_>, settings: &Settings) -> Result<Vec<Fault>> {
     let mut faults = field.list(&Fault::ALL, Fault::name)?.unwrap_or_default();
     faults.sort_unstable();
     faults.dedup();
-    if faults.contains(&Fault::Reset) && settings.transport == Transport::Pooled.name() {
-        return Err(field.error(
-            "\"reset\" needs one connection per node, and this library has a pool; use \"resend\", \
-             which is what its Redis client does when a connection fails",
-        ));
-    }
     if faults.contains(&Fault::Resend) && settings.tasks.is_none() {
         return Err(field.error("Leasehold never resends a command; use \"reset\" for \"resend\""));
     }
@@ -391,7 +386,12 @@ fn locate(file: &Field<'_>, error: &ScopeError) -> InvalidFile {
             format_duration(validity)
         ))
     };
-    if let ScopeError::Tasks(error) = error {
+    if matches!(error, ScopeError::Tasks(error) if error.list == "calls") {
+        file.get("calls").get("retries").invalid(
+            "is not possible with acquire = \"setnx_then_expire\", which is the default; set \
+             acquire = \"set_nx_px\" in [options], or remove this",
+        )
+    } else if let ScopeError::Tasks(error) = error {
         file.get("lifecycle").get(error.list).error(&error.problem)
     } else if let ScopeError::Config(ConfigError::RenewsTooLate { validity, .. }) = *error {
         too_long(file.get("renew_every"), validity, "a third of the TTL is customary")

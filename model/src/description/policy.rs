@@ -1,6 +1,7 @@
 //! Who is to blame for a violation, and whether it fails a check.
 
-use leasehold_world::{LockFailure, Property, PropertySet, Trace, failure_of};
+use leasehold_world::lifecycle::OnCancel;
+use leasehold_world::{LockFailure, Property, PropertySet, Scope, Trace, failure_of};
 use serde::Serialize;
 
 /// What causes a violation.
@@ -50,6 +51,19 @@ pub struct Policy {
 }
 
 impl Policy {
+    /// Adds the limits that follow from how the calls behave, so that a behaviour is a warning with every library
+    /// if it is one with some.
+    pub(super) fn add_limits_of(&mut self, scope: &Scope) {
+        self.limits.extend([Property::TimelyRecovery, Property::MajoritySuffices]);
+        if scope.is_custom() {
+            let calls = &scope.tasks().calls;
+            let leaves_keys =
+                calls.acquire_leaves_keys || calls.on_cancel == Some(OnCancel::LeavesKey);
+            self.limits.extend(leaves_keys.then_some(Property::NoLeftover));
+            self.limits.extend([Property::TrueCause, Property::TimelyGrant]);
+        }
+    }
+
     /// What causes this violation of `property`.
     pub fn origin(&self, property: Property, trace: Option<&Trace>) -> Origin {
         let property = property.for_real_clients();

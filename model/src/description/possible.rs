@@ -8,7 +8,7 @@ use crate::verdict::Verdict;
 impl Description {
     /// The properties that a description decides on: each is tested unless the lock lacks what a
     /// violation needs, such as a renewer. The others are about the insides of Leasehold, or about
-    /// hand-overs and recoveries, which no description has.
+    /// hand-overs, which no description has, or about progress, which only the simulator tests.
     pub const DECIDES: PropertySet = PropertySet::of(&[
         Property::WindowExclusion,
         Property::ValidityBacked,
@@ -37,8 +37,7 @@ impl Description {
     /// Whether the lock lacks what a violation of `property` needs. What is only assumed rules nothing out.
     pub fn rules_out(&self, property: Property) -> bool {
         let property = property.for_real_clients();
-        let is_assumed =
-            property == Property::WorkExclusion && self.scope.settings().work_ends.is_none();
+        let is_assumed = property == Property::WorkExclusion && self.assumes_end_of_work();
         let is_without =
             |search: Search| Scope::new(search.settings).is_ok_and(|it| !property.applies(&it));
         Description::DECIDES.contains(property)

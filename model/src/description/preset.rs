@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use leasehold_failures::is_same_name;
 use leasehold_protocol::Span;
-use leasehold_world::lifecycle::Calls;
+use leasehold_world::lifecycle::{Calls, OnCancel};
 use leasehold_world::{Property, enum_table};
 use serde::Deserialize;
 
@@ -29,7 +29,7 @@ enum_table! {
     BsmRedislock "bsm-redislock", include_str!("../../lifecycles/bsm-redislock.toml");
     /// The `RLock` of the Java client, with its watchdog.
     Redisson "redisson", include_str!("../../lifecycles/redisson.toml");
-    /// A home-made lock on one server.
+    /// A home-made lock.
     Custom "custom", include_str!("../../lifecycles/custom.toml");
 }
 
@@ -81,7 +81,7 @@ pub struct Preset {
     pub leaves_out: Vec<String>,
     /// What the model leaves out although it can give two holders, each with a remedy.
     pub risks: Vec<String>,
-    /// The properties that the library can violate with any lifecycle.
+    /// The properties that the library can violate with any lifecycle, apart from those that follow from its calls.
     pub limits: Vec<Property>,
     /// What its Redis client does when a connection fails. Every check has these faults.
     pub faults: Vec<Fault>,
@@ -90,7 +90,9 @@ pub struct Preset {
     /// How its calls behave; `None` for this library, whose real state machine is run.
     pub calls: Option<Calls>,
     pub(super) transport: String,
+    /// Whether it locks on one server. For a home-made lock, that is only the default.
     pub(super) single_node: bool,
+    pub(super) on_cancel: Option<OnCancel>,
     /// How long a call waits for a reply, with all resends.
     pub(super) timeout_ms: Option<Span>,
     /// The same for an acquisition, if it differs.

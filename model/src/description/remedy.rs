@@ -16,6 +16,7 @@ pub fn sentence(property: Property, named: Named, scope: &Scope) -> String {
     let detail = match property {
         Property::NoStrayMessage => format!("It reported \"{error}\"."),
         Property::NoRevival => "It took the lock again.".to_owned(),
+        Property::NoAbandonedRenewer => "Its caller had abandoned the acquisition.".to_owned(),
         Property::WorkExclusion => "Another client had the lock by then.".to_owned(),
         Property::TrueCause => format!("\"{error}\" can also mean that the lease has expired."),
         Property::NoLeftover if calls.acquire_leaves_keys => {
@@ -40,6 +41,9 @@ pub fn remedy(
     let detail = match (named.root(), policy.overrun, policy.one_try) {
         (LockFailure::WorksAfterExpiry | LockFailure::WorksAfterPause, Some(advice), _) => {
             format!("In this library, {advice}.")
+        }
+        (LockFailure::DeletedByLateCleanup, ..) if scope.tasks().library.is_some() => {
+            "In the description: retries = \"none\" in [calls]".to_owned()
         }
         (LockFailure::DeletedByLateCleanup, _, Some(advice)) => {
             format!("With this library, {advice}. In the description: tries = 1 in [options]")
@@ -109,6 +113,8 @@ fn change(
         | Property::NoRevival
         | Property::NoRenewalAfterStop
         | Property::NothingReportedAfter
+        | Property::RenewerEnds
+        | Property::TimelyRecovery
         | Property::StopEnds => "In the description: stop = [\"cancel\", \"join\", \"release\"]",
         Property::BoundedStop => "In the description, that is command in [timeouts].",
         Property::NoOrphan if !is_ours => {
@@ -118,6 +124,19 @@ fn change(
             if scope.config.extend() == Extend::TouchOrSet =>
         {
             "In the description: turn set_nx_on_extend off, or set renewal = \"compare\""
+        }
+        Property::NoAbandonedRenewer => {
+            "Release a lock that is granted after its caller has left. In the description: on_cancel = \
+             \"releases\" in [calls]"
+        }
+        Property::MajoritySuffices if !is_ours => {
+            "In the description: command in [timeouts], or acquire_waits_for and renewal_waits_for = \
+             \"majority\" in [calls]"
+        }
+        _ if named.cause == Some(LockFailure::ReleasedByFailedRenewal)
+            && scope.tasks().library.is_some() =>
+        {
+            "In the description: renewal_releases = \"never\" in [calls]"
         }
         _ if named.cause == Some(LockFailure::ReleasedByFailedRenewal) => {
             "This library's function `using` does no work during a renewal. To check that, remove \

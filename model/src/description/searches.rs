@@ -4,7 +4,7 @@
 //! some of them.
 
 use leasehold_world::lifecycle::WorkEnds;
-use leasehold_world::{Faults, Role, Settings, counted};
+use leasehold_world::{Faults, Property, PropertySet, Role, Settings, counted};
 
 use super::clocks::ExpiringEarly;
 use super::{Description, Fault};
@@ -25,6 +25,15 @@ pub struct Search {
 }
 
 impl Search {
+    /// The properties that a client can violate only while it works under its lease.
+    pub const OF_HOLDER: PropertySet = PropertySet::of(&[
+        Property::ValidityBacked,
+        Property::Claimed,
+        Property::Continuity,
+        Property::WorkExclusion,
+        Property::TimelyGrant,
+    ]);
+
     /// The search of settings that a user gave.
     pub fn as_given(settings: Settings) -> Search {
         Search { additions: None, ..Search::new(settings) }
@@ -64,8 +73,10 @@ impl Search {
         Search::new(with_one_try(given, 1, &renewals))
     }
 
+    /// A client that can change the key of another is searched alone, because no rival stands for its like.
     fn any_number(given: &Settings, nodes: u8, renewals: u8) -> Search {
-        Search::new(Settings { rivals: true, ..with_one_try(given, nodes, &[renewals]) })
+        let rivals = given.tasks.as_ref().is_none_or(|tasks| tasks.calls.are_atomic_and_compare());
+        Search::new(Settings { rivals, ..with_one_try(given, nodes, &[renewals]) })
     }
 
     /// What is left of it once the lock has failed: enough to show other failures, in far fewer states.
@@ -78,6 +89,26 @@ impl Search {
         }
         if self.settings.rivals {
             self.settings.roles.iter_mut().for_each(|role| role.renewals = role.renewals.min(1));
+        }
+        Some(self)
+    }
+
+    /// The part of this search that can violate one of the `open` properties; `None` if there are none.
+    ///
+    /// Most states lie after the stop. But a lone client with one lease never works again once it has stopped, so a
+    /// run that violates a property [of the holder](Self::OF_HOLDER) has no stop before that violation.
+    pub fn narrowed_to(mut self, open: PropertySet) -> Option<Search> {
+        if open.is_empty() {
+            return None;
+        }
+        // A cancelled acquisition is a stop too, and a fault of the file has to happen.
+        let needs_stop =
+            !open.without(Search::OF_HOLDER).is_empty() || self.settings.faults.cancels > 0;
+        if let [only @ Role { starts: 1, .. }] = &mut self.settings.roles[..]
+            && !needs_stop
+        {
+            only.stops = false;
+            return Some(self.noting("up to the stop"));
         }
         Some(self)
     }
@@ -119,6 +150,9 @@ impl Description {
         let mut search = match self.expiring_early()? {
             // One server stands for them all.
             ExpiringEarly::AllServers => Search::two_clients(given, [0, 0]),
+            ExpiringEarly::DecidingServer if !self.scope.tasks().calls.are_atomic_and_compare() => {
+                Search::two_clients(given, [0, 0])
+            }
             ExpiringEarly::DecidingServer => Search::any_number(given, given.nodes, 0),
             ExpiringEarly::TyingServer => {
                 Search::any_number(given, given.nodes, 0).without_rivals()
@@ -131,7 +165,7 @@ impl Description {
     }
 
     fn searches_with_exact_clocks(&self, given: Settings) -> Vec<Search> {
-        let usual = &self.library.preset().faults;
+        let usual = &self.connection_faults;
         let not_listed: Vec<Fault> =
             usual.iter().copied().filter(|it| !self.faults.contains(it)).collect();
 
@@ -145,12 +179,14 @@ impl Description {
             // One lease ends another, and a third begins.
             three_leases.settings.roles[0].starts = 2;
             searches.push(three_leases);
-            searches
-                .extend(Search::any_number(&given, 1, 1).without_rivals().with_each(&not_listed));
+            searches.extend(Search::any_number(&given, 1, 1).with_each(&not_listed));
             let both = Search::two_clients(&given, [1, 1]);
             let both = Search { only_confirms: true, ..both };
             searches.extend(both.with_each(&[&not_listed[..], &self.faults].concat()));
-            return searches;
+            searches.extend(both.with_tries_of(&given));
+            if given.nodes == 1 && both.with_tries_of(&given).is_none() {
+                return searches;
+            }
         }
 
         let one_node = Search::any_number(&given, 1, 2);

@@ -16,6 +16,13 @@ const WORK: &str = r#"# If the lease is lost, the work ends "at_expiry" by your 
 work_ends = "never"
 "#;
 
+const CALLS: &str = r#"
+[calls]
+# connection = "single"          # one connection keeps its commands in order; the default is a "pool"
+# cleanup = "last_try"           # a failed acquisition sends a release; the default is "none"
+# reports_loss = "until_stop"    # the renewer ignores a failure after the stop; the default is "always"
+"#;
+
 /// Each option with an example and its meaning.
 const OPTIONS: [(&str, &str); 8] = [
     ("tries", "1                  # one try per call; further tries have the same token"),
@@ -42,6 +49,7 @@ pub fn template(library: Library) -> String {
         Some(_) => preset.timeout_ms.map_or("never".to_owned(), |ms| format_duration(ms * 1_000)),
     };
     let options = options(preset);
+    let calls = if library == Library::Custom { CALLS } else { "" };
     format!(
         r#"# Describes a lock for `leasehold check`, `sim` and `advise`. Change it to match your code.
 # The model follows {source}. It leaves out:
@@ -51,7 +59,8 @@ nodes = {nodes}    # independent Redis servers; replicas do not count
 ttl = "8s"
 {optional}renew_every = "2s"    # or "never"
 
-# Messages can always be late or lost, and connections fail. More faults: pause, crash, amnesia, failover.
+# Messages can always be late or lost, and connections fail. More faults: pause, crash, amnesia, failover,
+# cancelled_acquisition.
 # faults = ["pause"]
 
 {lifecycle}
@@ -63,7 +72,7 @@ ttl = "8s"
 # jump = "5s"         # how far the clock of one server can jump ahead
 
 [options]
-{options}
+{options}{calls}
 [properties]
 # Known limits of the library are warnings. Deny one to fail on it, or allow it to accept it.
 # `leasehold explain` lists their names.

@@ -102,6 +102,8 @@ pub(super) struct AttemptResult {
 pub(super) struct Goal {
     /// The property that must be broken.
     pub(super) property: Property,
+    /// How many nodes must remain.
+    pub(super) fewest_nodes: u8,
     /// Whether a client must report "lock already taken" or a lost lease in the last step.
     pub(super) needs_report: bool,
     /// How much the rates of the clocks may differ.
@@ -117,6 +119,7 @@ impl Goal {
     /// Whether the settings and clocks of `schedule` can show the same failure.
     pub(super) fn allows(self, schedule: &Schedule, unit: Unit) -> bool {
         self.property.applies(&schedule.scope)
+            && schedule.scope.config.nodes() >= self.fewest_nodes
             && (unit == Unit::Ticks || self.clock_skew.allows(schedule))
             && (schedule.scope.renews() || !self.needs_renewer)
     }

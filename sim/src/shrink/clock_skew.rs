@@ -38,6 +38,10 @@ impl ClockSkew {
         ClockSkew { max_ppm: measurable.map(ppm).max().unwrap_or(0), jump }
     }
 
+    pub(super) fn has_jump(self) -> bool {
+        self.jump.is_some()
+    }
+
     /// Whether the clocks of `schedule` stay within this skew.
     pub(super) fn allows(self, schedule: &Schedule) -> bool {
         let within = |(apart, most): (Span, Span)| {

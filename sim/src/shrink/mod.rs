@@ -19,7 +19,9 @@ mod times;
 
 use leasehold_protocol::Span;
 use leasehold_world::trace::Line;
-use leasehold_world::{Property, Replay, ReplayError, Trace, TraceError, replay};
+use leasehold_world::{
+    Property, Replay, ReplayError, Trace, TraceError, is_due_to_one_server, replay,
+};
 
 use crate::cause::Cause;
 use crate::explain::Explanation;
@@ -129,10 +131,11 @@ pub fn shrink(
     trace: &Trace,
     progress: &mut dyn FnMut(&Progress) -> bool,
 ) -> Result<Shrunk, ShrinkError> {
-    shrink_with(trace, Durations::Simplified, progress)
+    shrink_with(trace, Durations::Simplified, 1, progress)
 }
 
 /// Like [`shrink`], but the TTL, the renewal interval and the timeouts stay as a user has set them.
+/// So does the number of nodes, if the failure needs a fault at one of them.
 ///
 /// # Errors
 /// Those of [`shrink`].
@@ -140,12 +143,28 @@ pub fn shrink_keeping_durations(
     trace: &Trace,
     progress: &mut dyn FnMut(&Progress) -> bool,
 ) -> Result<Shrunk, ShrinkError> {
-    shrink_with(trace, Durations::Kept, progress)
+    let smallest = shrink_with(trace, Durations::Kept, 1, progress)?;
+    let nodes = trace.scope.config.nodes();
+    if smallest.after.nodes == nodes {
+        return Ok(smallest);
+    }
+    if is_due_to_one_server(&smallest.trace) || is_due_to_jump(&smallest)? {
+        return shrink_with(trace, Durations::Kept, nodes, progress);
+    }
+    Ok(smallest)
+}
+
+/// Whether the clock of one server causes the failure by a jump. A drift is that of all servers.
+fn is_due_to_jump(Shrunk { trace, property, .. }: &Shrunk) -> Result<bool, ReplayError> {
+    let steps = attempt::read_steps(trace, *property)?.steps;
+    let skew = ClockSkew::of(&Schedule { scope: trace.scope.clone(), steps }, Durations::Kept);
+    Ok(skew.has_jump() && root_cause::blames_clock(trace, *property))
 }
 
 fn shrink_with(
     trace: &Trace,
     durations: Durations,
+    fewest_nodes: u8,
     progress: &mut dyn FnMut(&Progress) -> bool,
 ) -> Result<Shrunk, ShrinkError> {
     let replayed = replay(trace)?;
@@ -155,6 +174,7 @@ fn shrink_with(
     let (whole, cause) = failing(trace, property, unit, &like)?;
     let goal = Goal {
         property,
+        fewest_nodes,
         needs_report: cause.is_some(),
         clock_skew: ClockSkew::of(&whole, durations),
         needs_renewer: property == Property::WorkExclusion && trace.scope.renews(),

@@ -2,7 +2,7 @@
 
 use leasehold_protocol::{Command, Span};
 use leasehold_world::trace::Line;
-use leasehold_world::{Scope, ScopeError, Settings, Trace};
+use leasehold_world::{Scope, ScopeError, Settings, Step, Trace};
 
 use super::attempt::Unit;
 use super::step_ref::StepRef;
@@ -60,6 +60,15 @@ impl Schedule {
             std::array::from_fn(|node| spread(nodes, node)),
             std::array::from_fn(|client| spread(clients, client)),
         )
+    }
+
+    /// Where the calm phase begins, if it is long. Nearly all its steps are renewals that cannot be left out, and
+    /// trying each would take minutes.
+    pub(super) fn start_of_long_calm(&self) -> Option<usize> {
+        const LONG: usize = 300;
+        self.scope.settings().calm?;
+        let start = self.steps.iter().position(|it| matches!(it.step, Step::Heal(_)))?;
+        (self.steps.len() - start > LONG).then_some(start)
     }
 
     /// Removes the steps in `from..to`.

@@ -107,6 +107,7 @@ impl<'a> Search<'a> {
         self.pass = pass;
         match pass {
             Pass::Steps => steps::chunks(self),
+            Pass::Times if self.smallest.start_of_long_calm().is_some() => {}
             Pass::Times => times::times(self),
             Pass::Sizes => sizes::sizes(self),
             Pass::Constants => sizes::constants(self, durations),

@@ -20,7 +20,7 @@ pub(super) fn chunks(search: &mut Search<'_>) {
 /// are removed before the step.
 fn remove_chunks(search: &mut Search<'_>, size: usize) -> bool {
     let mut removed = false;
-    let mut to = search.smallest().steps.len();
+    let mut to = search.smallest().start_of_long_calm().unwrap_or(search.smallest().steps.len());
     while to > 0 {
         let from = to.saturating_sub(size);
         let candidate = search.smallest().without(from, to);

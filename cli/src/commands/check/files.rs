@@ -98,11 +98,10 @@ pub(super) fn check(
     let mapping = description.mapping();
 
     outcome.scope.insert(0, scope_text(&found.searches));
+    outcome.scope.extend(verdict::needless(&found.needless));
+    outcome.scope.extend(outcome.passed.then(|| verdict::PROGRESS_IS_SIMULATED.to_owned()));
     outcome.scope.extend([verdict::ticks(&mapping), verdict::premises(description)]);
     outcome.short_scope.insert(0, short_scope(&found.searches));
-    // After an error, the checker leaves out or reduces its remaining searches.
-    let planned = description.searches().into_iter().map(|search| search.settings);
-    outcome.is_cut_short = !planned.eq(found.searches.iter().map(|it| it.settings.clone()));
     Ok(Checked { outcome, searches: found.searches, ticks: Some(mapping) })
 }
 

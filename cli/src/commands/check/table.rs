@@ -1,7 +1,7 @@
 //! The verdict tables of `leasehold check`.
 
 use leasehold_model::scopes::{Case, Group, ScopeName};
-use leasehold_world::{Faults, Property, Settings, counted};
+use leasehold_world::{Faults, Property, PropertySet, Settings, counted};
 use serde::Serialize;
 
 use super::verdict::{BrokenProperty, Verdict};
@@ -184,10 +184,13 @@ fn faults_of(mut faults: Faults) -> String {
 
 /// Adds the section that only the written report has: the meaning of the properties.
 pub(crate) fn add_explanations<T: Serialize>(report: &mut Report<T>, verdicts: &[Verdict]) {
+    let of_built_in_scopes = PropertySet::ALL
+        .without(PropertySet::PROGRESS)
+        .filter(|it| *it != Property::NoAbandonedRenewer);
     report.heading(2, "Properties");
     report.table(
         ["property", "violated if"],
-        Property::ALL.map(|property| [property.name(), property.verdict()]),
+        of_built_in_scopes.map(|property| [property.name(), property.verdict()]),
     );
     let is_any_stopped = verdicts.iter().any(|verdict| verdict.truncated);
     let not_stopped = if is_any_stopped { " that was not stopped" } else { "" };

@@ -197,7 +197,7 @@ pub(super) fn article(failure: LockFailure) -> Article {
             fix: Some(RENEW),
         },
         LockFailure::RenewerNeverStops => Article {
-            found_by: TEST,
+            found_by: TEST_AND_MODEL,
             steps: include_str!("articles/renewer_never_stops.txt"),
             fix: Some(FINALLY),
         },
@@ -232,7 +232,7 @@ pub(super) fn article(failure: LockFailure) -> Article {
             fix: Some(MAJORITY),
         },
         LockFailure::WaitsForAllNodes => Article {
-            found_by: TEST,
+            found_by: &["test", "sim"],
             steps: include_str!("articles/waits_for_all_nodes.txt"),
             fix: Some(MAJORITY),
         },
@@ -325,6 +325,16 @@ pub(super) fn article(failure: LockFailure) -> Article {
             found_by: MODEL,
             steps: include_str!("articles/hangs_on_tied_vote.txt"),
             fix: Some(ODD_SERVERS),
+        },
+        LockFailure::NeverRecovers => Article {
+            found_by: SIM,
+            steps: include_str!("articles/never_recovers.txt"),
+            fix: Some(FINALLY),
+        },
+        LockFailure::RecoversLate => Article {
+            found_by: SIM,
+            steps: include_str!("articles/recovers_late.txt"),
+            fix: Some(JOIN),
         },
         LockFailure::KeyLeft => Article {
             found_by: &["test", "fake", "check", "sim", "sim --client", "soak"],

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use indicatif::HumanCount;
 use leasehold_model::description::{Description, Severity};
 use leasehold_model::recheck::Answer;
-use leasehold_model::verdict::{Status, premises, summary};
+use leasehold_model::verdict::{Status, needless, premises, summary};
 use leasehold_protocol::Micros;
-use leasehold_world::{LockFailure, Property, Trace, WorldTime, counted, failure_of};
+use leasehold_world::{LockFailure, Named, Property, Trace, WorldTime, counted, failure_of};
 use serde_json::{Value, json};
 
 use crate::exit::ExitStatus;
@@ -18,7 +18,11 @@ use crate::search::scope_text;
 /// What a reply rests on.
 pub(super) enum Evidence {
     /// The run that the user has named violates this property, with this failure.
-    OldRun(Property, LockFailure),
+    OldRun(Property, Named),
+    /// In this seed, a lease is lost or a renewal denied for the cause in question.
+    LostLease {
+        seed: u64,
+    },
     Search(Box<Answer>),
 }
 
@@ -50,30 +54,35 @@ impl Reply {
     /// The reply if the user's own run ends with the failure.
     pub(super) fn shown_by(self, run: &Trace) -> Reply {
         let Some(property) = run.breaks else { return self };
-        Reply { evidence: Evidence::OldRun(property, failure_of(property, run).failure), ..self }
+        Reply { evidence: Evidence::OldRun(property, failure_of(property, run)), ..self }
     }
 
     fn search(&self) -> Option<&Answer> {
         match &self.evidence {
-            Evidence::OldRun(..) => None,
+            Evidence::OldRun(..) | Evidence::LostLease { .. } => None,
             Evidence::Search(answer) => Some(answer),
         }
     }
 
     /// The failure as it was found, and what it means for the file.
-    fn found(&self) -> Option<(LockFailure, Severity)> {
+    fn found(&self) -> Option<(Named, Severity)> {
         match &self.evidence {
             Evidence::OldRun(property, failure) => {
                 Some((*failure, self.lock.policy.severity(*property)))
             }
-            Evidence::Search(answer) => {
-                answer.found.as_ref().map(|it| (it.named.failure, it.severity))
+            Evidence::Search(answer) => answer.found.as_ref().map(|it| (it.named, it.severity)),
+            Evidence::LostLease { .. } => {
+                Some((Named { failure: self.asked, cause: None }, Severity::Harmless))
             }
         }
     }
 
-    fn result(&self) -> Status {
+    pub(super) fn result(&self) -> Status {
         self.search().map_or(Status::Fails, Answer::status)
+    }
+
+    fn is_only_sampled(&self) -> bool {
+        self.search().is_some_and(|answer| answer.is_only_sampled)
     }
 
     /// Whether a run shows the failure.
@@ -106,12 +115,21 @@ impl Reply {
     /// The reply in one sentence, which calls the lock `subject`.
     pub(super) fn sentence(&self, subject: &str) -> String {
         let asked = self.asked.id();
-        if let Some((found, severity)) = self.found() {
+        if matches!(self.evidence, Evidence::LostLease { .. }) {
+            return format!(
+                "{subject} has a lost lease or a denied renewal with the cause {asked}"
+            );
+        }
+        if let Some((Named { failure: found, cause }, severity)) = self.found() {
             // The general name of a violation covers its more precise ones.
             let covers =
                 |it: &Property| it.failure() == self.asked && it.failures().contains(&found);
             let what = if found == self.asked || Property::ALL.iter().any(covers) {
                 format!("still has {}", found.id())
+            } else if cause == Some(self.asked) {
+                format!("still has {asked}, the cause of {}", found.id())
+            } else if found == LockFailure::RenewalRecreatesKey {
+                format!("still has {asked} in the form of {}", found.id())
             } else {
                 format!("has {}, which can hide {asked}", found.id())
             };
@@ -124,6 +142,9 @@ impl Reply {
             return format!("{subject} {what}{rating}");
         }
         match self.result() {
+            Status::Passes if self.is_only_sampled() => {
+                format!("no seed of {subject} has {asked}")
+            }
             Status::Passes => format!("{subject} does not have {asked}"),
             Status::Incomplete => format!("TRUNCATED: {subject} may still have {asked}"),
             Status::NotChecked | Status::Fails => {
@@ -132,8 +153,15 @@ impl Reply {
         }
     }
 
+    pub(super) fn sentence_about_file(&self) -> String {
+        self.sentence(&printable(&self.path.to_string_lossy()))
+    }
+
     /// What was done to find out.
     fn basis(&self) -> String {
+        if let Evidence::LostLease { seed } = self.evidence {
+            return format!("Seed {seed} of `sim` shows it.");
+        }
         let Some(answer) = self.search() else { return "The same run still shows it.".to_owned() };
         let states: usize = answer.searches.iter().map(|search| search.states).sum();
         let parts = [
@@ -157,14 +185,22 @@ impl Reply {
             }
             None if searched.is_empty() => "Nothing was searched.".to_owned(),
             None if answer.truncated => {
-                format!("Ctrl-C or a lack of memory stopped the search after {searched}.")
+                let stopped =
+                    answer.searches.iter().filter(|it| it.truncated).map(|it| it.name.as_str());
+                let left = Vec::from_iter(stopped.chain(["the seeds of `sim`"])).join("; ");
+                format!(
+                    "Ctrl-C or a limit of time or memory stopped the search after {searched}. Not finished: {left}."
+                )
+            }
+            None if answer.is_only_sampled => {
+                format!("Searched {searched}. Seeds are samples, so this is no proof.")
             }
             None => format!("Searched {searched}."),
         }
     }
 
     /// What the user must know beyond the sentence.
-    fn remarks(&self) -> Vec<(Level, String)> {
+    pub(super) fn remarks(&self) -> Vec<(Level, String)> {
         let mut remarks = Vec::new();
         let unchecked = self.search().into_iter().flat_map(|answer| &answer.unchecked);
         remarks.extend(unchecked.map(|text| (Level::Error, text.clone())));
@@ -177,16 +213,33 @@ impl Reply {
             remarks
                 .extend(cautions.map(|it| (Level::Warning, format!("{} [{}]", it.text, it.id()))));
         }
+        if self.result() == Status::Passes && self.has_harmless_late_renewal() {
+            let text = "a late renewal can still run after the release, but it stores nothing and nobody \
+                        reports it [release_overtakes_renewal]";
+            remarks.push((Level::Note, text.to_owned()));
+        }
         let check = format!("`leasehold check {}`", shell_word(&self.path));
         let others: Vec<&str> = self.other_errors.iter().map(|failure| failure.id()).collect();
         if !others.is_empty() {
             let text = format!("the lock has other errors: {}; see {check}", others.join(", "));
             remarks.push((Level::Warning, text));
-        } else if self.result() == Status::Passes {
+        } else if self.result() == Status::Passes && !self.is_only_sampled() {
             remarks
                 .push((Level::Note, format!("this is about one failure; {check} looks for all")));
         }
         remarks
+    }
+
+    /// Whether the user has asked for a renewal after the release, and the lock has one that does no harm.
+    fn has_harmless_late_renewal(&self) -> bool {
+        let scope = &self.lock.scope;
+        // No search runs for a renewer that reports nothing. But no other library stops the commands of a failed
+        // connection.
+        let is_late = |answer: &Answer| {
+            answer.violated.contains(Property::OrderAtNode)
+                || answer.is_ruled_out && scope.is_custom() && scope.renews()
+        };
+        self.asked == LockFailure::RenewalAfterOwnRelease && self.search().is_some_and(is_late)
     }
 
     /// All but the sentence, as plain text.
@@ -200,12 +253,13 @@ impl Reply {
     pub(super) fn add_to(&self, report: &mut Report<()>, verbose: bool) {
         if let Some(answer) = self.search().filter(|it| verbose && !it.searches.is_empty()) {
             report.text(scope_text(&answer.searches));
+            needless(&answer.needless).into_iter().for_each(|text| report.text(text));
             report.text(premises(&self.lock));
         }
         for (level, text) in self.remarks() {
             report.finding(level, text, "");
         }
-        let sentence = self.sentence(&printable(&self.path.to_string_lossy()));
+        let sentence = self.sentence_about_file();
         // A run comes with its remedy.
         let found = self.search().and_then(|answer| answer.found.as_ref());
         let remedy = found.filter(|_| !self.has_run()).map_or("", |found| &found.remedy);

@@ -1,17 +1,22 @@
 //! `leasehold replay`: replays a trace file or a seed, and prints and draws its steps.
 
 mod answer;
+mod cause;
+mod directory;
 mod page;
 mod recheck;
 mod summary;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use leasehold_draw::{space_time, space_time_in_parts};
+use leasehold_model::verdict::fewer_servers;
 use leasehold_sim::Replayed;
 use leasehold_world::Replay;
 use serde_json::Value;
 
+use crate::duration::parse_duration;
 use crate::exit::{ExitStatus, Failure, print_line, print_verbatim, print_warning};
 use crate::help::OUTPUT;
 use crate::layout::shell_word;
@@ -22,8 +27,10 @@ use crate::playback::ignored::GivenOptions;
 use crate::playback::plan;
 use crate::playback::source::{Run, Source};
 use crate::playback::timeline::{json, print};
+use crate::progress::{now, stop_on_signal};
 use crate::report::{Level, Report};
 use crate::root_causes;
+use crate::search::Limits;
 use crate::seeds::SeedOptions;
 use answer::Reply;
 use recheck::{Loaded, Wanted};
@@ -40,6 +47,9 @@ pub(crate) struct ReplayArgs {
     given: GivenOptions,
     #[command(flatten)]
     source: Source,
+    /// Stop searching after this time, such as 30s or 10m. The result is then marked TRUNCATED
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    timeout: Option<Duration>,
     /// Also write a web page to FILE: what failed, why, a picture and the steps
     #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
     html: Option<PathBuf>,
@@ -57,7 +67,7 @@ pub(crate) struct ReplayArgs {
     json: bool,
     #[command(flatten)]
     seed_options: SeedOptions,
-    /// Show the seed up to this failure, such as two_holders. With --description, search the lock
+    /// Show the seed up to this failure or cause, such as two_holders. With --description, search the lock
     /// for it if the seed does not have it
     #[arg(long, value_parser = Wanted::parse, help_heading = OUTPUT)]
     property: Option<Wanted>,
@@ -71,6 +81,13 @@ pub(crate) struct ReplayArgs {
 /// Runs the command.
 pub(crate) fn run(args: &ReplayArgs) -> Result<ExitStatus, Failure> {
     args.given.warn_if_file(&args.source.name);
+    // Only a search needs to outlive Ctrl-C, so that it can say how far it has come.
+    let stop = args.source.description.as_ref().map(|_| stop_on_signal()).unwrap_or_default();
+    let limits =
+        Limits { deadline: args.timeout.map(|timeout| now() + timeout), ..Limits::until(stop) };
+    if args.source.seed().is_none() && Path::new(&args.source.name).is_dir() {
+        return directory::run(args, &limits);
+    }
     check_files(&[
         ("--save", args.save.as_deref(), Kind::Run),
         ("--svg", args.svg.as_deref(), Kind::Picture),
@@ -81,7 +98,7 @@ pub(crate) fn run(args: &ReplayArgs) -> Result<ExitStatus, Failure> {
         args.given.warn_for_plan();
         return plan::replay_plan(&plan, args.save.as_deref(), args.json);
     }
-    match recheck::load(args)? {
+    match recheck::load(args, &limits)? {
         Loaded::Run(run) => show(args, run, None),
         Loaded::Answered(Some(run), reply) => show(args, run, Some(&reply)),
         Loaded::Answered(None, reply) => without_run(args, &reply),
@@ -100,7 +117,10 @@ fn show(args: &ReplayArgs, mut run: Run, reply: Option<&Reply>) -> Result<ExitSt
     let status = bare_reply.map_or(findings.status(), Reply::status);
     let is_summary = (args.source.seed().is_some() || run.is_new) && !args.verbose;
     let is_drawn = args.svg.is_some() || args.html.is_some();
-    let is_reduced = is_summary && bare_reply.is_none() && (is_drawn || !args.json);
+    let is_reduced = is_summary
+        && bare_reply.is_none()
+        && !run.ends_with_lost_lease()
+        && (is_drawn || !args.json);
     let reduced = is_reduced.then(|| summary::reduced(&run, &findings)).flatten();
     if let Some(save) = &args.save {
         write(save, &replayed.with_notes().to_string())?;
@@ -180,6 +200,10 @@ fn with_next_steps(
         let text = "no client acquired the lock in this run, so exclusion was not checked";
         report.finding(Level::Warning, text, "Run `check` or `sim` to test the lock.");
     }
+    let nodes = run.lock.as_ref().map_or(0, |lock| lock.scope.config.nodes());
+    if let Some(text) = fewer_servers(&run.trace, nodes) {
+        report.text(text);
+    }
     if let Some(reply) = reply {
         reply.add_to(&mut report, args.verbose);
     }
@@ -193,7 +217,7 @@ fn with_next_steps(
         },
         Some(main) => {
             report.text("To repeat it on real Redis:");
-            report.code(args.source.on_real_redis(&args.seed_options, main)?);
+            report.code(args.source.on_real_redis(&args.seed_options, run, main)?);
         }
         None if reply.is_none() && args.source.is_seed_of_description() => report.text(ONE_RUN),
         None => {}

@@ -2,17 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use leasehold_model::description::Severity;
+use leasehold_model::description::{Description, Severity};
 use leasehold_model::verdict::summary;
 use leasehold_sim::{Explanation, shrink_keeping_durations};
 use leasehold_world::{Trace, counted};
 
 use crate::exit::ExitStatus;
-use crate::lock::{by_cause, same_cause, short_story};
+use crate::lock::{by_cause, pass_word, same_cause, short_story};
 use crate::playback::findings::Findings;
 use crate::playback::source::Run;
 use crate::playback::timeline::settings;
 use crate::report::{Level, Report, coloured};
+use crate::root_causes;
 
 /// The most steps to print, so that the whole report fits on one screen.
 const MOST_LINES: usize = 20;
@@ -40,7 +41,7 @@ pub(super) fn report(
 ) -> Report<()> {
     let mut report = Report::new(());
     let verdict = if findings.status() == ExitStatus::Success {
-        coloured(Level::Ok, "passes")
+        pass_word(run.lock.as_ref().is_some_and(Description::assumes_end_of_work))
     } else {
         coloured(Level::Error, "FAILS")
     };
@@ -60,6 +61,10 @@ pub(super) fn report(
                 "Reduced to the steps that matter, with {clients} and {nodes}:\n{story}"
             ));
         }
+    }
+    if run.ends_with_lost_lease() {
+        let last_step = explained.partition_point(|it| it.step < run.trace.steps.len());
+        report.code(root_causes::text(&explained[last_step..]));
     }
     if run.is_new {
         return report;

@@ -8,7 +8,7 @@ use indicatif::HumanCount;
 use leasehold_model::description::{Description, Severity};
 use leasehold_model::verdict::{self, Verdict};
 use leasehold_sim::{DescribedLock, Options, ReportKind, Results, Stats};
-use leasehold_world::Scope;
+use leasehold_world::{Property, PropertySet, Scope};
 use serde::{Deserialize, Serialize};
 
 use super::results::{Stamped, parse_digest, sum};
@@ -136,8 +136,15 @@ fn conclude(
     } else {
         DescribedLock { scope: Scope::new(description.with_listed_faults())?, ..*described }
     };
+    let mut unseen = expected.unseen(stats);
+    if stamped.is_of_this_build() {
+        unseen.extend(expected.unseen_progress(stats));
+    } else if !expected.unseen_progress(stats).is_empty() {
+        // The seeds of that build may have had no calm phase.
+        found.properties = found.properties.without(PropertySet::PROGRESS);
+    }
     if stamp.is_whole() {
-        found.require_seen(&expected.unseen(stats));
+        found.require_seen(&unseen);
     }
     let mut outcome = Outcome::of_description(&found, description);
     outcome.file = path.display().to_string();
@@ -192,11 +199,14 @@ fn scope_text(described: &DescribedLock, results: &Results) -> String {
     let faults: Vec<&str> = described.faults().map(leasehold_sim::Fault::name).collect();
     format!(
         "Simulated: seeds {:?} with the exact durations and 1 to 3 clients; leases: {}, renewals: {}; \
-         faults: {}. Traces keep only the steps, clients and nodes that matter. Seeds are \
+         faults: {}. Recovery after the faults was tested in {} seeds, and in {} more with a \
+         silent minority. Traces keep only the steps, clients and nodes that matter. Seeds are \
          samples; `leasehold check` tries every order of events.",
         results.seeds,
         HumanCount(results.stats.reports.of(ReportKind::Acquired)),
         HumanCount(results.stats.reports.of(ReportKind::Extended)),
         faults.join(", "),
+        HumanCount(results.stats.coverage.of(Property::Recovery)),
+        HumanCount(results.stats.coverage.of(Property::MajoritySuffices)),
     )
 }

@@ -5,6 +5,7 @@ use leasehold_protocol::{NodeSet, Round, Verdict, validity};
 use super::{Main, Renewer, TaskClient};
 use crate::action::Action;
 use crate::effects::Report;
+use crate::lifecycle::OnCancel;
 use crate::scope::Scope;
 use crate::time::WorldTime;
 
@@ -26,19 +27,20 @@ impl<I: WorldTime> TaskClient<I> {
     pub(super) fn finish_acquisition(&mut self, scope: &Scope, now: I, action: &mut Action<I>) {
         let round = std::mem::take(&mut self.round);
         let has_another_try = std::mem::take(&mut self.tries.has_another);
+        let is_abandoned = std::mem::take(&mut self.tries.is_abandoned);
         let calls = &scope.tasks().calls;
         let until = round.t0.plus(scope.config.validity());
         let is_in_time = calls.accepts_late_replies || validity::believed(now, until);
         self.main_deadline = I::default();
         if round.verdict(scope.config.quorum()) == Verdict::Won && is_in_time {
-            self.main = Main::Working;
+            self.main = if is_abandoned { Main::Abandoned } else { Main::Working };
             self.valid_until = until;
             if self.renewer == Renewer::Off {
                 self.renewer = Renewer::Waiting;
                 let from = if calls.suspends_work { round.t0 } else { now };
                 self.timer_at = from.plus(scope.settings().renew_every);
             }
-            action.report = Some(Report::Acquired { valid_until: until });
+            action.report = (!is_abandoned).then_some(Report::Acquired { valid_until: until });
             return;
         }
         if has_another_try {
@@ -47,11 +49,27 @@ impl<I: WorldTime> TaskClient<I> {
         action.report = Some(Report::Denied { taken: !round.tally.foreign.is_empty() });
         self.cancelled = true;
         // A library without a clean-up takes a late grant for a success, and its user releases it.
-        if calls.acquire_leaves_keys && round.tally.done.is_empty() {
+        if calls.acquire_leaves_keys && (round.tally.done.is_empty() || calls.leaves_granted_keys) {
             self.main = Main::Done;
         } else {
             self.release(scope, action);
         }
+    }
+
+    /// The caller stops waiting for the try that is under way. No further try follows.
+    pub(super) fn cancel_acquisition(&mut self, scope: &Scope, action: &mut Action<I>) {
+        self.tries.has_another = false;
+        match scope.tasks().calls.on_cancel {
+            Some(OnCancel::KeepsRenewing) => {
+                self.tries.is_abandoned = true;
+                return;
+            }
+            Some(OnCancel::LeavesKey) => self.main = Main::Done,
+            Some(OnCancel::Releases) | None => self.release(scope, action),
+        }
+        self.round = Round::default();
+        self.main_deadline = I::default();
+        self.cancelled = true;
     }
 
     /// The next try follows when the clean-up has been answered or has timed out.

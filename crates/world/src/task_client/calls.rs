@@ -93,6 +93,9 @@ impl<I: WorldTime> TaskClient<I> {
                 let round = self.renewal();
                 if in_flight && round.awaits(node) {
                     round.count(node, answer);
+                    if calls.extend_error_releases && round.tally.failed.contains(node) {
+                        action.commands.release = NodeSet::all(scope.config.nodes());
+                    }
                     let is_decided = round.verdict(quorum) == Verdict::Won
                         || round.rules_out_quorum(scope.config.nodes(), quorum);
                     let ends = is_answered(round) || is_decided && calls.extend_returns_early;
@@ -118,6 +121,7 @@ impl<I: WorldTime> TaskClient<I> {
 
     /// Ends the renewal with the replies so far, and reports the result.
     pub(super) fn finish_renewal(&mut self, scope: &Scope, now: I, action: &mut Action<I>) {
+        let has_timed_out = self.timed_out(scope, now) && !is_answered(self.renewal());
         let mut has_another_try = false;
         if self.previous_renewal.0.is_open() {
             self.pending = NodeSet::EMPTY;
@@ -133,6 +137,9 @@ impl<I: WorldTime> TaskClient<I> {
         if !extended && calls.failed_extend_releases {
             action.commands.release = round.asked;
         }
+        if has_timed_out && calls.extend_error_releases {
+            action.commands.release = NodeSet::all(scope.config.nodes());
+        }
         if !extended && has_another_try {
             // The renewer is before the same step again.
             self.renewer = Renewer::Awake;
@@ -143,14 +150,16 @@ impl<I: WorldTime> TaskClient<I> {
             // The main task hears of the failure only when these releases have returned.
             self.owed = action.commands.release;
         }
-        action.renewal_outcome = true;
+        let is_ignored = calls.ignores_loss_after_stop && self.stopped();
+        let reports_loss = !calls.renews_silently && !is_ignored;
+        action.renewal_outcome = !is_ignored;
         action.report = Some(if extended {
             let is_over = scope.settings().work_ends == Some(WorkEnds::AtExpiry) && self.lost(now);
             if !self.stopped() && !is_over {
                 self.valid_until = until;
             }
             Report::Extended { valid_until: until }
-        } else if round.rules_out_quorum(scope.config.nodes(), quorum) && !calls.renews_silently {
+        } else if round.rules_out_quorum(scope.config.nodes(), quorum) && reports_loss {
             Report::AlreadyTaken
         } else {
             Report::RenewalFailed

@@ -2,7 +2,7 @@
 
 use leasehold_protocol::Round;
 
-use super::{PreviousRenewal, Renewer, Task, TaskClient};
+use super::{Main, PreviousRenewal, Renewer, Task, TaskClient};
 use crate::action::Action;
 use crate::lifecycle::{OnFailure, Operation};
 use crate::scope::Scope;
@@ -37,6 +37,16 @@ impl<I: WorldTime> TaskClient<I> {
     /// Whether the library does not run the work, because a renewal is under way or has failed.
     pub(crate) fn work_rests(&self, scope: &Scope) -> bool {
         scope.tasks().calls.suspends_work && self.renewer != Renewer::Waiting
+    }
+
+    /// Whether a renewal is under way for a lock that its caller never got.
+    pub(crate) fn renews_abandoned_lock(&self) -> bool {
+        self.main == Main::Abandoned && self.renewer == Renewer::InFlight
+    }
+
+    /// Whether the stop is over, and the renewer waits for its next turn.
+    pub(crate) fn renews_after_stop(&self) -> bool {
+        self.has_ended_stop() && self.renewer == Renewer::Waiting
     }
 
     pub(super) fn wake_up(&mut self, scope: &Scope, now: I) {

@@ -108,7 +108,7 @@ impl<I: WorldTime> TaskClient<I> {
     }
 
     /// Whether the release of the current lease was sent.
-    pub(crate) fn has_released(&self) -> bool {
+    pub fn has_released(&self) -> bool {
         matches!(self.main, Main::Unlocking | Main::Done)
     }
 }
