@@ -139,7 +139,8 @@ impl Description {
     /// The searches that check the lock, the smaller ones first.
     pub fn searches(&self) -> Vec<Search> {
         let given = self.mapping().apply(self.scope.settings());
-        let with_slip = self.search_with_slip(&given);
+        let with_slip =
+            [self.search_with_slip(&given), self.renewal_with_slip(&given)].into_iter().flatten();
         self.searches_with_exact_clocks(given).into_iter().chain(with_slip).collect()
     }
 
@@ -161,7 +162,23 @@ impl Description {
         search.settings.faults = Faults { node_slips: 1, ..Faults::default() };
         // Renewals and the end of the work are left to the other searches.
         search.settings.work_ends = Some(WorkEnds::AtExpiry);
+        // One slip takes only a bare majority. A client that waits for all nodes gets that if one of them fails.
+        let is_alone_on_many = !search.settings.rivals && search.settings.nodes > 2;
+        if is_alone_on_many && self.scope.tasks().calls.acquire_waits_for_all {
+            search = search.with_fault(Fault::Reset);
+        }
         Some(search.noting("1 clock slip"))
+    }
+
+    /// A key that ends early lets another client in before the late reply to a renewal revives the lease.
+    fn renewal_with_slip(&self, given: &Settings) -> Option<Search> {
+        let lets_rival_in = self.expiring_early()? != ExpiringEarly::TyingServer;
+        let can_revive = self.scope.is_custom()
+            && self.scope.renews()
+            && given.work_ends != Some(WorkEnds::AtExpiry);
+        let mut search = Search { only_confirms: true, ..Search::two_clients(given, [1, 0]) };
+        search.settings.faults = Faults { node_slips: 1, ..Faults::default() };
+        (lets_rival_in && can_revive).then(|| search.noting("1 clock slip"))
     }
 
     fn searches_with_exact_clocks(&self, given: Settings) -> Vec<Search> {
