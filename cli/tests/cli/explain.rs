@@ -100,9 +100,11 @@ fn every_failure_that_a_command_can_print_has_an_entry() {
         check(hazard.failure(), names(hazard.name(), hazard), &["test"]);
     }
     for property in Property::ALL {
-        check(property.failure(), names(property.name(), property), &["check"]);
+        let finder =
+            if leasehold_world::PropertySet::PROGRESS.contains(property) { "sim" } else { "check" };
+        check(property.failure(), names(property.name(), property), &[finder]);
         for &failure in property.failures() {
-            check(failure, names(failure.id(), failure.id()), &["check"]);
+            check(failure, names(failure.id(), failure.id()), &[finder]);
             assert!(Property::all_named(failure.id()).any(|named| named == property));
         }
     }

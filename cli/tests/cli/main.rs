@@ -46,6 +46,7 @@ mod output_files;
 mod own_lock;
 mod parsers;
 mod proxy;
+mod real_locks;
 mod recheck;
 mod released_files;
 #[cfg(feature = "servers")]
@@ -97,4 +98,6 @@ mod test_workers;
 mod validate;
 #[cfg(feature = "servers")]
 mod validate_nodes;
+#[cfg(all(feature = "servers", target_os = "linux"))]
+mod validate_own_property;
 mod workflow;

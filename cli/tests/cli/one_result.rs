@@ -34,8 +34,16 @@ fn a_pass_names_the_faults_that_were_not_checked() {
         output.split_whitespace().collect::<Vec<_>>().join(" ")
     };
     let (without, with) = (said(""), said("'pause', 'crash'"));
-    assert!(without.contains("Faults not checked: pause, crash, amnesia, failover."), "{without}");
-    assert!(with.contains("Faults not checked: amnesia, failover."), "{with}");
+    assert!(
+        without.contains(
+            "Faults not checked: pause, crash, amnesia, failover, cancelled_acquisition."
+        ),
+        "{without}"
+    );
+    assert!(
+        with.contains("Faults not checked: amnesia, failover, cancelled_acquisition."),
+        "{with}"
+    );
 
     let plain = Folder::with("plain.json", r#"{"ttl": 4}"#).run("check plain.json", 0);
     let plain = plain.split_whitespace().collect::<Vec<_>>().join(" ");

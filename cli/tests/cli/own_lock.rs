@@ -124,7 +124,10 @@ fn the_line_after_the_verdict_names_an_assumed_end_of_the_work() {
         let output = folder.run(&format!("{command} lock.toml"), 0);
         let (verdict, rest) = output.split_once('\n').unwrap();
         let warning = rest.split("\nwarning").next().unwrap();
-        assert!(verdict.contains("passes") && warning.starts_with("warning: assumed"), "{output}");
+        assert!(
+            verdict.contains("partly checked") && warning.starts_with("warning: assumed"),
+            "{output}"
+        );
         assert!(
             warning.contains("two holders") && warning.contains("lifecycle.work_ends"),
             "{output}"
@@ -537,7 +540,7 @@ fn a_trace_has_the_name_of_its_error_and_its_released_name() {
 #[test]
 fn every_warning_has_a_name_that_can_be_allowed() {
     let lock = "library = 'go-redsync'\nnodes = 1\nttl = '8s'\nrenew_every = '7500ms'\n\
-                options.tries = 1\nlifecycle.stop = ['cancel', 'join', 'release']\n";
+                options.tries = 1\ncalls.retries = 'acquire'\nlifecycle.stop = ['cancel', 'join', 'release']\n";
     let folder = Folder::with("lock.toml", lock);
     let annotations = || {
         let mut check = command(folder.0.path(), &["check", "lock.toml"]);

@@ -155,3 +155,94 @@ fn the_answer_has_the_name_that_was_asked_for() {
     folder.write("lock.toml", &safe);
     folder.expect(&ask("no_ttl"), 0, "lock.toml does not have no_ttl");
 }
+
+/// The lock of the tutorial: three servers, and `Lock` with its further tries.
+fn on_three_nodes(text: &str) -> String {
+    text.replace("nodes = 1", "nodes = 3").replace("options.tries = 1\n", "")
+}
+
+#[test]
+fn the_join_alone_needs_no_search_on_several_servers() {
+    let folder = failing("check", &on_three_nodes(RACY));
+    let trace = format!("lock-{RACE}.trace");
+    let confirmed = answer(&folder, &trace, &on_three_nodes(&joined()), 0);
+    assert!(confirmed["states"].as_u64().unwrap() < 500_000, "{confirmed}");
+    let join_too_late = RACY.replace("'release'", "'release', 'join'");
+    assert_eq!(answer(&folder, &trace, &on_three_nodes(&join_too_late), 1)["result"], "present");
+}
+
+#[test]
+fn a_failure_that_needs_several_servers_is_still_searched_there() {
+    let tie = "library = 'node-redlock'\nnodes = 2\nttl = '8s'\nproperties.allow = ['works_after_expiry']";
+    Folder::with("lock.toml", tie).expect("check lock.toml", 1, "hangs_on_tied_vote");
+}
+
+#[test]
+fn a_search_that_times_out_confirms_nothing_and_says_what_is_left() {
+    let folder = Folder::with("lock.toml", fixed().replace("nodes = 1", "nodes = 5"));
+    let line = "replay 0 --description lock.toml --property two_holders --timeout 1ms";
+    folder.expect(line, 3, "TRUNCATED: lock.toml may still have two_holders");
+    folder.expect(line, 3, "any number of clients on 5 nodes");
+}
+
+#[test]
+fn a_late_renewal_under_another_name_is_not_denied() {
+    let line = format!("replay 0 --description lock.toml --property {RACE}");
+    let text = fixed() + "timeouts.command = '200ms'\n";
+    Folder::with("lock.toml", &text).expect(&line, 0, "[release_overtakes_renewal]");
+    let folder = Folder::with("lock.toml", text + "options.set_nx_on_extend = true");
+    folder.expect(&line, 0, "in the form of renewal_recreates_key, which is only a warning");
+}
+
+#[test]
+fn the_clean_up_of_a_try_is_not_taken_for_the_release() {
+    let is_blamed = |text: &str| {
+        let result = Folder::with("lock.toml", on_three_nodes(text)).json("sim lock.toml", 1);
+        !result["stats"]["already_taken"]["stray_renewal_after_release"].is_null()
+    };
+    assert_eq!([is_blamed(RACY), is_blamed(&joined())], [true, false]);
+}
+
+#[test]
+fn every_cause_can_be_asked_for() {
+    let folder = Folder::with("lock.toml", fixed());
+    let of_leases = leasehold_sim::Cause::ALL.map(leasehold_sim::Cause::failure);
+    for cause in of_leases.into_iter().chain(leasehold_world::Named::CAUSES).map(|it| it.id()) {
+        let answer = answer(&folder, &format!("0 --property {cause}"), &fixed(), 0);
+        let is_expiry = matches!(cause, "taken_after_expiry" | "expired_nobody_holds");
+        assert_eq!(answer["failure"], cause);
+        assert_eq!(answer["result"], if is_expiry { "present" } else { "absent" }, "{cause}");
+    }
+    folder.write("lock.toml", fixed().replace("options.tries = 1\n", ""));
+    let line = "replay 0 --description lock.toml --property deleted_by_late_cleanup";
+    folder.expect(line, 1, "still has deleted_by_late_cleanup");
+}
+
+#[test]
+fn a_directory_passes_once_all_its_failures_are_fixed() {
+    let folder = failing("check", RACY);
+    for (text, code, passing) in [(RACY.to_owned(), 1, 0), (joined(), 1, 1), (fixed(), 0, 2)] {
+        folder.write("new.toml", text);
+        let result = folder.json("replay . --description new.toml", code);
+        let traces = result["traces"].as_array().unwrap().iter();
+        let absent = traces.filter(|it| it["answer"]["result"] == "absent");
+        let of_errors = absent.filter(|it| it["answer"]["failure"] != "holder_in_between");
+        assert_eq!(of_errors.count(), passing, "{result}");
+    }
+    folder.expect("replay .", 1, RACE);
+    folder.expect("replay . --svg run.svg", 2, "--svg is about one run");
+    folder.write("broken.trace", "not a trace");
+    folder.expect("replay .", 2, RACE);
+}
+
+#[test]
+fn a_seed_that_is_cut_at_a_cause_keeps_its_verdict() {
+    let folder = Folder::with("lock.toml", RACY);
+    for lock in ["--description lock.toml", "--lifecycle detached"] {
+        let sim = folder.json(&format!("sim {}", lock.trim_start_matches("--description ")), 1);
+        let seed = &sim["stats"]["already_taken"]["expired_nobody_holds"]["first_seed"];
+        let findings =
+            |option| folder.json(&format!("replay {seed} {lock} {option}"), 1)["findings"].clone();
+        assert_eq!(findings("--property expired_nobody_holds"), findings(""), "{lock}");
+    }
+}

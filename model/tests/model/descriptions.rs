@@ -277,7 +277,6 @@ fn an_error_names_the_line_the_field_and_a_remedy() {
         ("renew_every = '-2s'", "renew_every: '-2s' is not a positive duration"),
         ("renew_every = '2d'", "renew_every: '2d' is out of range; choose 1ms to 24h"),
         ("renew_every = '9s'", "renew_every: '9s' is not shorter than a lease, which lasts 7.92s"),
-        ("faults = ['reset']", "faults: \"reset\" needs one connection per node"),
         (
             "options.repair = true",
             "options.repair: unknown field; only other libraries have it; use tries",

@@ -2,9 +2,11 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "these are tests")]
 
 mod agreement;
+mod calls;
 mod descriptions;
 mod failovers;
 mod fencing;
+mod progress;
 mod reductions;
 mod rivals;
 mod slot_moves;

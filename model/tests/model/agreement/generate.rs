@@ -18,7 +18,7 @@ struct Draw {
 type Field = (&'static str, usize, fn(&mut Draw, &str) -> String);
 
 /// A field stands after those that make it valid.
-const FIELDS: [Field; 30] = [
+const FIELDS: [Field; 43] = [
     ("version", 10, |_, _| "1".to_owned()),
     ("nodes", 90, |draw, _| draw.pick(&[1, 1, 1, 1, 2, 2, 3, 3, 3, 4, 5]).to_string()),
     ("renew_every", 15, |_, _| "'never'".to_owned()),
@@ -51,6 +51,19 @@ const FIELDS: [Field; 30] = [
     ("options.renewal", 95, Draw::mostly_safe),
     ("options.release", 95, Draw::mostly_safe),
     ("options.cancel", 95, Draw::mostly_safe),
+    ("calls.connection", 15, Draw::choice),
+    ("calls.on_disconnect", 15, Draw::choice),
+    ("calls.acquire_waits_for", 15, Draw::choice),
+    ("calls.renewal_waits_for", 15, Draw::choice),
+    ("calls.tied_vote", 15, Draw::choice),
+    ("calls.retries", 15, Draw::choice),
+    ("calls.cleanup", 15, Draw::choice),
+    ("calls.late_reply", 15, Draw::choice),
+    ("calls.renewal_releases", 15, Draw::choice),
+    ("calls.reports_loss", 15, Draw::choice),
+    ("calls.work_during_renewal", 15, Draw::choice),
+    ("calls.on_cancel", 70, Draw::choice),
+    ("calls.error", 15, |draw, _| draw.pick(&["'lock already taken'", "'lost'"]).to_owned()),
 ];
 
 /// The text of description number `seed`, with one field on each line. It has no `properties`.
@@ -177,5 +190,7 @@ fn every_field_of_the_parser_is_generated() {
         lines.map(|line| line.split_once(" = ").unwrap().0.to_owned()).collect();
     // The comparison holds for every policy, because it is made for each property by itself.
     generated.extend(["properties.allow", "properties.deny"].map(str::to_owned));
+    // Leasehold refuses this table as a whole, so it looks like a field there.
+    accepted.remove("calls");
     assert_eq!(generated, accepted);
 }

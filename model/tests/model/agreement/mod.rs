@@ -1,15 +1,17 @@
 //! `check` passes nothing that `sim` fails, for generated descriptions.
 //!
 //! A file can deny any failure, and allow all others. So each property that a seed violates must be
-//! violated in a search, whatever its severity and whatever else is found.
+//! violated in a search, whatever its severity and whatever else is found. Only progress is exempt.
 
 mod generate;
+mod guarantees;
 
 use std::collections::BTreeSet;
 use std::ops::Range;
 
 use leasehold_model::bfs::{Until, search};
 use leasehold_model::description::Description;
+use leasehold_model::guarantees::guaranteed;
 use leasehold_model::{Control, Outcome, Reduction, WorldModel, search_case};
 use leasehold_sim::DescribedLock;
 use leasehold_world::{Property, PropertySet, Scope, with_size};
@@ -22,11 +24,27 @@ const QUICK_SAMPLE: u64 = 117;
 /// As many as `sim` runs by default.
 const SEEDS: Range<u64> = 0..1_000;
 
+/// The properties whose violation leaves a key without a TTL, or a renewer that nobody stops.
+const BLOCK_FOR_EVER: PropertySet = PropertySet::of(&[
+    Property::Residue,
+    Property::StopEnds,
+    Property::RenewerEnds,
+    Property::NoAbandonedRenewer,
+]);
+
 /// What `sim` finds, and what it refuses to pass because the clocks exceed the margin.
 fn violated_in_sim(description: &Description) -> BTreeSet<Property> {
     let scope = Scope::new(description.with_faults()).unwrap();
-    let results = DescribedLock { scope, skew: description.skew }.campaign(SEEDS, 1, &|_| true);
-    let violated = results.stats.broken.iter().map(|(property, _)| property);
+    let lock = DescribedLock { scope, skew: description.skew };
+    let stats = lock.campaign(SEEDS, 1, &|_| true).stats;
+    let violated: PropertySet = stats.broken.iter().map(|(property, _)| property).collect();
+    let settings = lock.scope.settings();
+    assert_eq!(Vec::from_iter(violated.and(guaranteed(&lock.scope))), [], "{settings:?}");
+    assert_eq!(lock.unseen_progress(&stats), [""; 0], "{settings:?}");
+    let is_blocked_without_reason =
+        violated.contains(Property::Recovery) && violated.and(BLOCK_FOR_EVER).is_empty();
+    assert!(!is_blocked_without_reason, "{settings:?}");
+    let violated = violated.without(PropertySet::PROGRESS);
     violated.chain(description.violated_by_clocks().iter().copied()).collect()
 }
 
@@ -91,6 +109,11 @@ fn check_finds_what_ticks_could_hide() {
         "library = 'redis-py'\nrenew_every = 'never'\nclocks.jump = '7s'",
         // The timeout lies between the end of the lease and that of the key.
         "library = 'redis-py'\nrenew_every = 'never'\nclocks.margin = '4s'\ntimeouts.acquire = '7s'",
+        // A client that waits for all four nodes has more than a bare majority, unless one fails or denies it.
+        "library = 'go-redsync'\nnodes = 4\nrenew_every = 'never'\ntimeouts.command = 'never'\n\
+         options.tries = 1\nclocks.jump = '7s'",
+        // Without a resend, only the jump lets another client in before a renewal's late reply.
+        "library = 'redis-py'\nrenew_every = '4s'\nclocks.jump = '5s'\ncalls.on_disconnect = 'fail'",
         // Only two tries together outlast the lease.
         "library = 'node-redlock'\nnodes = 1\nlifecycle = 'detached'\nrenew_every = '7500ms'\n\
          timeouts.acquire = '7s'",

@@ -1,0 +1,112 @@
+//! The descriptions of real locks in `examples/descriptions`, and what `check` and `sim` show of a lock.
+
+use std::fs;
+
+use leasehold_world::Trace;
+
+use crate::own_lock::Folder;
+
+const CAREFUL: &str = "ttl = '8s'\noptions.tries = 1\n\
+    lifecycle = { stop = ['cancel', 'join', 'release'], work_ends = 'at_expiry' }\n";
+
+fn example(name: &str) -> String {
+    fs::read_to_string(format!("../examples/descriptions/{name}.toml")).unwrap()
+}
+
+/// The root cause of each error that `check` finds.
+#[track_caller]
+fn errors(text: &str) -> Vec<String> {
+    let result = Folder::with("lock.toml", text).json("check lock.toml", 1);
+    let findings = result["files"][0]["findings"].as_array().unwrap().iter();
+    let mut causes: Vec<String> = findings
+        .filter(|it| it["severity"] == "error")
+        .map(|it| it["cause"].as_str().or(it["failure"].as_str()).unwrap().to_owned())
+        .collect();
+    causes.sort();
+    causes.dedup();
+    causes
+}
+
+fn nodes_in(folder: &Folder, name: &str) -> u8 {
+    let trace: Trace = folder.read(&format!("counterexamples/{name}.trace")).parse().unwrap();
+    trace.scope.config.nodes()
+}
+
+#[test]
+fn each_has_the_errors_of_its_library() {
+    let (race, overrun) = ("renewal_after_own_release", "works_after_expiry");
+    let mutex = example("redis-semaphore-mutex");
+    assert_eq!(errors(&mutex), [overrun]);
+    assert_eq!(errors(&mutex.replace("until_stop", "always")), [race, overrun]);
+    assert_eq!(
+        errors(&example("redis-semaphore-redlock")),
+        ["released_by_failed_renewal", overrun]
+    );
+    assert_eq!(errors(&example("aioredlock")), [race, overrun]);
+}
+
+#[test]
+fn reported_bugs_are_found_until_they_are_fixed() {
+    for (name, cause, [bug, fix], [before, wrong_fix]) in [
+        (
+            "go-redsync-4.12.0",
+            "released_by_failed_renewal",
+            ["on_error", "never"],
+            ["either", "resend"],
+        ),
+        (
+            "redisson-interrupted",
+            "renewer_never_stops",
+            ["keeps_renewing", "releases"],
+            ["30s", "5s"],
+        ),
+    ] {
+        let text = example(name);
+        assert_eq!(errors(&text.replace(before, wrong_fix)), [cause]);
+        let folder = Folder::with("lock.toml", &text);
+        folder.write("fixed.toml", text.replace(bug, fix));
+        for command in ["check", "sim"] {
+            folder.expect(&format!("{command} lock.toml"), 1, cause);
+            folder.expect(&format!("{command} fixed.toml"), 0, "fixed.toml passes");
+        }
+    }
+}
+
+#[test]
+fn a_fault_at_one_server_is_shown_with_all_servers() {
+    for (library, fields, nodes) in [
+        ("go-redsync", "faults = ['amnesia']", 2),
+        ("go-redsync", "faults = ['amnesia']", 3),
+        ("go-redsync", "faults = ['amnesia']\ntimeouts.command = 'never'", 3),
+        ("go-redsync", "faults = ['failover']", 3),
+        ("go-redsync", "calls.renewal_releases = 'on_error'", 3),
+        ("node-redlock", "faults = ['amnesia']", 4),
+    ] {
+        let text = format!("library = '{library}'\nnodes = {nodes}\n{CAREFUL}{fields}");
+        let folder = Folder::with("lock.toml", &text);
+        folder.run("check lock.toml", 1);
+        for name in ["lock-two_holders", "lock-held_without_majority"] {
+            assert_eq!(nodes_in(&folder, name), nodes, "{name}: {text}");
+        }
+    }
+}
+
+#[test]
+fn a_seed_keeps_its_servers_only_if_they_matter() {
+    for fault in ["faults = ['amnesia']", "clocks.jump = '7s'"] {
+        let racy = CAREFUL.replace("'join', ", "");
+        let folder = Folder::with("lock.toml", format!("library = 'go-redsync'\n{racy}{fault}"));
+        folder.expect("sim lock.toml", 1, "One server stands for all 3.");
+        assert_eq!(nodes_in(&folder, "lock-sim-held_without_majority"), 3, "{fault}");
+        assert_eq!(nodes_in(&folder, "lock-sim-renewal_after_own_release"), 1, "{fault}");
+    }
+}
+
+#[test]
+fn an_assumed_end_of_the_work_is_only_partly_checked() {
+    let folder = Folder::with("lock.toml", "library = 'redisson'\nttl = '8s'");
+    for command in ["check lock.toml", "sim lock.toml", "replay 0 --description lock.toml"] {
+        folder.expect(command, 0, "lock.toml partly checked:");
+    }
+    folder.expect("check lock.toml", 0, "`leasehold sim` tests whether the lock works again");
+}
