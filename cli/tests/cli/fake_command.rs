@@ -151,15 +151,19 @@ fn an_endless_hold_is_a_warning_if_other_leases_are_released() {
 #[test]
 fn refused_commands_are_named_and_fail_if_they_concern_a_lock() {
     for (script, code, says) in [
-        ("acquire; ask HKEYS k; release", 1, "lack HKEYS, needed by the lock k"),
-        ("acquire; ask RENAME other k; release", 1, "lack RENAME, needed by the lock k"),
+        ("acquire; ask DUMP k; release", 1, "lack DUMP, needed by the lock k"),
+        ("acquire; ask SET k a IFNE b; release", 1, "lack SET with IFNE, needed by the lock k"),
         ("acquire; release; ask FCALL take 1 my:lock", 1, "lack FCALL, needed by the lock my:lock"),
-        (r#"acquire; ask EVAL "redis.pcall('getex', 'x')" 1 k; release"#, 1, "lack GETEX, needed"),
-        ("acquire; ask EVAL 'return cjson.encode(1)' 1 k; release", 1, "lack cjson, needed"),
+        (r#"acquire; ask EVAL "redis.pcall('dump', 'x')" 1 k; release"#, 1, "lack DUMP, needed"),
+        ("acquire; ask EVAL 'return cmsgpack.pack(1)' 1 k; release", 1, "lack cmsgpack, needed"),
         ("acquire; ask EVAL 'redis.setresp(3)' 1 k; release", 1, "lack redis.setresp, needed"),
-        (r#"ask EVAL "redis.call('zcard', KEYS[1])" 1 k"#, 1, "lack ZCARD, needed by a script"),
-        ("ask LINDEX k 0", 0, "warning: the simulated servers lack LINDEX"),
-        ("acquire; ask SADD tags lock; release", 0, "warning: the simulated servers lack SADD"),
+        (
+            r#"ask EVAL "redis.call('bitcount', KEYS[1])" 1 k"#,
+            1,
+            "lack BITCOUNT, needed by a script",
+        ),
+        ("ask GETBIT k 0", 0, "warning: the simulated servers lack GETBIT"),
+        ("acquire; ask PFADD tags lock; release", 0, "warning: the simulated servers lack PFADD"),
         ("ask CLIENT TRACKING ON; ask CLIENT PAUSE 1", 0, "CLIENT PAUSE, CLIENT TRACKING without"),
     ] {
         let report = assert_report(&[], script, code, &[says, "Use real servers: `leasehold test"]);

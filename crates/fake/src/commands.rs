@@ -57,9 +57,7 @@ fn execute(nodes: &mut Nodes, words: &[&str]) -> Result<String, String> {
         ("RESTART", [node, option]) if option.eq_ignore_ascii_case("EMPTY") => {
             nodes.restart(number(nodes, node)?, false, Duration::ZERO);
         }
-        ("FAILOVER", [node]) => {
-            nodes.fail_over(number(nodes, node)?).map_err(|error| error.to_string())?;
-        }
+        ("FAILOVER", [node]) => nodes.fail_over(number(nodes, node)?),
         _ => {
             let name = words.first().unwrap_or(&"");
             let problem = "unknown subcommand or wrong number of arguments for";

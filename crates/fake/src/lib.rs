@@ -1,19 +1,17 @@
 //! Simulated Redis servers on TCP ports, to test code that uses locks, in any language.
 //!
 //! [`Servers`] puts the simulated servers of [`leasehold::testing::server`] behind sockets and lets
-//! them run in real time. [`LuaScripts`] runs the scripts of any client library. The command `FAKE`,
-//! which clients send like any other, causes faults. [`LockReport`] tells who held which lock when.
+//! them run in real time. The command `FAKE`, which clients send like any other, causes faults.
+//! [`LockReport`] tells who held which lock when.
 
 mod commands;
 mod delays;
-mod lua;
 mod observer;
 mod refusals;
 mod report;
 mod servers;
 mod summary;
 
-pub use lua::LuaScripts;
 pub use report::{
     Finding, KeyLeft, LateRenewal, LeaseEnd, LeaseReport, LockReport, NodeLease, Overlap, Refused,
     Step, Unclassified,

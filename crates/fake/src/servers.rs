@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
 use leasehold::testing::server::{
-    ConnectionId, Options, Server, ServerClock, State, parse_request,
+    ConnectionId, LuaScripts, Options, Server, ServerClock, State, parse_request,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -15,7 +15,7 @@ use tokio::task::JoinHandle;
 
 use crate::delays::Delays;
 use crate::observer::Observer;
-use crate::{LockReport, LuaScripts, commands};
+use crate::{LockReport, commands};
 
 /// How often keys expire without a command, as in Redis.
 const EXPIRY_INTERVAL: Duration = Duration::from_millis(100);
@@ -43,9 +43,6 @@ pub enum StartError {
         /// The error of the operating system.
         error: std::io::Error,
     },
-    /// The Lua interpreter could not be started.
-    #[error("cannot start the Lua interpreter: {0}")]
-    Lua(#[from] mlua::Error),
 }
 
 impl Servers {
@@ -74,7 +71,7 @@ impl Servers {
             let listener = TcpListener::bind(address).await.map_err(refused)?;
             listeners.push((listener.local_addr().map_err(refused)?, listener));
         }
-        let nodes = Arc::new(Mutex::new(Nodes::new(addresses.len(), seed, patterns)?));
+        let nodes = Arc::new(Mutex::new(Nodes::new(addresses.len(), seed, patterns)));
         let mut bound = Vec::new();
         let mut tasks = vec![tokio::spawn(expire(Arc::clone(&nodes)))];
         for (node, (address, listener)) in listeners.into_iter().enumerate() {
@@ -210,7 +207,7 @@ fn now() -> (Instant, i64) {
 }
 
 impl Nodes {
-    fn new(count: usize, seed: u64, patterns: &[String]) -> Result<Nodes, mlua::Error> {
+    fn new(count: usize, seed: u64, patterns: &[String]) -> Nodes {
         let (started, started_us) = now();
         let mut nodes = Nodes {
             started,
@@ -222,25 +219,26 @@ impl Nodes {
             delays: None,
         };
         for _ in 0..count {
-            let servers = vec![nodes.new_server()?];
+            let servers = vec![nodes.new_server()];
             nodes.nodes.push(Node { servers, stopped_until: Duration::ZERO });
         }
-        Ok(nodes)
+        nodes
     }
 
-    fn new_server(&mut self) -> Result<Server, mlua::Error> {
+    fn new_server(&mut self) -> Server {
         self.seed = self.seed.wrapping_add(1);
         let mut server = Server::new(Options {
             version: Options::default().version.with_conditional_commands(),
             clock: ServerClock::new(self.started_us),
             seed: self.seed,
-            scripts: Box::new(LuaScripts::reporting_to(self.observer.refusals.clone())?),
+            scripts: Box::new(LuaScripts::new(self.seed)),
             ..Options::default()
         });
-        // Both are recorded from the first call on.
+        // These are recorded from the first call on.
         server.take_changes();
         server.take_commands();
-        Ok(server)
+        server.take_refusals();
+        server
     }
 
     /// The time since the start.
@@ -327,25 +325,17 @@ impl Nodes {
         } else {
             server.take_commands();
         }
-        self.send_replies(node, index, Some((connection, words)));
+        self.send_replies(node, index);
     }
 
-    /// Sends what a server has written, and closes the connections that it has closed. `request` is
-    /// the one that it has just run.
-    fn send_replies(
-        &mut self,
-        node: usize,
-        index: usize,
-        request: Option<(ConnectionId, &[&[u8]])>,
-    ) {
+    /// Sends what a server has written, and closes the connections that it has closed.
+    fn send_replies(&mut self, node: usize, index: usize) {
         let server = &mut self.nodes[node].servers[index];
+        server.take_refusals().into_iter().for_each(|refusal| self.observer.refusals.add(refusal));
         while let Some(connection) = server.next_ready() {
             let is_open = server.is_open(connection);
             let mut bytes = Vec::new();
             server.take_output(connection, &mut bytes);
-            if let Some((_, words)) = request.filter(|(sender, _)| *sender == connection) {
-                self.observer.refusals.note_reply(words, &bytes);
-            }
             let client = (node, index, connection);
             if let Some(replies) = self.clients.get(&client) {
                 // This fails only if the client is gone.
@@ -375,7 +365,7 @@ impl Nodes {
         if is_primary {
             self.observer.expired(node, now, &server.take_changes());
         }
-        self.send_replies(node, index, None);
+        self.send_replies(node, index);
     }
 
     // ---- faults ------------------------------------------------------------------------------
@@ -412,14 +402,13 @@ impl Nodes {
 
     /// Makes the primary of a node a replica, and an empty server the primary. Connections stay where
     /// they are.
-    pub(crate) fn fail_over(&mut self, node: usize) -> Result<(), mlua::Error> {
-        let primary = self.new_server()?;
+    pub(crate) fn fail_over(&mut self, node: usize) {
+        let primary = self.new_server();
         if let Some(server) = self.nodes[node].servers.last_mut() {
             server.set_state(State::Replica);
         }
         self.nodes[node].servers.push(primary);
         let now = self.now();
         self.observer.emptied(node, now);
-        Ok(())
     }
 }

@@ -1,12 +1,11 @@
-//! Runs scripts on a real Redis server and with this crate's interpreter, and compares the replies.
+//! Runs scripts on a real Redis server and with the simulated server's interpreter, and compares the replies.
 #![allow(clippy::unwrap_used, clippy::panic, reason = "these are tests")]
 
 use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
-use leasehold::testing::server::{Options, Server};
-use leasehold_fake::LuaScripts;
+use leasehold::testing::server::{LuaScripts, Options, Server};
 
 /// Each runs with the keys `lock` and `other` and the arguments `token`, `5000` and `x y`.
 const SCRIPTS: &[&str] = &[
@@ -82,6 +81,32 @@ const SCRIPTS: &[&str] = &[
     "return redis.log()",
     "return redis.log('a', 'b')",
     "return redis.log(9, 'b')",
+    // JSON.
+    "return cjson.encode({ 1, 2.5, 'a', true, cjson.null, {}, { a = { false } } })",
+    "return cjson.encode({ 0.1, 1e14, 1e15, 123456789012345678, -1e-5, 1 / 3 })",
+    r#"return cjson.encode('"\\/\b\f\n\r\t\0\31\127é')"#,
+    "return { cjson.encode({ [1] = 1, [4] = 2 }), cjson.encode({ [0] = 1 }), cjson.encode(nil) }",
+    "return cjson.encode({ [1] = 1, [11] = 2 })",
+    "return cjson.encode({ [true] = 1 })",
+    "return cjson.encode(1 / 0)",
+    "return { pcall(cjson.encode, type) }",
+    r#"local t = cjson.decode(' {"a": [1, -2.5e1, null, true], "b": {"c": "d"}, "e": []} ')
+       return { #t.a, t.a[2], t.a[3] == cjson.null, t.a[4], t.b.c, #t.e, cjson.encode(t.a) }"#,
+    r#"return cjson.decode([["\u00e9\ud83d\ude00\n\/\u0000"]])"#,
+    "return { cjson.decode(ARGV[2]), cjson.decode(7), cjson.null, type(cjson.null) }",
+    "return cjson.decode(redis.call('get', 'none'))",
+    "return cjson.decode(ARGV[1])",
+    r#"local errors = {}
+       for i, text in ipairs({ '', '[1,]', '[1 2]', '{1:2}', '{"a" 1}', '{"a":1,}', '{"a":1]',
+               '1 true', '"a', '"\\x"', '"\\ud83d"', '"\\u12"', '-', '[1e]', '[', 'nul' }) do
+           errors[i] = select(2, pcall(cjson.decode, text))
+       end
+       return errors"#,
+    "cjson.encode = 1",
+    // Random numbers.
+    "math.randomseed(7) return { math.random(1000), math.random(-9, 9), math.random() * 1e9 }",
+    "return math.random(0)",
+    "return { redis.acl_check_cmd('get', 'a'), redis.setresp(2) }",
     // The sandbox.
     "return foo",
     "foo = 1",
@@ -120,7 +145,7 @@ fn ask(server: &mut UnixStream, request: &[u8]) -> String {
 }
 
 fn fake() -> Server {
-    Server::new(Options { scripts: Box::new(LuaScripts::new().unwrap()), ..Options::default() })
+    Server::new(Options { scripts: Box::new(LuaScripts::new(0)), ..Options::default() })
 }
 
 fn ask_fake(server: &mut Server, request: &[u8]) -> String {
@@ -154,7 +179,7 @@ fn an_endless_script_is_ended() {
 
 #[test]
 fn an_error_names_the_missing_command() {
-    for (words, name) in [("'zadd', 'k', 1, 'a'", "zadd"), ("'client', 'pause', 1", "client pause")]
+    for (words, name) in [("'pfadd', 'k', 'a'", "pfadd"), ("'client', 'pause', 1", "client pause")]
     {
         let reply = ask_fake(&mut fake(), &request(&format!("return redis.call({words})")));
         assert!(reply.starts_with("-ERR Unknown Redis command called from script"), "{reply}");

@@ -1,7 +1,9 @@
 //! Users: their passwords, and the commands, keys and channels that they may use.
 
+use std::collections::BTreeSet;
+
 use super::arguments::matches;
-use super::command_table::{Access, COMMANDS, Command, category, flag, position};
+use super::command_table::{Access, COMMANDS, Command, category, flag};
 use super::errors::error;
 use super::reply::Text;
 use super::version::{Since, Version};
@@ -13,8 +15,8 @@ pub struct User {
     is_enabled: bool,
     accepts_any_password: bool,
     passwords: Vec<String>,
-    /// One bit for each command of the table.
-    commands: u128,
+    /// The names of the commands that the user may not run.
+    forbidden: BTreeSet<&'static str>,
     keys: Vec<Vec<u8>>,
     channels: Vec<Vec<u8>>,
 }
@@ -44,7 +46,7 @@ impl User {
             is_enabled: false,
             accepts_any_password: false,
             passwords: Vec::new(),
-            commands: 0,
+            forbidden: COMMANDS.iter().map(|command| command.name).collect(),
             keys: Vec::new(),
             channels: Vec::new(),
         };
@@ -61,7 +63,7 @@ impl User {
             is_enabled: true,
             accepts_any_password: password.is_none(),
             passwords: password.into_iter().collect(),
-            commands: u128::MAX,
+            forbidden: BTreeSet::new(),
             keys: vec![b"*".to_vec()],
             channels: vec![b"*".to_vec()],
         }
@@ -76,14 +78,15 @@ impl User {
             "resetkeys" => self.keys.clear(),
             "allchannels" => self.channels = vec![b"*".to_vec()],
             "resetchannels" => self.channels.clear(),
-            "allcommands" => self.commands = u128::MAX,
-            "nocommands" => self.commands = 0,
+            "allcommands" => self.apply("+@all")?,
+            "nocommands" => self.apply("-@all")?,
             _ => match rule.split_at_checked(1)? {
                 (">", password) => self.passwords.push(password.to_owned()),
                 ("~", pattern) => self.keys.push(pattern.into()),
                 ("&", pattern) => self.channels.push(pattern.into()),
-                ("+", commands) => self.commands |= select(commands)?,
-                ("-", commands) => self.commands &= !select(commands)?,
+                ("+", "@all") => self.forbidden.clear(),
+                ("+", commands) => self.forbidden = &self.forbidden - &select(commands)?,
+                ("-", commands) => self.forbidden.extend(select(commands)?),
                 _ => return None,
             },
         }
@@ -106,8 +109,7 @@ impl User {
         command: &Command,
         arguments: &[&'a [u8]],
     ) -> Result<(), Denied<'a>> {
-        let permits = || self.commands & 1 << position(command) != 0;
-        if self.commands != u128::MAX && !command.is(flag::NO_AUTH) && !permits() {
+        if self.forbidden.contains(command.name) && !command.is(flag::NO_AUTH) {
             return Err(Denied::Command);
         }
         let matches_any = |patterns: &[Vec<u8>], name: &[u8]| {
@@ -130,6 +132,8 @@ impl User {
                 denied.map_or(Ok(()), |name| Err(Denied::Channel(name)))
             }
             Access::Key
+            | Access::TwoKeys
+            | Access::KeyAndCountedKeys
             | Access::Keys
             | Access::KeysAndTimeout
             | Access::KeysAndValues
@@ -143,11 +147,9 @@ impl User {
 }
 
 /// The commands of a category such as `@read`, a command with its subcommands, or one subcommand.
-fn select(name: &str) -> Option<u128> {
-    if name == "@all" {
-        return Some(u128::MAX);
-    }
+fn select(name: &str) -> Option<BTreeSet<&'static str>> {
     let is_selected: Box<dyn Fn(&Command) -> bool> = match name.strip_prefix('@') {
+        Some("all") => Box::new(|_| true),
         Some(name) => Box::new(category(name)?),
         // Commands that simulated servers do not have may be named as well.
         None => Box::new(|command| {
@@ -155,8 +157,7 @@ fn select(name: &str) -> Option<u128> {
             rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('|'))
         }),
     };
-    let selected = COMMANDS.iter().enumerate().filter(|(_, command)| is_selected(command));
-    Some(selected.fold(0, |bits, (index, _)| bits | 1 << index))
+    Some(COMMANDS.iter().filter(|command| is_selected(command)).map(|it| it.name).collect())
 }
 
 impl Denied<'_> {

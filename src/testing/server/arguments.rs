@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use super::errors;
+use super::keyspace::DATABASES;
 use super::reply::Text;
 
 /// An integer as Redis reads it: without spaces, leading zeros or a plus sign.
@@ -24,6 +25,16 @@ pub(super) fn parse_integer(text: &[u8]) -> Option<i64> {
 
 pub(super) fn integer(text: &[u8]) -> Result<i64, Text> {
     parse_integer(text).ok_or(errors::NOT_AN_INTEGER)
+}
+
+/// A count; `None` if it is no integer or less than `least`.
+pub(super) fn at_least(least: usize, text: &[u8]) -> Option<usize> {
+    usize::try_from(parse_integer(text)?).ok().filter(|count| *count >= least)
+}
+
+pub(super) fn database_number(text: &[u8]) -> Result<u8, Text> {
+    let number = i32::try_from(integer(text)?).map_err(|_| errors::NOT_AN_I32)?;
+    u8::try_from(number).ok().filter(|it| *it < DATABASES).ok_or(errors::DATABASE_OUT_OF_RANGE)
 }
 
 /// The indices from `first` to `last` that are below `length`. Negative ones count from the end.

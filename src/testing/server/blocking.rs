@@ -1,109 +1,84 @@
-//! `BLPOP` and `BRPOP`, and the connections that wait in them.
+//! The connections that wait in a command such as `BLPOP`, `BLMOVE` or `BZPOPMIN`.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
+use super::call::Call;
 use super::connection::{Connection, ConnectionId};
-use super::keyspace::Keyspace;
-use super::lists::End;
-use super::reply::{Reply, Shape, Text};
+use super::pops::Pop;
+use super::reply::{Reply, Shape};
 use super::{Server, errors};
 
-/// The connections that wait for an element of a list.
+/// The connections that wait for an element of a list or a sorted set.
 #[derive(Debug, Default)]
 pub(super) struct Blocked {
     /// The one that has waited longest comes first.
-    waiting: Vec<(ConnectionId, Pop)>,
+    waiting: Vec<Waiter>,
     /// These have their reply, but their next requests have not run yet.
     answered: VecDeque<ConnectionId>,
 }
 
 impl Blocked {
     pub(super) fn contains(&self, id: ConnectionId) -> bool {
-        self.waiting.iter().any(|(waiter, _)| *waiter == id)
+        self.waiting.iter().any(|waiter| waiter.id == id)
     }
 
     pub(super) fn remove(&mut self, id: ConnectionId) {
-        self.waiting.retain(|(waiter, _)| *waiter != id);
+        self.waiting.retain(|waiter| waiter.id != id);
     }
 }
 
-/// A `BLPOP` or `BRPOP`.
 #[derive(Debug)]
-struct Pop {
+struct Waiter {
+    id: ConnectionId,
     database: u8,
-    keys: Vec<Vec<u8>>,
-    end: End,
-    /// The last millisecond in which it waits, on the wall clock of the server.
-    until_ms: Option<i64>,
-}
-
-impl Pop {
-    fn parse(database: u8, arguments: &[&[u8]], now_ms: i64) -> Result<Pop, Text> {
-        let [name, keys @ .., timeout] = arguments else { return Err(errors::SYNTAX) };
-        let seconds = std::str::from_utf8(timeout).ok().and_then(|it| it.parse::<f64>().ok());
-        let seconds = seconds.filter(|it| !it.is_nan()).ok_or(errors::TIMEOUT_NOT_A_FLOAT)?;
-        let until_ms = match (seconds * 1_000.0).ceil() as i64 {
-            ..0 => return Err(errors::NEGATIVE_TIMEOUT),
-            0 => None,
-            timeout_ms => Some(now_ms.checked_add(timeout_ms).ok_or(errors::TIMEOUT_OUT_OF_RANGE)?),
-        };
-        let end = if name.eq_ignore_ascii_case(b"BLPOP") { End::Left } else { End::Right };
-        Ok(Pop { database, keys: keys.iter().map(|key| key.to_vec()).collect(), end, until_ms })
-    }
-
-    /// Takes an element from the first of its keys that holds a list.
-    fn take(&self, keys: &mut Keyspace) -> Option<Reply> {
-        self.keys.iter().find_map(|key| {
-            let element = keys.pop(self.database, key, self.end)?;
-            Some(Reply::Array(vec![Reply::Bulk(key.clone()), Reply::Bulk(element)]))
-        })
-    }
-
-    fn first_existing_key(&self, keys: &Keyspace) -> Option<&[u8]> {
-        self.keys.iter().map(Vec::as_slice).find(|key| keys.contains(self.database, key))
-    }
-}
-
-/// A `BLPOP` or `BRPOP` that need not block, or may not: in a transaction or a script.
-pub(super) fn pop(
-    server: &mut Server,
-    connection: &mut Connection,
-    arguments: &[&[u8]],
-) -> Result<Reply, Text> {
-    let pop = Pop::parse(connection.database, arguments, server.now_ms())?;
-    if let Some(key) = pop.first_existing_key(&server.keys) {
-        server.keys.list(pop.database, key)?;
-    }
-    Ok(pop.take(&mut server.keys).unwrap_or(Reply::Nil))
+    pop: Pop,
 }
 
 impl Server {
-    /// Blocks a connection in `BLPOP` or `BRPOP`. Returns `false` if that is answered at once.
+    /// Blocks a connection in a [`Pop`]. Returns `false` if that is answered at once.
     pub(super) fn block_in_pop(&mut self, connection: &Connection, arguments: &[&[u8]]) -> bool {
-        match Pop::parse(connection.database, arguments, self.now_ms()) {
-            Ok(pop) if pop.first_existing_key(&self.keys).is_none() => {
-                self.blocked.waiting.push((connection.id, pop));
+        let (id, database) = (connection.id, connection.database);
+        match Pop::parse(arguments, self.now_ms()) {
+            Ok(pop) if !pop.keys.iter().any(|key| self.keys.contains(database, key)) => {
+                self.blocked.waiting.push(Waiter { id, database, pop });
                 true
             }
             Ok(_) | Err(_) => false,
         }
     }
 
+    /// When the next timeout of a blocked connection is over, as time since the simulation began.
+    /// The connection gets its reply at the next [`advance`](Self::advance) from then on.
+    #[doc(hidden)]
+    pub fn next_timeout(&self) -> Option<Duration> {
+        let last_ms = self.blocked.waiting.iter().filter_map(|waiter| waiter.pop.until_ms).min()?;
+        self.clock.time_of(last_ms.saturating_add(1).saturating_mul(1_000))
+    }
+
     /// Answers the blocked connections that get an element or whose timeout is over.
     pub(super) fn answer_blocked(&mut self) {
-        let mut index = 0;
-        while let Some(&(id, ref pop)) = self.blocked.waiting.get(index) {
-            let is_over = pop.until_ms.is_some_and(|until_ms| until_ms < self.now_ms());
-            let reply = if is_over { Some(Reply::Nil) } else { pop.take(&mut self.keys) };
-            let Some(reply) = reply else {
-                index += 1;
-                continue;
-            };
-            self.blocked.waiting.remove(index);
+        let mut waiting = std::mem::take(&mut self.blocked.waiting);
+        // Each search begins with the first waiter, for whom a BLMOVE may have brought an element.
+        while let Some((index, (reply, shape))) =
+            waiting.iter().enumerate().find_map(|(index, it)| Some((index, self.serve_waiter(it)?)))
+        {
+            let id = waiting.remove(index).id;
             self.blocked.answered.push_back(id);
-            self.reply_to_blocked(id, &reply);
+            self.reply_to_blocked(id, &reply, shape);
             self.note_changes(Some(id));
         }
+        self.blocked.waiting = waiting;
+    }
+
+    /// Returns the reply to a blocked connection; `None` if it goes on waiting.
+    fn serve_waiter(&mut self, Waiter { database, pop, .. }: &Waiter) -> Option<(Reply, Shape)> {
+        if pop.until_ms.is_some_and(|until_ms| until_ms < self.now_ms()) {
+            return Some((Reply::Nil, Shape::Array));
+        }
+        let mut call = Call::new(self, *database);
+        let key = pop.keys.iter().find(|key| pop.is_ready(&call, key) == Ok(true))?;
+        Some((pop.take(&mut call, key).unwrap_or_else(Reply::Error), call.shape))
     }
 
     /// Runs the requests that connections sent while they were blocked.
@@ -115,15 +90,15 @@ impl Server {
 
     /// Closes the blocked connections, as a server does when it becomes a replica.
     pub(super) fn close_blocked(&mut self) {
-        for (id, _) in std::mem::take(&mut self.blocked.waiting) {
-            self.reply_to_blocked(id, &Reply::Error(errors::UNBLOCKED));
+        for Waiter { id, .. } in std::mem::take(&mut self.blocked.waiting) {
+            self.reply_to_blocked(id, &Reply::Error(errors::UNBLOCKED), Shape::Plain);
             self.close(id);
         }
     }
 
-    fn reply_to_blocked(&mut self, id: ConnectionId, reply: &Reply) {
+    fn reply_to_blocked(&mut self, id: ConnectionId, reply: &Reply, shape: Shape) {
         if let Some(connection) = self.connections.get_mut(&id) {
-            reply.write(&mut connection.outbox, connection.protocol, Shape::Array);
+            reply.write(&mut connection.outbox, connection.protocol, shape);
             connection.offset = self.keys.offset;
             self.ready.insert(id);
         }

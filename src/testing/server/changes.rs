@@ -29,7 +29,7 @@ pub enum StoredValue {
     String(Vec<u8>),
     /// The fields of a hash and their values.
     Hash(Vec<(Vec<u8>, Vec<u8>)>),
-    /// A stream or a list, whose entries are not shown.
+    /// A stream, a list, a set or a sorted set, whose entries are not shown.
     Stream,
 }
 
@@ -96,7 +96,9 @@ impl Server {
             let value = self.keys.get(database, &key).map(|value| match value {
                 Value::String(value) => StoredValue::String(value.clone()),
                 Value::Hash(fields) => StoredValue::Hash(fields.clone()),
-                Value::List(_) | Value::Stream(_) => StoredValue::Stream,
+                Value::List(_) | Value::Set(_) | Value::SortedSet(_) | Value::Stream(_) => {
+                    StoredValue::Stream
+                }
             });
             let expires_ms = self.keys.expires_ms(database, &key).flatten();
             let ttl = expires_ms

@@ -1,6 +1,6 @@
 //! Commands about connections and users.
 
-use super::arguments::{integer, is};
+use super::arguments::{database_number, integer, is};
 use super::command_table::{NotFound, find};
 use super::connection::{Connection, ConnectionId};
 use super::errors;
@@ -138,11 +138,7 @@ pub(super) fn select(
     connection: &mut Connection,
     arguments: &[&[u8]],
 ) -> Result<Reply, Text> {
-    let index = i32::try_from(integer(arguments[1])?).map_err(|_| errors::NOT_AN_I32)?;
-    connection.database = u8::try_from(index)
-        .ok()
-        .filter(|database| *database < super::DATABASES)
-        .ok_or(errors::DATABASE_OUT_OF_RANGE)?;
+    connection.database = database_number(arguments[1])?;
     Ok(Reply::OK)
 }
 
@@ -242,8 +238,11 @@ pub(super) fn info(
 pub(super) fn list(
     server: &mut Server,
     connection: &mut Connection,
-    _: &[&[u8]],
+    arguments: &[&[u8]],
 ) -> Result<Reply, Text> {
+    if arguments.len() > 2 {
+        server.unsupported.omit("CLIENT LIST with a filter");
+    }
     let others = server.connections.values().map(|other| &**other);
     let mut all: Vec<&Connection> = others.filter(|other| other.is_open).collect();
     all.push(connection);

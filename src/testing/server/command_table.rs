@@ -2,13 +2,15 @@
 
 use std::fmt;
 
-use super::arguments::parse_integer;
+use super::arguments::at_least;
+use super::call::{Call, Outcome};
 use super::connection::Connection;
 use super::errors;
 use super::reply::{Reply, Shape, Text};
+use super::sorted_sets::{self, combinations, ranges};
 use super::version::{Since, Version};
 use super::{
-    Server, blocking, clients, expiry, hashes, info, keys, lists, pubsub, scripts, streams,
+    Server, clients, expiry, hashes, info, keys, lists, pops, pubsub, scripts, sets, streams,
     strings, tracking, transactions,
 };
 
@@ -24,13 +26,16 @@ pub(super) struct Command {
     pub(super) access: Access,
     since: Since,
     pub(super) run: Run,
-    shape: Shape,
+    /// The shape of the reply of a [`Run::Reply`].
+    pub(super) shape: Shape,
 }
 
 /// What a command does.
 #[derive(Clone, Copy)]
 pub(super) enum Run {
     Reply(fn(&mut Server, &mut Connection, &[&[u8]]) -> Result<Reply, Text>),
+    /// It needs nothing of the connection but the database.
+    Data(fn(&mut Call<'_>, &[&[u8]]) -> Outcome),
     /// It writes its replies itself, since there are several or none.
     Write(fn(&mut Server, &mut Connection, &[&[u8]]) -> Result<(), Text>),
     /// Only its subcommands run.
@@ -43,6 +48,8 @@ pub(super) enum Access {
     Nothing,
     /// The first argument is a key.
     Key,
+    /// The first two arguments are keys.
+    TwoKeys,
     /// All arguments are keys.
     Keys,
     /// All arguments but the last are keys.
@@ -54,6 +61,8 @@ pub(super) enum Access {
         count_at: usize,
         step: usize,
     },
+    /// A destination, the number of further keys, and those keys.
+    KeyAndCountedKeys,
     Channel,
     Channels,
     Patterns,
@@ -61,21 +70,27 @@ pub(super) enum Access {
 
 impl Access {
     pub(super) fn keys<'a>(self, arguments: &[&'a [u8]]) -> impl Iterator<Item = &'a [u8]> {
+        let counted = |count_at: usize, step| {
+            let rest = arguments.len().saturating_sub(count_at + 1);
+            let count = arguments.get(count_at).and_then(|count| at_least(0, count));
+            // The command itself refuses a count that is too high.
+            (count_at + 1, step, count.filter(|count| *count <= rest).unwrap_or(0))
+        };
         let (first, step, count) = match self {
             Access::Nothing | Access::Channel | Access::Channels | Access::Patterns => (1, 1, 0),
             Access::Key => (1, 1, 1),
+            Access::TwoKeys => (1, 1, 2),
             Access::Keys => (1, 1, usize::MAX),
             Access::KeysAndTimeout => (1, 1, arguments.len().saturating_sub(2)),
             Access::KeysAndValues => (1, 2, usize::MAX),
-            Access::CountedKeys { count_at, step } => {
-                let rest = arguments.len().saturating_sub(count_at + 1);
-                let count = arguments.get(count_at).and_then(|count| parse_integer(count));
-                let count = count.and_then(|count| usize::try_from(count).ok());
-                // The command itself refuses a count that is too high.
-                (count_at + 1, step, count.filter(|count| *count <= rest).unwrap_or(0))
-            }
+            Access::CountedKeys { count_at, step } => counted(count_at, step),
+            Access::KeyAndCountedKeys => counted(2, 1),
         };
-        arguments.iter().copied().skip(first).step_by(step).take(count)
+        let destination = arguments.get(1).filter(|_| self == Access::KeyAndCountedKeys);
+        destination
+            .into_iter()
+            .chain(arguments.iter().skip(first).step_by(step).take(count))
+            .copied()
     }
 }
 
@@ -109,6 +124,8 @@ pub(super) mod flag {
     pub(in super::super) const SCRIPTING: u32 = 1 << 20;
     pub(in super::super) const BLOCKING: u32 = 1 << 21;
     pub(in super::super) const LIST: u32 = 1 << 22;
+    pub(in super::super) const SET: u32 = 1 << 23;
+    pub(in super::super) const ZSET: u32 = 1 << 24;
 }
 use flag::*;
 
@@ -125,13 +142,15 @@ pub(super) fn category(name: &str) -> Option<impl Fn(&Command) -> bool + use<>> 
         "string" => (STRING, true),
         "hash" => (HASH, true),
         "list" => (LIST, true),
+        "set" => (SET, true),
+        "sortedset" => (ZSET, true),
         "stream" => (STREAM, true),
         "pubsub" => (PUBSUB, true),
         "connection" => (CONNECTION, true),
         "transaction" => (TRANSACTION, true),
         "scripting" => (SCRIPTING, true),
         "blocking" => (BLOCKING, true),
-        "set" | "sortedset" | "bitmap" | "hyperloglog" | "geo" => (0, true),
+        "bitmap" | "hyperloglog" | "geo" => (0, true),
         _ => return None,
     };
     Some(move |command: &Command| (command.flags & flags != 0) == expected)
@@ -155,12 +174,6 @@ impl Command {
 
     pub(super) fn is_in(&self, version: Version) -> bool {
         version.has(self.since)
-    }
-
-    /// The shape of its reply to these arguments.
-    pub(super) fn shape(&self, arguments: &[&[u8]]) -> Shape {
-        let pops_several = arguments.len() > 2 && matches!(self.name, "lpop" | "rpop");
-        if pops_several { Shape::Array } else { self.shape }
     }
 
     fn has_subcommands(&self) -> bool {
@@ -206,7 +219,7 @@ const MULTI: u32 = TRANSACTION | LOADING | STALE | NO_SCRIPT | FAST | BUSY | UNQ
 const SUBSCRIPTION: u32 = PUBSUB | LOADING | STALE | NO_SCRIPT | SUBSCRIBED;
 
 use Access::*;
-use Run::{Reply as Answer, Write};
+use Run::{Data, Reply as Answer, Write};
 
 /// In the order of their names.
 pub(super) static COMMANDS: &[Command] = &[
@@ -219,12 +232,17 @@ pub(super) static COMMANDS: &[Command] = &[
         Answer(clients::dryrun),
     ),
     command("acl|whoami", 2, LOADING | STALE | NO_SCRIPT, Nothing, Answer(clients::whoami)),
+    command("append", 3, WRITE | DENY_OOM | FAST | STRING, Key, Data(strings::append)),
     command("asking", 1, CONNECTION | FAST, Nothing, Answer(clients::asking)),
     command("auth", -2, CLIENT | FAST | BUSY | NO_AUTH, Nothing, Answer(clients::auth)),
-    command("blpop", -3, WRITE | LIST | BLOCKING, KeysAndTimeout, Answer(blocking::pop))
-        .shaped(Shape::Array),
-    command("brpop", -3, WRITE | LIST | BLOCKING, KeysAndTimeout, Answer(blocking::pop))
-        .shaped(Shape::Array),
+    command("blmove", 6, WRITE | DENY_OOM | LIST | BLOCKING, TwoKeys, Data(pops::pop)),
+    command("blmpop", -5, WRITE | LIST | BLOCKING, COUNTED_SECOND, Data(pops::pop)),
+    command("blpop", -3, WRITE | LIST | BLOCKING, KeysAndTimeout, Data(pops::pop)),
+    command("brpop", -3, WRITE | LIST | BLOCKING, KeysAndTimeout, Data(pops::pop)),
+    command("brpoplpush", 4, WRITE | DENY_OOM | LIST | BLOCKING, TwoKeys, Data(pops::pop)),
+    command("bzmpop", -5, WRITE | ZSET | BLOCKING, COUNTED_SECOND, Data(pops::pop)),
+    command("bzpopmax", -3, WRITE | FAST | ZSET | BLOCKING, KeysAndTimeout, Data(pops::pop)),
+    command("bzpopmin", -3, WRITE | FAST | ZSET | BLOCKING, KeysAndTimeout, Data(pops::pop)),
     command("client", -2, 0, Nothing, Run::Subcommands),
     command("client|getname", 2, CLIENT, Nothing, Answer(clients::get_name))
         .later(Since::VALKEY_9_1, BUSY),
@@ -252,6 +270,7 @@ pub(super) static COMMANDS: &[Command] = &[
         Answer(info::config_get),
     )
     .shaped(Shape::Map),
+    command("copy", -3, WRITE | DENY_OOM | KEYSPACE, TwoKeys, Data(keys::copy)),
     command("dbsize", 1, READ | FAST | KEYSPACE, Nothing, Answer(keys::dbsize)),
     command("decr", 2, WRITE | DENY_OOM | FAST | STRING, Key, Answer(strings::decr)),
     command("decrby", 3, WRITE | DENY_OOM | FAST | STRING, Key, Answer(strings::decrby)),
@@ -261,8 +280,8 @@ pub(super) static COMMANDS: &[Command] = &[
         .since(Since::DELIFEQ),
     command("discard", 1, MULTI, Nothing, Answer(transactions::discard)),
     command("echo", 2, CONNECTION | FAST | LOADING | STALE, Nothing, Answer(clients::echo)),
-    command("eval", -3, SCRIPTING | NO_SCRIPT | STALE, SCRIPT_KEYS, Answer(scripts::eval)),
-    command("evalsha", -3, SCRIPTING | NO_SCRIPT | STALE, SCRIPT_KEYS, Answer(scripts::evalsha)),
+    command("eval", -3, SCRIPTING | NO_SCRIPT | STALE, COUNTED_SECOND, Answer(scripts::eval)),
+    command("evalsha", -3, SCRIPTING | NO_SCRIPT | STALE, COUNTED_SECOND, Answer(scripts::evalsha)),
     command(
         "exec",
         1,
@@ -273,31 +292,51 @@ pub(super) static COMMANDS: &[Command] = &[
     command("exists", -2, READ | FAST | KEYSPACE, Keys, Answer(keys::exists)),
     command("expire", -3, WRITE | FAST | KEYSPACE, Key, Answer(expiry::expire)),
     command("expireat", -3, WRITE | FAST | KEYSPACE, Key, Answer(expiry::expireat)),
+    command("expiretime", 2, READ | FAST | KEYSPACE, Key, Data(expiry::expiretime)),
     command("flushall", -1, WRITE | DANGEROUS | KEYSPACE, Nothing, Answer(keys::flushall)),
     command("flushdb", -1, WRITE | DANGEROUS | KEYSPACE, Nothing, Answer(keys::flushdb)),
     command("get", 2, READ | FAST | STRING, Key, Answer(strings::get)),
     command("getdel", 2, WRITE | FAST | STRING, Key, Answer(strings::getdel)),
+    command("getex", -2, WRITE | FAST | STRING, Key, Data(strings::getex)),
     command("getrange", 4, READ | STRING, Key, Answer(strings::getrange)),
     command("getset", 3, WRITE | DENY_OOM | FAST | STRING, Key, Answer(strings::getset)),
-    command("hdel", -3, WRITE | FAST | HASH, Key, Answer(hashes::hdel)),
+    command("hdel", -3, WRITE | FAST | HASH, Key, Data(hashes::hdel)),
     command("hello", -1, CLIENT | FAST | BUSY | NO_AUTH, Nothing, Answer(clients::hello))
         .shaped(Shape::Map),
-    command("hexists", 3, READ | FAST | HASH, Key, Answer(hashes::hexists)),
-    command("hget", 3, READ | FAST | HASH, Key, Answer(hashes::hget)),
-    command("hgetall", 2, READ | HASH, Key, Answer(hashes::hgetall)).shaped(Shape::Map),
-    command("hincrby", 4, WRITE | DENY_OOM | FAST | HASH, Key, Answer(hashes::hincrby)),
-    command("hlen", 2, READ | FAST | HASH, Key, Answer(hashes::hlen)),
-    command("hset", -4, WRITE | DENY_OOM | FAST | HASH, Key, Answer(hashes::hset)),
-    command("hsetnx", 4, WRITE | DENY_OOM | FAST | HASH, Key, Answer(hashes::hsetnx)),
+    command("hexists", 3, READ | FAST | HASH, Key, Data(hashes::hexists)),
+    command("hget", 3, READ | FAST | HASH, Key, Data(hashes::hget)),
+    command("hgetall", 2, READ | HASH, Key, Data(hashes::hgetall)),
+    command("hincrby", 4, WRITE | DENY_OOM | FAST | HASH, Key, Data(hashes::hincrby)),
+    command("hincrbyfloat", 4, WRITE | DENY_OOM | FAST | HASH, Key, Data(hashes::hincrbyfloat)),
+    command("hkeys", 2, READ | HASH, Key, Data(hashes::hkeys)),
+    command("hlen", 2, READ | FAST | HASH, Key, Data(hashes::hlen)),
+    command("hmget", -3, READ | FAST | HASH, Key, Data(hashes::hmget)),
+    command("hmset", -4, WRITE | DENY_OOM | FAST | HASH, Key, Data(hashes::hmset)),
+    command("hrandfield", -2, READ | HASH, Key, Data(hashes::hrandfield)),
+    command("hscan", -3, READ | HASH, Key, Data(hashes::hscan)),
+    command("hset", -4, WRITE | DENY_OOM | FAST | HASH, Key, Data(hashes::hset)),
+    command("hsetnx", 4, WRITE | DENY_OOM | FAST | HASH, Key, Data(hashes::hsetnx)),
+    command("hstrlen", 3, READ | FAST | HASH, Key, Data(hashes::hstrlen)),
+    command("hvals", 2, READ | HASH, Key, Data(hashes::hvals)),
     command("incr", 2, WRITE | DENY_OOM | FAST | STRING, Key, Answer(strings::incr)),
     command("incrby", 3, WRITE | DENY_OOM | FAST | STRING, Key, Answer(strings::incrby)),
+    command("incrbyfloat", 3, WRITE | DENY_OOM | FAST | STRING, Key, Data(strings::incrbyfloat)),
     command("info", -1, DANGEROUS | LOADING | STALE, Nothing, Answer(info::info))
         .shaped(Shape::Verbatim),
-    command("keys", 2, READ | DANGEROUS | KEYSPACE, Nothing, Answer(keys::keys)),
-    command("llen", 2, READ | FAST | LIST, Key, Answer(lists::llen)),
-    command("lpop", -2, WRITE | FAST | LIST, Key, Answer(lists::lpop)),
-    command("lpush", -3, WRITE | DENY_OOM | FAST | LIST, Key, Answer(lists::lpush)),
-    command("lrange", 4, READ | LIST, Key, Answer(lists::lrange)),
+    command("keys", 2, READ | DANGEROUS | KEYSPACE, Nothing, Data(keys::keys)),
+    command("lindex", 3, READ | LIST, Key, Data(lists::lindex)),
+    command("linsert", 5, WRITE | DENY_OOM | LIST, Key, Data(lists::linsert)),
+    command("llen", 2, READ | FAST | LIST, Key, Data(lists::llen)),
+    command("lmove", 5, WRITE | DENY_OOM | LIST, TwoKeys, Data(pops::pop)),
+    command("lmpop", -4, WRITE | LIST, COUNTED, Data(pops::pop)),
+    command("lpop", -2, WRITE | FAST | LIST, Key, Data(lists::lpop)),
+    command("lpos", -3, READ | LIST, Key, Data(lists::lpos)),
+    command("lpush", -3, WRITE | DENY_OOM | FAST | LIST, Key, Data(lists::lpush)),
+    command("lpushx", -3, WRITE | DENY_OOM | FAST | LIST, Key, Data(lists::lpushx)),
+    command("lrange", 4, READ | LIST, Key, Data(lists::lrange)),
+    command("lrem", 4, WRITE | LIST, Key, Data(lists::lrem)),
+    command("lset", 4, WRITE | DENY_OOM | LIST, Key, Data(lists::lset)),
+    command("ltrim", 4, WRITE | LIST, Key, Data(lists::ltrim)),
     command("mget", -2, READ | FAST | STRING, Keys, Answer(strings::mget)),
     command("mset", -3, WRITE | DENY_OOM | STRING, KeysAndValues, Answer(strings::mset)),
     command(
@@ -313,6 +352,7 @@ pub(super) static COMMANDS: &[Command] = &[
     command("persist", 2, WRITE | FAST | KEYSPACE, Key, Answer(expiry::persist)),
     command("pexpire", -3, WRITE | FAST | KEYSPACE, Key, Answer(expiry::pexpire)),
     command("pexpireat", -3, WRITE | FAST | KEYSPACE, Key, Answer(expiry::pexpireat)),
+    command("pexpiretime", 2, READ | FAST | KEYSPACE, Key, Data(expiry::pexpiretime)),
     command("ping", -1, CONNECTION | FAST | SUBSCRIBED, Nothing, Answer(clients::ping)),
     command("psetex", 4, WRITE | DENY_OOM | STRING, Key, Answer(strings::psetex)),
     command("psubscribe", -2, SUBSCRIPTION, Patterns, Write(pubsub::psubscribe))
@@ -327,6 +367,9 @@ pub(super) static COMMANDS: &[Command] = &[
         Nothing,
         Answer(clients::quit),
     ),
+    command("randomkey", 1, READ | KEYSPACE, Nothing, Data(keys::randomkey)),
+    command("rename", 3, WRITE | KEYSPACE, TwoKeys, Data(keys::rename)),
+    command("renamenx", 3, WRITE | FAST | KEYSPACE, TwoKeys, Data(keys::renamenx)),
     command(
         "reset",
         1,
@@ -335,23 +378,45 @@ pub(super) static COMMANDS: &[Command] = &[
         Answer(clients::reset),
     ),
     command("role", 1, ADMIN | FAST | LOADING | STALE | NO_SCRIPT, Nothing, Answer(info::role)),
-    command("rpop", -2, WRITE | FAST | LIST, Key, Answer(lists::rpop)),
-    command("rpush", -3, WRITE | DENY_OOM | FAST | LIST, Key, Answer(lists::rpush)),
-    command("scan", -2, READ | KEYSPACE, Nothing, Answer(keys::scan)),
+    command("rpop", -2, WRITE | FAST | LIST, Key, Data(lists::rpop)),
+    command("rpoplpush", 3, WRITE | DENY_OOM | LIST, TwoKeys, Data(pops::pop)),
+    command("rpush", -3, WRITE | DENY_OOM | FAST | LIST, Key, Data(lists::rpush)),
+    command("rpushx", -3, WRITE | DENY_OOM | FAST | LIST, Key, Data(lists::rpushx)),
+    command("sadd", -3, WRITE | DENY_OOM | FAST | SET, Key, Data(sets::sadd)),
+    command("scan", -2, READ | KEYSPACE, Nothing, Data(keys::scan)),
+    command("scard", 2, READ | FAST | SET, Key, Data(sets::scard)),
     command("script", -2, 0, Nothing, Run::Subcommands),
     command("script|exists", -3, SCRIPTING | NO_SCRIPT, Nothing, Answer(scripts::exists))
         .later(Since::VALKEY_9_1, STALE),
     command("script|flush", -2, SCRIPTING | NO_SCRIPT, Nothing, Answer(scripts::flush))
         .later(Since::VALKEY_9_1, STALE),
     command("script|load", 3, SCRIPTING | NO_SCRIPT | STALE, Nothing, Answer(scripts::load)),
+    command("sdiff", -2, READ | SET, Keys, Data(sets::sdiff)),
+    command("sdiffstore", -3, WRITE | DENY_OOM | SET, Keys, Data(sets::sdiffstore)),
     command("select", 2, CONNECTION | FAST | LOADING | STALE, Nothing, Answer(clients::select))
         .later(Since::VALKEY_9_1, BUSY),
     command("set", -3, WRITE | DENY_OOM | STRING, Key, Answer(strings::set)),
     command("setex", 4, WRITE | DENY_OOM | STRING, Key, Answer(strings::setex)),
     command("setnx", 3, WRITE | DENY_OOM | FAST | STRING, Key, Answer(strings::setnx)),
+    command("setrange", 4, WRITE | DENY_OOM | STRING, Key, Data(strings::setrange)),
+    command("sinter", -2, READ | SET, Keys, Data(sets::sinter)),
+    command("sintercard", -3, READ | SET, COUNTED, Data(sets::sintercard)),
+    command("sinterstore", -3, WRITE | DENY_OOM | SET, Keys, Data(sets::sinterstore)),
+    command("sismember", 3, READ | FAST | SET, Key, Data(sets::sismember)),
+    command("smembers", 2, READ | SET, Key, Data(sets::smembers)),
+    command("smismember", -3, READ | FAST | SET, Key, Data(sets::smismember)),
+    command("smove", 4, WRITE | FAST | SET, TwoKeys, Data(sets::smove)),
+    command("spop", -2, WRITE | FAST | SET, Key, Data(sets::spop)),
+    command("srandmember", -2, READ | SET, Key, Data(sets::srandmember)),
+    command("srem", -3, WRITE | FAST | SET, Key, Data(sets::srem)),
+    command("sscan", -3, READ | SET, Key, Data(sets::sscan)),
+    command("strlen", 2, READ | FAST | STRING, Key, Data(strings::strlen)),
     command("subscribe", -2, SUBSCRIPTION, Channels, Write(pubsub::subscribe))
         .later(Since::SUBSCRIBE_DENIED_BY_OOM, DENY_OOM),
+    command("sunion", -2, READ | SET, Keys, Data(sets::sunion)),
+    command("sunionstore", -3, WRITE | DENY_OOM | SET, Keys, Data(sets::sunionstore)),
     command("time", 1, FAST | LOADING | STALE, Nothing, Answer(info::time)),
+    command("touch", -2, READ | FAST | KEYSPACE, Keys, Answer(keys::exists)),
     command("ttl", 2, READ | FAST | KEYSPACE, Key, Answer(expiry::ttl)),
     command("type", 2, READ | FAST | KEYSPACE, Key, Answer(keys::type_name)),
     command("unlink", -2, WRITE | FAST | KEYSPACE, Keys, Answer(keys::del)),
@@ -362,9 +427,61 @@ pub(super) static COMMANDS: &[Command] = &[
     command("xadd", -5, WRITE | DENY_OOM | FAST | STREAM, Key, Answer(streams::xadd)),
     command("xlen", 2, READ | FAST | STREAM, Key, Answer(streams::xlen)),
     command("xrevrange", -4, READ | STREAM, Key, Answer(streams::xrevrange)).shaped(Shape::Array),
+    command("zadd", -4, WRITE | DENY_OOM | FAST | ZSET, Key, Data(sorted_sets::zadd)),
+    command("zcard", 2, READ | FAST | ZSET, Key, Data(sorted_sets::zcard)),
+    command("zcount", 4, READ | FAST | ZSET, Key, Data(ranges::zcount)),
+    command("zdiff", -3, READ | ZSET, COUNTED, Data(combinations::zdiff)),
+    command(
+        "zdiffstore",
+        -4,
+        WRITE | DENY_OOM | ZSET,
+        KeyAndCountedKeys,
+        Data(combinations::zdiffstore),
+    ),
+    command("zincrby", 4, WRITE | DENY_OOM | FAST | ZSET, Key, Data(sorted_sets::zincrby)),
+    command("zinter", -3, READ | ZSET, COUNTED, Data(combinations::zinter)),
+    command("zintercard", -3, READ | ZSET, COUNTED, Data(combinations::zintercard)),
+    command(
+        "zinterstore",
+        -4,
+        WRITE | DENY_OOM | ZSET,
+        KeyAndCountedKeys,
+        Data(combinations::zinterstore),
+    ),
+    command("zlexcount", 4, READ | FAST | ZSET, Key, Data(ranges::zlexcount)),
+    command("zmpop", -4, WRITE | ZSET, COUNTED, Data(pops::pop)),
+    command("zmscore", -3, READ | FAST | ZSET, Key, Data(sorted_sets::zmscore)),
+    command("zpopmax", -2, WRITE | FAST | ZSET, Key, Data(sorted_sets::zpopmax)),
+    command("zpopmin", -2, WRITE | FAST | ZSET, Key, Data(sorted_sets::zpopmin)),
+    command("zrandmember", -2, READ | ZSET, Key, Data(sorted_sets::zrandmember)),
+    command("zrange", -4, READ | ZSET, Key, Data(ranges::zrange)),
+    command("zrangebylex", -4, READ | ZSET, Key, Data(ranges::zrangebylex)),
+    command("zrangebyscore", -4, READ | ZSET, Key, Data(ranges::zrangebyscore)),
+    command("zrangestore", -5, WRITE | DENY_OOM | ZSET, TwoKeys, Data(ranges::zrangestore)),
+    command("zrank", 3, READ | FAST | ZSET, Key, Data(sorted_sets::zrank)),
+    command("zrem", -3, WRITE | FAST | ZSET, Key, Data(sorted_sets::zrem)),
+    command("zremrangebylex", 4, WRITE | ZSET, Key, Data(ranges::zremrangebylex)),
+    command("zremrangebyrank", 4, WRITE | ZSET, Key, Data(ranges::zremrangebyrank)),
+    command("zremrangebyscore", 4, WRITE | ZSET, Key, Data(ranges::zremrangebyscore)),
+    command("zrevrange", -4, READ | ZSET, Key, Data(ranges::zrevrange)),
+    command("zrevrangebylex", -4, READ | ZSET, Key, Data(ranges::zrevrangebylex)),
+    command("zrevrangebyscore", -4, READ | ZSET, Key, Data(ranges::zrevrangebyscore)),
+    command("zrevrank", 3, READ | FAST | ZSET, Key, Data(sorted_sets::zrevrank)),
+    command("zscan", -3, READ | ZSET, Key, Data(sorted_sets::zscan)),
+    command("zscore", 3, READ | FAST | ZSET, Key, Data(sorted_sets::zscore)),
+    command("zunion", -3, READ | ZSET, COUNTED, Data(combinations::zunion)),
+    command(
+        "zunionstore",
+        -4,
+        WRITE | DENY_OOM | ZSET,
+        KeyAndCountedKeys,
+        Data(combinations::zunionstore),
+    ),
 ];
 
-const SCRIPT_KEYS: Access = CountedKeys { count_at: 2, step: 1 };
+const COUNTED: Access = CountedKeys { count_at: 1, step: 1 };
+/// The number of keys follows a script or a timeout.
+const COUNTED_SECOND: Access = CountedKeys { count_at: 2, step: 1 };
 
 /// A name of up to 16 bytes as a number, since numbers are compared faster. Their order is that of
 /// the names.
@@ -391,11 +508,6 @@ fn search(name: &[u8], subcommand: Option<&[u8]>) -> Option<usize> {
         None | Some(_) => return None,
     };
     COMMANDS.binary_search_by_key(&packed, |command| command.packed_name).ok()
-}
-
-/// The place of a command in the table.
-pub(super) fn position(command: &Command) -> usize {
-    search(command.name.as_bytes(), None).unwrap_or(0)
 }
 
 /// Why there is no command for a request.
@@ -441,9 +553,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_table_is_sorted_and_fits_into_the_permissions_of_a_user() {
+    fn the_table_is_sorted() {
         assert!(COMMANDS.is_sorted_by(|a, b| a.name < b.name));
-        assert!(COMMANDS.len() <= u128::BITS as usize);
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! From requests to commands: whether one may run, and where its reply goes.
 
 use super::acl::{Denied, User};
+use super::call::Call;
 use super::changes::Caller;
 use super::command_table::{Command, NotFound, Run, find, flag};
 use super::connection::Connection;
@@ -67,6 +68,7 @@ impl Server {
                 }
             }
             Err(error) => {
+                self.note_error(arguments, &error);
                 let error = self.refuse(connection, arguments, error);
                 write(connection, &Reply::Error(error), Shape::Plain);
             }
@@ -106,17 +108,33 @@ impl Server {
         if is_script {
             self.note_command(connection, command, arguments, Caller::Client);
         }
-        let result = match command.run {
-            Run::Reply(run) => Some(run(self, connection, arguments)),
-            Run::Write(run) => run(self, connection, arguments).err().map(Err),
-            Run::Subcommands => Some(Err(errors::SYNTAX)),
-        };
+        let result = self.run_command(connection, command, arguments);
         if !is_script {
             self.note_command(connection, command, arguments, Caller::Client);
         }
-        let Some(result) = result else { return };
-        write(connection, &result.unwrap_or_else(Reply::Error), command.shape(arguments));
+        let Some((reply, shape)) = result else { return };
+        write(connection, &reply, shape);
         self.note_changes(Some(connection.id));
+    }
+
+    /// Returns the reply of a command; `None` if the command has written its replies itself.
+    fn run_command(
+        &mut self,
+        connection: &mut Connection,
+        command: &Command,
+        arguments: &[&[u8]],
+    ) -> Option<(Reply, Shape)> {
+        let (result, shape) = match command.run {
+            Run::Reply(run) => (run(self, connection, arguments), command.shape),
+            Run::Data(run) => {
+                let mut call = Call::new(self, connection.database);
+                (run(&mut call, arguments), call.shape)
+            }
+            Run::Write(run) => (Err(run(self, connection, arguments).err()?), Shape::Plain),
+            Run::Subcommands => (Err(errors::SYNTAX), Shape::Plain),
+        };
+        let result = result.inspect_err(|error| self.note_error(arguments, error));
+        Some((result.unwrap_or_else(Reply::Error), shape))
     }
 
     /// The command that a request is for, if the connection may run it now.
@@ -231,14 +249,16 @@ impl Server {
     ) -> Result<Reply, Text> {
         self.expire();
         let product = self.version.product();
-        let command = find(arguments, self.version).map_err(|why| match why {
+        let found = find(arguments, self.version).map_err(|why| match why {
             NotFound::Arity { .. } => in_script::wrong_arity(product),
             NotFound::Command => {
                 in_script::unknown_command(product, arguments.get(..1).unwrap_or_default())
             }
             NotFound::Subcommand { .. } => in_script::unknown_command(product, &arguments[..2]),
-        })?;
-        let refuses_blocking = !self.version.has(Since::REDIS_7_2);
+        });
+        let command = found.inspect_err(|error| self.note_error(arguments, error))?;
+        let refuses_blocking =
+            !self.version.has(Since::REDIS_7_2) && !matches!(command.name, "blmpop" | "bzmpop");
         if command.is(flag::NO_SCRIPT) || (command.is(flag::BLOCKING) && refuses_blocking) {
             return Err(in_script::not_allowed(self.version));
         }
@@ -253,10 +273,9 @@ impl Server {
         }
         *has_written |= command.is(flag::WRITE);
         self.count_call(command);
-        let Run::Reply(run) = command.run else { return Err(in_script::not_allowed(self.version)) };
-        let result = run(self, connection, arguments);
+        let result = self.run_command(connection, command, arguments);
         self.note_command(connection, command, arguments, Caller::Script);
-        result
+        result.map(|(reply, _)| reply).ok_or_else(|| in_script::not_allowed(self.version))
     }
 
     fn count_call(&mut self, command: &Command) {

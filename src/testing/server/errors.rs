@@ -26,6 +26,41 @@ pub(super) const HASH_VALUE_NOT_AN_INTEGER: Text = constant("ERR hash value is n
 pub(super) const DATABASE_OUT_OF_RANGE: Text = constant("ERR DB index is out of range");
 pub(super) const INVALID_CURSOR: Text = constant("ERR invalid cursor");
 
+pub(super) const NOT_A_FLOAT: Text = constant("ERR value is not a valid float");
+pub(super) const HASH_VALUE_NOT_A_FLOAT: Text = constant("ERR hash value is not a float");
+pub(super) const NOT_FINITE: Text = constant("ERR increment would produce NaN or Infinity");
+pub(super) const INFINITE_INCREMENT: Text = constant("ERR value is NaN or Infinity");
+pub(super) const NO_SUCH_KEY: Text = constant("ERR no such key");
+pub(super) const SAME_KEY: Text = constant("ERR source and destination objects are the same");
+pub(super) const INDEX_OUT_OF_RANGE: Text = constant("ERR index out of range");
+pub(super) const OFFSET_OUT_OF_RANGE: Text = constant("ERR offset is out of range");
+pub(super) const STRING_TOO_LONG: Text =
+    constant("ERR string exceeds maximum allowed size (proto-max-bulk-len)");
+pub(super) const NO_KEYS: Text = constant("ERR numkeys should be greater than 0");
+pub(super) const NO_COUNT: Text = constant("ERR count should be greater than 0");
+pub(super) const RANK_ZERO: Text = constant(
+    "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use \
+     negative to start from the end of the list",
+);
+pub(super) const TOO_MANY_DRAWN: Text =
+    constant("ERR this simulated server draws at most a million elements");
+
+pub(super) const ZADD_NX_XX: Text =
+    constant("ERR XX and NX options at the same time are not compatible");
+pub(super) const ZADD_GT_LT_NX: Text =
+    constant("ERR GT, LT, and/or NX options at the same time are not compatible");
+pub(super) const ZADD_INCR_PAIRS: Text =
+    constant("ERR INCR option supports a single increment-element pair");
+pub(super) const SCORE_IS_NAN: Text = constant("ERR resulting score is not a number (NaN)");
+pub(super) const SCORE_RANGE: Text = constant("ERR min or max is not a float");
+pub(super) const MEMBER_RANGE: Text = constant("ERR min or max not valid string range item");
+pub(super) const WEIGHT_NOT_A_FLOAT: Text = constant("ERR weight value is not a float");
+pub(super) const LIMIT_BY_RANK: Text = constant(
+    "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX",
+);
+pub(super) const SCORES_BY_MEMBER: Text =
+    constant("ERR syntax error, WITHSCORES not supported in combination with BYLEX");
+
 pub(super) const NO_AUTH: Text = constant("NOAUTH Authentication required.");
 pub(super) const WRONG_PASSWORD: Text =
     constant("WRONGPASS invalid username-password pair or user is disabled.");
@@ -113,6 +148,15 @@ pub(super) fn wrong_arity(command: &str) -> Text {
 
 pub(super) fn invalid_expiry(command: &str) -> Text {
     error(format!("ERR invalid expire time in '{command}' command"))
+}
+
+pub(super) fn negative(option: &str) -> Text {
+    error(format!("ERR {option} can't be negative"))
+}
+
+pub(super) fn no_input_key(command: &[u8]) -> Text {
+    let command = quoted(command).to_ascii_lowercase();
+    error(format!("ERR at least 1 input key is needed for '{command}' command"))
 }
 
 pub(super) fn hello_option(option: &[u8]) -> Text {

@@ -2,6 +2,7 @@
 
 use super::Server;
 use super::arguments::{TimeOption, integer, is};
+use super::call::{Call, Outcome};
 use super::connection::Connection;
 use super::errors;
 use super::reply::{Reply, Text};
@@ -141,4 +142,21 @@ pub(super) fn ttl(
 ) -> Result<Reply, Text> {
     let ttl_ms = ttl_ms(server, connection, arguments[1]);
     Ok(Reply::Integer(if ttl_ms < 0 { ttl_ms } else { (ttl_ms + 500) / 1_000 }))
+}
+
+/// When a key expires, in units of `unit_ms` since 1970; -1 and -2 as for [`ttl_ms`].
+fn expiry_time(call: &Call<'_>, key: &[u8], unit_ms: i64) -> Outcome {
+    Ok(Reply::Integer(match call.server.keys.expires_ms(call.database, key) {
+        None => -2,
+        Some(None) => -1,
+        Some(Some(expires_ms)) => expires_ms.saturating_add(unit_ms / 2) / unit_ms,
+    }))
+}
+
+pub(super) fn expiretime(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+    expiry_time(call, arguments[1], 1_000)
+}
+
+pub(super) fn pexpiretime(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+    expiry_time(call, arguments[1], 1)
 }

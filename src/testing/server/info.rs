@@ -108,6 +108,10 @@ pub(super) fn info(
     let wanted = &arguments[1..];
     let all = |name: &&[u8]| ["default", "all", "everything"].iter().any(|all| is(name, all));
     let everything = wanted.is_empty() || wanted.iter().any(all);
+    let is_known = |name: &&[u8]| all(name) || SECTIONS.iter().any(|(known, _)| is(name, known));
+    if !wanted.iter().all(is_known) {
+        server.unsupported.omit("INFO with a section such as clients or stats");
+    }
     let sections = SECTIONS
         .iter()
         .filter(|(name, _)| everything || wanted.iter().any(|wanted| is(wanted, name)))
@@ -131,6 +135,9 @@ pub(super) fn config_get(
         ("save", ""),
         ("timeout", "0"),
     ];
+    if !arguments[2..].iter().all(|name| settings.iter().any(|(known, _)| is(name, known))) {
+        server.unsupported.omit("CONFIG GET with a pattern or an unknown setting");
+    }
     let is_wanted = |name: &str| {
         let name = name.as_bytes();
         arguments[2..].iter().any(|pattern| matches(&pattern.to_ascii_lowercase(), name))
@@ -176,7 +183,8 @@ pub(super) fn wait(
 }
 
 /// `COMMAND` and `COMMAND DOCS`: no descriptions.
-pub(super) fn command(_: &mut Server, _: &mut Connection, _: &[&[u8]]) -> Result<Reply, Text> {
+pub(super) fn command(server: &mut Server, _: &mut Connection, _: &[&[u8]]) -> Result<Reply, Text> {
+    server.unsupported.omit("COMMAND");
     Ok(Reply::Array(Vec::new()))
 }
 

@@ -1,8 +1,10 @@
 //! Commands on keys of any type.
 
-use super::arguments::{integer, is, matches, parse_integer};
+use super::arguments::{database_number, is, matches};
+use super::call::{Call, Outcome};
 use super::connection::Connection;
 use super::keyspace::{DATABASES, Value};
+use super::order::Scan;
 use super::reply::{Reply, Text};
 use super::{Server, errors};
 
@@ -29,6 +31,8 @@ fn type_of(value: &Value) -> &'static str {
         Value::String(_) => "string",
         Value::Hash(_) => "hash",
         Value::List(_) => "list",
+        Value::Set(_) => "set",
+        Value::SortedSet(_) => "zset",
         Value::Stream(_) => "stream",
     }
 }
@@ -42,41 +46,65 @@ pub(super) fn type_name(
     Ok(Reply::Status(name.as_bytes().into()))
 }
 
-pub(super) fn keys(
-    server: &mut Server,
-    connection: &mut Connection,
-    arguments: &[&[u8]],
-) -> Result<Reply, Text> {
-    let names = server.keys.iter(connection.database).map(|(name, ..)| name);
-    let found = names.filter(|name| matches(arguments[1], name));
-    Ok(Reply::Array(found.map(Reply::bulk).collect()))
+pub(super) fn keys(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+    let names = call.server.keys.iter(call.database).map(|(name, ..)| name);
+    Ok(call.server.order.names(names.filter(|name| matches(arguments[1], name))))
 }
 
-/// Returns all keys at once, whatever `COUNT` is.
-pub(super) fn scan(
-    server: &mut Server,
-    connection: &mut Connection,
-    arguments: &[&[u8]],
-) -> Result<Reply, Text> {
-    parse_integer(arguments[1]).filter(|cursor| *cursor >= 0).ok_or(errors::INVALID_CURSOR)?;
-    let (mut pattern, mut kind): (&[u8], Option<&[u8]>) = (b"*", None);
-    for option in arguments[2..].chunks(2) {
-        let &[name, value] = option else { return Err(errors::SYNTAX) };
-        if is(name, "MATCH") {
-            pattern = value;
-        } else if is(name, "TYPE") {
-            kind = Some(value);
-        } else if !is(name, "COUNT") || integer(value)? < 1 {
-            return Err(errors::SYNTAX);
+pub(super) fn scan(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+    let scan = Scan::at(arguments[1])?.with(&arguments[2..], true)?;
+    let keys = call.server.keys.iter(call.database).map(|(name, value, _)| (name, type_of(value)));
+    Ok(scan.page(&call.server.order, keys, |name, kind| {
+        scan.kind.is_none_or(|wanted| is(wanted, kind)).then(|| Reply::bulk(name))
+    }))
+}
+
+pub(super) fn randomkey(call: &mut Call<'_>, _: &[&[u8]]) -> Outcome {
+    let names = call.server.keys.iter(call.database).map(|(name, ..)| name);
+    Ok(Reply::optional(call.server.order.draw(names, 1).pop()))
+}
+
+/// Copies the first key of a command, with its expiry, to the second key in `database`. Returns
+/// whether it did.
+fn copy_key(call: &mut Call<'_>, arguments: &[&[u8]], database: u8, replaces: bool) -> bool {
+    let is_free = replaces || !call.server.keys.contains(database, arguments[2]);
+    let Some(value) = call.get(arguments[1]).filter(|_| is_free).cloned() else { return false };
+    let expires_ms = call.server.keys.expires_ms(call.database, arguments[1]).flatten();
+    call.server.keys.set(database, arguments[2], value, expires_ms);
+    true
+}
+
+fn move_key(call: &mut Call<'_>, arguments: &[&[u8]], replaces: bool) -> Result<bool, Text> {
+    call.get(arguments[1]).ok_or(errors::NO_SUCH_KEY)?;
+    Ok(arguments[1] != arguments[2]
+        && copy_key(call, arguments, call.database, replaces)
+        && call.server.keys.remove(call.database, arguments[1]))
+}
+
+pub(super) fn rename(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+    move_key(call, arguments, true).map(|_| Reply::OK)
+}
+
+pub(super) fn renamenx(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+    move_key(call, arguments, false).map(Reply::boolean)
+}
+
+pub(super) fn copy(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+    let mut database = call.database;
+    let mut replaces = false;
+    let mut options = arguments[3..].iter();
+    while let Some(option) = options.next() {
+        if is(option, "REPLACE") {
+            replaces = true;
+        } else {
+            let number = options.next().filter(|_| is(option, "DB")).ok_or(errors::SYNTAX)?;
+            database = database_number(number)?;
         }
     }
-    let is_kind = |value| kind.is_none_or(|kind| is(kind, type_of(value)));
-    let found = server
-        .keys
-        .iter(connection.database)
-        .filter(|(name, value, _)| matches(pattern, name) && is_kind(value))
-        .map(|(name, ..)| Reply::bulk(name));
-    Ok(Reply::Array(vec![Reply::bulk("0"), Reply::Array(found.collect())]))
+    if database == call.database && arguments[1] == arguments[2] {
+        return Err(errors::SAME_KEY);
+    }
+    Ok(Reply::boolean(copy_key(call, arguments, database, replaces)))
 }
 
 pub(super) fn dbsize(

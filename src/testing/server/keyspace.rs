@@ -1,20 +1,25 @@
 //! The keys of all databases, their expiry, and who wants to know about changes.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::errors;
+use super::hashes::Hash;
+use super::lists::List;
 use super::reply::Text;
+use super::sets::Set;
+use super::sorted_sets::SortedSet;
 use super::streams::Stream;
 
 pub(super) const DATABASES: u8 = 16;
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// Only a string or a stream can be empty.
+#[derive(Clone, Debug)]
 pub(super) enum Value {
     String(Vec<u8>),
-    /// Fields in the order in which they were added, as Redis keeps them in small hashes.
-    Hash(Vec<(Vec<u8>, Vec<u8>)>),
-    /// Never empty between commands.
-    List(VecDeque<Vec<u8>>),
+    Hash(Hash),
+    List(List),
+    Set(Set),
+    SortedSet(SortedSet),
     Stream(Stream),
 }
 
@@ -81,7 +86,7 @@ impl Keyspace {
         match self.get(database, key) {
             None => Ok(None),
             Some(Value::String(value)) => Ok(Some(value)),
-            Some(Value::Hash(_) | Value::List(_) | Value::Stream(_)) => Err(errors::WRONG_TYPE),
+            Some(_) => Err(errors::WRONG_TYPE),
         }
     }
 

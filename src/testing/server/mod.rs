@@ -1,7 +1,8 @@
 //! A simulated Redis or Valkey server: bytes in, bytes out, and time as an argument.
 //!
-//! [`Server`] has the commands that lock libraries use, with the replies, errors and expiry of the
-//! [`Version`] in its [`Options`]. It does no I/O and reads no clock: equal calls give equal bytes.
+//! [`Server`] has the commands that lock libraries use, and the usual ones for strings, hashes, lists,
+//! sets and sorted sets. Replies, errors and expiry are those of the [`Version`] in its [`Options`]. It
+//! does no I/O and reads no clock: equal calls give equal bytes.
 //!
 //! ```
 //! use std::time::Duration;
@@ -20,6 +21,7 @@
 mod acl;
 mod arguments;
 mod blocking;
+mod call;
 mod changes;
 mod clients;
 mod clock;
@@ -28,24 +30,32 @@ mod connection;
 mod dispatch;
 mod errors;
 mod expiry;
+mod floats;
 mod hashes;
 mod info;
 mod keys;
 mod keyspace;
 mod lists;
+#[cfg(feature = "__lua")]
+mod lua;
+mod order;
 mod own_scripts;
+mod pops;
 mod pubsub;
 mod replication;
 mod reply;
 mod request;
 mod scripts;
+mod sets;
 mod slots;
+mod sorted_sets;
 mod streams;
 mod strings;
 #[cfg(test)]
 mod tests;
 mod tracking;
 mod transactions;
+mod unsupported;
 mod version;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,6 +66,9 @@ pub use acl::{UnknownRule, User};
 pub use changes::{Change, ExecutedCommand, StoredValue};
 pub use clock::ServerClock;
 pub use connection::ConnectionId;
+#[cfg(feature = "__lua")]
+#[doc(hidden)]
+pub use lua::LuaScripts;
 #[doc(hidden)]
 pub use own_scripts::OwnScripts;
 #[doc(hidden)]
@@ -64,17 +77,21 @@ pub use reply::{Reply, Text};
 pub use request::parse as parse_request;
 #[doc(hidden)]
 pub use scripts::{Script, ScriptContext, ScriptEngine};
+#[doc(hidden)]
+pub use unsupported::Refusal;
 pub use version::{Product, Version};
 
 use blocking::Blocked;
 use connection::Connection;
 use keyspace::{DATABASES, Keyspace, Value};
+use order::Order;
 use replication::Replication;
 pub(in crate::testing) use replication::Snapshot;
 use scripts::ScriptCache;
 use slots::Slots;
 pub(in crate::testing) use slots::{SlotTable, slot_of};
 use tracking::Tracker;
+use unsupported::Unsupported;
 use version::Since;
 
 /// The configuration of a [`Server`].
@@ -168,6 +185,8 @@ pub struct Server {
     calls: BTreeMap<&'static str, u64>,
     /// The commands since `take_commands`; `None` before its first call.
     executed: Option<Vec<ExecutedCommand>>,
+    order: Order,
+    unsupported: Unsupported,
     process: Process,
     /// What the wall clock shows to the command that is running.
     wall_us: i64,
@@ -222,9 +241,27 @@ impl Server {
             scripts: ScriptCache::new(scripts),
             calls: BTreeMap::new(),
             executed: None,
+            order: Order::default(),
+            unsupported: Unsupported::default(),
             process,
             wall_us,
         }
+    }
+
+    /// A server for the data of a test. It runs any Lua script if the feature `testing-data` is on, and
+    /// `seed` makes the choices that Redis leaves open.
+    pub(in crate::testing) fn for_data(seed: u64) -> Server {
+        let options = Options::default();
+        #[cfg(feature = "__lua")]
+        let options = Options { scripts: Box::new(LuaScripts::new(seed)), ..options };
+        Server::new(options).with_order(seed)
+    }
+
+    /// Lets `seed` choose the order of unordered replies, the pages of `SCAN`, and random elements.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_order(self, seed: u64) -> Server {
+        Server { order: Order::seeded(seed), ..self }
     }
 
     // ---- connections -------------------------------------------------------------------------
@@ -296,7 +333,7 @@ impl Server {
     // ---- time and faults ---------------------------------------------------------------------
 
     /// Deletes the keys that have expired at `now`, which notifies connections that track them, and
-    /// ends each `BLPOP` or `BRPOP` whose timeout is over. Otherwise this happens with the next command.
+    /// ends each blocking pop whose timeout is over. Otherwise this happens with the next command.
     pub fn advance(&mut self, now: Duration) {
         self.set_time(now);
         self.answer_blocked();
@@ -381,10 +418,7 @@ impl Server {
             .map(move |(database, name, value, expires_ms)| StoredKey {
                 database,
                 name,
-                value: match value {
-                    Value::String(value) => Some(value),
-                    Value::Hash(_) | Value::List(_) | Value::Stream(_) => None,
-                },
+                value: if let Value::String(value) = value { Some(value) } else { None },
                 ttl: expires_ms
                     .map(|at_ms| Duration::from_millis(u64::try_from(at_ms - now_ms).unwrap_or(0))),
             })
@@ -458,17 +492,19 @@ impl Server {
 
 impl Process {
     fn draw_run_id(&mut self) {
-        let digits = (0..3).map(|_| format!("{:016x}", self.next_random())).collect::<String>();
+        let digits =
+            (0..3).map(|_| format!("{:016x}", split_mix(&mut self.random))).collect::<String>();
         self.run_id = digits.chars().take(40).collect();
     }
+}
 
-    fn next_random(&mut self) -> u64 {
-        self.random = self.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = self.random;
-        mixed = (mixed ^ mixed >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed = (mixed ^ mixed >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ mixed >> 31
-    }
+/// Returns the next number of SplitMix64.
+fn split_mix(state: &mut u64) -> u64 {
+    *state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
+    let mut mixed = *state;
+    mixed = (mixed ^ mixed >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    mixed = (mixed ^ mixed >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
+    mixed ^ mixed >> 31
 }
 
 impl Server {

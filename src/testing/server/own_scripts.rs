@@ -26,7 +26,7 @@ enum Action {
     ReleaseLater,
 }
 
-const UNKNOWN_SCRIPT: Text = Cow::Borrowed(
+pub(super) const UNKNOWN_SCRIPT: Text = Cow::Borrowed(
     b"ERR this simulated server runs only the scripts of leasehold; for others, give it a \
       ScriptEngine with a Lua interpreter",
 );

@@ -29,6 +29,15 @@ impl Reply {
         Reply::Bulk(text.into())
     }
 
+    /// An array of bulk strings.
+    pub(super) fn bulks(texts: impl IntoIterator<Item: Into<Vec<u8>>>) -> Reply {
+        Reply::Array(texts.into_iter().map(Reply::bulk).collect())
+    }
+
+    pub(super) fn count(count: usize) -> Reply {
+        Reply::Integer(count as i64)
+    }
+
     /// A bulk string or nil.
     pub(super) fn optional(value: Option<&[u8]>) -> Reply {
         value.map_or(Reply::Nil, |value| Reply::Bulk(value.to_vec()))
@@ -66,6 +75,16 @@ pub(super) enum Shape {
     Verbatim,
     /// Nil stands for an array, which RESP2 tells from a string.
     Array,
+    /// The array is a set in RESP3.
+    Set,
+    /// The string, or each string of the array, is a double in RESP3.
+    Double,
+    /// The array, or each array in it, ends with a score: a double in RESP3.
+    Scored,
+    /// Names and values alternate in the array. RESP3 has an array for each pair.
+    Pairs,
+    /// Like `Pairs`, with scores as values.
+    ScoredPairs,
 }
 
 impl Reply {
@@ -80,20 +99,35 @@ impl Reply {
                 out.extend_from_slice(text);
                 out.extend_from_slice(b"\r\n");
             }
+            (Reply::Bulk(text), Protocol::Resp3, Shape::Double) => write_line(out, b',', text),
             (Reply::Bulk(text), ..) => write_bulk(out, text),
             (Reply::Nil, Protocol::Resp2, Shape::Array) => out.extend_from_slice(b"*-1\r\n"),
             (Reply::Nil, ..) => write_nil(out, protocol),
-            (Reply::Array(replies), ..) => {
-                if protocol == Protocol::Resp3 && shape == Shape::Map {
-                    write_number(out, b'%', replies.len() as i64 / 2);
-                } else {
-                    write_number(out, b'*', replies.len() as i64);
-                }
-                for reply in replies {
-                    reply.write(out, protocol, Shape::Plain);
-                }
+            (Reply::Array(replies), Protocol::Resp3, Shape::Pairs | Shape::ScoredPairs) => {
+                write_number(out, b'*', replies.len() as i64 / 2);
+                let shape = if shape == Shape::Pairs { Shape::Plain } else { Shape::Scored };
+                replies.chunks(2).for_each(|pair| write_array(out, pair, protocol, shape));
             }
+            (Reply::Array(replies), ..) => write_array(out, replies, protocol, shape),
         }
+    }
+}
+
+fn write_array(out: &mut Vec<u8>, replies: &[Reply], protocol: Protocol, shape: Shape) {
+    let length = replies.len();
+    match (protocol, shape) {
+        (Protocol::Resp3, Shape::Map) => write_number(out, b'%', length as i64 / 2),
+        (Protocol::Resp3, Shape::Set) => write_number(out, b'~', length as i64),
+        _ => write_number(out, b'*', length as i64),
+    }
+    for (index, reply) in replies.iter().enumerate() {
+        let shape = match (shape, reply) {
+            (Shape::Scored, Reply::Array(_)) => Shape::Scored,
+            (Shape::Scored, _) if index + 1 == length => Shape::Double,
+            (Shape::Double, _) => Shape::Double,
+            _ => Shape::Plain,
+        };
+        reply.write(out, protocol, shape);
     }
 }
 

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use super::arguments::parse_integer;
 use super::reply::Text;
 
-const BULK_MAX: i64 = 512 << 20;
+pub(super) const BULK_MAX: i64 = 512 << 20;
 
 /// Takes the first request off `input`, with its arguments, and returns its length; `None` if it is
 /// incomplete. Without arguments there is nothing to run.

@@ -8,6 +8,7 @@ use data_encoding::HEXLOWER;
 
 use super::arguments::{integer, is};
 use super::connection::Connection;
+use super::own_scripts::UNKNOWN_SCRIPT;
 use super::reply::{Reply, Text};
 use super::version::{Since, Version};
 use super::{Server, errors};
@@ -73,6 +74,12 @@ impl ScriptContext<'_> {
         Reply::Error(text.into())
     }
 
+    /// Notes that the script needs a part of Lua that the engine lacks.
+    #[cfg(feature = "__lua")]
+    pub(super) fn note_missing(&mut self, missing: &str) {
+        self.server.unsupported.refuse(missing, &[]);
+    }
+
     /// The version of the server.
     pub fn version(&self) -> Version {
         self.server.version
@@ -126,6 +133,19 @@ impl ScriptCache {
 }
 
 impl Server {
+    /// Adds a script to the cache, and notes if only a real server could run it.
+    fn add_script(&mut self, text: &[u8], keys: &[&[u8]]) -> Result<Sha, Text> {
+        self.scripts.add(text).inspect_err(|error| {
+            if *error == UNKNOWN_SCRIPT {
+                self.unsupported.refuse("Lua without the feature `testing-data`", &[]);
+            } else if text.starts_with(b"#!") {
+                let mark = self.unsupported.mark();
+                self.unsupported.refuse("#!lua", &[]);
+                self.unsupported.blame_script(mark, keys);
+            }
+        })
+    }
+
     fn run_script(
         &mut self,
         connection: &mut Connection,
@@ -135,9 +155,11 @@ impl Server {
         // Scripts cannot call scripts.
         let Some(mut engine) = self.scripts.engine.take() else { return Err(errors::SYNTAX) };
         let database = connection.database;
+        let mark = self.unsupported.mark();
         let mut context = ScriptContext { server: self, connection, has_written: false };
         let reply = engine.run(script, keys, arguments, &mut context);
         self.scripts.engine = Some(engine);
+        self.unsupported.blame_script(mark, keys);
         connection.database = database;
         // Scripts are not the connection itself: it gets messages about them even with NOLOOP.
         self.note_changes(None);
@@ -157,7 +179,7 @@ pub(super) fn eval(
     arguments: &[&[u8]],
 ) -> Result<Reply, Text> {
     let (text, split) = (arguments[1], split_keys(arguments)?);
-    let sha = server.scripts.add(text)?;
+    let sha = server.add_script(text, split.0)?;
     server.run_script(connection, Script { sha: &sha, text }, split)
 }
 
@@ -180,7 +202,7 @@ pub(super) fn load(
     _: &mut Connection,
     arguments: &[&[u8]],
 ) -> Result<Reply, Text> {
-    server.scripts.add(arguments[2]).map(Reply::bulk)
+    server.add_script(arguments[2], &[]).map(Reply::bulk)
 }
 
 pub(super) fn exists(

@@ -189,7 +189,7 @@ fn stream<'s>(
     match server.keys.get(connection.database, key) {
         None => Ok(None),
         Some(Value::Stream(stream)) => Ok(Some(stream)),
-        Some(Value::String(_) | Value::Hash(_) | Value::List(_)) => Err(errors::WRONG_TYPE),
+        Some(_) => Err(errors::WRONG_TYPE),
     }
 }
 

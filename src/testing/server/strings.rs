@@ -3,11 +3,13 @@
 use std::slice::ChunksExact;
 
 use super::arguments::{TimeOption, index_range, integer, is};
+use super::call::{Call, Outcome};
 use super::connection::Connection;
 use super::keyspace::Value;
 use super::reply::{Reply, Text};
+use super::request::BULK_MAX;
 use super::version::{Product, Since};
-use super::{Server, errors};
+use super::{Server, errors, floats};
 
 /// When a command stores the value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -344,4 +346,68 @@ fn add(
     let value = itoa::Buffer::new().format(sum).into();
     server.keys.set(database, key, Value::String(value), expires_ms);
     Ok(Reply::Integer(sum))
+}
+
+fn string<'c>(call: &'c Call<'_>, key: &[u8]) -> Result<Option<&'c [u8]>, Text> {
+    call.server.keys.string(call.database, key)
+}
+
+/// Stores a string, and keeps the expiry of its key.
+fn replace(call: &mut Call<'_>, key: &[u8], value: Vec<u8>) {
+    let expires_ms = call.server.keys.expires_ms(call.database, key).flatten();
+    call.server.keys.set(call.database, key, Value::String(value), expires_ms);
+}
+
+pub(super) fn incrbyfloat(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+    let old = string(call, arguments[1])?.unwrap_or(b"0");
+    floats::float(old).and(floats::float(arguments[2]))?;
+    let sum = floats::add(old, arguments[2])?;
+    replace(call, arguments[1], sum.clone().into());
+    Ok(Reply::bulk(sum))
+}
+
+pub(super) fn strlen(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+    Ok(Reply::count(string(call, arguments[1])?.unwrap_or_default().len()))
+}
+
+pub(super) fn append(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+    let value = [string(call, arguments[1])?.unwrap_or_default(), arguments[2]].concat();
+    replace(call, arguments[1], value);
+    strlen(call, arguments)
+}
+
+pub(super) fn setrange(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+    let start = usize::try_from(integer(arguments[2])?).map_err(|_| errors::OFFSET_OUT_OF_RANGE)?;
+    let mut value = string(call, arguments[1])?.unwrap_or_default().to_vec();
+    if !arguments[3].is_empty() {
+        let end = start.saturating_add(arguments[3].len());
+        if end > BULK_MAX as usize {
+            return Err(errors::STRING_TOO_LONG);
+        }
+        value.resize(value.len().max(end), 0);
+        value[start..end].copy_from_slice(arguments[3]);
+        replace(call, arguments[1], value);
+    }
+    strlen(call, arguments)
+}
+
+pub(super) fn getex(call: &mut Call<'_>, arguments: &[&[u8]]) -> Outcome {
+    let (database, key, options) = (call.database, arguments[1], &arguments[2..]);
+    let persists = !options.is_empty() && options.iter().all(|option| is(option, "PERSIST"));
+    let options = Options::parse(if persists { &[] } else { options }, false, false)?;
+    if options.condition != Condition::Always || options.keep_ttl {
+        return Err(errors::SYNTAX);
+    }
+    let Some(value) = string(call, key)?.map(Reply::bulk) else { return Ok(Reply::Nil) };
+    let now_ms = call.server.now_ms();
+    let keys = &mut call.server.keys;
+    match options.expires_ms(now_ms, "getex")? {
+        Some(expires_ms) if expires_ms <= now_ms => drop(keys.remove(database, key)),
+        Some(expires_ms) => keys.set_expiry(database, key, Some(expires_ms)),
+        None if persists && keys.expires_ms(database, key) != Some(None) => {
+            keys.set_expiry(database, key, None);
+        }
+        None => {}
+    }
+    Ok(value)
 }

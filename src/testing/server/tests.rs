@@ -395,3 +395,141 @@ fn requests_may_arrive_in_parts() {
         assert_eq!(expected.get_or_insert_with(|| output.clone()), &output, "{size}");
     }
 }
+
+// ---- the server for data ---------------------------------------------------------------------
+
+impl Test {
+    fn for_data(seed: u64) -> (Test, ConnectionId) {
+        let mut test = Test { server: Server::for_data(seed), now: Duration::ZERO };
+        let id = test.server.connect();
+        (test, id)
+    }
+
+    /// The strings in the reply to a command.
+    fn strings(&mut self, id: ConnectionId, command: &str) -> Vec<String> {
+        let reply = self.ask(id, command);
+        reply.split(' ').filter(|word| !word.starts_with(['*', '$'])).map(str::to_owned).collect()
+    }
+
+    #[cfg(feature = "__lua")]
+    fn eval(&mut self, id: ConnectionId, script: &str) -> String {
+        self.send(id, &redis::cmd("EVAL").arg(script).arg(0).get_packed_command())
+    }
+}
+
+#[test]
+fn the_seed_chooses_what_redis_leaves_open() {
+    let reply = |seed, command| {
+        let (mut test, id) = Test::for_data(seed);
+        for n in 0..12 {
+            test.ask(id, &format!("SADD s {n}\r\nHSET h {n} {n}\r\nZADD z 1 {n}\r\nSET {n} x"));
+        }
+        assert_eq!(test.ask(id, "HKEYS h"), test.ask(id, "HVALS h"));
+        assert_eq!(test.ask(id, "SMEMBERS s"), test.ask(id, "SMEMBERS s"));
+        test.ask(id, command)
+    };
+    let commands = "SMEMBERS s, SUNION s s, SPOP s 5, SRANDMEMBER s -5, HGETALL h, HRANDFIELD h 5, \
+                    ZRANDMEMBER z 5, KEYS *, SCAN 0, ZSCAN z 0";
+    for command in commands.split(", ") {
+        assert_eq!(reply(1, command), reply(1, command), "{command}");
+        assert_ne!(reply(1, command), reply(2, command), "{command}");
+    }
+}
+
+#[test]
+fn a_scan_returns_every_element_that_stays() {
+    for seed in 0..20 {
+        let (mut test, id) = Test::for_data(seed);
+        let all = BTreeSet::from_iter((0..25).map(|n| n.to_string()));
+        all.iter().for_each(|member| drop(test.ask(id, &format!("SADD s {member}"))));
+        let mut found = BTreeSet::new();
+        let mut cursor = "0".to_owned();
+        for pages in 1.. {
+            let mut page = test.strings(id, &format!("SSCAN s {cursor} COUNT 4"));
+            cursor = page.remove(0);
+            test.check(id, &[(&format!("SREM s {}", page[0]), ":1")]);
+            found.extend(page);
+            if cursor == "0" {
+                assert_eq!(pages, 7);
+                break;
+            }
+        }
+        assert_eq!(found, all);
+    }
+}
+
+#[test]
+fn the_timeout_of_a_blocked_connection_is_announced() {
+    let (mut test, id) = Test::for_data(0);
+    test.check(id, &[("BLMOVE a b LEFT LEFT 0.5", "")]);
+    assert_eq!(test.server.next_timeout(), Some(ms(501)));
+    test.server.advance(ms(501));
+    assert_eq!((test.output(id).as_str(), test.server.next_timeout()), ("*-1", None));
+}
+
+#[test]
+fn what_only_a_real_server_has_is_named() {
+    for (commands, expected) in [
+        ("geoadd k 1 2 secret; PFADD k a", Some("GEOADD")),
+        ("JSON.GET k", Some("JSON.GET")),
+        ("DELEX k", Some("DELEX")),
+        ("CLIENT PAUSE 1", Some("CLIENT PAUSE")),
+        ("MULTI; SORT k; DISCARD", Some("SORT")),
+        ("MULTI; XADD k MINID 1 * f v; EXEC", Some("XADD with MINID")),
+        ("SET k v IFEQ w", Some("SET with IFEQ")),
+        ("ZRANK k m WITHSCORE", Some("ZRANK with WITHSCORE")),
+        ("HSET k f v; HSCAN k 0 NOVALUES", Some("HSCAN with NOVALUES")),
+        ("XREVRANGE k (5 -", Some("XREVRANGE with an exclusive ID")),
+        ("CLIENT TRACKING ON", Some("CLIENT TRACKING without BCAST")),
+        ("CLIENT KILL TYPE normal", Some("CLIENT KILL with a filter other than ID or ADDR")),
+        ("CONFIG GET hz", Some("CONFIG GET with a pattern or an unknown setting")),
+        ("SRANDMEMBER k -9999999", Some("a draw of over a million elements")),
+        ("CLIENT SETINFO LIB-NAME x; INFO; INFO server; CONFIG GET maxmemory", None),
+        ("SET k IFEQ; LPUSH k a; INCR k; GET; SET k v x; EVALSHA 0 0", None),
+    ] {
+        let (mut test, id) = Test::for_data(0);
+        test.ask(id, &commands.replace("; ", "\r\n"));
+        assert_eq!(test.server.take_unsupported().as_deref(), expected, "{commands}");
+        assert_eq!(test.server.take_unsupported(), None);
+    }
+    let mut test = Test::new(Version::REDIS_7_0);
+    let id = test.server.connect();
+    test.ask(id, "EVAL return 0");
+    assert_eq!(test.server.take_unsupported().unwrap(), "Lua without the feature `testing-data`");
+}
+
+#[cfg(feature = "__lua")]
+#[test]
+fn a_script_cannot_hide_what_is_missing() {
+    for (script, expected) in [
+        ("redis.pcall('pfadd', 'k', 'a')", Some("PFADD")),
+        ("pcall(redis.call, 'set', 'k', 'v', 'ifne', 'w')", Some("SET with IFNE")),
+        ("pcall(function() return cmsgpack.pack(1) end)", Some("cmsgpack")),
+        ("pcall(redis.set_repl, 0)", Some("redis.set_repl")),
+        ("pcall(redis.setresp, 3)", Some("redis.setresp")),
+        ("pcall(cjson.encode_sparse_array, true)", Some("cjson.encode_sparse_array")),
+        ("return { double = 1.5 }", Some("a reply with a type of RESP3")),
+        ("#!lua\nreturn 1", Some("#!lua")),
+        ("local t = {} t[1] = t return t", Some("tables that are nested more than 100 deep")),
+        ("pcall(cjson.decode, ('['):rep(1e5))", Some("tables that are nested more than 100 deep")),
+        ("redis.pcall('get') pcall(cjson.decode, '') return misspelled", None),
+        ("retrn 1", None),
+    ] {
+        let (mut test, id) = Test::for_data(0);
+        test.eval(id, script);
+        let expected = expected.map(|missing| format!("{missing} in a script"));
+        assert_eq!(test.server.take_unsupported(), expected, "{script}");
+    }
+}
+
+#[cfg(feature = "__lua")]
+#[test]
+fn the_seed_decides_the_random_numbers_of_scripts() {
+    let numbers = |seed| {
+        let (mut test, id) = Test::for_data(seed);
+        [(); 2].map(|()| test.eval(id, "return math.random(1e9)"))
+    };
+    assert_eq!(numbers(1), numbers(1));
+    assert_ne!(numbers(1), numbers(2));
+    assert_ne!(numbers(1)[0], numbers(1)[1]);
+}

@@ -1,17 +1,20 @@
 //! Runs scripts with a Lua 5.1 interpreter, as Redis does.
 
-use std::cell::RefCell;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
+mod cjson;
+mod random;
 
-use leasehold::testing::server::{Reply, Script, ScriptContext, ScriptEngine, Text};
+use std::cell::RefCell;
+
 use mlua::chunk::ChunkMode;
 use mlua::{
     Error, Function, HookTriggers, Lua, LuaOptions, LuaString, Result, StdLib, Table, Value,
     Variadic, VmState,
 };
 
-use crate::refusals::Refusals;
+use super::floats::general;
+use super::reply::{Reply, Text};
+use super::scripts::{Script, ScriptContext, ScriptEngine};
+use super::split_mix;
 
 /// The name of a script on the stack and, without the `@`, in error messages.
 const SCRIPT: &str = "@user_script";
@@ -27,58 +30,91 @@ const NO_COMMAND: Text =
 const ARGUMENT_TYPE: Text =
     Text::Borrowed(b"ERR Lua redis lib command arguments must be strings or integers");
 
-/// Runs the scripts of any client library.
+/// Tables are nested at most this deep in replies and JSON, so that one that contains itself cannot
+/// overflow the stack.
+const MAX_DEPTH: usize = 100;
+
+/// Runs any Lua script.
 ///
-/// Of what Redis offers, `cjson`, `cmsgpack`, `struct`, `bit` and the types of RESP3 are missing.
+/// Of what Redis offers, `cmsgpack`, `struct`, `bit`, `#!lua` and the types of RESP3 are missing.
 #[derive(Debug)]
 pub struct LuaScripts {
+    seed: u64,
+    /// Started with the first script, since many servers run none.
+    interpreter: Option<Interpreter>,
+}
+
+impl LuaScripts {
+    /// Creates an engine in which `seed` decides the numbers of `math.random`.
+    pub fn new(seed: u64) -> LuaScripts {
+        LuaScripts { seed, interpreter: None }
+    }
+
+    fn interpreter(&mut self) -> Result<&Interpreter> {
+        let started = self.interpreter.take().map_or_else(|| Interpreter::start(self.seed), Ok)?;
+        Ok(self.interpreter.insert(started))
+    }
+}
+
+#[derive(Debug)]
+struct Interpreter {
     lua: Lua,
     /// The global variables of scripts.
     globals: Table,
     /// The content of the global variable `redis`.
     redis: Table,
-    /// The functions `xpcall` and `string.format` of Lua.
+    /// The function `xpcall` of Lua.
     xpcall: Function,
-    format: Function,
     describe_error: Function,
-    /// How often the running script has executed [`COUNTED_INSTRUCTIONS`].
-    executed: Arc<AtomicU32>,
-    refusals: Refusals,
 }
 
-impl LuaScripts {
-    /// Starts an interpreter.
-    ///
-    /// # Errors
-    /// If there is not enough memory.
-    pub fn new() -> Result<LuaScripts> {
-        LuaScripts::reporting_to(Refusals::default())
-    }
+/// What the interpreter knows about the script that is running.
+#[derive(Default)]
+struct Running {
+    /// How often it has executed [`COUNTED_INSTRUCTIONS`].
+    executed: u32,
+    /// What it has needed that only a real server has.
+    missing: Vec<String>,
+}
 
-    pub(crate) fn reporting_to(refusals: Refusals) -> Result<LuaScripts> {
+fn note_missing(lua: &Lua, name: &str) {
+    if let Some(mut running) = lua.app_data_mut::<Running>()
+        && !running.missing.iter().any(|known| known == name)
+    {
+        running.missing.push(name.to_owned());
+    }
+}
+
+impl Interpreter {
+    fn start(mut seed: u64) -> Result<Interpreter> {
         // By default, mlua would replace `pcall` and `xpcall`.
         let options = LuaOptions::new().catch_rust_panics(false);
         let lua = Lua::new_with(StdLib::TABLE | StdLib::STRING | StdLib::MATH, options)?;
         let xpcall = lua.globals().get("xpcall")?;
-        let format = lua.globals().get::<Table>("string")?.get("format")?;
+        random::install(&lua, &lua.globals().get("math")?, split_mix(&mut seed) as u32)?;
         let redis = redis_table(&lua)?;
-        let text_of = lua.create_function(|lua, error: Value| match error_text(&error) {
-            Some(text) => lua.create_string(text).map(Value::String),
-            None => Ok(error),
+        let text_of = lua.create_function(caught_error)?;
+        let note = lua.create_function(|lua, name: LuaString| {
+            note_missing(lua, &name.to_string_lossy());
+            Ok(())
         })?;
-        let sandbox = lua.load(include_str!("sandbox.lua")).set_name("@sandbox");
-        let globals: Table = sandbox.call((&redis, text_of))?;
+        let sandbox = lua.load(include_str!("lua/sandbox.lua")).set_name("@sandbox");
+        let globals: Table = sandbox.call((&redis, cjson::table(&lua)?, text_of, note))?;
         lua.set_globals(globals.raw_get("_G")?)?;
         let describe_error = lua.create_function(describe_error)?;
-        let executed = Arc::new(AtomicU32::new(0));
-        let counter = Arc::clone(&executed);
         let triggers = HookTriggers::new().every_nth_instruction(COUNTED_INSTRUCTIONS);
-        lua.set_global_hook(triggers, move |_, _| {
-            let count = counter.fetch_add(1, Ordering::Relaxed);
-            let is_endless = count >= MAX_INSTRUCTIONS / COUNTED_INSTRUCTIONS;
-            if is_endless { Err(Error::runtime(ENDLESS)) } else { Ok(VmState::Continue) }
+        lua.set_global_hook(triggers, |lua, _| {
+            let executed = lua.app_data_mut::<Running>().map_or(0, |mut running| {
+                running.executed += 1;
+                running.executed
+            });
+            if executed <= MAX_INSTRUCTIONS / COUNTED_INSTRUCTIONS {
+                return Ok(VmState::Continue);
+            }
+            note_missing(lua, "more than 200 million instructions");
+            Err(Error::runtime(ENDLESS))
         })?;
-        Ok(LuaScripts { lua, globals, redis, xpcall, format, describe_error, executed, refusals })
+        Ok(Interpreter { lua, globals, redis, xpcall, describe_error })
     }
 
     fn load(&self, text: &[u8]) -> Result<Function> {
@@ -94,25 +130,13 @@ impl LuaScripts {
         arguments: &[&[u8]],
         context: &mut ScriptContext<'_>,
     ) -> Result<(bool, Value)> {
-        self.executed.store(0, Ordering::Relaxed);
         let function = self.load(script.text)?;
         self.globals.raw_set("KEYS", self.strings(keys)?)?;
         self.globals.raw_set("ARGV", self.strings(arguments)?)?;
         let context = RefCell::new(context);
         let run = |words: &[Value]| {
-            let Some(words) = words.iter().map(|word| self.argument(word)).collect() else {
-                return Reply::Error(ARGUMENT_TYPE);
-            };
-            let words: Vec<Vec<u8>> = words;
-            let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
-            if words.is_empty() {
-                return Reply::Error(NO_COMMAND);
-            }
-            let reply = context.borrow_mut().call(&words);
-            if let Reply::Error(error) = &reply {
-                self.refusals.note_call(keys, &words, error);
-            }
-            reply
+            with_command(words, |words| context.borrow_mut().call(words))
+                .unwrap_or_else(Reply::Error)
         };
         self.lua.scope(|scope| {
             let call = |lua: &Lua, words: Variadic<Value>| {
@@ -125,6 +149,11 @@ impl LuaScripts {
             let pcall = |lua: &Lua, words: Variadic<Value>| to_lua(lua, &run(&words));
             self.redis.raw_set("call", scope.create_function(call)?)?;
             self.redis.raw_set("pcall", scope.create_function(pcall)?)?;
+            let check = |_: &Lua, words: Variadic<Value>| {
+                with_command(&words, |words| context.borrow().is_permitted(words))
+                    .map_err(|text| Error::runtime(String::from_utf8_lossy(&text)))
+            };
+            self.redis.raw_set("acl_check_cmd", scope.create_function(check)?)?;
             let version = context.borrow().version().to_string();
             self.redis.raw_set("REDIS_VERSION", version)?;
             self.xpcall.call((function, &self.describe_error))
@@ -134,16 +163,6 @@ impl LuaScripts {
     fn strings(&self, texts: &[&[u8]]) -> Result<Table> {
         let strings = texts.iter().map(|text| self.lua.create_string(text));
         self.lua.create_sequence_from(strings.collect::<Result<Vec<_>>>()?)
-    }
-
-    /// The argument of a command; `None` if it is neither a string nor a number.
-    fn argument(&self, value: &Value) -> Option<Vec<u8>> {
-        if let Value::String(text) = value {
-            return Some(text.as_bytes().to_vec());
-        }
-        let number =
-            value.as_number().or_else(|| value.as_integer().map(|number| number as f64))?;
-        self.format.call(("%.17g", number)).ok().map(|text: LuaString| text.as_bytes().to_vec())
     }
 }
 
@@ -157,7 +176,7 @@ impl ScriptEngine for LuaScripts {
             };
             Text::from(text.into_bytes())
         };
-        self.load(text).map(drop).map_err(described)
+        self.interpreter().and_then(|it| it.load(text)).map(drop).map_err(described)
     }
 
     fn run(
@@ -167,21 +186,47 @@ impl ScriptEngine for LuaScripts {
         arguments: &[&[u8]],
         redis: &mut ScriptContext<'_>,
     ) -> Reply {
-        let result = self.call(script, keys, arguments, redis);
-        let reply = result.and_then(|(is_done, value)| {
-            if is_done {
-                return to_reply(&value);
-            }
-            let text = error_text(&value).unwrap_or_default();
-            self.refusals.note_script_error(keys, &text);
-            let line = value.as_table().and_then(|error| error.raw_get("line").ok());
-            Ok(redis.uncaught(&text, script, line.unwrap_or(1)))
+        let reply = self.interpreter().and_then(|interpreter| {
+            let lua = &interpreter.lua;
+            lua.set_app_data(Running::default());
+            let reply =
+                interpreter.call(script, keys, arguments, redis).and_then(|(is_done, value)| {
+                    if is_done {
+                        return to_reply(lua, &value, 0);
+                    }
+                    let text = error_text(&value).unwrap_or_default();
+                    let line = value.as_table().and_then(|error| error.raw_get("line").ok());
+                    Ok(redis.uncaught(&text, script, line.unwrap_or(1)))
+                });
+            let running = lua.remove_app_data::<Running>().unwrap_or_default();
+            running.missing.iter().for_each(|name| redis.note_missing(name));
+            reply
         });
         reply.unwrap_or_else(|error| Reply::Error(format!("ERR {error}").into_bytes().into()))
     }
 }
 
 // ---- values --------------------------------------------------------------------------------------
+
+fn number(value: &Value) -> Option<f64> {
+    value.as_number().or_else(|| value.as_integer().map(|number| number as f64))
+}
+
+/// Calls `run` with the command that a script has given as strings and numbers.
+fn with_command<T>(
+    values: &[Value],
+    run: impl FnOnce(&[&[u8]]) -> T,
+) -> std::result::Result<T, Text> {
+    let word = |value: &Value| match value.as_string() {
+        Some(text) => Some(text.as_bytes().to_vec()),
+        None => number(value).map(|number| general(number, 17).into_bytes()),
+    };
+    let words = values.iter().map(word).collect::<Option<Vec<_>>>().ok_or(ARGUMENT_TYPE)?;
+    if words.is_empty() {
+        return Err(NO_COMMAND);
+    }
+    Ok(run(&Vec::from_iter(words.iter().map(Vec::as_slice))))
+}
 
 fn to_lua(lua: &Lua, reply: &Reply) -> Result<Value> {
     let table = |name, text| {
@@ -195,20 +240,21 @@ fn to_lua(lua: &Lua, reply: &Reply) -> Result<Value> {
         Reply::Bulk(text) => lua.create_string(text).map(Value::String),
         Reply::Nil => Ok(Value::Boolean(false)),
         Reply::Array(replies) => {
-            let values = replies.iter().map(|reply| to_lua(lua, reply));
-            let values = values.collect::<Result<Vec<_>>>()?;
-            lua.create_sequence_from(values).map(Value::Table)
+            let table = lua.create_table_with_capacity(replies.len(), 0)?;
+            replies.iter().try_for_each(|reply| table.raw_push(to_lua(lua, reply)?))?;
+            Ok(Value::Table(table))
         }
     }
 }
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "values of all other types are nil to a client")]
-fn to_reply(value: &Value) -> Result<Reply> {
+fn to_reply(lua: &Lua, value: &Value, depth: usize) -> Result<Reply> {
     Ok(match value {
         Value::Boolean(true) => Reply::Integer(1),
         Value::Integer(number) => Reply::Integer(*number),
         Value::Number(number) => Reply::Integer(*number as i64),
         Value::String(text) => Reply::Bulk(text.as_bytes().to_vec()),
+        Value::Table(_) if depth >= MAX_DEPTH => return Err(too_deep(lua)),
         Value::Table(table) => {
             let field = |name| {
                 let value: Value = table.raw_get(name)?;
@@ -220,7 +266,12 @@ fn to_reply(value: &Value) -> Result<Reply> {
             if let Some(status) = field("ok")? {
                 return Ok(Reply::Status(status));
             }
-            let replies = table.sequence_values().map(|value| to_reply(&value?));
+            for name in ["big_number", "double", "map", "set", "verbatim_string"] {
+                if !table.raw_get::<Value>(name)?.is_nil() {
+                    note_missing(lua, "a reply with a type of RESP3");
+                }
+            }
+            let replies = table.sequence_values().map(|value| to_reply(lua, &value?, depth + 1));
             Reply::Array(replies.collect::<Result<_>>()?)
         }
         _ => Reply::Nil,
@@ -229,13 +280,40 @@ fn to_reply(value: &Value) -> Result<Reply> {
 
 // ---- errors --------------------------------------------------------------------------------------
 
-/// The text of an error of a command or of a function in `redis`. Scripts can also raise others.
-fn error_text(error: &Value) -> Option<Vec<u8>> {
+/// An error of a library such as `cjson`. Unlike one of a command it has no code, and begins with the
+/// line of its caller.
+fn raise(lua: &Lua, problem: &str) -> Error {
+    let line = lua.inspect_stack(1, |frame| frame.current_line()).flatten();
+    let place = line.map(|line| format!("{}:{line}: ", &SCRIPT[1..]));
+    Error::external(place.unwrap_or_default() + problem)
+}
+
+fn too_deep(lua: &Lua) -> Error {
+    note_missing(lua, "tables that are nested more than 100 deep");
+    raise(lua, "this simulated server nests tables at most 100 deep")
+}
+
+/// The error that a function written in Rust has returned.
+fn cause(error: &Value) -> Option<&Error> {
     let mut cause = error.as_error();
     while let Some(Error::CallbackError { cause: inner, .. }) = cause {
         cause = Some(inner);
     }
-    match cause {
+    cause
+}
+
+/// What `pcall` returns for an error.
+fn caught_error(lua: &Lua, error: Value) -> Result<Value> {
+    let text = match cause(&error) {
+        Some(Error::ExternalError(raised)) => Some(raised.to_string().into_bytes()),
+        Some(_) | None => error_text(&error),
+    };
+    text.map_or(Ok(error), |text| lua.create_string(text).map(Value::String))
+}
+
+/// The text of an error of a command or of a function in `redis`. Scripts can also raise others.
+fn error_text(error: &Value) -> Option<Vec<u8>> {
+    match cause(error) {
         Some(Error::RuntimeError(text)) => Some(text.clone().into_bytes()),
         Some(other) => Some(format!("ERR {other}").into_bytes()),
         None => {
@@ -285,6 +363,14 @@ fn redis_table(lua: &Lua) -> Result<Table> {
         redis.raw_set(name, level)?;
     }
     redis.raw_set("log", lua.create_function(log)?)?;
+    let set_protocol = |lua: &Lua, protocol: f64| {
+        if protocol == 2.0 {
+            return Ok(());
+        }
+        note_missing(lua, "redis.setresp");
+        Err(Error::runtime("ERR this simulated server gives scripts only the types of RESP2"))
+    };
+    redis.raw_set("setresp", lua.create_function(set_protocol)?)?;
     // Scripts for old versions call it before they write something random.
     redis.raw_set("replicate_commands", lua.create_function(|_, ()| Ok(true))?)?;
     Ok(redis)
