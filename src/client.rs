@@ -90,7 +90,7 @@ impl Shared {
         let (handle, snapshot) = Publisher::new();
         #[cfg(feature = "testing")]
         let observed =
-            self.observer.as_ref().map(|it| it.requested(key, config.settings().ttl, &handle));
+            self.observer.as_ref().and_then(|it| it.requested(key, config.settings().ttl, &handle));
         let lease = Lease::new(request, key.clone(), Arc::clone(self), snapshot);
         // Created before the request is sent: if this future is dropped, the guard cancels it.
         let mut guard = Guard::new(lease);

@@ -88,6 +88,8 @@ impl Guard {
     /// [`ReleaseError::Lost`] if the lease had already ended, [`ReleaseError::Closed`] if the
     /// client or its runtime has ended.
     pub async fn release(mut self) -> Result<Released, ReleaseError> {
+        #[cfg(feature = "testing")]
+        self.lease.snapshot.note_release(crate::testing::Release::Called);
         self.stop();
         let lease = &mut self.lease;
         // If the client shuts down, it releases the lock too, and publishes the result later.

@@ -300,9 +300,11 @@ impl Lock {
         let output = lease.run_while_held(work, grace).await;
         let held = lease.is_held();
         #[cfg(feature = "testing")]
-        if let Some(observer) = lease.shared.observer.as_ref().filter(|_| held && output.is_none())
-        {
+        if output.is_some() {
+            lease.snapshot.note_release(crate::testing::Release::WorkEnded);
+        } else if held && let Some(observer) = &lease.shared.observer {
             observer.dropped_work(&self.key);
+            lease.snapshot.note_release(crate::testing::Release::WorkDropped);
         }
         // If the lease is still held, the work was stopped because it was about to expire.
         let loss = if held { Loss::Expired } else { lease.loss() };

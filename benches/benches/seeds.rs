@@ -1,4 +1,5 @@
-//! Measures what a request for data costs under `testing::simulate`, against a request for the lock:
+//! Measures what a request for data costs under `testing::simulate`, against a request for the lock, and what
+//! one through the URL costs, against one through `Process::redis`:
 //!
 //! ```text
 //! cargo bench -p leasehold-benches --bench seeds
@@ -21,6 +22,7 @@ use leasehold_benches::measure::cpu_s;
 use leasehold_benches::report;
 use leasehold_benches::table::{Row, Target, header, median};
 use redis::AsyncCommands;
+use redis::aio::MultiplexedConnection;
 
 const RUNS: usize = 5;
 
@@ -28,7 +30,15 @@ const RUNS: usize = 5;
 const REQUESTS: u64 = 5_000;
 
 async fn ask_for_data(process: Process) -> TestResult {
-    let mut data = process.redis().await;
+    count(process.redis().await, &process).await
+}
+
+async fn ask_through_url(process: Process) -> TestResult {
+    let client = redis::Client::open(process.redis_url())?;
+    count(client.get_multiplexed_async_connection().await?, &process).await
+}
+
+async fn count(mut data: MultiplexedConnection, process: &Process) -> TestResult {
     // A test must acquire a lock.
     let _guard = process.client().acquire("lock").await;
     for _ in 0..REQUESTS {
@@ -61,18 +71,30 @@ where
     (cpu_s() - before) * 1e6 / (runs.load(Ordering::Relaxed) * REQUESTS) as f64
 }
 
+/// The cost of a request of `measured`, as a multiple of one of `base`.
+fn compare(name: &str, measured: impl Fn() -> f64, base: impl Fn() -> f64, most: f64) -> Row {
+    let (first, second): (Vec<f64>, Vec<f64>) = (0..RUNS).map(|_| (measured(), base())).unzip();
+    Row {
+        name: format!("CPU, {name}"),
+        first: format!("{:.2} us", median(&first)),
+        second: format!("{:.2} us", median(&second)),
+        ratios: first.iter().zip(&second).map(|(first, second)| first / second).collect(),
+        target: Target::AtMost(most),
+    }
+}
+
 fn main() -> ExitCode {
-    let rows = [(1, "1 node"), (3, "3 nodes")].map(|(nodes, name)| {
-        let pair = |_| (cost_us(nodes, ask_for_data), cost_us(nodes, ask_for_lock));
-        let (data, lock): (Vec<f64>, Vec<f64>) = (0..RUNS).map(pair).unzip();
-        Row {
-            name: format!("CPU, data / lock on {name}"),
-            first: format!("{:.2} us", median(&data)),
-            second: format!("{:.2} us", median(&lock)),
-            ratios: data.iter().zip(&lock).map(|(data, lock)| data / lock).collect(),
-            target: Target::AtMost(2.0),
-        }
-    });
+    let data = |nodes| move || cost_us(nodes, ask_for_data);
+    let rows = [
+        compare("data / lock on 1 node", data(1), || cost_us(1, ask_for_lock), 2.0),
+        compare("data / lock on 3 nodes", data(3), || cost_us(3, ask_for_lock), 2.0),
+        compare(
+            "data through the URL / through a connection",
+            || cost_us(3, ask_through_url),
+            data(3),
+            3.0,
+        ),
+    ];
     println!("{}", header());
     rows.iter().for_each(|row| println!("{row}"));
     report::finish("seeds", &rows)

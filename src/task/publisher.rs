@@ -104,6 +104,12 @@ impl Drop for Publisher {
 }
 
 impl Subscriber {
+    /// Tells a seeded test why the lock is about to be released.
+    #[cfg(feature = "testing")]
+    pub(crate) fn note_release(&self, why: crate::testing::Release) {
+        self.0.watcher.get().inspect(|watcher| watcher.note_release(why));
+    }
+
     pub(crate) fn read<T>(&self, read: impl FnOnce(&Snapshot) -> T) -> T {
         read(&self.0.lock().snapshot)
     }

@@ -60,7 +60,7 @@ use std::io;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::task::ready;
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use redis::ConnectionAddr;
@@ -78,8 +78,8 @@ pub(crate) use network::SimulatedStream;
 pub use network::Write;
 pub use network::{Direction, Message};
 use network::{Network, Reach};
-pub use seeds::{Coverage, Process, Seeds, Sim, TestResult, simulate};
-pub(crate) use seeds::{Observer, Watcher};
+pub use seeds::{Coverage, FaultKind, Process, Seeds, Sim, TestResult, simulate};
+pub(crate) use seeds::{Observer, Release, Watcher};
 use server::{Options, Server, SlotTable, State, slot_of};
 
 /// Simulated Redis nodes and the network to them. See the [module](self) for an example.
@@ -116,7 +116,10 @@ impl Nodes {
     /// # Panics
     /// If it is not called in a tokio runtime.
     pub fn with_options(options: impl IntoIterator<Item = Options>) -> Nodes {
-        let servers: Vec<Server> = options.into_iter().map(Server::new).collect();
+        Nodes::with_servers(options.into_iter().map(Server::new).collect())
+    }
+
+    fn with_servers(servers: Vec<Server>) -> Nodes {
         let count = servers.len();
         Nodes { network: Network::start(servers), count, next_seed: Arc::default() }
     }
@@ -490,10 +493,15 @@ impl Host {
     pub async fn run<F: Future>(&self, future: F) -> F::Output {
         let mut future = pin!(future);
         poll_fn(|cx| {
-            ready!(self.nodes.network.with(|state, _| state.poll_running(self.seed, cx)));
+            ready!(self.poll_running(cx));
             future.as_mut().poll(cx)
         })
         .await
+    }
+
+    /// Pending while the process is paused.
+    fn poll_running(&self, cx: &Context<'_>) -> Poll<()> {
+        self.nodes.network.with(|state, _| state.poll_running(self.seed, cx))
     }
 
     /// Ends the client as if its process had been killed: requests that are under way arrive, and

@@ -58,8 +58,20 @@ pub struct Write {
 /// Returns how long a message takes.
 pub(super) type Delay = Box<dyn FnMut(Message) -> Duration + Send>;
 
-/// Is told the requests of a host when they reach their server, and how long they took.
-pub(super) type Tap = Box<dyn FnMut(HostId, &[u8], Duration) + Send>;
+/// Is told what happens on each connection of a host.
+pub(super) type Tap = Box<dyn FnMut(HostId, LinkId, Traffic<'_>) + Send>;
+
+/// What happens on a connection. Requests that are sent later have greater numbers.
+pub(super) enum Traffic<'a> {
+    /// The client sends a request.
+    Sent { number: u64, bytes: &'a [u8] },
+    /// A request reaches the server.
+    Arrived { number: u64 },
+    /// The server lacks something that a request needs, and that real Redis has.
+    Unsupported(String),
+    /// The client reads what the server has written `after` the request with this number.
+    Read { after: u64, bytes: Vec<u8> },
+}
 
 /// Whether clients can talk to a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -112,6 +124,8 @@ pub(super) struct Node {
     reach: Reach,
     /// How long writes take to reach it while it is a replica.
     pub(super) lag: Duration,
+    /// The latest timeout of a blocking pop for which an event was scheduled.
+    pop_timeout: Option<Duration>,
     /// Messages to and from an isolated or frozen node, with the numbers of their events.
     held: VecDeque<(u64, Event)>,
 }
@@ -129,6 +143,8 @@ struct Link {
     connection: ConnectionId,
     /// What the client has not read yet.
     inbox: VecDeque<u8>,
+    /// The same for the tap, if there is one, with the numbers of the requests.
+    untapped: Vec<(u64, Vec<u8>)>,
     reader: Option<Waker>,
     /// Whether the client sees the end of the stream.
     is_closed: bool,
@@ -152,7 +168,6 @@ enum Event {
     },
     Request {
         link: LinkId,
-        sent: Duration,
         bytes: Vec<u8>,
     },
     /// The client has closed the connection.
@@ -161,6 +176,8 @@ enum Event {
     },
     Reply {
         link: LinkId,
+        /// The number of the last request that the server had run on this connection.
+        after: u64,
         bytes: Vec<u8>,
     },
     /// The server has closed the connection.
@@ -184,8 +201,13 @@ impl Event {
 impl Network {
     /// Must be called in a tokio runtime.
     pub(super) fn start(servers: Vec<Server>) -> Arc<Network> {
-        let node =
-            |server| Node { server, reach: Reach::Up, lag: Duration::ZERO, held: VecDeque::new() };
+        let node = |server| Node {
+            server,
+            reach: Reach::Up,
+            lag: Duration::ZERO,
+            pop_timeout: None,
+            held: VecDeque::new(),
+        };
         let state = State {
             started: now(),
             nodes: (0..servers.len()).map(node).collect(),
@@ -251,6 +273,13 @@ impl Network {
             Ok(None) => std::future::pending().await,
             Err(error) => Err(error),
         }
+    }
+
+    /// Connects a client at once, whatever faults there are. Its messages meet them.
+    #[cfg(all(unix, feature = "testing-data"))]
+    pub(super) fn attach(self: &Arc<Network>, host: HostId, node: usize) -> SimulatedStream {
+        let link = self.with(|state, now| state.add_link(host, node, now));
+        SimulatedStream { network: Arc::clone(self), link }
     }
 }
 
@@ -319,15 +348,18 @@ impl State {
 
     /// `None` if nobody answers.
     fn open(&mut self, host: HostId, node: usize, now: Duration) -> io::Result<Option<LinkId>> {
-        let Node { server, reach, .. } = self.nodes[node];
-        match reach {
+        match self.nodes[node].reach {
             _ if self.crashed.contains(&host) || self.partitions.contains(&(host, node)) => {
-                return Ok(None);
+                Ok(None)
             }
-            Reach::Up | Reach::Frozen => {}
-            Reach::Isolated => return Ok(None),
-            Reach::Stopped => return Err(io::ErrorKind::ConnectionRefused.into()),
+            Reach::Up | Reach::Frozen => Ok(Some(self.add_link(host, node, now))),
+            Reach::Isolated => Ok(None),
+            Reach::Stopped => Err(io::ErrorKind::ConnectionRefused.into()),
         }
+    }
+
+    fn add_link(&mut self, host: HostId, node: usize, now: Duration) -> LinkId {
+        let server = self.nodes[node].server;
         let connection = self.servers[server].connect();
         self.last_link += 1;
         let link = Link {
@@ -336,6 +368,7 @@ impl State {
             server,
             connection,
             inbox: VecDeque::new(),
+            untapped: Vec::new(),
             reader: None,
             is_closed: false,
             drops_requests: false,
@@ -347,7 +380,7 @@ impl State {
         };
         self.links.insert(self.last_link, link);
         self.by_connection.insert((server, connection), self.last_link);
-        Ok(Some(self.last_link))
+        self.last_link
     }
 
     fn send_request(&mut self, id: LinkId, now: Duration, request: Option<&[u8]>) -> bool {
@@ -360,7 +393,9 @@ impl State {
             Some(_) if link.is_closed => return false,
             Some(_) if link.drops_requests => {}
             Some(bytes) => {
-                self.schedule(at, Event::Request { link: id, sent: now, bytes: bytes.to_vec() })
+                self.schedule(at, Event::Request { link: id, bytes: bytes.to_vec() });
+                let number = self.last_event;
+                self.tap.iter_mut().for_each(|tap| tap(host, id, Traffic::Sent { number, bytes }));
             }
             None => self.schedule(at, Event::Hangup { link: id }),
         }
@@ -408,10 +443,10 @@ impl State {
             return;
         }
         match event {
-            Event::Request { bytes, sent, .. } => {
+            Event::Request { bytes, .. } => {
                 self.digest = hash(self.digest ^ at.as_nanos() as u64, &bytes);
                 link.last_delivered = number;
-                self.tap.iter_mut().for_each(|tap| tap(link.host, &bytes, at.saturating_sub(sent)));
+                self.tap.iter_mut().for_each(|tap| tap(link.host, id, Traffic::Arrived { number }));
                 self.run_requests(id, &bytes, at);
             }
             Event::Replication { .. } => {}
@@ -420,8 +455,11 @@ impl State {
                 self.by_connection.remove(&(server, connection));
                 self.links.remove(&link);
             }
-            Event::Reply { bytes, .. } => {
-                link.inbox.extend(bytes);
+            Event::Reply { bytes, after, .. } => {
+                link.inbox.extend(&bytes);
+                if self.tap.is_some() {
+                    link.untapped.push((after, bytes));
+                }
                 link.wake();
             }
             Event::Close { .. } => {
@@ -450,7 +488,18 @@ impl State {
             let event = ReplicationEvent::WaitTimeout;
             self.schedule(deadline.max(at), Event::Replication { node, event });
         }
+        if let Some(timeout) = self.servers[server].next_timeout()
+            && self.nodes[node].pop_timeout.replace(timeout) != Some(timeout)
+        {
+            let event = ReplicationEvent::PopTimeout;
+            self.schedule(timeout.max(at), Event::Replication { node, event });
+        }
         self.send_replies(server, at);
+        if let Some(tap) = &mut self.tap
+            && let Some(missing) = self.servers[server].take_unsupported()
+        {
+            tap(host, link, Traffic::Unsupported(missing));
+        }
         self.replicate(at);
     }
 
@@ -473,9 +522,9 @@ impl State {
                 continue;
             };
             link.last_reply = link.last_reply.max(now + delay);
-            let at = link.last_reply;
+            let (at, after) = (link.last_reply, link.last_delivered);
             if !bytes.is_empty() {
-                self.schedule(at, Event::Reply { link: id, bytes });
+                self.schedule(at, Event::Reply { link: id, after, bytes });
             }
             if !is_open {
                 self.schedule(at, Event::Close { link: id });
@@ -673,8 +722,13 @@ impl SimulatedStream {
         cx: &mut Context<'_>,
         chunk: &mut [u8],
     ) -> Poll<io::Result<usize>> {
-        let mut state = self.network.lock();
+        let state = &mut *self.network.lock();
         let Some(link) = state.links.get_mut(&self.link) else { return Poll::Ready(Ok(0)) };
+        if let Some(tap) = &mut state.tap {
+            for (after, bytes) in link.untapped.drain(..) {
+                tap(link.host, self.link, Traffic::Read { after, bytes });
+            }
+        }
         if !link.inbox.is_empty() {
             return Poll::Ready(io::Read::read(&mut link.inbox, chunk));
         }

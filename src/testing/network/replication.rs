@@ -21,6 +21,7 @@ pub(super) enum ReplicationEvent {
     Keys { connection: u64, snapshot: Snapshot },
     Acknowledgement { connection: u64, replica: usize, offset: u64 },
     WaitTimeout,
+    PopTimeout,
 }
 
 impl State {
@@ -126,6 +127,16 @@ impl State {
                 }
             }
             ReplicationEvent::WaitTimeout => self.finish_waits(node, at),
+            ReplicationEvent::PopTimeout => self.finish_pops(node, at),
+        }
+    }
+
+    /// Before a server runs anything, it answers the blocking pops whose timeout is over.
+    fn finish_pops(&mut self, node: usize, at: Duration) {
+        self.nodes[node].pop_timeout = None;
+        let server = self.nodes[node].server;
+        if let Some((_, &link)) = self.by_connection.iter().find(|((own, _), _)| *own == server) {
+            self.run_requests(link, &[], at);
         }
     }
 

@@ -12,25 +12,19 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::timeout;
 
 use super::data::HOST_OF_TEST;
-use super::fault::Trigger;
-use super::history::{Event, shown};
+use super::processes::Instance;
 use super::run::Run;
-use crate::testing::network::HostId;
-use crate::testing::{Host, SimulatedStream};
-
-/// How the errors begin that a real server would not give.
-const UNSUPPORTED: [&[u8]; 3] =
-    [b"-ERR unknown command ", b"-ERR unknown subcommand ", b"-ERR this simulated server "];
+use crate::testing::SimulatedStream;
 
 impl Run {
-    /// A new connection of the process with this number and machine, or else of the test.
+    /// A new connection of this instance of a process, or else of the test.
     pub(super) async fn connect_to_data(
         self: &Arc<Run>,
-        process: Option<(usize, Host)>,
+        instance: Option<&Instance>,
     ) -> MultiplexedConnection {
-        let (number, host) = process.unzip();
+        let (number, host) = instance.map(|it| (it.process, it.host.clone())).unzip();
         let network = &self.data_server().nodes.network;
-        let host_id = number.map_or(HOST_OF_TEST, |number| number as HostId);
+        let host_id = instance.map_or(HOST_OF_TEST, Instance::data_host);
         let stream = loop {
             // A process may start during a partition, which is no failure of the test.
             let attempt = timeout(Duration::from_secs(1), network.connect(host_id, 0));
@@ -71,14 +65,6 @@ impl AsyncRead for DataStream {
         let room = buffer.remaining().min(chunk.len());
         let length = ready!(self.stream.poll_read(cx, &mut chunk[..room]))?;
         buffer.put_slice(&chunk[..length]);
-        // A service may turn such an error into a status code, and its test would pass for no reason.
-        if let Some(process) = self.process {
-            let lines = chunk[..length].split(|byte| b"\r\n,;".contains(byte));
-            for line in lines.filter(|line| UNSUPPORTED.iter().any(|it| line.starts_with(it))) {
-                let error = shown(&String::from_utf8_lossy(&line[1..]));
-                self.run.recorder.record(process, Event::Unsupported(error));
-            }
-        }
         Poll::Ready(Ok(()))
     }
 }
@@ -90,11 +76,7 @@ impl AsyncWrite for DataStream {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         if let Some(process) = self.process {
-            let mut state = self.run.state();
-            let trigger = Trigger::Data(state.data_requests);
-            state.data_requests += 1;
-            drop(state);
-            self.run.trigger(trigger, process);
+            self.run.note_request_for_data(process);
         }
         self.stream.poll_write(bytes)
     }

@@ -1,10 +1,10 @@
 //! What a test that passes has covered, and what it has assumed.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use super::Seeds;
-use super::fault::{Kind, Seconds};
+use super::fault::{FaultKind, Seconds};
 use super::run::Outcome;
 use crate::protocol::Config;
 
@@ -19,27 +19,29 @@ pub struct Coverage {
     requests: u64,
     leases: u64,
     lost_leases: u64,
-    delays: u64,
-    partitions: u64,
-    pauses: u64,
-    restarts: u64,
-    drifts: u64,
+    faults: BTreeMap<FaultKind, u64>,
+    left_out: BTreeSet<FaultKind>,
     drift_ppm: i32,
     has_long_pauses: bool,
     may_lose_data: bool,
     data_requests: u64,
     has_data_server: bool,
+    has_url: bool,
     has_plain_tasks: bool,
+    restartable: BTreeSet<usize>,
     never_paused: BTreeSet<usize>,
-    /// The errors of the data server that a real one would not give.
-    unsupported: BTreeSet<String>,
 }
 
 impl Coverage {
     pub(super) fn new(seeds: &Seeds, config: &Config) -> Coverage {
         Coverage {
             nodes: seeds.nodes,
-            drift_ppm: seeds.drift_ppm(),
+            left_out: seeds.left_out.clone(),
+            drift_ppm: if seeds.left_out.contains(&FaultKind::Drift) {
+                0
+            } else {
+                seeds.drift_ppm()
+            },
             has_long_pauses: seeds.long_pauses,
             may_lose_data: seeds.may_lose_data(config),
             ..Coverage::default()
@@ -58,15 +60,10 @@ impl Coverage {
         self.has_data_server |= run.has_data_server;
         self.has_plain_tasks |= run.has_plain_tasks;
         self.never_paused.extend(&run.never_paused);
-        self.unsupported.extend(run.history.unsupported.iter().cloned());
+        self.has_url |= run.has_url;
+        self.restartable.extend(&run.restartable);
         for fault in &run.injected {
-            match fault.kind {
-                Kind::Delay { .. } | Kind::SlowData(_) => self.delays += 1,
-                Kind::Partition | Kind::Isolation => self.partitions += 1,
-                Kind::Pause => self.pauses += 1,
-                Kind::Restart { .. } => self.restarts += 1,
-                Kind::NodeDrift { .. } | Kind::ClientDrift { .. } => self.drifts += 1,
-            }
+            *self.faults.entry(fault.kind.class()).or_default() += 1;
         }
     }
 
@@ -74,7 +71,8 @@ impl Coverage {
     pub(super) fn gaps(&self) -> Vec<String> {
         let mut gaps = Vec::new();
         if self.lost_leases == 0 {
-            let can_be_paused = self.never_paused.len() < self.most_processes;
+            let can_be_paused = self.never_paused.len() < self.most_processes
+                && !self.left_out.contains(&FaultKind::Pause);
             let setting = if !self.has_long_pauses && can_be_paused {
                 "`Seeds::long_pauses(true)` tests it"
             } else {
@@ -85,21 +83,23 @@ impl Coverage {
             ));
         }
         if !self.never_paused.is_empty() {
-            let numbers = Vec::from_iter(self.never_paused.iter().map(usize::to_string));
-            let plural = if numbers.len() == 1 { "" } else { "es" };
             gaps.push(format!(
-                "pauses of process{plural} {}, because a lock was asked for in a task that cannot be \
+                "pauses of {}, because a lock was asked for in a task that cannot be \
                  paused with its client; to test them, ask for it in the process itself",
-                numbers.join(", ")
+                processes(self.never_paused.iter().copied())
             ));
         }
         if self.has_data_server && self.data_requests == 0 {
-            let text = "faults of the data server, because no process used it; `Process::redis` connects one";
+            let text = "faults of the data server, because no process used it; give your code `Process::redis_url` or `Process::redis`";
             gaps.push(text.to_owned());
         }
-        gaps.extend(self.unsupported.iter().map(|error| {
-            format!("a request that the simulated server lacks, and has answered with: {error}")
-        }));
+        let wants_kills = !self.restartable.is_empty() && !self.left_out.contains(&FaultKind::Kill);
+        if wants_kills && self.count(FaultKind::Kill) == 0 {
+            gaps.push(
+                "a killed process, because no kill hit one that was running; run more seeds"
+                    .to_owned(),
+            );
+        }
         gaps
     }
 
@@ -120,14 +120,71 @@ impl Coverage {
 
     /// Returns how many faults began while the test was running.
     pub fn faults(&self) -> u64 {
-        self.delays + self.partitions + self.pauses + self.restarts + self.drifts
+        self.faults.values().sum()
     }
+
+    fn count(&self, kind: FaultKind) -> u64 {
+        self.faults.get(&kind).copied().unwrap_or(0)
+    }
+
+    fn write_faults(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        use FaultKind::{Delay, Drift, Kill, Partition, Pause, Restart};
+        let kills = (!self.restartable.is_empty()).then_some(Kill);
+        let kinds = [Delay, Partition, Pause, Restart, Drift].into_iter().chain(kills);
+        let counts = kinds
+            .filter(|kind| !self.left_out.contains(kind))
+            .map(|kind| format!("{} {}", kind.plural(), self.count(kind)));
+        writeln!(f, "Faults:  {}", Vec::from_iter(counts).join(", "))?;
+        if !self.left_out.is_empty() {
+            let names = Vec::from_iter(self.left_out.iter().map(|kind| kind.plural()));
+            writeln!(f, "         left out: {}", names.join(", "))?;
+        }
+        Ok(())
+    }
+
+    fn assumptions(&self) -> Vec<String> {
+        let drift_ppm = self.drift_ppm;
+        let mut lines = vec![
+            format!("no failover, no clock jump, and a drift of at most {drift_ppm} ppm"),
+            "a process is paused only where it waits".to_owned(),
+        ];
+        let mut add = |applies: bool, line: &str| lines.extend(applies.then(|| line.to_owned()));
+        let ordinary = (0..self.most_processes).filter(|it| !self.restartable.contains(it));
+        if self.restartable.is_empty() {
+            add(self.has_plain_tasks, "tasks from `tokio::spawn` are not paused");
+            add(true, "no process is killed (see `Sim::restartable_process`)");
+        } else {
+            add(
+                self.has_plain_tasks,
+                "tasks from `tokio::spawn` are not paused, and a kill only cuts them off",
+            );
+            let has_ordinary = ordinary.clone().next().is_some();
+            add(
+                has_ordinary,
+                &format!("no kill of {} (see `Sim::restartable_process`)", processes(ordinary)),
+            );
+        }
+        add(!self.has_long_pauses, "no pause outlasts a lease (see `Seeds::long_pauses`)");
+        add(!self.may_lose_data, "no restart loses data (see `Seeds::unguarded_data_loss`)");
+        add(
+            self.has_data_server,
+            "the data server never restarts, and its connections never break",
+        );
+        add(self.has_url, "the code opens no other socket than that of `Process::redis_url`");
+        lines
+    }
+}
+
+/// For example, "processes 0, 2".
+fn processes(numbers: impl Iterator<Item = usize>) -> String {
+    let numbers = Vec::from_iter(numbers.map(|number| number.to_string()));
+    let plural = if numbers.len() == 1 { "" } else { "es" };
+    format!("process{plural} {}", numbers.join(", "))
 }
 
 impl fmt::Display for Coverage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Coverage { seeds, nodes, most_processes, requests, leases, lost_leases, .. } = self;
-        let Coverage { delays, partitions, pauses, restarts, drifts, .. } = self;
         let time = Seconds(self.virtual_ms);
         writeln!(
             f,
@@ -137,26 +194,8 @@ impl fmt::Display for Coverage {
         if self.has_data_server {
             writeln!(f, "Data:    requests {}", self.data_requests)?;
         }
-        writeln!(
-            f,
-            "Faults:  delays {delays}, partitions {partitions}, pauses {pauses}, restarts {restarts}, \
-             drifts {drifts}"
-        )?;
-        write!(
-            f,
-            "Assumed: no failover, no clock jump, and a drift of at most {} ppm",
-            self.drift_ppm
-        )?;
-        f.write_str("\n         a process is paused only where it waits")?;
-        if self.has_plain_tasks {
-            f.write_str("\n         tasks from `tokio::spawn` are not paused")?;
-        }
-        if !self.has_long_pauses {
-            f.write_str("\n         no pause outlasts a lease (see `Seeds::long_pauses`)")?;
-        }
-        if !self.may_lose_data {
-            f.write_str("\n         no restart loses data (see `Seeds::unguarded_data_loss`)")?;
-        }
+        self.write_faults(f)?;
+        write!(f, "Assumed: {}", self.assumptions().join("\n         "))?;
         if self.seeds_without_lease > 0 {
             write!(f, "\nNote:    {} of the seeds acquired no lock", self.seeds_without_lease)?;
         }

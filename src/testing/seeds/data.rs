@@ -4,24 +4,28 @@
 //! a test without data do not depend on it.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use tokio::time::sleep;
 
 use super::draw::Stream;
-use super::history::Event;
+use super::processes::Instance;
 use super::run::Run;
+use super::texts::shown;
 use crate::testing::injector::NodeFault;
-use crate::testing::network::HostId;
+use crate::testing::network::{HostId, Traffic};
+use crate::testing::server::Server;
 use crate::testing::{Direction, Message, Nodes};
 
-/// Each process is the host with its number. The messages of this one take no time.
+/// The messages of this host take no time.
 pub(super) const HOST_OF_TEST: HostId = HostId::MAX;
 
 pub(super) struct DataServer {
     pub(super) nodes: Nodes,
     delays: Arc<Mutex<Delays>>,
+    /// The first thing that the server has refused although real Redis has it.
+    unsupported: Arc<OnceLock<String>>,
 }
 
 #[derive(Default)]
@@ -38,7 +42,8 @@ fn lock(delays: &Mutex<Delays>) -> MutexGuard<'_, Delays> {
 
 impl DataServer {
     fn start(run: &Run) -> DataServer {
-        let nodes = run.spawning(|| Nodes::start(1));
+        let server = Server::for_data(run.seed);
+        let nodes = run.spawning(|| Nodes::with_servers(vec![server]));
         let delays = Arc::<Mutex<Delays>>::default();
         let (shared, calm_us) = (Arc::clone(&delays), run.calm_us);
         let mut rng = Stream::DataDelays.of(run.seed);
@@ -55,20 +60,25 @@ impl DataServer {
                 }
             }
         });
-        let recorder = Arc::clone(&run.recorder);
-        let tap = move |host: HostId, bytes: &[u8], took: Duration| {
-            if host != HOST_OF_TEST {
-                let took_ms = took.as_millis() as u64;
-                recorder.record(host as usize, Event::Data { bytes: bytes.to_vec(), took_ms });
+        let unsupported = Arc::<OnceLock<String>>::default();
+        let refused = Arc::clone(&unsupported);
+        let (recorder, failed) = (Arc::clone(&run.recorder), Arc::clone(&run.failed));
+        let tap = move |host: HostId, connection, traffic: Traffic<'_>| {
+            if let Traffic::Unsupported(missing) = &traffic {
+                // A service may turn the error into a status code, and its test would pass for no reason.
+                refused.get_or_init(|| shown(missing));
+                failed.notify_one();
+            } else if host != HOST_OF_TEST {
+                recorder.record_traffic(Instance::process_of(host), connection, traffic);
             }
         };
         nodes.network.with(|state, _| state.tap = Some(Box::new(tap)));
-        DataServer { nodes, delays }
+        DataServer { nodes, delays, unsupported }
     }
 
-    /// Begins or ends a delay, or a partition of `process`. Other faults could lose data.
-    pub(super) fn set_fault(&self, fault: NodeFault<'_>, process: usize, is_on: bool) {
-        let host = self.nodes.host(process as HostId, 0);
+    /// Begins or ends a delay, or a partition of `instance`. Other faults could lose data.
+    pub(super) fn set_fault(&self, fault: NodeFault<'_>, instance: &Instance, is_on: bool) {
+        let host = self.nodes.host(instance.data_host(), 0);
         match fault {
             NodeFault::Delay { longest_ms } => {
                 lock(&self.delays).longest_us = is_on.then_some(longest_ms.max(1) * 1_000);
@@ -81,9 +91,9 @@ impl DataServer {
         }
     }
 
-    /// Lets the next message of `process` in this direction take `delay`.
-    pub(super) fn delay_next(&self, process: usize, direction: Direction, delay: Duration) {
-        lock(&self.delays).aimed.insert(process as HostId, (direction, delay));
+    /// Lets the next message of `instance` in this direction take `delay`.
+    pub(super) fn delay_next(&self, instance: &Instance, direction: Direction, delay: Duration) {
+        lock(&self.delays).aimed.insert(instance.data_host(), (direction, delay));
     }
 
     /// Waits until the requests that are now under way have run.
@@ -95,6 +105,10 @@ impl DataServer {
         }
     }
 
+    pub(super) fn unsupported(&self) -> Option<String> {
+        self.unsupported.get().cloned()
+    }
+
     pub(super) fn digest(&self) -> u64 {
         self.nodes.digest()
     }
@@ -103,5 +117,15 @@ impl DataServer {
 impl Run {
     pub(super) fn data_server(&self) -> &DataServer {
         self.data.get_or_init(|| DataServer::start(self))
+    }
+
+    /// A process is about to send a request, at which a fault may be aimed.
+    #[cfg(feature = "testing-data")]
+    pub(super) fn note_request_for_data(self: &Arc<Run>, process: usize) {
+        let mut state = self.state();
+        let trigger = super::fault::Trigger::Data(state.data_requests);
+        state.data_requests += 1;
+        drop(state);
+        self.trigger(trigger, process);
     }
 }

@@ -1,7 +1,7 @@
 //! Draws the faults of a seed, to fit its run without faults.
 
 use super::Seeds;
-use super::fault::{DATA_SERVER, Fault, Kind, Trigger};
+use super::fault::{DATA_SERVER, Fault, FaultKind, Kind, Trigger};
 use super::observer::Moment;
 use super::run::Outcome;
 use crate::protocol::Config;
@@ -13,6 +13,8 @@ const MAX_FAULTS: u64 = 6;
 /// At most so many requests for data get faults of their own.
 const MAX_FAULTS_AT_DATA: u64 = 2;
 
+const MAX_KILLS: u64 = 2;
+
 /// More than a client needs to connect again.
 const RECONNECT_MS: u64 = 5_000;
 
@@ -22,6 +24,8 @@ pub(super) enum Stream {
     Delays,
     Test,
     DataDelays,
+    #[cfg(all(unix, feature = "testing-data"))]
+    Clients,
 }
 
 impl Stream {
@@ -50,6 +54,17 @@ pub(super) fn faults(seed: u64, seeds: &Seeds, config: &Config, calm: &Outcome) 
         for _ in 0..draw.rng.between(0, MAX_FAULTS_AT_DATA) {
             faults.extend(draw.faults_at_data());
         }
+    }
+    if !calm.restartable.is_empty() {
+        for _ in 0..draw.rng.between(0, MAX_KILLS) {
+            faults.push(draw.kill());
+        }
+    }
+    // After the draw, so that a seed keeps its other faults when one kind is switched off.
+    faults.retain(|fault| !seeds.left_out.contains(&fault.kind.class()));
+    if seeds.left_out.contains(&FaultKind::SlowData) {
+        faults.retain(|fault| !matches!(fault.kind, Kind::SlowData(_)));
+        faults.iter_mut().for_each(|fault| fault.nodes.retain(|node| *node != DATA_SERVER));
     }
     faults
 }
@@ -97,6 +112,26 @@ impl Draw<'_> {
         }
         let nodes = (0..self.seeds.nodes).collect();
         vec![Fault { kind: Kind::Partition, nodes, ..fault.clone() }, fault]
+    }
+
+    /// Half of the kills follow a request for data at once, so that they hit the shortest work.
+    fn kill(&mut self) -> Fault {
+        let (trigger, Moment { at_ms, ttl_ms }) = self.trigger();
+        let lasts_ms = self.length_ms(ttl_ms);
+        let fault = Fault {
+            kind: Kind::Kill,
+            trigger,
+            after_ms: self.countdown_ms(at_ms),
+            lasts_ms,
+            process: self.rng.percent(25).then(|| self.rng.pick(&self.calm.restartable)),
+            nodes: Vec::new(),
+            may_cost_ms: self.cost_ms(lasts_ms, ttl_ms),
+        };
+        if self.calm.data_requests == 0 || self.rng.percent(50) {
+            return fault;
+        }
+        let trigger = Trigger::Data(self.index(self.calm.data_requests));
+        Fault { trigger, after_ms: 0, process: None, ..fault }
     }
 
     fn length_ms(&mut self, ttl_ms: u64) -> u64 {

@@ -9,7 +9,9 @@ use super::history::History;
 use super::tasks::{MAX_POLLS_PER_INSTANT, Owner};
 use super::waits::Wait;
 
-const NO_SOCKETS: &str = "\nA seeded test has no sockets. For Redis, give your code a connection from `Process::redis`, with the feature `testing-data`.";
+const NO_SOCKETS: &str = "\nA seeded test has no sockets. For Redis, give your code the URL from `Process::redis_url` or a connection from `Process::redis`, with the feature `testing-data`.";
+
+const OUTLIVES_KILL: &str = "\nThe task that panicked is from `tokio::spawn`, so no kill ends it. If its process was killed, start it with `Process::spawn`.";
 
 /// What has ended a run.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -45,6 +47,19 @@ pub(super) enum Problem {
          Call that code directly, or replace it by a stand-in."
     )]
     Thread,
+    #[error(
+        "the simulated data server lacks {0}\n\
+         Your code would get an error that real Redis does not give, so what follows is not tested. \
+         Check the spelling, use another command, or leave this part out of the test."
+    )]
+    Unsupported(String),
+    #[error(
+        "the socket of `Process::redis_url` failed: {0}\n\
+         TMPDIR must be a writable directory with a short path, and `ulimit -n` must allow two files \
+         for each connection."
+    )]
+    #[cfg_attr(not(all(unix, feature = "testing-data")), expect(dead_code, reason = "no sockets"))]
+    Sockets(String),
 }
 
 /// The most requests that a report lists.
@@ -64,6 +79,11 @@ impl Problem {
         let hint = if message.contains("IO is disabled") { NO_SOCKETS } else { "" };
         // The same path on every platform.
         Problem::Panic { place: place.replace('\\', "/"), message: format!("{message}{hint}") }
+    }
+
+    /// The panic of a task from `tokio::spawn`, in a run in which a process was killed.
+    pub(super) fn from_panic_after_kill(text: &str) -> Problem {
+        Problem::from_panic(&format!("{text}{OUTLIVES_KILL}"))
     }
 
     pub(super) fn is_limit(&self) -> bool {
@@ -98,54 +118,61 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
 #[derive(Debug)]
 pub(super) enum Failure {
     NotTested(String),
-    Failed {
-        seed: u64,
-        problem: Problem,
-        at_ms: u64,
-        needed: Vec<Injected>,
-        injected: usize,
-        history: Box<History>,
-    },
-    NotDeterministic {
-        seed: u64,
-        problem: Problem,
-    },
-    Blocked {
-        seed: u64,
-        limit: Duration,
-    },
+    Failed(Box<FailedRun>),
+    Blocked { seed: u64, limit: Duration, history: History },
+}
+
+#[derive(Debug)]
+pub(super) struct FailedRun {
+    pub(super) seed: u64,
+    pub(super) problem: Problem,
+    pub(super) at_ms: u64,
+    pub(super) faults: Vec<Injected>,
+    /// How many faults the seed had before they were reduced.
+    pub(super) injected: usize,
+    pub(super) history: History,
+    pub(super) is_repeatable: bool,
 }
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let seed = match self {
-            Failure::NotTested(reason) => return write!(f, "Not tested: {reason}"),
-            Failure::NotDeterministic { seed, problem } => {
-                return write!(
-                    f,
-                    "The test is non-deterministic. Seed {seed} failed, but ran differently when it \
-                     was repeated: {problem}\n\n\
-                     Look for `select!` without `biased`, the order of a `HashMap`, the real clock, \
-                     other random numbers than `Sim::random`, and state that outlives a run."
-                );
-            }
-            Failure::Blocked { seed, limit } => {
+        match self {
+            Failure::NotTested(reason) => write!(f, "Not tested: {reason}"),
+            Failure::Failed(run) => write!(f, "{run}"),
+            Failure::Blocked { seed, limit, history } => {
                 writeln!(f, "Seed {seed} blocked its thread for {limit:?} of real time.")?;
                 writeln!(f, "Look for a blocking call, or a loop that never waits.")?;
-                seed
+                write!(f, "{history}\n{}", how_to_replay(*seed))
             }
-            Failure::Failed { seed, problem, at_ms, needed, injected, history } => {
-                writeln!(f, "Seed {seed} failed at {}: {problem}\n", Seconds(*at_ms))?;
-                if needed.is_empty() {
-                    writeln!(f, "It fails without any fault.")?;
-                } else {
-                    writeln!(f, "Faults that it needs ({} of {injected}):", needed.len())?;
-                }
-                needed.iter().try_for_each(|fault| writeln!(f, "  {fault}"))?;
-                write!(f, "{history}")?;
-                seed
-            }
-        };
-        write!(f, "\nTo replay it, run this test with {SEED_VARIABLE}={seed}")
+        }
     }
+}
+
+impl fmt::Display for FailedRun {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let FailedRun { seed, problem, at_ms, faults, injected, history, is_repeatable } = self;
+        writeln!(f, "Seed {seed} failed at {}: {problem}\n", Seconds(*at_ms))?;
+        if faults.is_empty() {
+            writeln!(f, "It fails without any fault.")?;
+        } else if *is_repeatable {
+            writeln!(f, "Faults that it needs ({} of {injected}):", faults.len())?;
+        } else {
+            writeln!(f, "Faults in this run:")?;
+        }
+        faults.iter().try_for_each(|fault| writeln!(f, "  {fault}"))?;
+        writeln!(f, "{history}")?;
+        if *is_repeatable {
+            return f.write_str(&how_to_replay(*seed));
+        }
+        f.write_str(
+            "Warning: the test is non-deterministic. This run did fail, but its seed ran differently \
+             when it was repeated.\n\
+             Look for `select!` without `biased`, the order of a `HashMap`, the real clock, other \
+             random numbers than `Sim::random`, and state that outlives a run.",
+        )
+    }
+}
+
+fn how_to_replay(seed: u64) -> String {
+    format!("To replay it, run this test with {SEED_VARIABLE}={seed}")
 }

@@ -7,6 +7,40 @@ use crate::testing::Direction;
 /// Stands for the data server among the nodes of a fault.
 pub(super) const DATA_SERVER: usize = usize::MAX;
 
+/// A kind of fault, which [`Seeds::without`](super::Seeds::without) can switch off.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[non_exhaustive]
+pub enum FaultKind {
+    /// Messages are slow.
+    Delay,
+    /// Processes are cut off from servers.
+    Partition,
+    /// The delays and partitions that hold up messages of the data server.
+    SlowData,
+    /// A process stands still.
+    Pause,
+    /// Nodes of the lock restart.
+    Restart,
+    /// A clock runs fast or slow.
+    Drift,
+    /// A [restartable process](super::Sim::restartable_process) is killed and started again.
+    Kill,
+}
+
+impl FaultKind {
+    pub(super) fn plural(self) -> &'static str {
+        match self {
+            FaultKind::Delay => "delays",
+            FaultKind::Partition => "partitions",
+            FaultKind::SlowData => "slow data",
+            FaultKind::Pause => "pauses",
+            FaultKind::Restart => "restarts",
+            FaultKind::Drift => "drifts",
+            FaultKind::Kill => "kills",
+        }
+    }
+}
+
 /// What starts the countdown to a fault. A fixed time would miss its aim once an earlier fault has
 /// delayed the test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,6 +77,26 @@ pub(super) enum Kind {
     ClientDrift {
         ppm: i32,
     },
+    /// It lasts until the process starts again.
+    Kill,
+}
+
+impl Kind {
+    pub(super) fn class(self) -> FaultKind {
+        match self {
+            Kind::Delay { .. } | Kind::SlowData(_) => FaultKind::Delay,
+            Kind::Partition | Kind::Isolation => FaultKind::Partition,
+            Kind::Pause => FaultKind::Pause,
+            Kind::Restart { .. } => FaultKind::Restart,
+            Kind::NodeDrift { .. } | Kind::ClientDrift { .. } => FaultKind::Drift,
+            Kind::Kill => FaultKind::Kill,
+        }
+    }
+
+    /// Whether it happens to one process that is running.
+    pub(super) fn needs_process(self) -> bool {
+        matches!(self, Kind::SlowData(_) | Kind::Partition | Kind::Pause | Kind::Kill)
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -113,6 +167,7 @@ impl fmt::Display for Injected {
             Kind::Partition => write!(f, "process {process} is cut off from {nodes} for {lasts}"),
             Kind::Isolation => write!(f, "all processes are cut off from {nodes} for {lasts}"),
             Kind::Pause => write!(f, "process {process} is paused for {lasts}"),
+            Kind::Kill => write!(f, "process {process} is killed, and starts again after {lasts}"),
             Kind::Restart { keeps_data } => {
                 let effect = if keeps_data { "keeps" } else { "loses" };
                 write!(f, "a restart of {nodes} takes {lasts} and {effect} the locks")

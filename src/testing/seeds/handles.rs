@@ -10,10 +10,10 @@ use redis::aio::MultiplexedConnection;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
+use super::processes::Instance;
 use super::run::Run;
 use super::tasks::Owner;
 use super::{Observer, TestResult};
-use crate::testing::Host;
 use crate::{Builder, Client, ConnectError};
 
 /// One run of a test under [`simulate`](super::simulate). Cheap to clone.
@@ -47,20 +47,47 @@ impl Sim {
         R: Future<Output = TestResult<T>> + Send + 'static,
         T: Send + 'static,
     {
-        let run = Arc::clone(&self.run);
-        let (number, host) = run.add_host();
-        // Otherwise the process that was started first would win most races.
-        let start_delay = Duration::from_millis(self.random(0..4));
+        let (run, instance) = (Arc::clone(&self.run), self.run.add_process(false));
+        let start_delay = self.start_delay();
         self.run.spawn(async move {
             sleep(start_delay).await;
-            let client =
-                connect(run.seeds.client.simulated(&host, Observer::new(&run, number))).await;
-            let main = async {
-                main(Process { run: Arc::clone(&run), number, host: host.clone(), client: client? })
-                    .await
-            };
-            host.run(run.watch(Owner::Process(number), main)).await
+            run_main(&run, &instance, main).await
         })
+    }
+
+    /// Starts a process that a seed may kill, at any point where it waits, until `main` has returned.
+    /// Later `main` is called again, with a new client. [`Process::restarts`] tells the calls apart.
+    ///
+    /// A killed process sends nothing more, so its locks stay until they expire, but requests that are
+    /// under way still arrive. The future of `main` and the tasks of [`Process::spawn`] are dropped.
+    /// Tasks from `tokio::spawn` go on, but no server hears from them.
+    ///
+    /// The handle has the result of the call that was not killed.
+    pub fn restartable_process<F, R, T>(&self, mut main: F) -> JoinHandle<T>
+    where
+        F: FnMut(Process) -> R + Send + 'static,
+        R: Future<Output = TestResult<T>> + Send + 'static,
+        T: Send + 'static,
+    {
+        let (run, mut instance) = (Arc::clone(&self.run), self.run.add_process(true));
+        let start_delay = self.start_delay();
+        self.run.spawn(async move {
+            sleep(start_delay).await;
+            loop {
+                let downtime = tokio::select! {
+                    biased;
+                    Ok(downtime) = run.allow_kill(instance.process) => downtime,
+                    result = run_main(&run, &instance, &mut main) => return result,
+                };
+                sleep(downtime).await;
+                instance = run.start_again(&instance);
+            }
+        })
+    }
+
+    /// Without this delay, the process that was started first would win most races.
+    fn start_delay(&self) -> Duration {
+        Duration::from_millis(self.random(0..4))
     }
 
     /// Starts a task outside all processes, such as a database. It is never paused.
@@ -73,7 +100,7 @@ impl Sim {
     }
 
     /// Opens a connection to the data server, to prepare and check the data. It meets no faults, and its
-    /// requests take no time. The code under test needs one from [`Process::redis`].
+    /// requests take no time. The code under test needs one from [`Process::redis`] or `Process::redis_url`.
     ///
     /// Needs the feature `testing-data`.
     #[cfg(feature = "testing-data")]
@@ -87,6 +114,10 @@ impl Sim {
     pub async fn finished(&self) {
         while self.run.state().tasks.any_running() {
             self.run.task_ended.notified().await;
+        }
+        if self.run.state().has_url {
+            // A request may still be in its socket, which is read before time passes.
+            sleep(Duration::from_millis(1)).await;
         }
         if let Some(data) = self.run.data.get() {
             data.caught_up().await;
@@ -104,6 +135,22 @@ impl Sim {
     }
 }
 
+/// Connects the client of an instance, and then runs `main` as its main task.
+async fn run_main<R, T>(run: &Arc<Run>, instance: &Instance, main: impl FnOnce(Process) -> R) -> T
+where
+    R: Future<Output = TestResult<T>>,
+{
+    let builder = run.seeds.client.simulated(&instance.host, Observer::new(run, instance));
+    let client = connect(builder).await;
+    let main = async {
+        let process = Process { run: Arc::clone(run), instance: instance.clone(), client: client? };
+        let result = main(process).await;
+        run.recorder.record_end(instance.process);
+        result
+    };
+    instance.host.run(run.watch(Owner::Process(instance.process), main)).await
+}
+
 /// A process may start during an outage, which is no failure of the test.
 async fn connect(builder: Builder) -> Result<Client, ConnectError> {
     loop {
@@ -118,14 +165,13 @@ async fn connect(builder: Builder) -> Result<Client, ConnectError> {
 #[derive(Clone)]
 pub struct Process {
     run: Arc<Run>,
-    number: usize,
-    host: Host,
+    instance: Instance,
     client: Client,
 }
 
 impl fmt::Debug for Process {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Process").field("number", &self.number).finish_non_exhaustive()
+        f.debug_struct("Process").field("number", &self.instance.process).finish_non_exhaustive()
     }
 }
 
@@ -134,6 +180,23 @@ impl Process {
     /// is not paused any more.
     pub fn client(&self) -> &Client {
         &self.client
+    }
+
+    /// Returns how often it has been killed and started again; see [`Sim::restartable_process`].
+    pub fn restarts(&self) -> usize {
+        self.instance.restarts
+    }
+
+    /// Returns a URL of the [data server](Self::redis), for `redis::Client`, `ConnectionManager`, pools
+    /// and other async clients. It names a Unix socket of this process, whose messages meet its faults.
+    ///
+    /// Without this call, any socket fails the test. With it, the test must see to it that there are
+    /// no others: they would follow neither the seed nor the virtual time.
+    ///
+    /// Needs the feature `testing-data`.
+    #[cfg(all(unix, feature = "testing-data"))]
+    pub fn redis_url(&self) -> String {
+        self.run.url_of_data(&self.instance)
     }
 
     /// Opens a new connection to the data server: a simulated Redis server beside the nodes of the lock,
@@ -145,15 +208,18 @@ impl Process {
     /// Needs the feature `testing-data`.
     #[cfg(feature = "testing-data")]
     pub async fn redis(&self) -> MultiplexedConnection {
-        self.run.connect_to_data(Some((self.number, self.host.clone()))).await
+        self.run.connect_to_data(Some(&self.instance)).await
     }
 
-    /// Starts another task in this process. Unlike one from `tokio::spawn`, it is paused with the process.
+    /// Starts another task in this process. Unlike one from `tokio::spawn`, it is paused and killed with the process.
     pub fn spawn<T: Send + 'static>(
         &self,
         task: impl Future<Output = TestResult<T>> + Send + 'static,
     ) -> JoinHandle<T> {
-        let Process { run, number, host, .. } = self.clone();
-        self.run.spawn(async move { host.run(run.watch(Owner::Process(number), task)).await })
+        let (run, Instance { process, host, .. }) = (Arc::clone(&self.run), self.instance.clone());
+        let task =
+            self.run.spawn(async move { host.run(run.watch(Owner::Process(process), task)).await });
+        self.run.add_task(&self.instance, task.abort_handle());
+        task
     }
 }

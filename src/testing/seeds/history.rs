@@ -1,16 +1,16 @@
 //! The last events of a run, for the report of its failure.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::time::Instant;
 
 use super::fault::Seconds;
+use super::texts::{commands, replies, shown};
 use crate::Loss;
 use crate::key::Key;
-use crate::testing::network;
-use crate::testing::server::parse_request;
+use crate::testing::network::{self, Traffic};
 
 /// With its heading, the history has 20 lines.
 const MOST_EVENTS: usize = 19;
@@ -18,11 +18,22 @@ const MOST_EVENTS: usize = 19;
 /// So many events of locks stay, however many requests for data follow them.
 const LOCK_EVENTS_KEPT: usize = 8;
 
-/// Without a fault, no request takes longer.
-const USUAL_MS: u64 = 2;
+/// So many of the first missing replies stay, and so many of the first late requests. They show how a
+/// fault began, and the retries of a service would push them out.
+const SYMPTOMS_KEPT: usize = 3;
 
-/// The most characters of a key, or of the commands in one request.
-const MOST_CHARACTERS: usize = 70;
+/// Without a fault, no reply comes later after its request: 2 ms each way, and a timer's rounding.
+const USUAL_ROUND_TRIP_MS: u64 = 5;
+
+/// Why a process releases a lock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Release {
+    WorkEnded,
+    WorkDropped,
+    Called,
+    GuardDropped,
+    ClientClosed,
+}
 
 /// What a process does or learns.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,21 +43,49 @@ pub(super) enum Event {
     GivesUp(Key),
     Loses(Key, Loss),
     DropsWork(Key),
-    Releases(Key),
+    Releases(Key, Release),
     HandsOver(Key),
-    /// These bytes reach the data server, which may be long after they were sent.
-    Data {
-        bytes: Vec<u8>,
-        took_ms: u64,
+    IsKilled,
+    StartsAgain,
+    /// A request reaches the data server, which may be long after it was sent. A reply that follows
+    /// in the usual time is shown with it.
+    Runs {
+        request: Request,
+        reply: Option<Vec<u8>>,
     },
-    /// The data server answers with this error, which a real one would not.
-    #[cfg_attr(not(feature = "testing-data"), expect(dead_code, reason = "connections see it"))]
-    Unsupported(String),
+    /// The process goes on although a request has had no reply for unusually long.
+    GoesOnWithout(Request),
+    LateReply {
+        request: Request,
+        reply: Vec<u8>,
+    },
+    /// The data server sends something that answers no request, such as a published message.
+    Message(Vec<u8>),
 }
 
 impl Event {
-    fn is_about_lock(&self) -> bool {
-        !matches!(self, Event::Data { .. } | Event::Unsupported(_))
+    fn is_about_data(&self) -> bool {
+        matches!(
+            self,
+            Event::Runs { .. }
+                | Event::GoesOnWithout(_)
+                | Event::LateReply { .. }
+                | Event::Message(_)
+        )
+    }
+}
+
+/// The commands that a process has sent to the data server at once.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Request {
+    number: u64,
+    sent_ms: u64,
+    bytes: Arc<[u8]>,
+}
+
+impl Request {
+    fn is_overdue(&self, at_ms: u64) -> bool {
+        at_ms - self.sent_ms > USUAL_ROUND_TRIP_MS
     }
 }
 
@@ -56,24 +95,98 @@ pub(super) struct History {
     events: VecDeque<(u64, usize, Event)>,
     /// Whether requests for data are missing between them.
     has_gaps: bool,
-    /// The errors of all [`Event::Unsupported`], also of earlier ones.
-    pub(super) unsupported: BTreeSet<String>,
 }
 
 impl History {
     fn add(&mut self, at_ms: u64, process: usize, event: Event) {
-        if let Event::Unsupported(error) = &event {
-            self.unsupported.insert(error.clone());
-        }
         if self.events.len() == MOST_EVENTS {
-            let of_locks = self.events.iter().filter(|(.., it)| it.is_about_lock()).count();
-            let may_go =
-                |(.., it): &(_, _, Event)| of_locks > LOCK_EVENTS_KEPT || !it.is_about_lock();
-            let oldest = self.events.iter().position(may_go).unwrap_or(0);
+            let oldest = self.oldest_to_drop();
             self.events.remove(oldest);
             self.has_gaps |= oldest > 0;
         }
         self.events.push_back((at_ms, process, event));
+    }
+
+    fn oldest_to_drop(&self) -> usize {
+        let of_locks = self.events.iter().filter(|(.., it)| !it.is_about_data()).count();
+        let (mut missing_replies, mut late_requests) = (0, 0);
+        let may_go = |(at_ms, _, event): &(u64, usize, Event)| {
+            if matches!(event, Event::GoesOnWithout(_)) {
+                missing_replies += 1;
+                missing_replies > SYMPTOMS_KEPT
+            } else if matches!(event, Event::Runs { request, .. } if request.is_overdue(*at_ms)) {
+                late_requests += 1;
+                late_requests > SYMPTOMS_KEPT
+            } else {
+                event.is_about_data() || of_locks > LOCK_EVENTS_KEPT
+            }
+        };
+        self.events.iter().position(may_go).unwrap_or(0)
+    }
+
+    fn add_reply(&mut self, at_ms: u64, process: usize, request: Request, reply: Vec<u8>) {
+        let events = self.events.iter_mut().rev();
+        for (.., event) in events.take_while(|(ran_ms, ..)| at_ms - ran_ms <= USUAL_ROUND_TRIP_MS) {
+            if let Event::Runs { request: run, reply: place } = event
+                && *run == request
+            {
+                *place = Some(reply);
+                return;
+            }
+        }
+        if request.is_overdue(at_ms) {
+            self.add(at_ms, process, Event::LateReply { request, reply });
+        }
+    }
+}
+
+/// A request whose reply its process has not read.
+struct Unanswered {
+    process: usize,
+    connection: u64,
+    request: Request,
+    /// Whether the history need not say again that the process goes on without the reply.
+    is_reported: bool,
+}
+
+#[derive(Default)]
+struct Recorded {
+    history: History,
+    /// By the number of the request.
+    unanswered: BTreeMap<u64, Unanswered>,
+}
+
+impl Recorded {
+    /// The timer of a Redis client is hidden from the simulation. All that shows of a timeout is that
+    /// the process does something else before the reply has come.
+    fn note_missing_replies(&mut self, now_ms: u64, process: usize) {
+        for open in self.unanswered.values_mut().filter(|it| it.process == process) {
+            if open.request.is_overdue(now_ms) && !std::mem::replace(&mut open.is_reported, true) {
+                self.history.add(now_ms, process, Event::GoesOnWithout(open.request.clone()));
+            }
+        }
+    }
+
+    /// The process has stopped waiting for its replies, for a reason that the history already has.
+    fn excuse_missing_replies(&mut self, process: usize) {
+        let of_process = self.unanswered.values_mut().filter(|it| it.process == process);
+        of_process.for_each(|open| open.is_reported = true);
+    }
+
+    /// Takes the requests on a connection up to the one with the number `last`, as one request. Those
+    /// behind a blocking command are answered together with it.
+    fn take_answered(&mut self, connection: u64, last: u64) -> Option<Request> {
+        let mut answered: Option<Request> = None;
+        self.unanswered.retain(|&number, open| {
+            let is_answered = open.connection == connection && number <= last;
+            match &mut answered {
+                _ if !is_answered => {}
+                None => answered = Some(open.request.clone()),
+                Some(all) => all.bytes = [&*all.bytes, &*open.request.bytes].concat().into(),
+            }
+            !is_answered
+        });
+        answered
     }
 }
 
@@ -81,20 +194,62 @@ impl History {
 /// when they report to it.
 pub(super) struct Recorder {
     started: Instant,
-    history: Mutex<History>,
+    recorded: Mutex<Recorded>,
 }
 
 impl Recorder {
     pub(super) fn new(started: Instant) -> Recorder {
-        Recorder { started, history: Mutex::default() }
+        Recorder { started, recorded: Mutex::default() }
     }
 
-    pub(super) fn history(&self) -> MutexGuard<'_, History> {
-        self.history.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, Recorded> {
+        self.recorded.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn now_ms(&self) -> u64 {
+        (network::now() - self.started).as_millis() as u64
+    }
+
+    pub(super) fn history(&self) -> History {
+        self.lock().history.clone()
     }
 
     pub(super) fn record(&self, process: usize, event: Event) {
-        self.history().add((network::now() - self.started).as_millis() as u64, process, event);
+        let (mut recorded, now_ms) = (self.lock(), self.now_ms());
+        if matches!(event, Event::DropsWork(_) | Event::Loses(..) | Event::IsKilled) {
+            recorded.excuse_missing_replies(process);
+        } else if matches!(event, Event::Asks(_) | Event::Releases(..)) {
+            recorded.note_missing_replies(now_ms, process);
+        }
+        recorded.history.add(now_ms, process, event);
+    }
+
+    /// The main task of a process has returned, or is about to fail the test.
+    pub(super) fn record_end(&self, process: usize) {
+        self.lock().note_missing_replies(self.now_ms(), process);
+    }
+
+    pub(super) fn record_traffic(&self, process: usize, connection: u64, traffic: Traffic<'_>) {
+        let (mut recorded, now_ms) = (self.lock(), self.now_ms());
+        match traffic {
+            Traffic::Sent { number, bytes } => {
+                recorded.note_missing_replies(now_ms, process);
+                let request = Request { number, sent_ms: now_ms, bytes: bytes.into() };
+                let open = Unanswered { process, connection, request, is_reported: false };
+                recorded.unanswered.insert(number, open);
+            }
+            Traffic::Arrived { number } => {
+                if let Some(Unanswered { request, .. }) = recorded.unanswered.get(&number) {
+                    let event = Event::Runs { request: request.clone(), reply: None };
+                    recorded.history.add(now_ms, process, event);
+                }
+            }
+            Traffic::Read { after, bytes } => match recorded.take_answered(connection, after) {
+                Some(request) => recorded.history.add_reply(now_ms, process, request, bytes),
+                None => recorded.history.add(now_ms, process, Event::Message(bytes)),
+            },
+            Traffic::Unsupported(_) => {}
+        }
     }
 }
 
@@ -103,64 +258,58 @@ impl fmt::Display for History {
         if self.events.is_empty() {
             return Ok(());
         }
-        let gaps = if self.has_gaps { ", without earlier requests for data" } else { "" };
+        let gaps = if self.has_gaps { ", without some requests for data" } else { "" };
         writeln!(f, "\nThe last events{gaps}:")?;
-        for (at_ms, process, event) in &self.events {
-            write!(f, "  at {}: process {process}", Seconds(*at_ms))?;
-            let name = |key: &Key| shown(key.display_name());
-            match event {
-                Event::Asks(key) => writeln!(f, " asks for the lock {}", name(key)),
-                Event::Gets(key) => writeln!(f, " gets the lock {}", name(key)),
-                Event::GivesUp(key) => writeln!(f, " gives up on the lock {}", name(key)),
-                Event::Loses(key, loss) => writeln!(f, " LOSES the lock {}: {loss}", name(key)),
-                Event::DropsWork(key) => {
-                    writeln!(
-                        f,
-                        " DROPS its work, because the lock {} is about to expire",
-                        name(key)
-                    )
-                }
-                Event::Releases(key) => writeln!(f, " releases the lock {}", name(key)),
-                Event::HandsOver(key) => writeln!(f, " hands over the lock {}", name(key)),
-                Event::Data { bytes, took_ms: ..=USUAL_MS } => {
-                    writeln!(f, " runs {}", shown(&commands(bytes)))
-                }
-                Event::Data { bytes, took_ms } => {
-                    let sent = Seconds(at_ms.saturating_sub(*took_ms));
-                    writeln!(f, " runs {}, LATE: it was sent at {sent}", shown(&commands(bytes)))
-                }
-                Event::Unsupported(error) => writeln!(f, " gets the error {error}"),
-            }?;
-        }
-        Ok(())
+        self.events.iter().try_for_each(|(at_ms, process, event)| {
+            writeln!(f, "  at {}: process {process} {}", Seconds(*at_ms), describe(event, *at_ms))
+        })
     }
 }
 
-/// The commands in a request, without passwords.
-fn commands(mut bytes: &[u8]) -> String {
-    let (mut commands, mut words) = (Vec::new(), Vec::new());
-    while let Ok(Some(length)) = parse_request(bytes, &mut words) {
-        let is_login = |name: &&[u8]| {
-            name.eq_ignore_ascii_case(b"auth") || name.eq_ignore_ascii_case(b"hello")
-        };
-        if words.first().is_some_and(is_login) {
-            words.truncate(1);
+fn describe(event: &Event, at_ms: u64) -> String {
+    let name = |key: &Key| shown(key.display_name());
+    let waited = |request: &Request| Seconds(at_ms - request.sent_ms);
+    match event {
+        Event::Asks(key) => format!("asks for the lock {}", name(key)),
+        Event::Gets(key) => format!("gets the lock {}", name(key)),
+        Event::GivesUp(key) => format!("gives up on the lock {}", name(key)),
+        Event::Loses(key, loss) => format!("LOSES the lock {}: {loss}", name(key)),
+        Event::DropsWork(key) => {
+            format!("DROPS its work, because the lock {} is about to expire", name(key))
         }
-        commands.push(String::from_utf8_lossy(&words.join(&b' ')).into_owned());
-        bytes = &bytes[length..];
-    }
-    commands.join("; ")
-}
-
-/// A user's text on a part of one line.
-pub(super) fn shown(text: &str) -> String {
-    let mut shown = String::new();
-    for (count, letter) in text.chars().enumerate() {
-        match letter {
-            _ if count == MOST_CHARACTERS => return shown + "…",
-            _ if letter.is_control() => shown.extend(letter.escape_default()),
-            _ => shown.push(letter),
+        Event::Releases(key, why) => {
+            let why = match why {
+                Release::WorkEnded => "its work has returned",
+                Release::WorkDropped => "its work was dropped",
+                Release::Called => "it has called `release`",
+                Release::GuardDropped => "its guard, or the future of `with_lock`, was dropped",
+                Release::ClientClosed => "its client was closed",
+            };
+            format!("releases the lock {}: {why}", name(key))
         }
+        Event::HandsOver(key) => format!("hands over the lock {}", name(key)),
+        Event::IsKilled => "IS KILLED".to_owned(),
+        Event::StartsAgain => "starts again".to_owned(),
+        Event::Runs { request, reply } => {
+            let runs = format!("runs {}", commands(&request.bytes));
+            let reply = reply.as_ref().map(|it| format!(" -> {}", replies(it))).unwrap_or_default();
+            if request.is_overdue(at_ms) {
+                format!("{runs}, LATE: it was sent at {}{reply}", Seconds(request.sent_ms))
+            } else {
+                runs + &reply
+            }
+        }
+        Event::GoesOnWithout(request) => format!(
+            "goes on with NO REPLY after {} (a timeout?) to {}",
+            waited(request),
+            commands(&request.bytes)
+        ),
+        Event::LateReply { request, reply } => format!(
+            "gets a reply after {}: {} -> {}",
+            waited(request),
+            commands(&request.bytes),
+            replies(reply)
+        ),
+        Event::Message(bytes) => format!("gets the message {}", replies(bytes)),
     }
-    shown
 }

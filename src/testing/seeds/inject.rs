@@ -6,26 +6,22 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use super::fault::{DATA_SERVER, Fault, Injected, Kind, Trigger};
+use super::processes::Instance;
 use super::run::Run;
 use super::tasks::Owner;
-use crate::testing::Host;
 use crate::testing::injector::NodeFault;
 
 impl Run {
-    /// Returns the number and the machine of a new process.
-    pub(super) fn add_host(&self) -> (usize, Host) {
-        let mut state = self.state();
-        let process = state.hosts.len();
+    /// Returns by how many parts per million the clock of a new process runs fast.
+    pub(super) fn begin_client_drift(&self, process: usize) -> i32 {
         let mut drift_ppm = 0;
         for fault in self.faults_at(Trigger::Start(process)) {
             if let Kind::ClientDrift { ppm } = fault.kind {
                 drift_ppm = ppm;
-                state.injected.push(self.beginning_now(fault, process));
+                self.state().injected.push(self.beginning_now(fault, process));
             }
         }
-        let host = self.nodes.host(self.seed ^ (process as u64 + 1) << 32, drift_ppm);
-        state.hosts.push(host.clone());
-        (process, host)
+        drift_ppm
     }
 
     /// Starts the countdown of the faults that wait for what `process` has just done.
@@ -37,8 +33,8 @@ impl Run {
                 continue;
             };
             // A task would come too late for the request that is being sent.
-            if let Some((_, lasts)) = self.admit(self.beginning_now(fault, process)) {
-                self.data_server().delay_next(process, direction, lasts);
+            if let Some((instance, lasts)) = self.admit(self.beginning_now(fault, process)) {
+                self.data_server().delay_next(&instance, direction, lasts);
             }
         }
     }
@@ -68,7 +64,7 @@ impl Run {
                 fault.lasts_ms = fault.lasts_ms.min(now_ms - fault.at_ms);
             }
         }
-        state.hosts[process].resume();
+        state.processes[process].instance.resume();
     }
 
     fn faults_at(&self, trigger: Trigger) -> impl Iterator<Item = &Fault> {
@@ -82,10 +78,12 @@ impl Run {
 
     async fn inject(self: Arc<Run>, fault: Fault, process: usize) {
         sleep(Duration::from_millis(fault.after_ms)).await;
-        let Some((host, lasts)) = self.admit(self.beginning_now(&fault, process)) else { return };
+        let Some((instance, lasts)) = self.admit(self.beginning_now(&fault, process)) else {
+            return;
+        };
         let effect = match fault.kind {
             Kind::Delay { longest_ms } => NodeFault::Delay { longest_ms },
-            Kind::Partition => NodeFault::Partition(Some(&host)),
+            Kind::Partition => NodeFault::Partition(Some(&instance.host)),
             Kind::Isolation => NodeFault::Partition(None),
             Kind::Restart { keeps_data } => NodeFault::Restart { keeps_data },
             Kind::NodeDrift { ppm } => NodeFault::Drift { ppm },
@@ -93,15 +91,16 @@ impl Run {
                 unreachable!("these begin with their trigger")
             }
             Kind::Pause => {
-                host.pause();
+                instance.host.pause();
                 sleep(lasts).await;
-                return host.resume();
+                return instance.resume();
             }
+            Kind::Kill => return self.kill(&instance, lasts),
         };
         let switch = |is_on| {
             for &node in &fault.nodes {
                 match node {
-                    DATA_SERVER => self.data_server().set_fault(effect, process, is_on),
+                    DATA_SERVER => self.data_server().set_fault(effect, &instance, is_on),
                     _ if is_on => self.injector.begin(node, effect),
                     _ => self.injector.end(node, effect),
                 }
@@ -112,10 +111,24 @@ impl Run {
         switch(false);
     }
 
-    /// Records a fault and returns its host and length, unless it cannot happen now.
-    fn admit(&self, mut fault: Injected) -> Option<(Host, Duration)> {
+    /// Records a fault and returns its instance and length, unless it cannot happen now.
+    fn admit(&self, mut fault: Injected) -> Option<(Instance, Duration)> {
         let mut state = self.state();
-        let host = state.hosts.get(fault.process)?.clone();
+        let process = state.processes.get(fault.process)?;
+        let instance = process.instance.clone();
+        if fault.kind.needs_process() && instance.is_killed() {
+            return None;
+        }
+        if fault.kind == Kind::Kill {
+            if !process.can_be_killed() {
+                return None;
+            }
+            // The next instance has another host, so it starts only when the faults of this one are over.
+            let own = |it: &&Injected| it.process == fault.process && it.kind.needs_process();
+            let ends = state.injected.iter().filter(own).map(|it| it.at_ms + it.lasts_ms);
+            let left_ms = ends.max().unwrap_or(0).saturating_sub(fault.at_ms);
+            fault.lasts_ms = fault.lasts_ms.max(left_ms + 1);
+        }
         if fault.kind == Kind::Pause && state.never_paused.contains(&fault.process) {
             return None;
         }
@@ -128,6 +141,6 @@ impl Run {
             return None;
         }
         state.injected.push(fault);
-        Some((host, lasts))
+        Some((instance, lasts))
     }
 }

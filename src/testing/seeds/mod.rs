@@ -16,12 +16,16 @@ mod handles;
 mod history;
 mod inject;
 mod observer;
+mod processes;
 mod run;
 mod search;
 mod settings;
+#[cfg(all(unix, feature = "testing-data"))]
+mod sockets;
 mod tasks;
 #[cfg(test)]
 mod tests;
+mod texts;
 mod waits;
 mod watchdog;
 
@@ -30,7 +34,9 @@ use std::io::Write as _;
 
 pub use coverage::Coverage;
 use failure::Failure;
+pub use fault::FaultKind;
 pub use handles::{Process, Sim};
+pub(crate) use history::Release;
 pub(crate) use observer::{Observer, Watcher};
 use search::Search;
 pub use settings::Seeds;
@@ -42,7 +48,8 @@ const SEED_VARIABLE: &str = "LEASEHOLD_TEST_SEED";
 pub type TestResult<T = ()> = Result<T, Box<dyn std::error::Error>>;
 
 /// Runs `test` for each seed, with real clients on simulated nodes, in virtual time and under faults:
-/// delays, partitions, paused processes, restarts and clock drift. Prints and returns what it covered.
+/// delays, partitions, paused processes, restarts, clock drift, and kills of
+/// [restartable processes](Sim::restartable_process). Prints and returns what it covered.
 /// What it has not tested, such as the loss of a lease, is printed even if the test runner captures output.
 ///
 /// `test` is called several times for each seed, and must create all its state anew. If the environment
@@ -77,7 +84,7 @@ pub type TestResult<T = ()> = Result<T, Box<dyn std::error::Error>>;
 /// # Panics
 /// If the test or one of its tasks panics, returns an error or does not end. The message has the seed,
 /// the faults that the failure needs, and the last events. It also panics if the settings or the variable are invalid, or
-/// if nothing was tested, as when no lock was acquired.
+/// if nothing was tested, as when no lock was acquired or the data server lacks a command.
 #[track_caller]
 #[expect(clippy::panic, reason = "a result could be ignored, and the test would pass")]
 #[expect(clippy::print_stdout, reason = "the test runner captures it")]
@@ -113,7 +120,7 @@ where
     let config = seeds.validate()?;
     let replayed = variable.map(parse_seed).transpose()?;
     watchdog::supervise(seeds.blocking_limit, move |progress| {
-        Search { seeds, config, progress, test }.check(replayed)
+        Search::new(seeds, config, progress, test).check(replayed)
     })
 }
 

@@ -1,10 +1,11 @@
 //! Follows the requests and leases of all processes.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 
 use super::fault::Trigger;
-use super::history::Event;
+use super::history::{Event, Release};
+use super::processes::Instance;
 use super::run::Run;
 use super::waits::{Blocked, Caller, Wait, Waiting, cycle};
 use crate::clock::Clock;
@@ -24,11 +25,11 @@ pub(super) struct Moment {
     pub(super) ttl_ms: u64,
 }
 
-/// The client of a process reports to this.
+/// The client of a process reports to this. What it reports after a kill is ignored.
 #[derive(Clone)]
 pub(crate) struct Observer {
     run: Arc<Run>,
-    process: usize,
+    instance: Instance,
 }
 
 /// A request that is not granted yet.
@@ -47,15 +48,24 @@ pub(crate) struct Watcher {
     key: Key,
     number: usize,
     ttl: Span,
+    release: OnceLock<Release>,
 }
 
 impl Observer {
-    pub(super) fn new(run: &Arc<Run>, process: usize) -> Observer {
-        Observer { run: Arc::clone(run), process }
+    pub(super) fn new(run: &Arc<Run>, instance: &Instance) -> Observer {
+        Observer { run: Arc::clone(run), instance: instance.clone() }
     }
 
-    pub(crate) fn requested(&self, key: &Key, ttl: Span, handle: &Publisher) -> Request<'_> {
-        let Observer { ref run, process } = *self;
+    pub(crate) fn requested(
+        &self,
+        key: &Key,
+        ttl: Span,
+        handle: &Publisher,
+    ) -> Option<Request<'_>> {
+        if self.instance.is_killed() {
+            return None;
+        }
+        let (run, process) = (&self.run, self.instance.process);
         let (at_ms, ttl_ms) = (run.now_ms(), ttl.unsigned_abs() / 1_000);
         let caller = Caller { process, task: tokio::task::try_id() };
         let mut state = run.state();
@@ -64,24 +74,32 @@ impl Observer {
         state.locks.waiting.insert(number, Waiting { caller, key: key.clone(), since_ms: at_ms });
         drop(state);
         run.recorder.record(process, Event::Asks(key.clone()));
-        let key = key.clone();
-        handle.watch_with(Watcher { run: Arc::downgrade(run), process, key, number, ttl });
+        handle.watch_with(Watcher {
+            run: Arc::downgrade(run),
+            process,
+            key: key.clone(),
+            number,
+            ttl,
+            release: OnceLock::new(),
+        });
         run.note_use_of_client(process);
         run.trigger(Trigger::Request(number), process);
-        Request { observer: self, number, ttl_ms }
+        Some(Request { observer: self, number, ttl_ms })
     }
 
     /// Work was dropped just before its lease would have expired. The client then releases it as any
     /// other, but its caller is told of a loss.
     pub(crate) fn dropped_work(&self, key: &Key) {
-        self.run.state().locks.lost_earlier += 1;
-        self.run.recorder.record(self.process, Event::DropsWork(key.clone()));
+        if !self.instance.is_killed() {
+            self.run.state().locks.lost_earlier += 1;
+            self.run.recorder.record(self.instance.process, Event::DropsWork(key.clone()));
+        }
     }
 }
 
 impl Request<'_> {
     pub(crate) fn granted(self, lease: &Lease) {
-        let Request { observer: Observer { run, process }, number, ttl_ms } = self;
+        let Request { observer: Observer { run, instance }, number, ttl_ms } = self;
         let mut state = run.state();
         let locks = &mut state.locks;
         let Some(Waiting { caller, key, .. }) = locks.waiting.remove(&number) else { return };
@@ -93,24 +111,29 @@ impl Request<'_> {
         };
         let trigger = Trigger::Grant(locks.grants.len());
         locks.grants.push(Moment { at_ms: run.now_ms(), ttl_ms });
-        let earlier = locks.latest.insert((*process, key), view);
+        let earlier = locks.latest.insert((instance.process, key), view);
         locks.lost_earlier += u64::from(earlier.is_some_and(|lease| lease.is_lost()));
         drop(state);
-        run.trigger(trigger, *process);
+        run.trigger(trigger, instance.process);
     }
 }
 
 impl Drop for Request<'_> {
     fn drop(&mut self) {
-        let Observer { run, process } = self.observer;
+        let Observer { run, instance } = self.observer;
         let waiting = run.state().locks.waiting.remove(&self.number);
         if let Some(Waiting { key, .. }) = waiting {
-            run.recorder.record(*process, Event::GivesUp(key));
+            run.recorder.record(instance.process, Event::GivesUp(key));
         }
     }
 }
 
 impl Watcher {
+    /// The first reason counts: `with_lock` calls `release` after it has given its own.
+    pub(crate) fn note_release(&self, why: Release) {
+        self.release.get_or_init(|| why);
+    }
+
     pub(crate) fn changed(&self, before: LeaseStatus, after: LeaseStatus) {
         let key = || self.key.clone();
         let event = match (before, after) {
@@ -120,7 +143,12 @@ impl Watcher {
             }
             (LeaseStatus::HandedOver(_), _) | (_, LeaseStatus::Held { .. }) => return,
             (_, LeaseStatus::HandedOver(_)) => Event::HandsOver(key()),
-            (LeaseStatus::Held { .. }, _) => Event::Releases(key()),
+            (LeaseStatus::Held { .. }, LeaseStatus::Lost(_)) => {
+                Event::Releases(key(), Release::ClientClosed)
+            }
+            (LeaseStatus::Held { .. }, _) => {
+                Event::Releases(key(), *self.release.get_or_init(|| Release::GuardDropped))
+            }
             _ => return,
         };
         self.run.upgrade().inspect(|run| run.recorder.record(self.process, event));
@@ -153,6 +181,15 @@ pub(super) struct Locks {
 impl Locks {
     pub(super) fn lost(&self) -> u64 {
         self.lost_earlier + self.latest.values().filter(|lease| lease.is_lost()).count() as u64
+    }
+
+    /// Forgets the requests and leases of a process that is killed.
+    pub(super) fn forget(&mut self, process: usize) {
+        self.waiting.retain(|_, waiting| waiting.caller.process != process);
+        self.latest.retain(|(holder, _), lease| {
+            self.lost_earlier += u64::from(*holder == process && lease.is_lost());
+            *holder != process
+        });
     }
 
     fn blocked(&self) -> Vec<Blocked<'_>> {

@@ -11,16 +11,17 @@ use tokio::time::{Instant, sleep};
 use super::data::DataServer;
 use super::draw::Stream;
 use super::failure::Problem;
-use super::fault::{Fault, Injected};
+use super::fault::{Fault, Injected, Kind};
 use super::history::{History, Recorder};
 use super::observer::{Locks, Moment};
+use super::processes::ProcessState;
 use super::search::Search;
 use super::tasks::{Owner, Tasks};
 use super::watchdog::Progress;
 use super::{Seeds, Sim, TestResult};
 use crate::testing::injector::Injector;
 use crate::testing::rng::Rng;
-use crate::testing::{Host, Nodes, network, panics};
+use crate::testing::{Nodes, network, panics};
 
 /// Equal for two runs that did the same.
 #[derive(Debug, PartialEq, Eq)]
@@ -28,6 +29,8 @@ pub(super) struct Outcome {
     pub(super) problem: Option<Problem>,
     pub(super) end_ms: u64,
     pub(super) processes: usize,
+    /// The numbers of the processes that may be killed.
+    pub(super) restartable: Vec<usize>,
     pub(super) requests: Vec<Moment>,
     pub(super) grants: Vec<Moment>,
     pub(super) lost_leases: u64,
@@ -35,6 +38,7 @@ pub(super) struct Outcome {
     /// Of processes, and not of the test itself.
     pub(super) data_requests: usize,
     pub(super) has_data_server: bool,
+    pub(super) has_url: bool,
     pub(super) has_plain_tasks: bool,
     pub(super) never_paused: BTreeSet<usize>,
     pub(super) history: History,
@@ -51,21 +55,23 @@ pub(super) struct Run {
     /// How long a message takes at most without a fault.
     pub(super) calm_us: u64,
     pub(super) data: OnceLock<DataServer>,
+    #[cfg(all(unix, feature = "testing-data"))]
+    pub(super) sockets: Arc<super::sockets::Sockets>,
     pub(super) recorder: Arc<Recorder>,
     pub(super) progress: Arc<Progress>,
     pub(super) task_ended: Notify,
-    failed: Arc<Notify>,
+    pub(super) failed: Arc<Notify>,
     started: Instant,
     state: Mutex<State>,
 }
 
 pub(super) struct State {
-    /// One for each process.
-    pub(super) hosts: Vec<Host>,
+    pub(super) processes: Vec<ProcessState>,
     pub(super) tasks: Tasks,
     pub(super) locks: Locks,
     pub(super) injected: Vec<Injected>,
     pub(super) data_requests: usize,
+    pub(super) has_url: bool,
     /// The processes whose client and code cannot be paused together.
     pub(super) never_paused: BTreeSet<usize>,
     pub(super) rng: Rng,
@@ -80,9 +86,10 @@ impl<F: Fn(Sim) -> R, R: Future<Output = TestResult>> Search<F> {
             let has_thread = Arc::clone(&has_thread);
             move || has_thread.store(true, Ordering::Relaxed)
         });
-        let runtime = builder.build().unwrap_or_else(|error| {
-            unreachable!("a runtime without I/O needs no resources: {error}")
-        });
+        #[cfg(all(unix, feature = "testing-data"))]
+        self.sockets.prepare(&mut builder, seed);
+        #[expect(clippy::expect_used, reason = "it fails the test, and says why")]
+        let runtime = builder.build().expect("a runtime needs at most a few open files");
         let run = runtime.block_on(async { Arc::new(self.start(seed, faults)) });
         let mut test =
             Box::pin(run.watch(Owner::Test, async { (self.test)(Sim::new(&run)).await }));
@@ -95,11 +102,14 @@ impl<F: Fn(Sim) -> R, R: Future<Output = TestResult>> Search<F> {
                 runtime.block_on(async { drop(test) });
             }))
         }));
+        #[cfg(all(unix, feature = "testing-data"))]
+        if self.sockets.finish() {
+            return self.run(seed, faults);
+        }
         if has_thread.load(Ordering::Relaxed) {
             outcome.problem = Some(Problem::Thread);
         } else if let Some(panic) = panics.first() {
-            // The hook knows the place, and also sees the panics of clients, destructors and plain tasks.
-            outcome.problem = Some(Problem::from_panic(panic));
+            outcome.note_panic(panic);
         }
         outcome
     }
@@ -108,6 +118,8 @@ impl<F: Fn(Sim) -> R, R: Future<Output = TestResult>> Search<F> {
         let nodes = Nodes::start(self.seeds.nodes);
         // Without faults no request may time out, even for a lock with a short TTL of its own.
         let calm_us = (self.config.settings().node_timeout.unsigned_abs() / 8).clamp(1, 2_000);
+        let recorder = Arc::new(Recorder::new(network::now()));
+        *self.progress.recorder() = Some(Arc::clone(&recorder));
         Run {
             seed,
             seeds: self.seeds.clone(),
@@ -116,22 +128,39 @@ impl<F: Fn(Sim) -> R, R: Future<Output = TestResult>> Search<F> {
             nodes,
             calm_us,
             data: OnceLock::new(),
-            recorder: Arc::new(Recorder::new(network::now())),
+            #[cfg(all(unix, feature = "testing-data"))]
+            sockets: Arc::clone(&self.sockets),
+            recorder,
             progress: Arc::clone(&self.progress),
             task_ended: Notify::new(),
             failed: Arc::default(),
             started: network::now(),
             state: Mutex::new(State {
-                hosts: Vec::new(),
+                processes: Vec::new(),
                 tasks: Tasks::default(),
                 locks: Locks::default(),
                 injected: Vec::new(),
                 data_requests: 0,
+                has_url: false,
                 never_paused: BTreeSet::new(),
                 rng: Stream::Test.of(seed),
                 problem: None,
             }),
         }
+    }
+}
+
+impl Outcome {
+    /// The panic hook knows the place, and also sees the panics of clients, destructors and plain tasks.
+    fn note_panic(&mut self, panic: &str) {
+        let has_kill = self.injected.iter().any(|fault| fault.kind == Kind::Kill);
+        self.problem = Some(match self.problem {
+            // The panic may follow from either.
+            Some(Problem::Unsupported(_) | Problem::Sockets(_)) => return,
+            // A watched task would have reported its panic.
+            None if has_kill => Problem::from_panic_after_kill(panic),
+            Some(_) | None => Problem::from_panic(panic),
+        });
     }
 }
 
@@ -173,18 +202,22 @@ impl Run {
             () = self.time_is_up() => self.fail(self.why_endless()),
         }
         let data_digest = self.data.get().map(DataServer::digest);
-        let history = self.recorder.history().clone();
+        let unsupported = self.data.get().and_then(DataServer::unsupported);
+        let history = self.recorder.history();
         let state = self.state();
+        let restartable = state.processes.iter().filter(|process| process.is_restartable);
         Outcome {
-            problem: state.problem.clone(),
+            problem: unsupported.map(Problem::Unsupported).or_else(|| state.problem.clone()),
             end_ms: self.now_ms(),
-            processes: state.hosts.len(),
+            processes: state.processes.len(),
+            restartable: restartable.map(|it| it.instance.process).collect(),
             requests: state.locks.requests.clone(),
             grants: state.locks.grants.clone(),
             lost_leases: state.locks.lost(),
             injected: state.injected.clone(),
             data_requests: state.data_requests,
             has_data_server: data_digest.is_some(),
+            has_url: state.has_url,
             has_plain_tasks: state.tasks.has_plain_tasks,
             never_paused: state.never_paused.clone(),
             history,

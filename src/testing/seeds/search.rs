@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::failure::{Failure, Problem};
+use super::failure::{FailedRun, Failure, Problem};
 use super::fault::Fault;
 use super::run::Outcome;
 use super::watchdog::Progress;
@@ -17,9 +17,22 @@ pub(super) struct Search<F> {
     pub(super) config: Config,
     pub(super) progress: Arc<Progress>,
     pub(super) test: F,
+    #[cfg(all(unix, feature = "testing-data"))]
+    pub(super) sockets: Arc<super::sockets::Sockets>,
 }
 
 impl<F: Fn(Sim) -> R, R: Future<Output = TestResult>> Search<F> {
+    pub(super) fn new(seeds: Seeds, config: Config, progress: Arc<Progress>, test: F) -> Search<F> {
+        Search {
+            seeds,
+            config,
+            progress,
+            test,
+            #[cfg(all(unix, feature = "testing-data"))]
+            sockets: Arc::default(),
+        }
+    }
+
     pub(super) fn check(&self, replayed: Option<u64>) -> Result<Coverage, Failure> {
         let mut coverage = Coverage::new(&self.seeds, &self.config);
         let all = self.seeds.range.start..=self.seeds.range.end - 1;
@@ -31,7 +44,7 @@ impl<F: Fn(Sim) -> R, R: Future<Output = TestResult>> Search<F> {
         let reason = if coverage.leases() == 0 {
             "the test never acquired a lock under faults; take one with the client of a `Sim::process`"
         } else if coverage.faults() == 0 && replayed.is_none() {
-            "no fault began before the test ended; run more seeds"
+            "no fault began before the test ended; run more seeds, or switch fewer kinds off"
         } else {
             return Ok(coverage);
         };
@@ -41,30 +54,31 @@ impl<F: Fn(Sim) -> R, R: Future<Output = TestResult>> Search<F> {
     fn passes(&self, seed: u64, faults: Vec<Fault>) -> Result<Outcome, Failure> {
         let outcome = self.run(seed, &faults);
         let Some(problem) = outcome.problem.clone() else { return Ok(outcome) };
-        if problem == Problem::Thread {
-            // That is a mistake whatever the faults are, and a thread makes each run different.
+        if matches!(problem, Problem::Thread | Problem::Sockets(_)) {
+            // Neither depends on the faults, and the next run would be different.
             return Err(Failure::NotTested(format!("in seed {seed}, {problem}")));
         }
-        let not_deterministic = || Failure::NotDeterministic { seed, problem: problem.clone() };
+        let injected = outcome.injected.len();
+        let report = |run: Outcome, is_repeatable| {
+            Failure::Failed(Box::new(FailedRun {
+                seed,
+                problem: run.problem.unwrap_or(problem.clone()),
+                at_ms: run.end_ms,
+                faults: run.injected,
+                injected,
+                history: run.history,
+                is_repeatable,
+            }))
+        };
         // A run that ends at a limit is slow.
         let repetitions = if problem.is_limit() { 0 } else { REPETITIONS };
         if (0..repetitions).any(|_| self.run(seed, &faults) != outcome) {
-            return Err(not_deterministic());
+            return Err(report(outcome, false));
         }
-        let injected = outcome.injected.len();
         let (faults, reduced) = self.reduce(seed, &problem, faults, outcome);
         announce_last_run(seed);
-        if self.run(seed, &faults) != reduced {
-            return Err(not_deterministic());
-        }
-        Err(Failure::Failed {
-            seed,
-            problem: reduced.problem.unwrap_or(problem),
-            at_ms: reduced.end_ms,
-            needed: reduced.injected,
-            injected,
-            history: Box::new(reduced.history),
-        })
+        let is_repeatable = self.run(seed, &faults) == reduced;
+        Err(report(reduced, is_repeatable))
     }
 
     /// Leaves out faults until the test needs each of the others to fail in the same way.

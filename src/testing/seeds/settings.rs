@@ -1,9 +1,11 @@
 //! The settings of a seeded test.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
 use super::failure::Failure;
+use super::fault::FaultKind;
 use crate::Builder;
 use crate::protocol::Config;
 use crate::testing::injector::tolerated_drift_ppm;
@@ -17,6 +19,7 @@ pub struct Seeds {
     pub(super) client: Builder,
     pub(super) long_pauses: bool,
     pub(super) unguarded_data_loss: bool,
+    pub(super) left_out: BTreeSet<FaultKind>,
     pub(super) time_limit: Duration,
     /// For how much real time a task may keep the thread.
     pub(super) blocking_limit: Duration,
@@ -31,6 +34,7 @@ impl Seeds {
             client: Builder::default(),
             long_pauses: false,
             unguarded_data_loss: false,
+            left_out: BTreeSet::new(),
             time_limit: Duration::from_secs(2 * 3_600),
             blocking_limit: Duration::from_secs(60),
         }
@@ -61,6 +65,13 @@ impl Seeds {
     /// [restart guard](Builder::restart_guard). A lock can then have two holders. Default: no.
     pub fn unguarded_data_loss(mut self, on: bool) -> Seeds {
         self.unguarded_data_loss = on;
+        self
+    }
+
+    /// Switches one kind of fault off; call it again for another. Each seed keeps its other faults, and
+    /// a pass lists the kinds that were left out.
+    pub fn without(mut self, kind: FaultKind) -> Seeds {
+        self.left_out.insert(kind);
         self
     }
 

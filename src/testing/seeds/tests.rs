@@ -1,7 +1,10 @@
 #[cfg(feature = "testing-data")]
 mod data;
+mod kills;
 mod plain_tasks;
 mod reports;
+#[cfg(all(unix, feature = "testing-data"))]
+mod urls;
 
 use std::future::pending;
 use std::sync::Arc;
@@ -111,7 +114,7 @@ The last events:
   at 0.111 s: process 1 gets the lock counter
   at 0.631 s: process 1 LOSES the lock counter: the lease expired before a renewal succeeded
   at 0.638 s: process 0 gets the lock counter
-  at 1.238 s: process 0 releases the lock counter
+  at 1.238 s: process 0 releases the lock counter: its guard, or the future of `with_lock`, was dropped
 
 To replay it, run this test with LEASEHOLD_TEST_SEED=4";
     assert_eq!(count(Service::IgnoresLoss, seeds(100), None).unwrap_err().to_string(), expected);
@@ -191,7 +194,7 @@ fn faults_are_spread_over_short_and_long_work() {
             Ok(process.await?)
         };
         let config = seeds.validate().unwrap();
-        let search = Search { seeds, config, progress: Arc::default(), test };
+        let search = Search::new(seeds, config, Arc::default(), test);
         let calm = search.run(0, &[]);
         let faults = |seed| draw::faults(seed, &search.seeds, &search.config, &calm);
         let injected = (0..10).flat_map(|seed| search.run(0, &faults(seed)).injected);
@@ -285,13 +288,21 @@ fn a_process_can_start_during_an_outage() {
 }
 
 #[test]
-fn a_failure_that_does_not_recur_is_non_deterministic() {
+fn a_failure_that_does_not_recur_is_shown_with_a_warning() {
     let runs = AtomicU64::new(0);
-    let result = check(seeds(1), None, move |_| {
-        assert!(runs.fetch_add(1, Relaxed) > 2);
-        async { Ok(()) }
+    let result = check(seeds(1), None, move |sim| {
+        let is_first = runs.fetch_add(1, Relaxed) == 0;
+        async move {
+            sim.process(|it| async move { Ok(it.client().acquire("key").await.is_ok()) }).await?;
+            assert!(!is_first, "only once");
+            Ok(())
+        }
     });
-    assert_fails(result, "non-deterministic. Seed 0 failed");
+    let report = result.unwrap_err().to_string();
+    for expected in ["only once", "process 0 gets the lock key", "the test is non-deterministic"] {
+        assert!(report.contains(expected), "{report}");
+    }
+    assert!(!report.contains("To replay it"), "{report}");
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::fmt;
 use tokio::task;
 
 use super::fault::Seconds;
-use super::history::shown;
+use super::texts::shown;
 use crate::key::Key;
 
 /// The task that has asked for a lock, with the client of a process.

@@ -1,11 +1,12 @@
 //! Fails a test that blocks its thread. Virtual time cannot, because it stands still then.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use super::failure::Failure;
+use super::history::Recorder;
 
 /// The limit is counted in parts, so that a stop in a debugger uses up only one.
 const CHECKS: u32 = 20;
@@ -18,9 +19,15 @@ const STACK_SIZE: usize = 8 << 20;
 pub(super) struct Progress {
     seed: AtomicU64,
     has_advanced: AtomicBool,
+    recorder: Mutex<Option<Arc<Recorder>>>,
 }
 
 impl Progress {
+    /// The recorder of the present run.
+    pub(super) fn recorder(&self) -> MutexGuard<'_, Option<Arc<Recorder>>> {
+        self.recorder.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     pub(super) fn advance(&self, seed: u64) {
         self.seed.store(seed, Ordering::Relaxed);
         self.has_advanced.store(true, Ordering::Relaxed);
@@ -50,7 +57,9 @@ pub(super) fn supervise<T: Send + 'static>(
         let has_advanced = progress.has_advanced.swap(false, Ordering::Relaxed);
         idle_checks = if has_advanced { 0 } else { idle_checks + 1 };
         if idle_checks == CHECKS {
-            return Err(Failure::Blocked { seed: progress.seed.load(Ordering::Relaxed), limit });
+            let seed = progress.seed.load(Ordering::Relaxed);
+            let history = progress.recorder().as_ref().map(|it| it.history()).unwrap_or_default();
+            return Err(Failure::Blocked { seed, limit, history });
         }
     }
     thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))

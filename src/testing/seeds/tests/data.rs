@@ -89,16 +89,45 @@ fn each_connection_watches_for_itself() {
 }
 
 #[test]
-fn a_missing_command_is_named_even_if_the_service_hides_the_error() {
-    let result = transfers(seeds(5), |mut data| async move {
-        let script = redis::cmd("EVAL").arg("return 1").arg(0).exec_async(&mut data).await;
-        assert!(script.is_err());
-        let error = data.zadd::<_, _, _, ()>("scores", "ann", 1).await.unwrap_err();
-        assert!(error.to_string().contains("ZADD"), "{error}");
-        Ok(())
+fn a_missing_command_fails_the_test_even_if_the_service_hides_the_error() {
+    let alone = transfers(seeds(5), |mut data| async move {
+        redis::cmd("GEOADD").arg(&["places", "13", "38", "here"]).exec_async(&mut data).await
     });
-    let gaps = result.unwrap().gaps().join("\n");
-    assert!(gaps.contains("unknown command 'ZADD'") && gaps.contains("only the scripts"), "{gaps}");
+    assert_fails(alone, "the simulated data server lacks GEOADD");
+    let caught = transfers(seeds(5), |mut data| async move {
+        let script = "redis.pcall('GEOPOS', 'places') return 1";
+        redis::cmd("EVAL").arg(script).arg(0).exec_async(&mut data).await
+    });
+    assert_fails(caught, "the simulated data server lacks GEOPOS");
+    let as_on_redis =
+        transfers(
+            seeds(5),
+            |mut data| async move { redis::cmd("GET").exec_async(&mut data).await },
+        );
+    as_on_redis.unwrap();
+}
+
+#[test]
+fn the_history_has_the_replies() {
+    let report = alone(seeds(1), |process| async move {
+        let mut data = process.redis().await;
+        let _: Option<i64> = data.get("count").await?;
+        redis::pipe().atomic().set("count", 7).get("count").exec_async(&mut data).await?;
+        let _ = data.lpush::<_, _, ()>("count", 1).await;
+        data.set_response_timeout(ms(5_000));
+        let _: Option<[String; 2]> = data.blpop("jobs", 1.0).await?;
+        Err("the end".into())
+    });
+    let report = report.unwrap_err().to_string();
+    for expected in [
+        "runs GET count -> nil\n",
+        "runs MULTI; SET count 7; GET count; EXEC -> OK; [OK, \"7\"]\n",
+        "runs LPUSH count 1 -> error WRONGTYPE",
+        "gets a reply after 1.00",
+        "BLPOP jobs 1.0 -> nil\n",
+    ] {
+        assert!(report.contains(expected), "{report}");
+    }
 }
 
 #[test]
@@ -113,7 +142,7 @@ fn many_requests_for_data_leave_the_locks_in_the_history_and_no_password() {
         Err("the end".into())
     });
     let report = report.unwrap_err().to_string();
-    for expected in ["without earlier requests", "gets the lock ledger", "runs AUTH\n"] {
+    for expected in ["without some requests", "gets the lock ledger", "runs AUTH -> "] {
         assert!(report.contains(expected), "{report}");
     }
 }

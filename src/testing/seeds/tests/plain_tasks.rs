@@ -32,7 +32,7 @@ fn a_process_whose_client_a_plain_task_uses_is_not_paused() {
 
     let seeds = seeds(1).long_pauses(true);
     let config = seeds.validate().unwrap();
-    let search = Search { seeds, config, progress: Arc::default(), test };
+    let search = Search::new(seeds, config, Arc::default(), test);
     let injected = (0..40).flat_map(|seed| {
         let faults = draw::faults(seed, &search.seeds, &search.config, &search.run(seed, &[]));
         search.run(seed, &faults).injected

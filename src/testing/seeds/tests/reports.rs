@@ -78,7 +78,29 @@ fn the_history_has_at_most_twenty_lines_and_no_control_characters() {
     let report = report.unwrap_err().to_string();
     let history = report.split("\n\n").find(|part| part.starts_with("The last events")).unwrap();
     assert_eq!(history.lines().count(), 20, "{report}");
-    assert!(history.ends_with(r"process 0 releases the lock key\n\u{1b}29"), "{report}");
+    assert!(history.contains(r"process 0 releases the lock key\n\u{1b}29: "), "{report}");
+}
+
+#[test]
+fn the_history_says_why_each_lock_was_released() {
+    let report = alone(seeds(1), |process| async move {
+        let client = process.client();
+        client.acquire("a").await?.release().await?;
+        drop(client.acquire("b").await?);
+        client.with_lock("c", |_| sleep(ms(5))).await?;
+        let _ = tokio::time::timeout(ms(50), client.with_lock("d", |_| pending::<()>())).await;
+        sleep(ms(5)).await;
+        Err("the end".into())
+    });
+    let report = report.unwrap_err().to_string();
+    for expected in [
+        "a: it has called `release`",
+        "b: its guard",
+        "c: its work has returned",
+        "d: its guard, or the future",
+    ] {
+        assert!(report.contains(&format!("releases the lock {expected}")), "{report}");
+    }
 }
 
 #[test]

@@ -1,0 +1,75 @@
+//! Keys, commands and replies as parts of a line in a report.
+
+use redis::{Parser, Value};
+
+use crate::testing::server::parse_request;
+
+/// The most characters of a key, of the commands in one request, or of their replies.
+const MOST_CHARACTERS: usize = 70;
+
+/// So many digits of a script's digest tell it from the others, and leave room for its arguments.
+const DIGEST_DIGITS: usize = 8;
+
+/// The commands in a request, without passwords.
+pub(super) fn commands(mut bytes: &[u8]) -> String {
+    let (mut commands, mut words) = (Vec::new(), Vec::new());
+    while let Ok(Some(length)) = parse_request(bytes, &mut words) {
+        let is = |command: &str| {
+            words.first().is_some_and(|name| name.eq_ignore_ascii_case(command.as_bytes()))
+        };
+        let (is_login, has_digest) = (is("auth") || is("hello"), is("evalsha"));
+        if is_login {
+            words.truncate(1);
+        } else if has_digest && let Some(digest) = words.get_mut(1) {
+            *digest = digest.get(..DIGEST_DIGITS).unwrap_or(digest);
+        }
+        commands.push(String::from_utf8_lossy(&words.join(&b' ')).into_owned());
+        bytes = &bytes[length..];
+    }
+    shown(&commands.join("; "))
+}
+
+/// The replies to one request. Those that only say that a command is queued are left out.
+pub(super) fn replies(mut bytes: &[u8]) -> String {
+    let mut parser = Parser::new();
+    let values = std::iter::from_fn(|| parser.parse_value(&mut bytes).ok());
+    let is_queued = |value: &Value| matches!(value, Value::SimpleString(text) if text == "QUEUED");
+    let texts: Vec<String> = values.filter(|it| !is_queued(it)).map(|it| reply(&it)).collect();
+    shown(&texts.join("; "))
+}
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "the enum is not exhaustive")]
+fn reply(value: &Value) -> String {
+    let list = |texts: Vec<String>| format!("[{}]", texts.join(", "));
+    match value {
+        Value::Nil => "nil".to_owned(),
+        Value::Okay => "OK".to_owned(),
+        Value::Int(number) => number.to_string(),
+        Value::Double(number) => number.to_string(),
+        Value::SimpleString(text) => text.clone(),
+        Value::BulkString(bytes) => format!("\"{}\"", String::from_utf8_lossy(bytes)),
+        Value::Array(items) | Value::Set(items) | Value::Push { data: items, .. } => {
+            list(items.iter().map(reply).collect())
+        }
+        Value::Map(pairs) => {
+            list(pairs.iter().map(|(key, it)| format!("{}: {}", reply(key), reply(it))).collect())
+        }
+        Value::ServerError(error) => {
+            format!("error {} {}", error.code(), error.details().unwrap_or_default())
+        }
+        other => format!("{other:?}"),
+    }
+}
+
+/// A user's text on a part of one line.
+pub(super) fn shown(text: &str) -> String {
+    let mut shown = String::new();
+    for (count, letter) in text.chars().enumerate() {
+        match letter {
+            _ if count == MOST_CHARACTERS => return shown + "…",
+            _ if letter.is_control() => shown.extend(letter.escape_default()),
+            _ => shown.push(letter),
+        }
+    }
+    shown
+}
