@@ -1,6 +1,7 @@
 //! Compares the server of `leasehold::testing` with real ones: random commands must give the same
 //! bytes on every connection.
 
+mod data;
 mod scenarios;
 
 use std::cell::RefCell;
@@ -343,6 +344,10 @@ struct Run<'r> {
 
 impl<'r> Run<'r> {
     fn start(real: &'r mut Real) -> Run<'r> {
+        Run::start_with(real, Simulated::new)
+    }
+
+    fn start_with(real: &'r mut Real, create: fn(Options) -> Simulated) -> Run<'r> {
         real.set_state(State::Normal);
         let flush_scripts = cmd("SCRIPT").arg("FLUSH").to_owned();
         // The server may not have noticed yet that the connections of the last run are closed, and
@@ -351,7 +356,7 @@ impl<'r> Run<'r> {
         real.admin.ask(&[cmd("FLUSHALL"), flush_scripts, kill("normal"), kill("pubsub")]);
         let origin_us = (real.server.clock().now_us() / 1_000 + 1) * 1_000;
         done(real.server.clock().set(origin_us));
-        let simulated = Simulated::new(Options {
+        let simulated = create(Options {
             version: real.version,
             clock: ServerClock::new(origin_us),
             users: vec![User::new("app", RULES).unwrap()],
@@ -517,18 +522,21 @@ fn for_scripts() -> Capabilities {
     Capabilities::for_scripts(Some(sha))
 }
 
+fn runner(sequences: u64) -> TestRunner {
+    TestRunner::new(Config {
+        cases: env_number("LEASEHOLD_SEQUENCES", sequences) as u32,
+        rng_seed: RngSeed::Fixed(env_number("LEASEHOLD_SEED", 0)),
+        failure_persistence: None,
+        ..Config::default()
+    })
+}
+
 fn compare(program: Program) {
     if !is_installed(program) {
         return;
     }
     let real = RefCell::new(Real::start(program));
-    let config = Config {
-        cases: env_number("LEASEHOLD_SEQUENCES", SEQUENCES) as u32,
-        rng_seed: RngSeed::Fixed(env_number("LEASEHOLD_SEED", 0)),
-        failure_persistence: None,
-        ..Config::default()
-    };
-    let result = TestRunner::new(config).run(&ops(), |ops| {
+    let result = runner(SEQUENCES).run(&ops(), |ops| {
         let mut real = real.borrow_mut();
         let mut run = Run::start(&mut real);
         for (at, op) in ops.iter().enumerate() {

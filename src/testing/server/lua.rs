@@ -11,6 +11,7 @@ use mlua::{
     Variadic, VmState,
 };
 
+use super::command_table::find;
 use super::floats::general;
 use super::reply::{Reply, Text};
 use super::scripts::{Script, ScriptContext, ScriptEngine};
@@ -149,8 +150,15 @@ impl Interpreter {
             let pcall = |lua: &Lua, words: Variadic<Value>| to_lua(lua, &run(&words));
             self.redis.raw_set("call", scope.create_function(call)?)?;
             self.redis.raw_set("pcall", scope.create_function(pcall)?)?;
-            let check = |_: &Lua, words: Variadic<Value>| {
-                with_command(&words, |words| context.borrow().is_permitted(words))
+            let check = |lua: &Lua, words: Variadic<Value>| {
+                let is_permitted = |words: &[&[u8]]| {
+                    let context = context.borrow();
+                    if find(words, context.version()).is_err() {
+                        note_missing(lua, "redis.acl_check_cmd with an unknown command");
+                    }
+                    context.is_permitted(words)
+                };
+                with_command(&words, is_permitted)
                     .map_err(|text| Error::runtime(String::from_utf8_lossy(&text)))
             };
             self.redis.raw_set("acl_check_cmd", scope.create_function(check)?)?;

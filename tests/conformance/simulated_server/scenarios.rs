@@ -5,7 +5,7 @@ use super::*;
 impl Run<'_> {
     /// Sends commands, separated by `; `, and compares the output on all connections.
     #[track_caller]
-    fn check(&mut self, connection: usize, commands: &str) {
+    pub(super) fn check(&mut self, connection: usize, commands: &str) {
         // The reply to ECHO shows that the real server has read a command that blocks.
         let request = format!("ECHO start; {commands}; ").replace("; ", "\r\n");
         self.send(connection, request.as_bytes());
