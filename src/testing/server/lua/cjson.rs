@@ -73,14 +73,17 @@ fn encode(lua: &Lua, value: &Value, depth: usize, out: &mut Vec<u8>) -> Result<(
         if last.is_some_and(|last| last > 10 && last > 2 * pairs.len()) {
             return refuse("table", "excessively sparse array");
         }
-        out.push(if last.is_some() { b'[' } else { b'{' });
-        for at in 0..last.unwrap_or(pairs.len()) {
-            out.extend((at > 0).then_some(b','));
-            if last.is_some() {
-                encode(lua, &table.raw_get(at + 1)?, depth + 1, out)?;
-                continue;
+        if let Some(last) = last {
+            for at in 1..=last {
+                out.push(if at == 1 { b'[' } else { b',' });
+                encode(lua, &table.raw_get(at)?, depth + 1, out)?;
             }
-            let (key, value) = &pairs[at];
+            out.push(b']');
+            return Ok(());
+        }
+        out.push(b'{');
+        for (at, (key, value)) in pairs.iter().enumerate() {
+            out.extend((at > 0).then_some(b','));
             match (key.as_string(), number(key)) {
                 (Some(text), _) => encode_string(&text.as_bytes(), out),
                 (_, Some(number)) => encode_string(general(number, 14).as_bytes(), out),
@@ -89,7 +92,7 @@ fn encode(lua: &Lua, value: &Value, depth: usize, out: &mut Vec<u8>) -> Result<(
             out.push(b':');
             encode(lua, value, depth + 1, out)?;
         }
-        out.push(if last.is_some() { b']' } else { b'}' });
+        out.push(b'}');
     } else {
         return refuse(value.type_name(), "type not supported");
     }
