@@ -209,7 +209,6 @@ impl<'a> Question<'a> {
         focused.policy = focused.policy.failing_only(self.decisive);
         let searcher = Focused {
             inner: searcher,
-            wanted: self.asked,
             decisive: self.decisive,
             violated: Mutex::default(),
             is_settled: AtomicBool::new(false),
@@ -269,12 +268,11 @@ impl<'a> Question<'a> {
     }
 }
 
-/// Shows the checker only the `wanted` violations, and searches no further once it has a `decisive` one.
+/// Records all violations, and searches no further once it has a `decisive` one.
 struct Focused<'a, S> {
     inner: &'a S,
-    wanted: PropertySet,
     decisive: PropertySet,
-    /// All violations, also the hidden ones.
+    /// All violations, also those that the checker was not asked about.
     violated: Mutex<PropertySet>,
     is_settled: AtomicBool,
 }
@@ -287,10 +285,9 @@ impl<S: Searcher> Searcher for Focused<'_, S> {
             let unseen = Unseen::default();
             return Ok(Explored { states: 0, truncated: true, broken: Vec::new(), unseen });
         }
-        let mut explored = self.inner.explore(name, scope, max_states)?;
+        let explored = self.inner.explore(name, scope, max_states)?;
         let mut violated = self.violated.lock().unwrap_or_else(PoisonError::into_inner);
         *violated = violated.or(PropertySet::of(&explored.broken));
-        explored.broken.retain(|property| self.wanted.contains(*property));
         let is_settled = explored.broken.iter().any(|property| self.decisive.contains(*property));
         self.is_settled.store(is_settled, Ordering::Relaxed);
         Ok(explored)

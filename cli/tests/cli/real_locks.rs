@@ -110,3 +110,43 @@ fn an_assumed_end_of_the_work_is_only_partly_checked() {
     }
     folder.expect("check lock.toml", 0, "`leasehold sim` tests whether the lock works again");
 }
+
+/// A home-made Redlock whose work waits for each renewal.
+const WAITING: &str = "library = 'custom'\nnodes = 3\nttl = '10s'\nrenew_every = '3s'\n\
+    lifecycle = { stop = ['cancel', 'join', 'release'], work_ends = 'on_failure' }\n\
+    options = { token = 'unique', acquire = 'set_nx_px', renewal = 'compare', release = 'compare', \
+    cancel = 'waits' }\ncalls.work_during_renewal = 'waits'\n";
+
+#[test]
+fn two_holders_on_several_servers_are_found_without_rivals() {
+    // No rival stands for a client with two commands. And on one server, the error also fails the renewal.
+    let text = WAITING.replace("set_nx_px", "setnx_then_expire")
+        + "calls.late_reply = 'rejected'\ncalls.renewal_releases = 'on_error'\n\
+           properties.allow = ['no_ttl', 'held_without_majority']\n";
+    let folder = Folder::with("lock.toml", &text);
+    folder.expect("check lock.toml", 1, "two_holders (cause: released_by_failed_renewal)");
+    assert_eq!(nodes_in(&folder, "lock-two_holders"), 3);
+    let result = folder.json("replay 0 --description lock.toml --property two_holders", 1);
+    assert_eq!(result["answer"]["seeds"], 0, "{}", result["answer"]);
+
+    folder.write("lock.toml", text.replace("on_error", "never"));
+    folder.expect("check lock.toml", 0, "lock.toml passes");
+}
+
+#[test]
+fn the_remedies_for_work_that_waits_give_a_file_that_passes() {
+    let folder = Folder::with("lock.toml", WAITING);
+    folder.expect("check lock.toml", 1, "late_reply = \"rejected\" in [calls]");
+    let rejecting = format!("{WAITING}calls.late_reply = 'rejected'\n");
+    folder.write("lock.toml", &rejecting);
+    folder.expect("check lock.toml", 0, "lock.toml passes");
+
+    let paused = rejecting + "faults = ['pause']\n";
+    folder.write("lock.toml", &paused);
+    let remedy = "work_ends = \"at_expiry\", and work_during_renewal = \"runs\" in [calls]";
+    folder.expect("check lock.toml", 1, remedy);
+    let fixed =
+        paused.replace("on_failure", "at_expiry").replace("renewal = 'waits'", "renewal = 'runs'");
+    folder.write("lock.toml", fixed);
+    folder.expect("check lock.toml", 0, "lock.toml passes");
+}

@@ -68,6 +68,7 @@ fn change(
         Some(cause) => cause == LockFailure::RestartedEmpty,
         None => property.is_exclusion() && trace.is_some_and(loses_data),
     };
+    let is_described_as_waiting = calls.suspends_work && scope.tasks().library.is_some();
     let changes_others = matches!(
         property,
         Property::OwnKeysOnly | Property::WindowExclusion | Property::ValidityBacked
@@ -101,6 +102,15 @@ fn change(
             "Run the work in with_lock, or end it when the guard's lost() returns. In the \
              description: work_ends = \"at_expiry\""
         }
+        Property::WorkExclusion if is_described_as_waiting && calls.accepts_late_replies => {
+            "Or reject a grant that arrives after its lease has ended. In the description: \
+             late_reply = \"rejected\" in [calls]"
+        }
+        // A file cannot have at_expiry together with work that waits.
+        Property::WorkExclusion if is_described_as_waiting => {
+            "In the description: work_ends = \"at_expiry\", and work_during_renewal = \"runs\" in \
+             [calls]"
+        }
         Property::WorkExclusion => "In the description: work_ends = \"at_expiry\"",
         Property::Residue if calls.sets_ttl_separately => {
             "In the description: acquire = \"set_nx_px\""
@@ -126,8 +136,8 @@ fn change(
             "In the description: turn set_nx_on_extend off, or set renewal = \"compare\""
         }
         Property::NoAbandonedRenewer => {
-            "Release a lock that is granted after its caller has left. In the description: on_cancel = \
-             \"releases\" in [calls]"
+            "Release a lock that is granted after its caller has left. Wait for that grant, because an \
+             earlier release can overtake it. In the description: on_cancel = \"releases\" in [calls]"
         }
         Property::MajoritySuffices if !is_ours => {
             "In the description: command in [timeouts], or acquire_waits_for and renewal_waits_for = \

@@ -51,11 +51,16 @@ impl<S: Searcher> Checker<'_, S> {
             let progress = format!("search {number} of {total}: {name}");
             let Explored { states, truncated, mut broken, unseen } =
                 self.searcher.explore(&progress, &scope, max_states)?;
+            let is_unbacked = broken.contains(&Property::ValidityBacked);
+            broken.retain(|property| self.wanted.contains(*property));
             let violated = broken.iter().map(|property| property.name()).collect();
             broken.retain(|property| !verdict.has(*property));
             let traces = self.traces(&name, &scope, &broken)?;
             for property in broken {
                 verdict.add(self.on_all_nodes(&name, self.violation(property, &traces, &scope))?);
+            }
+            if is_unbacked && number > 1 && self.needs_second_client(&verdict, &scope) {
+                verdict.add(self.with_second_holder(&name, &scope)?);
             }
             if !truncated {
                 let gaps = unchecked(&unseen, self.expects_renewal.unwrap_or(scope.renews()));
@@ -75,7 +80,32 @@ impl<S: Searcher> Checker<'_, S> {
         // Only a search that is run can lack room.
         let of_lock = tested.filter(|property| *property != Property::RoomForMessages);
         let settled = guaranteed(scope).and(verdict.properties);
-        of_lock.filter(|it| !verdict.has(*it) && !settled.contains(*it)).collect()
+        let open = of_lock.filter(|it| !verdict.has(*it) && !settled.contains(*it));
+        let leads_to_two_holders =
+            self.needs_second_client(verdict, scope).then_some(Property::ValidityBacked);
+        open.chain(leads_to_two_holders).collect()
+    }
+
+    /// Whether two holders are still in question, and `scope` has nobody who could be the second. On several nodes, a
+    /// client that can change the key of another has no rivals, so a search shows only that it loses its majority.
+    fn needs_second_client(&self, verdict: &Verdict, scope: &Scope) -> bool {
+        let is_alone = scope.config.nodes() > 1 && !scope.tasks().calls.are_atomic_and_compare();
+        // With a slip, a client is alone only if the slip leaves a tie, which nobody else can win.
+        is_alone
+            && scope.settings().faults.node_slips == 0
+            && self.wanted.contains(Property::WindowExclusion)
+            && !verdict.has(Property::WindowExclusion)
+    }
+
+    /// Lets a second client take the lock whose majority the only client of `scope` can lose.
+    fn with_second_holder(&self, name: &str, scope: &Scope) -> Result<Violation, S::Error> {
+        let harm = Property::WindowExclusion;
+        let unbacked = self.searcher.shortest(name, scope, &[Property::ValidityBacked])?.pop();
+        let guide = unbacked.map(|trace| Trace { breaks: Some(harm), ..trace });
+        Ok(match guide.and_then(|guide| self.searcher.with_real_rival(name, &guide)) {
+            Some(real) => Violation::new(harm, Some(real), scope, self.policy),
+            None => Violation::new(harm, None, scope, self.policy).possible_only(),
+        })
     }
 
     /// Gives a violation a trace with all nodes of the lock, if it is due to a fault at one of them.
