@@ -14,8 +14,8 @@ jobs:
       fail-fast: false
       matrix:
         stage: [
-          lint, search, large-search, seeds, agreement, guarantees, exclusion, reductions, upgrades, ignored, test,
-          without-servers, card-lint, card-1, card-2, copies, compare-1, compare-2, services-1, services-2,
+          lint, search, large-search, seeds, agreement, guarantees, exclusion, reductions, upgrades, jobs, ignored,
+          test, without-servers, card-lint, card-1, card-2, copies, compare-1, compare-2, services-1, services-2,
           clients, races-1, races-2, races-3, playground, slurm, packages, wheel, audit
           ]
     runs-on: ubuntu-latest

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use super::Campaign;
 use super::choice::first;
-use super::runner::{Player, in_parallel};
+use super::parallel::in_parallel;
+use super::runner::Player;
 use super::together::plan;
 use crate::inference::exclusion::{clears_lock, exclusion, has_passed_on, wipes};
 use crate::inference::opaque::{learn_blindly, printed_by_waiter};

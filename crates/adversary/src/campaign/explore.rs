@@ -4,12 +4,12 @@
 use std::collections::BTreeSet;
 
 use super::Campaign;
-use super::runner::{Player, Progress, in_parallel};
+use super::parallel::in_parallel;
+use super::runner::{Player, Progress};
 use super::scenarios::provocations;
 use super::tally::{ROUNDS, Tally};
 use crate::log::{Events, Log};
 use crate::oracles::judgement::{Judgement, judge};
-use crate::oracles::void::Void;
 use crate::play::Play;
 use crate::verdict::{Explored, Results, Scope, Verdict};
 use crate::{Fault, Hazard, Lock, Plan, Profile, Role, Step};
@@ -52,7 +52,7 @@ pub(crate) fn explore<P: Player>(
         explored.plans += plays.len();
         for (play, (mut judgement, roles)) in plays.into_iter().zip(played) {
             explored.missed += usize::from(roles.is_none());
-            explored.stalled += usize::from(judgement.void == Some(Void::Stalled));
+            explored.stalled += usize::from(judgement.is_spoilt());
             // The scenarios have judged what costs only time.
             judgement.findings.retain(|(hazard, _)| {
                 use Hazard::{
@@ -170,8 +170,7 @@ fn calmly<P: Player>(
         let judgement = judge(play, &log);
         let roles = roles_after(&log, play.plan.steps.len() - 1);
         tries += 1;
-        if judgement.void != Some(Void::Stalled) && (roles.is_some() || tries > 1) || tries == TRIES
-        {
+        if !judgement.is_spoilt() && (roles.is_some() || tries > 1) || tries == TRIES {
             return (judgement, roles);
         }
     }

@@ -5,6 +5,7 @@ mod exclusion;
 mod explore;
 mod extras;
 mod first_run;
+pub(crate) mod parallel;
 mod progress;
 mod proof;
 mod refusal;
@@ -14,7 +15,7 @@ mod runner;
 mod scenarios;
 mod schedules;
 #[cfg(test)]
-mod stored_runs;
+pub(crate) mod stored_runs;
 mod tally;
 #[cfg(test)]
 mod tests;
@@ -32,9 +33,10 @@ use crate::profile::Apart;
 use crate::verdict::{Outcome, Results, Scope, Verdict};
 use crate::{Allowance, Fault, Harness, Hazard, PlanFile, Profile};
 use explore::explore;
+use parallel::{both, in_parallel};
 use rivals::{may_be_fenced, refute_rivals, rests_on_rival, stale_rival};
+use runner::Runner;
 pub use runner::{Player, Progress};
-use runner::{Runner, in_parallel};
 use scenarios::{Scenario, agenda};
 use tally::{ROUNDS, Tally, interrupted};
 
@@ -229,8 +231,8 @@ impl<'a, P: Player> Campaign<'a, P> {
         news.tell(None, &undisturbed);
         self.runner.player.show(Progress::Left(self.time_to_play(profile)));
         self.runner.player.show(Progress::Phase("scenarios", scenarios.len()));
-        let mut tallies = std::thread::scope(|scope| {
-            scope.spawn(|| {
+        let ((), mut tallies) = both(
+            || {
                 if !profile.ignores_work
                     && chosen.iter().any(|lock| !profile.locks[*lock].is_steady())
                 {
@@ -240,27 +242,27 @@ impl<'a, P: Player> Campaign<'a, P> {
                     self.repeat(&Play::undisturbed(profile), 1, &mut undisturbed);
                 }
                 self.confirm(profile, &mut undisturbed, ROUNDS, |_| true);
-            });
-            in_parallel(
-                &scenarios,
-                if self.runner.is_serial() { 1 } else { self.options.jobs },
-                |scenario| {
-                    let tally = self.scenario(profile, scenario);
-                    news.tell(Some(scenario), &tally);
-                    self.runner.player.show(Progress::Done);
-                    tally
-                },
-            )
-        });
+            },
+            || {
+                in_parallel(
+                    &scenarios,
+                    if self.runner.is_serial() { 1 } else { self.options.jobs },
+                    |scenario| {
+                        let tally = self.scenario(profile, scenario);
+                        news.tell(Some(scenario), &tally);
+                        self.runner.player.show(Progress::Done);
+                        tally
+                    },
+                )
+            },
+        );
         let refuted = refute_rivals(profile, &scenarios, &mut tallies);
         for &lock in &chosen {
             results.profile.locks[lock].may_be_fenced = may_be_fenced(lock, &scenarios, &tallies);
         }
-        std::thread::scope(|scope| {
-            for (scenario, tally) in scenarios.iter().zip(&mut tallies) {
-                if results.profile.locks[scenario.lock].may_be_fenced {
-                    scope.spawn(|| self.overrule_rivals(profile, tally));
-                }
+        in_parallel(scenarios.iter().zip(&mut tallies), scenarios.len(), |(scenario, tally)| {
+            if results.profile.locks[scenario.lock].may_be_fenced {
+                self.overrule_rivals(profile, tally);
             }
         });
         for (scenario, tally) in scenarios.iter().zip(&mut tallies) {
@@ -336,15 +338,13 @@ impl<'a, P: Player> Campaign<'a, P> {
         let found = seen.filter(|(_, (finding, count))| *count > 1 && !finding.is_allowed);
         let found: &Vec<_> =
             &found.map(|(hazard, (it, _))| (*hazard, it.plan.trigger().0)).collect();
-        std::thread::scope(|scope| {
-            for (scenario, tally) in scenarios.iter().zip(tallies) {
-                let (trigger, _) = scenario.plans[0].trigger();
-                let is_open = move |hazard| {
-                    !scenario.aims_at(hazard)
-                        && !found.iter().any(|(known, after)| *known == hazard && *after <= trigger)
-                };
-                scope.spawn(move || self.confirm(profile, tally, ROUNDS, is_open));
-            }
+        in_parallel(scenarios.iter().zip(tallies), scenarios.len(), |(scenario, tally)| {
+            let (trigger, _) = scenario.plans[0].trigger();
+            let is_open = move |hazard| {
+                !scenario.aims_at(hazard)
+                    && !found.iter().any(|(known, after)| *known == hazard && *after <= trigger)
+            };
+            self.confirm(profile, tally, ROUNDS, is_open);
         });
     }
 }

@@ -7,7 +7,8 @@ use leasehold_history::Severity;
 
 use super::Campaign;
 use super::choice::first;
-use super::runner::{Player, both, in_parallel};
+use super::parallel::{both, in_parallel};
+use super::runner::Player;
 use super::together::plan;
 use crate::allowance::is_allowed;
 use crate::inference::exclusion::works_once_free;

@@ -3,8 +3,9 @@
 use wildmatch::WildMatch;
 
 use super::Campaign;
+use super::parallel::{both, in_parallel};
 use super::rivals::{rests_on_rival, stale_rival};
-use super::runner::{Player, Progress, both, in_parallel};
+use super::runner::{Player, Progress};
 use super::scenarios::agenda;
 use super::tally::{ROUNDS, Tally};
 use crate::log::Events;

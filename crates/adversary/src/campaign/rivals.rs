@@ -6,7 +6,8 @@ use super::scenarios::Scenario;
 use super::tally::{ROUNDS, Tally};
 use crate::analysis::Run;
 use crate::inference::thresholds::{PACES_AT_WORK, STEPS};
-use crate::oracles::judgement::judge;
+use crate::log::Log;
+use crate::oracles::judgement::{Judgement, judge};
 use crate::oracles::void::Void;
 use crate::play::Play;
 use crate::profile::{Exclusion, Profile};
@@ -14,48 +15,102 @@ use crate::verdict::{Finding, Outcome};
 use crate::work::beats;
 use crate::{Fault, Hazard, Plan, Role, Step};
 
+/// How often a holder must stop for its successor to be acquitted. A finding needs as many runs.
+const ACQUITTALS: usize = 2;
+
+/// What the plan of a finding shows when a real copy takes the lock over.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Succession {
+    HolderStops,
+    /// The holder works on, or nothing shows that its successor has stopped it.
+    FindingStands,
+    /// Beside a copy, the faults do not hit. For example, the holder times out on a slow grant, and the other wins.
+    NotReached,
+    /// The machine has spoilt too many runs.
+    Spoilt,
+}
+
 impl<P: Player> Campaign<'_, P> {
     /// Drops the findings of work after a lost lease that a real successor prevents, as with fencing tokens.
     pub(super) fn overrule_rivals(&self, profile: &Profile, tally: &mut Tally) {
-        let is_in_question = |hazard, finding: &Finding| {
-            Hazard::WORK_AFTER_LOSS.contains(hazard)
-                && !finding.plan.is_plain()
-                && !tally.has_overlap
-        };
-        let seen =
-            tally.seen.iter().filter(|(hazard, (finding, _))| is_in_question(hazard, finding));
-        let stopped =
-            seen.filter(|(_, (finding, _))| self.is_stopped_by_successor(profile, finding));
-        for hazard in Vec::from_iter(stopped.map(|(hazard, _)| *hazard)) {
-            tally.acquit(
-                hazard,
-                "the work went on after its lease, but stopped once another copy had taken over",
-            );
+        if tally.has_overlap {
+            return;
+        }
+        for (hazard, (finding, _)) in tally.seen.clone() {
+            if !Hazard::WORK_AFTER_LOSS.contains(&hazard) || finding.plan.is_plain() {
+                continue;
+            }
+            let mut succession = self.play_beside_successor(profile, &finding);
+            if succession == Succession::NotReached && !finding.plan.has(Fault::Pause) {
+                // A fence stops a late holder whatever has made it late, so a pause can stand for the plan.
+                let play = Play::new(profile, finding.lock, finding.plan.clone());
+                succession = self.succession_after_pause(&play);
+            }
+            match succession {
+                Succession::HolderStops => tally.acquit(
+                    hazard,
+                    "the work went on after its lease, but stopped once another copy had taken over",
+                ),
+                Succession::Spoilt => tally.leave_open(
+                    hazard,
+                    "the work went on after its lease, and the machine stalled in the runs that were to show \
+                     whether another copy stops it",
+                    Void::Stalled.hint(),
+                ),
+                Succession::FindingStands | Succession::NotReached => {}
+            }
         }
     }
 
     /// What [`may_be_fenced`] reads from the scenarios, for a replay, which has none.
     pub(super) fn is_fenced_after_pause(&self, play: &Play) -> bool {
-        let plan = Plan::alone(play.plan.skip, &[Step::first(Fault::Pause, Role::Work)]);
-        let mut tally = Tally::default();
-        self.repeat(&Play::new(&play.profile, play.lock, plan), 1, &mut tally);
-        let late_work = tally.seen.get(&Hazard::WorksAfterPause);
-        late_work.is_some_and(|(finding, _)| self.is_stopped_by_successor(&play.profile, finding))
+        self.succession_after_pause(play) == Succession::HolderStops
     }
 
-    /// Plays the plan of a finding beside a real copy. An acquittal must recur, as the finding has.
-    fn is_stopped_by_successor(&self, profile: &Profile, finding: &Finding) -> bool {
+    /// Pauses a holder alone, and if it then works late, beside a successor.
+    fn succession_after_pause(&self, play: &Play) -> Succession {
+        let plan = Plan::alone(play.plan.skip, &[Step::first(Fault::Pause, Role::Work)]);
+        let pause = Play::new(&play.profile, play.lock, plan);
+        let Some((_, judgement)) = self.unspoilt_runs(&pause).next() else {
+            return Succession::Spoilt;
+        };
+        let late_work =
+            judgement.findings.iter().find(|(hazard, _)| *hazard == Hazard::WorksAfterPause);
+        late_work.map_or(Succession::FindingStands, |(_, finding)| {
+            self.play_beside_successor(&play.profile, finding)
+        })
+    }
+
+    fn play_beside_successor(&self, profile: &Profile, finding: &Finding) -> Succession {
         let mut plan = Plan { others: 1, ..finding.plan.clone() };
         for step in plan.steps.iter_mut().filter(|step| step.fault == Fault::Steal) {
             step.fault = Fault::Amnesia;
         }
         let play = Play::new(profile, finding.lock, plan);
-        // A run that the machine has spoilt says nothing against the program.
-        let logs = (0..2 + ROUNDS).map(|_| self.runner.run(Some(&play)));
-        let mut logs = logs.filter(|log| judge(&play, log).void != Some(Void::Stalled));
-        play.target().exclusion == Exclusion::Excluded
-            && profile.shows_work_of(play.target())
-            && (0..2).all(|_| logs.next().is_some_and(|log| has_yielded(&Run::new(&play, &log))))
+        if play.target().exclusion != Exclusion::Excluded || !profile.shows_work_of(play.target()) {
+            return Succession::FindingStands;
+        }
+        let mut runs = self.unspoilt_runs(&play);
+        for _ in 0..ACQUITTALS {
+            let Some((log, judgement)) = runs.next() else { return Succession::Spoilt };
+            if judgement.void.is_some() && !judgement.has_overlap {
+                return Succession::NotReached;
+            }
+            if judgement.void.is_some() || !has_yielded(&Run::new(&play, &log)) {
+                return Succession::FindingStands;
+            }
+        }
+        Succession::HolderStops
+    }
+
+    /// Plays a plan for each item that is asked for, and again if the machine has spoilt that run.
+    fn unspoilt_runs(&self, play: &Play) -> impl Iterator<Item = (Log, Judgement)> {
+        let runs = (0..ACQUITTALS + ROUNDS).map(move |_| {
+            let log = self.runner.run(Some(play));
+            let judgement = judge(play, &log);
+            (log, judgement)
+        });
+        runs.filter(|(_, judgement)| !judgement.is_spoilt())
     }
 }
 
@@ -78,8 +133,7 @@ fn has_yielded(run: &Run<'_>) -> bool {
     let was_watched = (first.exit().is_some()
         || lease.let_go.is_some() && run.contention.intrusion.is_none())
         || run.log.until > awake + run.profile.work.time_to_notice();
-    judge(run.play, run.log).void.is_none()
-        && was_watched
+    was_watched
         && has_work_left
         && was_at_work
         && beats(steps(takeover)).len() < run.profile.work.steps_to_notice()

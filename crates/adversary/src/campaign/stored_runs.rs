@@ -369,7 +369,7 @@ fn outcome_line((hazard, outcome): &(Hazard, Outcome)) -> String {
     line.trim_end_matches(": ").to_owned()
 }
 
-fn plan_text(plan: &Plan) -> String {
+pub(crate) fn plan_text(plan: &Plan) -> String {
     let skip = (plan.skip > 0).then(|| format!("skip {}", plan.skip));
     let copies = (plan.others > 0).then(|| format!("{} copies", plan.others + 1));
     let words: Vec<String> = copies

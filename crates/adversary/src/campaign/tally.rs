@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::Campaign;
-use super::runner::{Player, in_parallel};
+use super::parallel::in_parallel;
+use super::runner::Player;
 use super::scenarios::Scenario;
 use crate::inference::with_roles;
 use crate::oracles::judgement::{Judgement, judge};
@@ -29,6 +30,8 @@ pub(crate) struct Tally {
     reservations: BTreeMap<Hazard, Outcome>,
     /// The reservations of the other runs.
     obstacles: BTreeMap<Hazard, Outcome>,
+    /// The findings that could neither be confirmed nor taken back.
+    undecided: BTreeMap<Hazard, Outcome>,
     /// See [`Judgement`].
     pub(crate) has_overlap: bool,
     pub(crate) has_passed_rival: bool,
@@ -38,8 +41,7 @@ impl Tally {
     pub(crate) fn add(&mut self, plan: &Plan, judgement: Judgement) {
         self.plans.push(plan.clone());
         self.voids.push(judgement.void);
-        self.spoilt +=
-            usize::from(judgement.void == Some(Void::Stalled) || judgement.has_missed_in_stall);
+        self.spoilt += usize::from(judgement.is_spoilt());
         self.has_overlap |= judgement.has_overlap;
         self.has_passed_rival |= judgement.has_passed_rival;
         let reservations =
@@ -65,6 +67,14 @@ impl Tally {
     pub(crate) fn acquit(&mut self, hazard: Hazard, remark: &str) {
         self.seen.remove(&hazard);
         self.reservations.insert(hazard, Outcome::new(Verdict::Clean, remark, ""));
+    }
+
+    /// Makes a finding inconclusive, also if the scenario does not aim at its hazard.
+    pub(crate) fn leave_open(&mut self, hazard: Hazard, reason: &str, hint: &str) {
+        let outcome = Outcome::new(Verdict::Inconclusive, reason, hint);
+        self.seen.remove(&hazard);
+        self.reservations.insert(hazard, outcome.clone());
+        self.undecided.insert(hazard, outcome);
     }
 
     /// Whether the program, and not chance, has kept the faults from hitting.
@@ -97,10 +107,11 @@ impl Tally {
     }
 
     pub(crate) fn findings(&self) -> impl Iterator<Item = (Hazard, Outcome)> {
-        self.seen.iter().map(|(hazard, (finding, count))| {
+        let seen = self.seen.iter().map(|(hazard, (finding, count))| {
             let runs = self.plans.iter().filter(|plan| **plan == finding.plan).count();
             (*hazard, Outcome::seen(finding.clone(), *count, runs))
-        })
+        });
+        seen.chain(self.undecided.clone())
     }
 }
 

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use super::parallel::{both, in_parallel};
 use super::proof::unreleased_guess;
 use super::refusal::{self, telling_output};
-use super::runner::{Player, Progress, both, in_parallel};
+use super::runner::{Player, Progress};
 use super::scenarios::provocations;
 use super::tally::ROUNDS;
 use super::{Campaign, Task};

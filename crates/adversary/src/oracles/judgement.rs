@@ -17,7 +17,7 @@ use crate::{Fault, Hazard};
 pub(crate) struct Judgement {
     pub(crate) void: Option<Void>,
     /// Whether its faults have not hit, and the machine has stalled meanwhile.
-    pub(crate) has_missed_in_stall: bool,
+    has_missed_in_stall: bool,
     /// The violations that count: one for each hazard.
     pub(crate) findings: Vec<(Hazard, Finding)>,
     /// The hazards that the run aims at and that are unknown, or have held with a remark.
@@ -75,6 +75,12 @@ pub(crate) fn are_aims_answered(run: &Run<'_>) -> bool {
 }
 
 impl Judgement {
+    /// Whether the machine may be why the run does not count. Such a run says nothing about the program, so whoever
+    /// has asked for it repeats it.
+    pub(crate) fn is_spoilt(&self) -> bool {
+        self.void == Some(Void::Stalled) || self.has_missed_in_stall
+    }
+
     /// The judgement of a run with this one violation. No oracle looks at the run.
     pub(super) fn only(run: &Run<'_>, violation: Violation) -> Judgement {
         let mut judgement = Judgement::default();

@@ -15,9 +15,9 @@ use super::parking::Parking;
 use crate::log::{End, Event, Events, Key, MS, Micros, SECOND};
 use crate::scheduler::{Action, Control, Order, Outage, RunState, Scheduler};
 
-pub(super) const TICK: Micros = 20 * MS;
+pub(crate) const TICK: Micros = 20 * MS;
 /// The log is analysed no more often than this.
-const ANALYSIS_INTERVAL: Micros = 100 * MS;
+pub(crate) const ANALYSIS_INTERVAL: Micros = 100 * MS;
 /// The interval is also at least this multiple of the last analysis, which blocks all messages.
 const ANALYSIS_SHARE: Micros = 20;
 /// A client insists on other servers if it asks for them in so many different seconds, and uses no key meanwhile.
@@ -89,9 +89,7 @@ impl Driver {
             let now = self.now();
             let may_analyse = now >= next_analysis;
             self.update(|scheduler, run| {
-                if now - due > 2 * TICK {
-                    run.record(0, Event::Stalled(now - due));
-                }
+                note_stall(run, due);
                 if order.is_first
                     && may_analyse
                     && insists_on_other_servers(run)
@@ -110,6 +108,14 @@ impl Driver {
                 next_analysis = now + (ANALYSIS_SHARE * (self.now() - now)).max(ANALYSIS_INTERVAL);
             }
         }
+    }
+}
+
+/// Logs a stall of the machine, if a tick that was `due` at this time has come much later.
+pub(crate) fn note_stall(run: &mut RunState, due: Micros) {
+    let lateness = run.now() - due;
+    if lateness > 2 * TICK {
+        run.record(0, Event::Stalled(lateness));
     }
 }
 

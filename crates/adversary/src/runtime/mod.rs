@@ -33,6 +33,8 @@ use crate::profile::Profile;
 use crate::scheduler::{Idle, Order, RunState};
 pub use backend::Backend;
 use driver::Driver;
+#[cfg(test)]
+pub(crate) use driver::{ANALYSIS_INTERVAL, TICK, note_stall};
 pub use handle::{CopyHandle, Endpoints};
 use history::Monitor;
 use node::{Node, Upstream};

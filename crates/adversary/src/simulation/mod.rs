@@ -1,12 +1,19 @@
 //! Scripted copies in virtual time, in place of the runtime. The scheduler, the oracles and the campaign are the real
 //! ones, and a whole test takes milliseconds.
 //!
-//! `world` has the servers and does what the scheduler asks, and `script` runs a copy. Runs with faults are not
-//! simulated, and never hit.
+//! `world` has the servers and does what the scheduler asks. A copy is one of two kinds:
+//!
+//! - A `script` is a few requests on a lock and on data, for the tests of schedules. Faults never hit it.
+//! - A `job` has a renewer and steps of work. Its requests meet faults on their `link`, and its `machine` stalls.
+//!   `seeds` draws both, and checks the verdicts.
 
 mod earned;
+mod job;
+mod link;
+mod machine;
 mod reduced;
 mod script;
+mod seeds;
 mod tests;
 mod world;
 
@@ -14,12 +21,17 @@ use std::sync::Mutex;
 
 use crate::log::{MS, Micros, SECOND};
 use crate::{Harness, Log, Options, Order, Player, Progress, Task};
+use job::Job;
+use machine::Load;
 use world::{Data, World};
 
 /// A program with the commands around it.
 pub(crate) struct Program {
     /// The command, and that of `--other`. See `script`.
     pub(crate) scripts: [&'static str; 2],
+    /// If there is one, it runs in place of the scripts.
+    job: Option<Job>,
+    load: Load,
     /// `--verify`, which gets the data and the exit codes.
     pub(crate) verify: fn(&Data, &[i32]) -> bool,
     pub(crate) ttl: Micros,
@@ -53,6 +65,8 @@ impl Program {
         };
         Program {
             scripts: [script; 2],
+            job: None,
+            load: Load::default(),
             verify: |data, exits| data.get("count") == Some(&exits.len()),
             ttl: 60_000 * MS,
             heartbeat: None,
@@ -60,6 +74,14 @@ impl Program {
             options,
             runs: Mutex::default(),
         }
+    }
+
+    /// A job without a check of the user's.
+    fn of_job(job: Job, servers: usize, load: Load) -> Program {
+        let mut program = Program { job: Some(job), load, ..Program::new("") };
+        program.options.harness = Harness::default();
+        program.options.servers = servers;
+        program
     }
 
     pub(crate) fn with(mut self, change: impl FnOnce(&mut Program)) -> Program {
@@ -78,7 +100,8 @@ impl Player for Program {
     type Error = ();
 
     fn play(&self, order: &Order, _: &mut dyn FnMut()) -> Result<Log, ()> {
-        if order.play.is_some() && order.schedule().is_none() {
+        let has_faults = order.play.is_some() && order.schedule().is_none();
+        if has_faults && self.job.is_none() {
             return Ok(Log::default());
         }
         let mut runs = self.runs.lock().unwrap();

@@ -258,13 +258,12 @@ impl Thread {
         let own =
             Stored { tokens: vec![token], content: token.into(), expires, is_deadline: false };
         {
-            let locks = &mut *self.world.locks.borrow_mut();
             // In a control run, each holder has the key to itself.
             let is_open = self.world.order.schedule().is_some_and(|it| !it.open_locks.is_empty());
             let name = if is_open { format!("{} {token}", self.key) } else { self.key.to_owned() };
-            request.before = locks.remove(&name).filter(|key| key.expires > now);
+            request.before = self.world.take_key(0, &name);
             request.after = change(request.before.clone(), own);
-            locks.extend(request.after.clone().map(|key| (name, key)));
+            self.world.put_key(0, &name, request.after.clone());
         }
         self.is_denied = request.after.as_ref().is_some_and(|key| key.tokens != [token]);
         self.has_key = request.after.is_some() && !self.is_denied;
@@ -386,14 +385,7 @@ impl Thread {
     }
 }
 
-impl World {
-    /// The number of a new connection to the first server.
-    fn connect(&self) -> u32 {
-        self.connections.replace(self.connections.get() + crate::MAX_NODES as u32)
-    }
-}
-
-fn call_to_redis(request: &Request, operation: Operation) -> Call {
+pub(super) fn call_to_redis(request: &Request, operation: Operation) -> Call {
     Call {
         server: REDIS.to_owned(),
         label: format!("{} {}", request.signature, request.key),

@@ -1,24 +1,25 @@
 //! The servers and processes of one simulated run.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
-use tokio::task::{AbortHandle, LocalSet, spawn_local};
+use tokio::sync::Notify;
+use tokio::task::{AbortHandle, JoinHandle, LocalSet, spawn_local};
 use tokio::time::Instant;
 
 use super::Program;
+use super::job::{Job, Worker};
+use super::machine::{Machine, Side};
 use super::script::Thread;
 use crate::Order;
-use crate::log::{End, Event, Key, Log, MS, Micros, Stored, Verified};
+use crate::log::{End, Event, Key, Log, Micros, Stored, Token, Verified};
+use crate::runtime::{ANALYSIS_INTERVAL, TICK, note_stall};
 use crate::scheduler::{Action, Control, Exit, RunState, Scheduler};
 
 /// The variable of `--via`.
 pub(super) const DATABASE: &str = "DB";
-const TICK: Micros = 20 * MS;
-/// The ticks between two in which the log may be analysed.
-const ANALYSIS: Micros = 5;
 
 /// The values in Redis and in the database.
 pub(crate) type Data = BTreeMap<String, usize>;
@@ -28,6 +29,8 @@ pub(super) struct Process {
     pub(super) threads: Vec<AbortHandle>,
     pub(super) is_stopped: bool,
     pub(super) exit_code: Option<i32>,
+    /// The task that reads its latest line. Each waits for the one before.
+    reader: Option<JoinHandle<()>>,
 }
 
 pub(super) struct World {
@@ -37,16 +40,26 @@ pub(super) struct World {
     pub(super) ttl: Micros,
     pub(super) releases_on_error: bool,
     scripts: [&'static str; 2],
+    job: Option<Job>,
+    pub(super) machine: Machine,
+    pub(super) nodes: usize,
     began: Instant,
     pub(super) run: RefCell<RunState>,
     scheduler: RefCell<Box<dyn Scheduler>>,
     /// By the IDs of the copies.
     pub(super) processes: RefCell<Vec<Process>>,
-    pub(super) locks: RefCell<BTreeMap<Key, Stored>>,
+    /// By server and key. An expired key stays until the next request for it.
+    locks: RefCell<BTreeMap<(usize, Key), Stored>>,
+    pub(super) nodes_without_scripts: RefCell<BTreeSet<usize>>,
+    /// The tokens that the proxy of each copy has seen in a key.
+    pub(super) seen_tokens: RefCell<BTreeSet<(usize, Token)>>,
     pub(super) data: RefCell<Data>,
     /// The copy that has each row lock, port or thread of a web server.
     pub(super) owners: RefCell<BTreeMap<&'static str, usize>>,
-    pub(super) connections: Cell<u32>,
+    connections: Cell<u32>,
+    tokens: Cell<Token>,
+    /// Some process has got SIGCONT.
+    continued: Notify,
 }
 
 impl World {
@@ -62,14 +75,21 @@ impl World {
                 ttl: program.ttl,
                 releases_on_error: program.releases_on_error,
                 scripts: program.scripts,
+                job: program.job,
+                machine: Machine::new(program.load, number, order.copies()),
+                nodes: program.options.servers,
                 began: Instant::now(),
                 run: RefCell::new(RunState::new(order.copies(), locks.unwrap_or_default())),
                 scheduler: RefCell::new(order.scheduler()),
                 processes: RefCell::new((0..order.copies()).map(|_| Process::default()).collect()),
                 locks: RefCell::default(),
+                nodes_without_scripts: RefCell::default(),
+                seen_tokens: RefCell::default(),
                 data: RefCell::default(),
                 owners: RefCell::default(),
                 connections: Cell::new(0),
+                tokens: Cell::new(1),
+                continued: Notify::new(),
             });
             world.update(|scheduler, run| scheduler.start(run));
             (0..order.copies()).filter(|id| !order.defers(*id)).for_each(|id| world.start(id));
@@ -82,13 +102,25 @@ impl World {
     }
 
     async fn tick(self: &Rc<Self>) {
+        let mut next_analysis = 0;
         while self.run.borrow().log.end == End::Running {
+            let due = self.now() + TICK;
             self.sleep(TICK).await;
+            self.await_end_of_stall(Side::Tester).await;
+            let may_analyse = self.now() >= next_analysis;
+            if may_analyse {
+                next_analysis = self.now() + ANALYSIS_INTERVAL;
+            }
             self.update(|scheduler, run| {
-                let may_analyse = run.now() / TICK % ANALYSIS == 1;
+                note_stall(run, due);
                 let timeout = (run.now() > self.order.timeout).then_some(End::TimedOut);
                 timeout.or_else(|| scheduler.tick(run, may_analyse)).inspect(|end| run.end(*end));
             });
+        }
+        if self.job.is_some() && self.run.borrow().log.end.has_command_ended() {
+            // Requests that have reached the proxy still run.
+            self.sleep(3 * TICK).await;
+            self.update(|_, _| ());
         }
     }
 
@@ -118,6 +150,87 @@ impl World {
         tokio::time::sleep(Duration::from_micros(time.max(0) as u64)).await;
     }
 
+    pub(super) async fn await_end_of_stall(&self, side: Side) {
+        while let Some(until) = self.machine.stalled_until(side, self.now()) {
+            self.sleep(until - self.now()).await;
+        }
+    }
+
+    /// Waits while a signal or a stall keeps the copy with this ID from running.
+    pub(super) async fn await_core(&self, id: usize) {
+        loop {
+            self.await_end_of_stall(Side::Program).await;
+            if !self.processes.borrow()[id].is_stopped {
+                return;
+            }
+            self.continued.notified().await;
+        }
+    }
+
+    /// The number of a new connection to the first server. Those to the others follow it.
+    pub(super) fn connect(&self) -> u32 {
+        self.connections.replace(self.connections.get() + crate::MAX_NODES as u32)
+    }
+
+    /// Each token is greater than the earlier ones, so it also serves as a fencing token.
+    pub(super) fn new_token(&self) -> Token {
+        self.tokens.replace(self.tokens.get() + 1)
+    }
+
+    /// Removes a key from a server, and returns it unless it has expired.
+    pub(super) fn take_key(&self, node: usize, key: &str) -> Option<Stored> {
+        let stored = self.locks.borrow_mut().remove(&(node, key.to_owned()));
+        stored.filter(|stored| stored.expires > self.now())
+    }
+
+    pub(super) fn put_key(&self, node: usize, key: &str, stored: Option<Stored>) {
+        self.locks.borrow_mut().extend(stored.map(|stored| ((node, key.to_owned()), stored)));
+    }
+
+    /// Starts a thread that ends with its process.
+    pub(super) fn spawn_thread<T: 'static>(
+        &self,
+        id: usize,
+        thread: impl Future<Output = T> + 'static,
+    ) -> JoinHandle<T> {
+        let thread = spawn_local(thread);
+        let threads = &mut self.processes.borrow_mut()[id].threads;
+        threads.retain(|thread| !thread.is_finished());
+        threads.push(thread.abort_handle());
+        thread
+    }
+
+    /// A copy prints a line. It gets its time in the log only when it is read.
+    pub(super) fn print(self: &Rc<Self>, id: usize, line: String) {
+        let (world, due) = (Rc::clone(self), self.now() + self.machine.output_lag());
+        let reader = &mut self.processes.borrow_mut()[id].reader;
+        let earlier = reader.take();
+        *reader = Some(spawn_local(async move {
+            if let Some(earlier) = earlier {
+                earlier.await.unwrap();
+            }
+            if world.now() < due {
+                world.sleep(due - world.now()).await;
+            }
+            world.await_end_of_stall(Side::Tester).await;
+            world.record(id, Event::Line(line));
+        }));
+    }
+
+    /// The main thread of a copy returns. That is noticed once its output is read.
+    pub(super) fn exit_after_output(self: &Rc<Self>, id: usize, code: i32) {
+        let (world, process) = (Rc::clone(self), &mut self.processes.borrow_mut()[id]);
+        process.threads.iter().for_each(AbortHandle::abort);
+        let reader = process.reader.take();
+        spawn_local(async move {
+            if let Some(reader) = reader {
+                reader.await.unwrap();
+            }
+            world.await_end_of_stall(Side::Tester).await;
+            world.exit(id, Some(code));
+        });
+    }
+
     /// Brings the run to the present, changes it, and carries out the actions that follow.
     pub(super) fn update<T>(
         self: &Rc<Self>,
@@ -136,21 +249,27 @@ impl World {
         match action {
             Action::Control { id, control } => match control {
                 Control::Stop => self.processes.borrow_mut()[id].is_stopped = true,
-                Control::Continue => self.processes.borrow_mut()[id].is_stopped = false,
+                Control::Continue => {
+                    self.processes.borrow_mut()[id].is_stopped = false;
+                    self.continued.notify_waiters();
+                }
                 Control::Kill => self.exit(id, None),
-                Control::Term => self.exit(id, Some(0)),
+                // A job has no handler for the signal.
+                Control::Term => self.exit(id, self.job.is_none().then_some(0)),
                 Control::Restart => self.start(id),
                 Control::Started | Control::End => {}
             },
-            Action::RemoveKey(key) => drop(self.locks.borrow_mut().remove(&key)),
+            Action::RemoveKey(key) => self.locks.borrow_mut().retain(|(_, name), _| *name != key),
             Action::Wake(at) => {
                 let world = Rc::clone(self);
                 spawn_local(async move {
                     world.sleep(at - world.now()).await;
+                    world.await_end_of_stall(Side::Tester).await;
                     world.update(|scheduler, run| scheduler.wake(run));
                 });
             }
-            Action::Outage { .. } => panic!("no schedule has an outage"),
+            // Each request looks at the outages of its copy when it connects.
+            Action::Outage { .. } => {}
         }
     }
 
@@ -164,7 +283,10 @@ impl World {
     }
 
     fn start(self: &Rc<Self>, id: usize) {
-        let thread = spawn_local(Thread::new(self, id).main(self.scripts[usize::from(id == 1)]));
+        let thread = match self.job {
+            Some(job) => spawn_local(Worker::main(Rc::clone(self), id, job)),
+            None => spawn_local(Thread::new(self, id).main(self.scripts[usize::from(id == 1)])),
+        };
         self.processes.borrow_mut()[id] =
             Process { threads: vec![thread.abort_handle()], ..Process::default() };
     }

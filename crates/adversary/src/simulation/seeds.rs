@@ -1,0 +1,281 @@
+//! Whole tests of generated jobs on a busy machine. Two properties hold for every seed within the bounds below:
+//!
+//! 1. The hazard of a job's mistake is never called clean.
+//! 2. A correct job never fails.
+//!
+//! On an idle machine, no hazard is inconclusive either. `SEEDS=17..18` runs other seeds than the usual ones, and shows
+//! the runs of a single one.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write;
+use std::ops::Range;
+
+use leasehold::testing::rng::Rng;
+
+use super::Program;
+use super::job::{Job, Mistake};
+use super::machine::Load;
+use crate::campaign::parallel::{IS_SINGLE_THREADED, in_parallel};
+use crate::campaign::stored_runs::plan_text;
+use crate::inference::thresholds::OUTPUT_LAG;
+use crate::log::{Event, Log, MS, Micros, SECOND};
+use crate::oracles::judgement::judge;
+use crate::verdict::{Results, Scope, Verdict};
+use crate::{Conclusion, Fault, Headline, Order, Policy};
+
+/// No stall within the bounds is longer. Each stops `test` itself, and perhaps the program too.
+const LONGEST_STALL: Micros = 500 * MS;
+/// Within the bounds, so many lines in a hundred are read late, by up to [`OUTPUT_LAG`].
+const LATE_LINES: u64 = 5;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Busy {
+    Idle,
+    WithinBounds,
+    /// Longer stalls, stalls of the program alone, and later lines. No property is promised.
+    BeyondBounds,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Case {
+    job: Job,
+    servers: usize,
+    busy: Busy,
+    load: Load,
+}
+
+impl Case {
+    fn draw(seed: u64) -> Case {
+        let mut rng = Rng::new(seed, 0);
+        let mistake = match rng.between(0, 9) {
+            0 | 1 => None,
+            // These show only in a few steps of two copies, or only in lines, so a stall hides them most easily.
+            2..=4 => Some(Mistake::ChecksBatches),
+            5 | 6 => Some(rng.pick(&[Mistake::NeverChecks, Mistake::ReleasesFirst])),
+            _ => Some(rng.pick(Mistake::ALL)),
+        };
+        let needs_majority =
+            matches!(mistake, Some(Mistake::OneSuffices | Mistake::NeedsAll | Mistake::NoTimeout));
+        let servers = if needs_majority { 3 } else { rng.pick(&[1, 1, 3]) };
+        let job = draw_job(&mut rng, mistake);
+        let busy = rng.pick(&[
+            Busy::Idle,
+            Busy::WithinBounds,
+            Busy::WithinBounds,
+            Busy::WithinBounds,
+            Busy::BeyondBounds,
+        ]);
+        Case { job, servers, busy, load: Load { seed, ..draw_load(&mut rng, busy) } }
+    }
+
+    fn test(self) -> (Results, Vec<(Order, Log)>) {
+        IS_SINGLE_THREADED.set(true);
+        let program = Program::of_job(self.job, self.servers, self.load);
+        let results = crate::test(&program, &program.options).unwrap();
+        (results, program.runs.into_inner().unwrap())
+    }
+
+    /// The property that the results violate.
+    fn violation(&self, results: &Results) -> Option<String> {
+        let with =
+            |verdict| results.outcomes.iter().find(|(_, outcome)| outcome.verdict == verdict);
+        if let Some(hazard) = self.job.mistake.map(Mistake::hazard) {
+            let outcome = &results.outcomes[&(hazard, Scope::Program)];
+            if matches!(outcome.verdict, Verdict::Clean | Verdict::NotApplicable)
+                && !outcome.is_in_doubt
+            {
+                return Some(format!(
+                    "{hazard} is called {}: {}",
+                    outcome.verdict.words(),
+                    outcome.reason
+                ));
+            }
+        } else if Conclusion::of(results, Policy::default(), None).headline == Headline::Failed {
+            let ((hazard, _), outcome) = with(Verdict::Found)?;
+            return Some(format!("a correct job has {hazard}: {}", outcome.reason));
+        } else if let Some(refusal) = &results.refusal {
+            return Some(format!("a correct job is refused: {refusal:?}"));
+        }
+        let ((hazard, _), outcome) =
+            with(Verdict::Inconclusive).filter(|_| self.busy == Busy::Idle)?;
+        Some(format!("{hazard} is inconclusive without stalls: {}", outcome.reason))
+    }
+}
+
+/// Draws a job in which the mistake can do its harm.
+fn draw_job(rng: &mut Rng, mistake: Option<Mistake>) -> Job {
+    use Mistake::*;
+    let is = |kinds: &[Mistake]| mistake.is_some_and(|mistake| kinds.contains(&mistake));
+    let is_about_renewer = is(&[
+        NoDeadline,
+        IgnoresRefusal,
+        RenewerQuits,
+        Unjoined,
+        BlindExpire,
+        Recreates,
+        OnlyEvalsha,
+    ]);
+    let needs_retries = is(&[ReusesToken, NoCleanup, Spins, WorksAnyway, BreaksLock]);
+    let ttl = rng.pick(&[2_000, 3_000]) * MS;
+    let pace = rng.pick(&[60, 100, 150]) * MS;
+    let renews = (is_about_renewer || rng.percent(60)) && !is(&[ReleasesFirst, BreaksLock]);
+    let length = ttl * if renews { rng.pick(&[40, 160, 200]) } else { rng.pick(&[50, 70]) } / 100;
+    // A client that gives up on a late grant cannot count from it. And `test` does not claim to see a missing join if
+    // the renewal times out before the work has ended.
+    let is_patient = is(&[NoTimeout, CountsFromReply, Unjoined]);
+    let timeout = if is_patient { 3_600_000 } else { rng.pick(&[150, 600]) } * MS;
+    let logs_renewals = renews && rng.percent(30);
+    Job {
+        mistake,
+        ttl,
+        steps: (length / pace) as usize,
+        pace,
+        timeout,
+        renews,
+        logs_renewals,
+        is_silent: rng.percent(if logs_renewals { 50 } else { 5 }),
+        tries_once: !needs_retries && rng.percent(30),
+        stops_at_error: !is(&[NoDeadline]) && rng.percent(40),
+        is_fenced: mistake.is_none() && rng.percent(25),
+    }
+}
+
+fn draw_load(rng: &mut Rng, busy: Busy) -> Load {
+    let idle = Load {
+        jitter: rng.pick(&[1, 2]) * MS,
+        slowest_start: rng.pick(&[0, 200, 1_500]) * MS,
+        ..Load::default()
+    };
+    let within_bounds = Load {
+        stalls_every: Some(rng.pick(&[100, 300, 1_000, 5_000]) * MS),
+        longest_stall: rng.pick(&[90 * MS, 200 * MS, LONGEST_STALL]),
+        stalls_after_replies: rng.pick(&[0, 0, 10, 50]),
+        copes_with_one_copy: rng.percent(50),
+        late_lines: LATE_LINES,
+        latest_line: OUTPUT_LAG,
+        ..idle
+    };
+    match busy {
+        Busy::Idle => idle,
+        Busy::WithinBounds => within_bounds,
+        Busy::BeyondBounds => Load {
+            longest_stall: rng.pick(&[LONGEST_STALL, 2 * SECOND]),
+            stalls_program_alone: true,
+            latest_line: 300 * MS,
+            ..within_bounds
+        },
+    }
+}
+
+/// What one seed has shown.
+struct Tested {
+    case: Case,
+    violation: Option<String>,
+    /// The verdict on the hazard of its mistake.
+    verdict: Option<Verdict>,
+    /// The faults of the runs that have counted.
+    hits: BTreeSet<Fault>,
+}
+
+fn test_seed(seed: u64, shows_runs: bool) -> Tested {
+    let case = Case::draw(seed);
+    let (results, runs) = case.test();
+    let mut hits = BTreeSet::new();
+    for (order, log) in &runs {
+        let judgement = order.play.as_ref().map(|play| judge(play, log));
+        if judgement.as_ref().is_some_and(|judgement| judgement.void.is_none()) {
+            let fault = |event: &Event| {
+                if let Event::Fault { fault, .. } = event { Some(*fault) } else { None }
+            };
+            hits.extend(log.entries.iter().filter_map(|entry| fault(&entry.event)));
+        }
+        if shows_runs {
+            let judged =
+                judgement.map(|it| (it.void, Vec::from_iter(it.findings.iter().map(|it| it.0))));
+            println!("{}", story(order, log, &format!("{judged:?}")));
+        }
+    }
+    if shows_runs {
+        println!("{:?}\n{:?}", results.profile.work, results.profile.locks);
+        for ((hazard, _), outcome) in &results.outcomes {
+            println!("{hazard}: {} {}", outcome.verdict.words(), outcome.reason);
+        }
+    }
+    let verdict =
+        case.job.mistake.map(|it| results.outcomes[&(it.hazard(), Scope::Program)].verdict);
+    Tested { case, violation: case.violation(&results), verdict, hits }
+}
+
+/// A run in two lines: its plan with its judgement, and its events with their milliseconds and copies.
+fn story(order: &Order, log: &Log, judged: &str) -> String {
+    let plan = order.play.as_ref().map_or("undisturbed".to_owned(), |play| plan_text(&play.plan));
+    let mut text = format!("{plan} | {:?} at {} | {judged}\n   ", log.end, log.until / MS);
+    for entry in &log.entries {
+        let what = if let Some(request) = entry.event.request() {
+            format!("{}@{}:{:?}", request.signature, request.node, request.effect())
+        } else if let Event::Fault { fault, .. } = &entry.event {
+            fault.word().to_uppercase()
+        } else {
+            entry
+                .event
+                .line()
+                .map_or_else(|| format!("{:.20}", format!("{:?}", entry.event)), str::to_owned)
+        };
+        write!(text, " {}{} {what},", entry.at / MS, char::from(b'a' + entry.copy as u8)).unwrap();
+    }
+    text
+}
+
+fn check_seeds(usual: Range<u64>) {
+    let chosen = std::env::var("SEEDS").ok().map(|text| {
+        let (from, until) = text.split_once("..").expect("SEEDS is a range, such as 17..18");
+        from.parse().unwrap()..until.parse().unwrap()
+    });
+    let seeds = Vec::from_iter(chosen.clone().unwrap_or(usual));
+    let threads = std::thread::available_parallelism().map_or(1, usize::from);
+    let tested = in_parallel(&seeds, threads, |seed| test_seed(*seed, seeds.len() == 1));
+    let mut verdicts = BTreeMap::new();
+    let mut failures = String::new();
+    for Tested { case, violation, verdict, .. } in &tested {
+        *verdicts.entry((case.busy, verdict.map_or("correct", Verdict::words))).or_insert(0) += 1;
+        let Some(violation) = violation else { continue };
+        let line = format!("seed {}: {violation}\n    {case:?}", case.load.seed);
+        if case.busy == Busy::BeyondBounds {
+            println!("beyond the bounds, {line}");
+        } else {
+            writeln!(failures, "{line}").unwrap();
+        }
+    }
+    println!("{verdicts:?}");
+    assert!(failures.is_empty(), "\n{failures}");
+    if chosen.is_none() {
+        let has_hit = |fault: &&Fault| tested.iter().any(|seed| seed.hits.contains(fault));
+        assert_eq!(
+            Fault::ALL.iter().find(|fault| !has_hit(fault)),
+            None,
+            "this fault has never hit"
+        );
+        // A `test` that checks nothing would have both properties.
+        let is_found = |seed: &&Tested| seed.verdict == Some(Verdict::Found);
+        assert!(3 * tested.iter().filter(is_found).count() > tested.len());
+    }
+}
+
+#[test]
+fn no_mistake_is_called_clean_and_no_correct_job_fails() {
+    check_seeds(0..50);
+}
+
+#[test]
+#[ignore = "takes minutes"]
+fn the_same_holds_for_many_seeds() {
+    check_seeds(0..3_000);
+}
+
+#[test]
+fn a_seed_gives_the_same_runs_each_time() {
+    let case = (0..).map(Case::draw).find(|case| case.busy == Busy::WithinBounds).unwrap();
+    let [first, second] = [(); 2]
+        .map(|()| Vec::from_iter(case.test().1.iter().map(|(order, log)| story(order, log, ""))));
+    assert!(first.len() > 20 && first == second);
+}
