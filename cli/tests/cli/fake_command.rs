@@ -149,6 +149,16 @@ fn an_endless_hold_is_a_warning_if_other_leases_are_released() {
 }
 
 #[test]
+fn a_lock_on_a_sorted_set_does_not_pass_if_its_holders_are_not_understood() {
+    let take = "redis.call('zcard', KEYS[1]) return redis.call('zadd', KEYS[1], 1, ARGV[1])";
+    let two_holders = format!(
+        r#"for token in first-holder-4711 other-holder-4712; do ask EVAL "{take}" 1 lock:z $token; done
+        ask ZREM lock:z first-holder-4711; ask ZREM lock:z other-holder-4712"#
+    );
+    assert_report(&["--key=lock:z"], &two_holders, 1, &["not understood", "Use real servers"]);
+}
+
+#[test]
 fn refused_commands_are_named_and_fail_if_they_concern_a_lock() {
     for (script, code, says) in [
         ("acquire; ask DUMP k; release", 1, "lack DUMP, needed by the lock k"),

@@ -127,6 +127,9 @@ pub(super) fn of_locks(observed: &Observed, args: &FakeArgs) -> Vec<Message> {
     let unclassified = locks.unclassified.iter().map(|it| {
         let count = counted(it.count, "command");
         let text = format!("{count} on {} not understood: {}", it.lock, it.command);
+        if is_on_set(&it.command) {
+            return Message::new(Level::Error, text, USE_REAL_SERVERS);
+        }
         Message::new(Level::Warning, text, "a failure of this lock may go unnoticed")
     });
     messages.extend(first_of("unclassified", unclassified));
@@ -213,6 +216,14 @@ pub(super) fn of_faults(faults: &[FaultCount], args: &FakeArgs) -> Vec<Message> 
         messages.push(Message::new(Level::Warning, text, advice));
     }
     messages
+}
+
+/// Whether a command, or one that its script calls, is for a set or a sorted set. Each member of such a lock is a
+/// holder, so a command that is not understood can hide a whole lease.
+fn is_on_set(command: &str) -> bool {
+    const OF_SETS: [&str; 6] = ["SADD", "SCARD", "SISMEMBER", "SMOVE", "SPOP", "SREM"];
+    let mut names = command.split(|letter: char| !letter.is_ascii_uppercase());
+    names.any(|name| name.starts_with('Z') || OF_SETS.contains(&name))
 }
 
 fn missing_commands(locks: &LockReport) -> impl Iterator<Item = &Refused> {
