@@ -173,8 +173,25 @@ fn scripts_have_the_replies_of_redis() {
 
 #[test]
 fn an_endless_script_is_ended() {
-    let reply = ask_fake(&mut fake(), &request("while true do end"));
-    assert!(reply.starts_with("-ERR this simulated server ends scripts"), "{reply}");
+    for script in ["while true do end", "while true do pcall(function() while true do end end) end"]
+    {
+        let reply = ask_fake(&mut fake(), &request(script));
+        assert!(reply.starts_with("-ERR this simulated server ends scripts"), "{reply}");
+    }
+}
+
+#[test]
+fn a_script_can_load_text_but_no_bytecode() {
+    let ask = |chunk: &str| {
+        let script = format!(
+            "local chunks = {{ {chunk} }}
+            local from_text, from_reader = loadstring(chunks[1]), load(function() return table.remove(chunks) end)
+            return (from_text and from_text() or 0) + (from_reader and from_reader() or 0)"
+        );
+        ask_fake(&mut fake(), &request(&script))
+    };
+    assert!(ask("'return 7'").starts_with(":14"));
+    assert!(ask("string.dump(function() return 7 end)").starts_with(":0"));
 }
 
 #[test]

@@ -86,6 +86,16 @@ fn note_missing(lua: &Lua, name: &str) {
     }
 }
 
+/// Fails if the running script has executed too many instructions.
+fn check_limit(lua: &Lua) -> Result<()> {
+    let executed = lua.app_data_ref::<Running>().map_or(0, |running| running.executed);
+    if executed <= MAX_INSTRUCTIONS / COUNTED_INSTRUCTIONS {
+        return Ok(());
+    }
+    note_missing(lua, "more than 200 million instructions");
+    Err(Error::runtime(ENDLESS))
+}
+
 impl Interpreter {
     fn start(mut seed: u64) -> Result<Interpreter> {
         // By default, mlua would replace `pcall` and `xpcall`.
@@ -100,20 +110,16 @@ impl Interpreter {
             Ok(())
         })?;
         let sandbox = lua.load(include_str!("lua/sandbox.lua")).set_name("@sandbox");
-        let globals: Table = sandbox.call((&redis, cjson::table(&lua)?, text_of, note))?;
+        let check = lua.create_function(|lua, ()| check_limit(lua))?;
+        let globals: Table = sandbox.call((&redis, cjson::table(&lua)?, text_of, note, check))?;
         lua.set_globals(globals.raw_get("_G")?)?;
         let describe_error = lua.create_function(describe_error)?;
         let triggers = HookTriggers::new().every_nth_instruction(COUNTED_INSTRUCTIONS);
         lua.set_global_hook(triggers, |lua, _| {
-            let executed = lua.app_data_mut::<Running>().map_or(0, |mut running| {
+            if let Some(mut running) = lua.app_data_mut::<Running>() {
                 running.executed += 1;
-                running.executed
-            });
-            if executed <= MAX_INSTRUCTIONS / COUNTED_INSTRUCTIONS {
-                return Ok(VmState::Continue);
             }
-            note_missing(lua, "more than 200 million instructions");
-            Err(Error::runtime(ENDLESS))
+            check_limit(lua).map(|()| VmState::Continue)
         })?;
         Ok(Interpreter { lua, globals, redis, xpcall, describe_error })
     }
