@@ -111,7 +111,10 @@ impl<P: Player> Campaign<'_, P> {
             None if is_renamed => {
                 Outcome::doubt("the plan shows works_after_expiry in its place", "fix that first")
             }
-            None => self.unseen(hazard, &self.when_unseen(play, hazard), &tally, needed),
+            // A late holder may be undecided under another name than the saved one.
+            None => tally.undecided.values().next().cloned().unwrap_or_else(|| {
+                self.unseen(hazard, &self.when_unseen(play, hazard), &tally, needed)
+            }),
         }
     }
 

@@ -41,8 +41,9 @@ impl<P: Player> Campaign<'_, P> {
                 continue;
             }
             let mut succession = self.play_beside_successor(profile, &finding);
-            if succession == Succession::NotReached && !finding.plan.has(Fault::Pause) {
-                // A fence stops a late holder whatever has made it late, so a pause can stand for the plan.
+            // A holder that times out on the slow reply never meets the rest of this plan. A fence stops a late holder
+            // whatever has made it late, so a pause stands in. The partition has a plan of its own.
+            if succession == Succession::NotReached && finding.plan.has(Fault::SlowReply) {
                 let play = Play::new(profile, finding.lock, finding.plan.clone());
                 succession = self.succession_after_pause(&play);
             }

@@ -31,7 +31,7 @@ pub(crate) struct Tally {
     /// The reservations of the other runs.
     obstacles: BTreeMap<Hazard, Outcome>,
     /// The findings that could neither be confirmed nor taken back.
-    undecided: BTreeMap<Hazard, Outcome>,
+    pub(crate) undecided: BTreeMap<Hazard, Outcome>,
     /// See [`Judgement`].
     pub(crate) has_overlap: bool,
     pub(crate) has_passed_rival: bool,
