@@ -123,7 +123,7 @@ pub use votes::{Shortfall, Vote, Votes};
 pub struct Guide;
 
 /// The examples of the page on seeded tests, compiled.
-#[cfg(all(doctest, feature = "testing-data"))]
+#[cfg(all(doctest, unix, feature = "testing-data"))]
 #[doc = include_str!("../docs/seeds.md")]
 pub struct SeededTests;
 

@@ -136,7 +136,11 @@ impl Run {
 
 fn private_directory() -> io::Result<TempDir> {
     let only_owner = std::os::unix::fs::PermissionsExt::from_mode(0o700);
-    tempfile::Builder::new().prefix("leasehold-").permissions(only_owner).tempdir()
+    // The name is drawn from the generator that the clients use, and only one run of a test needs it.
+    let seed = fastrand::get_seed();
+    let directory = tempfile::Builder::new().prefix("leasehold-").permissions(only_owner).tempdir();
+    fastrand::seed(seed);
+    directory
 }
 
 async fn relay(run: Arc<Run>) {
