@@ -3,6 +3,7 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
+use leasehold_protocol::round::quorum;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
@@ -173,7 +174,7 @@ impl Worker {
         let needed = match self.job.mistake {
             Some(Mistake::OneSuffices) => 1,
             Some(Mistake::NeedsAll) => nodes,
-            Some(_) | None => nodes / 2 + 1,
+            Some(_) | None => usize::from(quorum(nodes as u8)),
         };
         (agreed >= needed || denied > nodes - needed).then_some(agreed >= needed)
     }
