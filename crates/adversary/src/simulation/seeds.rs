@@ -1,4 +1,4 @@
-//! Whole tests of generated jobs on a busy machine. Two properties hold for every seed within the bounds below:
+//! Whole tests of generated jobs on a busy machine. Two properties must hold for every seed within the bounds below:
 //!
 //! 1. The hazard of a job's mistake is never called clean.
 //! 2. A correct job never fails.
