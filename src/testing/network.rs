@@ -143,7 +143,7 @@ struct Link {
     connection: ConnectionId,
     /// What the client has not read yet.
     inbox: VecDeque<u8>,
-    /// The same for the tap, if there is one, with the numbers of the requests.
+    /// The unread replies that the tap has not seen, each with the number of the request before it.
     untapped: Vec<(u64, Vec<u8>)>,
     reader: Option<Waker>,
     /// Whether the client sees the end of the stream.

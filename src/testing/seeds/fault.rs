@@ -77,7 +77,7 @@ pub(super) enum Kind {
     ClientDrift {
         ppm: i32,
     },
-    /// It lasts until the process starts again.
+    /// A process is killed. The length of the fault is the time until it starts again.
     Kill,
 }
 

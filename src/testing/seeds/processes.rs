@@ -34,7 +34,7 @@ impl Instance {
         }
     }
 
-    /// Its host in the network of the data server.
+    /// The host of this instance in the network of the data server.
     pub(super) fn data_host(&self) -> HostId {
         (self.restarts as HostId) << 32 | self.process as HostId
     }
@@ -46,7 +46,7 @@ impl Instance {
 
 /// What a run knows about a process.
 pub(super) struct ProcessState {
-    /// The latest one.
+    /// The latest instance of the process.
     pub(super) instance: Instance,
     pub(super) is_restartable: bool,
     /// Tells the main task that it is killed, and for how long it stays down.

@@ -34,7 +34,7 @@ pub(super) struct Command {
 #[derive(Clone, Copy)]
 pub(super) enum Run {
     Reply(fn(&mut Server, &mut Connection, &[&[u8]]) -> Result<Reply, Text>),
-    /// It needs nothing of the connection but the database.
+    /// A command on data, which needs nothing of its connection but the selected database.
     Data(fn(&mut Call<'_>, &[&[u8]]) -> Outcome),
     /// It writes its replies itself, since there are several or none.
     Write(fn(&mut Server, &mut Connection, &[&[u8]]) -> Result<(), Text>),

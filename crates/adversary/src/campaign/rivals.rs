@@ -15,7 +15,7 @@ use crate::verdict::{Finding, Outcome};
 use crate::work::beats;
 use crate::{Fault, Hazard, Plan, Role, Step};
 
-/// How often a holder must stop for its successor to be acquitted. A finding needs as many runs.
+/// In how many runs a successor must stop the holder before that is acquitted. A finding needs as many.
 const ACQUITTALS: usize = 2;
 
 /// What the plan of a finding shows when a real copy takes the lock over.

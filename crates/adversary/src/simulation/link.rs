@@ -33,7 +33,7 @@ pub(super) enum Verb {
     /// The client compares the reply with its token.
     Get,
     Del,
-    /// These three are scripts that compare the token.
+    /// `Renew`, `RenewOrCreate` and `Release` are scripts that compare the token.
     Renew,
     RenewOrCreate,
     Release,

@@ -49,7 +49,7 @@ impl Case {
         let mut rng = Rng::new(seed, 0);
         let mistake = match rng.between(0, 9) {
             0 | 1 => None,
-            // These show only in a few steps of two copies, or only in lines, so a stall hides them most easily.
+            // A stall most easily hides the mistakes that show only in a few lines, so they get more seeds.
             2..=4 => Some(Mistake::ChecksBatches),
             5 | 6 => Some(rng.pick(&[Mistake::NeverChecks, Mistake::ReleasesFirst])),
             _ => Some(rng.pick(Mistake::ALL)),
