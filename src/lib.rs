@@ -42,6 +42,7 @@
 //! [`Client`] is one tokio task that owns the connections, the leases and a timer: it passes
 //! replies, failures and deadlines to the state machine and sends the commands that come back. A
 //! [`Client`], [`Lock`], [`Guard`] or [`Lease`] is a handle to that task.
+#![deny(missing_docs)]
 
 mod adoption;
 pub mod blocking;

@@ -74,6 +74,7 @@
 //! to use during a failover), [`replicas`] (which replies a `WAIT` confirms), [`placement`] (which shard of a
 //! cluster to use), [`several_keys`].
 #![no_std]
+#![deny(missing_docs)]
 
 extern crate alloc;
 #[cfg(test)]

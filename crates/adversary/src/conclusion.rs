@@ -28,7 +28,6 @@ pub struct Policy<'a> {
 
 /// The first words of a result. The worst comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[expect(missing_docs, reason = "`Conclusion::of` has the rule")]
 pub enum Headline {
     Failed,
     NothingChecked,

@@ -8,6 +8,7 @@
 //!
 //! A recording is a file with one JSON value per line; the repository describes it in
 //! `docs/internals/recordings.md`. It contains tokens: with the token of a lease, anyone can release it.
+#![deny(missing_docs)]
 
 mod cluster;
 mod config;

@@ -10,7 +10,6 @@ use crate::monitor::ViolationKind;
 
 enum_table! {
     /// What happened to a request or a client. A campaign must cover all of them.
-    #[allow(missing_docs, reason = "the names say it")]
     Situation;
 
     Acquired "lock acquired";

@@ -10,7 +10,6 @@ use crate::{Log, Profile};
 
 /// A program that runs test suites.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[expect(missing_docs, reason = "the variants are names")]
 pub enum TestRunner {
     Pytest,
     Unittest,
