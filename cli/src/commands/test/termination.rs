@@ -31,7 +31,9 @@ pub(super) struct Termination {
 
 impl Termination {
     pub(super) async fn begin(job: &Job, servers: &[SocketAddr]) -> Termination {
-        let to_redis = sockets::all()
+        // Reading the kernel's table of sockets can take half a second, and this thread also runs the proxies.
+        let all_sockets = tokio::task::spawn_blocking(sockets::all).await.unwrap_or_default();
+        let to_redis = all_sockets
             .into_iter()
             .filter(|it| it.peer.is_some_and(|peer| servers.contains(&peer)));
         let to_redis: BTreeSet<u64> = to_redis.map(|socket| socket.inode).collect();
