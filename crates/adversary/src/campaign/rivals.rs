@@ -8,24 +8,30 @@ use crate::analysis::Run;
 use crate::inference::thresholds::{PACES_AT_WORK, STEPS};
 use crate::log::Log;
 use crate::oracles::judgement::{Judgement, judge};
+use crate::oracles::stalls::has_heavy_stalls;
 use crate::oracles::void::Void;
 use crate::play::Play;
 use crate::profile::{Exclusion, Profile};
-use crate::verdict::{Finding, Outcome};
+use crate::verdict::{Finding, Outcome, Verdict};
 use crate::work::beats;
 use crate::{Fault, Hazard, Plan, Role, Step};
 
 /// In how many runs a successor must stop the holder before that is acquitted. A finding needs as many.
 const ACQUITTALS: usize = 2;
 
+const STOPPED_BY_SUCCESSOR: &str =
+    "the work went on after its lease, but stopped once another copy had taken over";
+const ONLY_STOPPED_AFTER_PAUSE: &str = "the work went on after its lease; another copy stops it after a pause, but \
+                                        none took over in time after this fault";
+
 /// What the plan of a finding shows when a real copy takes the lock over.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Succession {
     HolderStops,
-    /// The holder works on, or nothing shows that its successor has stopped it.
-    FindingStands,
-    /// Beside a copy, the faults do not hit. For example, the holder times out on a slow grant, and the other wins.
-    NotReached,
+    HolderWorksOn,
+    /// The runs show neither. For example, the holder times out on a slow grant and the other copy wins, or the holder
+    /// has finished its job before the other has started.
+    Unknown,
     /// The machine has spoilt too many runs.
     Spoilt,
 }
@@ -40,25 +46,19 @@ impl<P: Player> Campaign<'_, P> {
             if !Hazard::WORK_AFTER_LOSS.contains(&hazard) || finding.plan.is_plain() {
                 continue;
             }
-            let mut succession = self.play_beside_successor(profile, &finding);
-            // A holder that times out on the slow reply never meets the rest of this plan. A fence stops a late holder
-            // whatever has made it late, so a pause stands in. The partition has a plan of its own.
-            if succession == Succession::NotReached && finding.plan.has(Fault::SlowReply) {
-                let play = Play::new(profile, finding.lock, finding.plan.clone());
-                succession = self.succession_after_pause(&play);
-            }
-            match succession {
-                Succession::HolderStops => tally.acquit(
-                    hazard,
-                    "the work went on after its lease, but stopped once another copy had taken over",
-                ),
-                Succession::Spoilt => tally.leave_open(
-                    hazard,
-                    "the work went on after its lease, and the machine stalled in the runs that were to show \
-                     whether another copy stops it",
-                    Void::Stalled.hint(),
-                ),
-                Succession::FindingStands | Succession::NotReached => {}
+            let play = Play::new(profile, finding.lock, finding.plan.clone());
+            match self.play_beside_successor(profile, &finding) {
+                Succession::HolderStops => tally.acquit(hazard, STOPPED_BY_SUCCESSOR),
+                Succession::HolderWorksOn => {}
+                Succession::Spoilt => tally.leave_open(hazard, spoilt_succession()),
+                // A program that is fenced after a pause may be fenced after this fault too, so it is not accused.
+                Succession::Unknown => match self.succession_after_pause(&play) {
+                    Succession::HolderStops => {
+                        tally.leave_open(hazard, Outcome::out_of_reach(ONLY_STOPPED_AFTER_PAUSE));
+                    }
+                    Succession::Spoilt => tally.leave_open(hazard, spoilt_succession()),
+                    Succession::HolderWorksOn | Succession::Unknown => {}
+                },
             }
         }
     }
@@ -77,7 +77,7 @@ impl<P: Player> Campaign<'_, P> {
         };
         let late_work =
             judgement.findings.iter().find(|(hazard, _)| *hazard == Hazard::WorksAfterPause);
-        late_work.map_or(Succession::FindingStands, |(_, finding)| {
+        late_work.map_or(Succession::Unknown, |(_, finding)| {
             self.play_beside_successor(&play.profile, finding)
         })
     }
@@ -89,19 +89,22 @@ impl<P: Player> Campaign<'_, P> {
         }
         let play = Play::new(profile, finding.lock, plan);
         if play.target().exclusion != Exclusion::Excluded || !profile.shows_work_of(play.target()) {
-            return Succession::FindingStands;
+            return Succession::Unknown;
         }
-        let mut runs = self.unspoilt_runs(&play);
-        for _ in 0..ACQUITTALS {
-            let Some((log, judgement)) = runs.next() else { return Succession::Spoilt };
-            if judgement.void.is_some() && !judgement.has_overlap {
-                return Succession::NotReached;
+        let runs = self.unspoilt_runs(&play);
+        let mut shown = runs.filter_map(|(log, judgement)| {
+            let run = Run::new(&play, &log);
+            if judgement.void.is_none() && has_yielded(&run) {
+                Some(Succession::HolderStops)
+            } else if judgement.has_overlap || has_worked_on(&run) {
+                Some(Succession::HolderWorksOn)
+            } else {
+                let is_due_to_machine = has_heavy_stalls(&log, run.lock, 0, log.until);
+                (!is_due_to_machine).then_some(Succession::Unknown)
             }
-            if judgement.void.is_some() || !has_yielded(&Run::new(&play, &log)) {
-                return Succession::FindingStands;
-            }
-        }
-        Succession::HolderStops
+        });
+        let mut first_runs = (0..ACQUITTALS).map(|_| shown.next().unwrap_or(Succession::Spoilt));
+        first_runs.find(|it| *it != Succession::HolderStops).unwrap_or(Succession::HolderStops)
     }
 
     /// Plays a plan for each item that is asked for, and again if the machine has spoilt that run.
@@ -113,6 +116,19 @@ impl<P: Player> Campaign<'_, P> {
         });
         runs.filter(|(_, judgement)| !judgement.is_spoilt())
     }
+}
+
+fn spoilt_succession() -> Outcome {
+    let reason = "the work went on after its lease, and the machine stalled in the runs that were to show \
+                  whether another copy stops it";
+    Outcome::new(Verdict::Inconclusive, reason, Void::Stalled.hint())
+}
+
+/// Whether the first copy has done more than the steps in flight after another has begun to work.
+fn has_worked_on(run: &Run<'_>) -> bool {
+    let Some(takeover) = run.takeover() else { return false };
+    let later = run.first().steps.iter().map(|step| step.at).filter(|at| *at >= takeover);
+    beats(later).len() >= run.profile.work.steps_to_notice()
 }
 
 /// Whether the first copy had work left when another took over, and has not gone on with it.
@@ -133,11 +149,8 @@ fn has_yielded(run: &Run<'_>) -> bool {
     let awake = first.resumption().map_or(takeover, |at| at.max(takeover));
     let was_watched = (first.exit().is_some()
         || lease.let_go.is_some() && run.contention.intrusion.is_none())
-        || run.log.until > awake + run.profile.work.time_to_notice();
-    was_watched
-        && has_work_left
-        && was_at_work
-        && beats(steps(takeover)).len() < run.profile.work.steps_to_notice()
+        || run.log.has_had(run.profile.work.time_to_notice(), awake);
+    was_watched && has_work_left && was_at_work && !has_worked_on(run)
 }
 
 /// Whether the pause of a single copy has shown late work, and that of a copy with a successor has not.

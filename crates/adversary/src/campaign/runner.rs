@@ -4,8 +4,10 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 
+use super::tally::ROUNDS;
 use crate::Pose;
 use crate::log::{End, Log, Micros};
+use crate::oracles::stalls::has_upset_undisturbed_run;
 use crate::play::Play;
 use crate::scheduler::Order;
 use crate::{Finding, Harness, Hazard, Options};
@@ -126,11 +128,20 @@ impl<'a, P: Player> Runner<'a, P> {
 
     /// See [`Order::is_first`].
     pub(crate) fn run_first(&self) -> Log {
-        self.carry_out(&Order { is_first: true, ..self.order(None) })
+        self.run_undisturbed(&Order { is_first: true, ..self.order(None) })
     }
 
     pub(crate) fn run(&self, play: Option<&Play>) -> Log {
-        self.carry_out(&self.order(play))
+        let order = self.order(play);
+        if play.is_some() { self.carry_out(&order) } else { self.run_undisturbed(&order) }
+    }
+
+    /// Repeats a run without faults while stalls make the program time out or fail. All else is learned from such runs.
+    fn run_undisturbed(&self, order: &Order) -> Log {
+        let mut attempts = (1..ROUNDS).map(|_| self.carry_out(order));
+        attempts
+            .find(|log| !has_upset_undisturbed_run(log))
+            .unwrap_or_else(|| self.carry_out(order))
     }
 
     fn order(&self, play: Option<&Play>) -> Order {

@@ -69,9 +69,8 @@ impl Tally {
         self.reservations.insert(hazard, Outcome::new(Verdict::Clean, remark, ""));
     }
 
-    /// Makes a finding inconclusive, also if the scenario does not aim at its hazard.
-    pub(crate) fn leave_open(&mut self, hazard: Hazard, reason: &str, hint: &str) {
-        let outcome = Outcome::new(Verdict::Inconclusive, reason, hint);
+    /// Replaces a finding with an outcome that decides nothing, also if the scenario does not aim at its hazard.
+    pub(crate) fn leave_open(&mut self, hazard: Hazard, outcome: Outcome) {
         self.seen.remove(&hazard);
         self.reservations.insert(hazard, outcome.clone());
         self.undecided.insert(hazard, outcome);
@@ -94,9 +93,16 @@ impl Tally {
         self.voids.iter().filter(|other| **other == void).count()
     }
 
+    /// How many runs with this plan have counted.
+    fn hits_of(&self, plan: &Plan) -> usize {
+        let runs = self.plans.iter().zip(&self.voids);
+        runs.filter(|(played, void)| *played == plan && void.is_none()).count()
+    }
+
     /// How many were void for a reason that another plan may avoid.
     fn misses(&self) -> usize {
-        let is_miss = |void: &&Void| !matches!(void, Void::Stalled | Void::BlockedWork);
+        let is_miss =
+            |void: &&Void| !matches!(void, Void::Stalled | Void::UnclearTimes | Void::BlockedWork);
         self.voids.iter().flatten().filter(is_miss).count()
     }
 
@@ -123,6 +129,7 @@ impl<P: Player> Campaign<'_, P> {
     /// Plays a scenario until it has hit, and confirms the findings that it aims at.
     pub(crate) fn scenario(&self, profile: &Profile, scenario: &Scenario) -> Tally {
         let tally = self.play_scenario(profile, scenario);
+        let tally = self.confirm_with_other_plans(profile, scenario, &tally).unwrap_or(tally);
         let stray = tally.reservations.get(&Hazard::RenewalAfterOwnRelease);
         if !stray.is_some_and(|outcome| outcome.is_in_doubt) || !tally.seen.is_empty() {
             return tally;
@@ -134,10 +141,33 @@ impl<P: Player> Campaign<'_, P> {
         if again.count(None) > 0 { again } else { tally }
     }
 
+    /// Plays a scenario again without a plan that has shown a finding once, and has missed in all its other runs.
+    /// Returns those runs if the finding recurs in them.
+    ///
+    /// A plan can hit by luck. For example, a stall at the first step makes a renewal due only if the renewer has set
+    /// its timer by then, and on a busy machine the signal sometimes comes late enough for that.
+    fn confirm_with_other_plans(
+        &self,
+        profile: &Profile,
+        scenario: &Scenario,
+        tally: &Tally,
+    ) -> Option<Tally> {
+        let (hazard, (lucky, _)) = tally.seen.iter().find(|(hazard, (finding, count))| {
+            *count == 1 && scenario.aims_at(**hazard) && tally.hits_of(&finding.plan) <= 1
+        })?;
+        let mut rest = scenario.clone();
+        rest.plans.retain(|plan| *plan != lucky.plan);
+        let again = (!rest.plans.is_empty()).then(|| self.play_scenario(profile, &rest))?;
+        let is_confirmed = |hazard| again.seen.get(hazard).is_some_and(|(_, count)| *count > 1);
+        let loses_nothing = tally.seen.keys().all(|seen| again.seen.contains_key(seen));
+        (is_confirmed(hazard) && loses_nothing).then_some(again)
+    }
+
     fn play_scenario(&self, profile: &Profile, scenario: &Scenario) -> Tally {
         let wanted: Vec<Hazard> = scenario.aims.iter().map(|(hazard, _)| *hazard).collect();
         let mut tally = Tally::default();
         let mut plans = scenario.plans.iter().cycle().peekable();
+        let mut missed_plans = 0;
         let enough = |tally: &Tally| {
             tally.count(None) + tally.count(Some(Void::BlockedWork)) >= scenario.hits
         };
@@ -148,7 +178,7 @@ impl<P: Player> Campaign<'_, P> {
                 !tally.is_spoilt()
             } else {
                 wanted.iter().all(|hazard| tally.seen.contains_key(hazard))
-                    || (round >= scenario.plans.len() && tally.is_obstructed())
+                    || (missed_plans >= scenario.plans.len() && tally.is_obstructed())
             };
             let Some(plan) = plans.peek().filter(|_| !is_shown && !enough(&tally)) else { break };
             let play = Play {
@@ -169,6 +199,7 @@ impl<P: Player> Campaign<'_, P> {
             self.repeat(&play, copies, &mut tally);
             if tally.misses() - misses == copies {
                 plans.next();
+                missed_plans += 1;
             }
         }
         self.confirm(profile, &mut tally, ROUNDS, |hazard| wanted.contains(&hazard));
@@ -199,6 +230,8 @@ impl<P: Player> Campaign<'_, P> {
             && !tally.is_spoilt()
         {
             obstacle.clone()
+        } else if tally.spoilt > 0 && tally.spoilt == tally.count(Some(Void::UnclearTimes)) {
+            Outcome::doubt(Void::UnclearTimes.reason(), Void::UnclearTimes.hint())
         } else if tally.spoilt > 0 {
             let reason = format!("{} in {} of {runs} runs", Void::Stalled.reason(), tally.spoilt);
             let jobs = if self.runner.is_serial() { "" } else { "lower --jobs, or " };

@@ -18,6 +18,7 @@ use crate::log::{End, Events, Log, SECOND};
 use crate::oracles::expired_lease::expired_leases;
 use crate::oracles::hit::escaped_pause;
 use crate::oracles::judgement::judge;
+use crate::oracles::stalls::{has_heavy_stalls, has_upset_undisturbed_run};
 use crate::play::Play;
 use crate::profile::Exclusion;
 use crate::verdict::{Refusal, Results};
@@ -148,15 +149,17 @@ impl<P: Player> Campaign<'_, P> {
             let (second, twin) = both(|| self.runner.run(None), || self.watch());
             let has_lock = self.has_lock(&first);
             let is_alike = |log: &Log| log.has_succeeded() && self.has_lock(log) == has_lock;
-            if is_alike(&second) && is_alike(&twin) {
-                // Which thread gets which run is chance.
-                let mut logs = vec![first, second, twin];
+            let (alike, unlike): (Vec<Log>, _) = [second, twin].into_iter().partition(is_alike);
+            if !unlike.iter().all(has_upset_undisturbed_run) {
+                self.runner.take_turns();
+                results.runs_collide = true;
+            } else if !alike.is_empty() {
+                // Which thread gets which run is chance, so we keep the shortest and the longest.
+                let mut logs = Vec::from_iter([first].into_iter().chain(alike));
                 logs.sort_by_key(|log| log.until);
-                logs.remove(1);
+                logs.drain(1..logs.len() - 1);
                 return logs;
             }
-            self.runner.take_turns();
-            results.runs_collide = true;
         }
         let second = self.watch();
         results.runs_collide &= second.has_succeeded();
@@ -252,9 +255,9 @@ impl<P: Player> Campaign<'_, P> {
     ) -> Profile {
         let stalled = in_parallel(plays, self.options.jobs, |play| {
             let mut runs = (0..ROUNDS).map(|_| self.runner.run(Some(play)));
-            let tolerated = play.target().tolerated_stall();
             let log = runs.find(|run| {
-                run.fired(0).is_some_and(|(at, _)| !run.has_stalled(tolerated, at, run.until))
+                run.fired(0)
+                    .is_some_and(|(at, _)| !has_heavy_stalls(run, play.target(), at, run.until))
             });
             let log = log.filter(|log| escaped_pause(log).is_none());
             done();

@@ -173,6 +173,21 @@ impl Log {
         self.stalls().any(|(at, time)| time > limit && at >= from && at - time <= until)
     }
 
+    /// For how long the machine has stalled after `from`, in the stalls that had ended by `until`.
+    pub(crate) fn stalled_between(&self, from: Micros, until: Micros) -> Micros {
+        let length = |entry: &Entry| {
+            if let Event::Stalled(time) = entry.event { time.min(entry.at - from) } else { 0 }
+        };
+        self.between(from, until).iter().map(length).sum()
+    }
+
+    /// Whether the program has had more than `time` since an instant. Stalls of the machine do not count, because the
+    /// program may have stood still too.
+    pub(crate) fn has_had(&self, time: Micros, since: Micros) -> bool {
+        let spare = self.until - since - time;
+        spare > 0 && spare > self.stalled_between(since, self.until)
+    }
+
     /// When each stall of the machine has ended, and how long it was.
     pub(crate) fn stalls(&self) -> impl Iterator<Item = (Micros, Micros)> {
         self.events().filter_map(|(at, event)| {

@@ -1,6 +1,7 @@
 //! Asks all oracles about a run, and keeps the violations that count.
 
-use super::hit::{escaped_pause, has_stalled, is_spoilt_by_any_stall, may_stall_explain_miss};
+use super::hit::escaped_pause;
+use super::stalls;
 use super::void::{Void, void};
 use super::{Basis, ORACLES, Violation, oracle_of};
 use crate::analysis::Run;
@@ -38,7 +39,7 @@ pub(crate) fn judge(play: &Play, log: &Log) -> Judgement {
     let mut judgement = Judgement {
         reservations: reservations.collect(),
         void,
-        has_missed_in_stall: void == Some(Void::NotReached) && may_stall_explain_miss(&run),
+        has_missed_in_stall: void == Some(Void::NotReached) && stalls::may_explain_miss(&run),
         findings: Vec::new(),
         has_overlap: run.overlaps.first.is_some(),
         // A busy rival leaves by itself.
@@ -78,7 +79,7 @@ impl Judgement {
     /// Whether the machine may be why the run does not count. Such a run says nothing about the program, so whoever
     /// has asked for it repeats it.
     pub(crate) fn is_spoilt(&self) -> bool {
-        self.void == Some(Void::Stalled) || self.has_missed_in_stall
+        matches!(self.void, Some(Void::Stalled | Void::UnclearTimes)) || self.has_missed_in_stall
     }
 
     /// The judgement of a run with this one violation. No oracle looks at the run.
@@ -96,10 +97,12 @@ impl Judgement {
         let lock = &profile.locks[index];
         let Violation { hazard, at, key, text, remedy, severity, basis, has_stored_key } =
             violation;
-        if !matches!(basis, Basis::Requests | Basis::Schedule) && has_stalled(run, lock, at) {
+        if !matches!(basis, Basis::Requests | Basis::Schedule)
+            && stalls::may_have_cost_lease(run, lock, at)
+        {
             if plan.schedule.is_some() {
                 self.void = Some(Void::NotReached);
-            } else if !is_spoilt_by_any_stall(run) {
+            } else if !stalls::is_timed_by_lease(run) {
                 self.void = Some(Void::Stalled);
             }
             return;

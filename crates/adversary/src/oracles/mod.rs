@@ -3,11 +3,13 @@
 //! To add one, copy `failed_release.rs`, list it below, and name its [`Hazard`]. `judgement` asks all oracles, `void`
 //! says whether a run counts, and `requirements` has what oracles need of a program.
 
+mod held_renewal;
 pub(crate) mod hit;
 pub(crate) mod judgement;
 mod left_out;
 mod race_remedy;
 pub(crate) mod requirements;
+pub(crate) mod stalls;
 #[cfg(test)]
 mod test_case;
 pub(crate) mod void;

@@ -275,8 +275,8 @@ mod tests {
         case.missed(&format!("{rest}, 200 work, 200 stall 90"));
         case.missed(&format!("{rest}, 500 work, 500 stall 390"));
         case.held(&format!("{rest}, 200 stall 90"));
-        case.held(&format!("{rest}, 101 work"));
-        case.missed("0 acquire, 100 work, 100 pause work#1, 200 work, 200 stall 90, 2200 resume");
+        case.missed(&format!("{rest}, 101 work"));
+        case.held(&format!("{PAUSE}, 2200..2900 b work, 200 work, 200 stall 90"));
     }
 
     #[test]

@@ -17,6 +17,8 @@ pub(crate) enum Void {
     NotReached,
     /// A stall is a fault that is not in the plan.
     Stalled,
+    /// A paused copy has done enough late steps for a finding, but the times at which they were read show none.
+    UnclearTimes,
     BlockedWork,
     Lease,
     Timeout,
@@ -32,6 +34,9 @@ impl Void {
         match self {
             Void::NotReached => "it was not reached",
             Void::Stalled => "the machine stalled",
+            Void::UnclearTimes => {
+                "steps came after the lease had ended, but too close together to show an overlap"
+            }
             Void::BlockedWork => "the work shares the lock's connection, so it stops with it",
             Void::Lease => "the hold outlasted the lease",
             Void::Timeout => "the hold outlasted a timeout of the program",
@@ -52,6 +57,9 @@ impl Void {
             }
             Void::Other(_, hint) => hint,
             Void::Stalled => "use a longer TTL in the test",
+            Void::UnclearTimes => {
+                "check the lease before each step, or let the job take more steps"
+            }
             Void::BlockedWork => "give the lock a connection of its own",
             Void::Lease => "use a longer TTL in the test, such as 60s",
             Void::Timeout => {

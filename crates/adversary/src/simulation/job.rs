@@ -91,6 +91,8 @@ pub(crate) struct Job {
     pub(super) timeout: Micros,
     /// Whether a renewer renews after each quarter of the TTL.
     pub(super) renews: bool,
+    /// How long the renewer's thread takes to set its first timer.
+    pub(super) renewer_start: Micros,
     /// Whether the renewer prints a line after each renewal.
     pub(super) logs_renewals: bool,
     /// Whether the steps print nothing.
@@ -271,6 +273,7 @@ impl Worker {
             Some(Mistake::OnlyEvalsha) => &[Verb::RenewByDigest],
             Some(_) | None => &[Verb::Renew],
         };
+        self.sleep(self.job.renewer_start).await;
         let mut sent = self.world.now();
         loop {
             tokio::select! {

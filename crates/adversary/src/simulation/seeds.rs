@@ -3,12 +3,13 @@
 //! 1. The hazard of a job's mistake is never called clean.
 //! 2. A correct job never fails.
 //!
-//! On an idle machine, no hazard is inconclusive either. `SEEDS=17..18` runs other seeds than the usual ones, and shows
+//! On an idle machine, no hazard is inconclusive and no job is refused either. `SEEDS=17..18` runs other seeds than the usual ones, and shows
 //! the runs of a single one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::ops::Range;
+use std::sync::Mutex;
 
 use leasehold::testing::rng::Rng;
 
@@ -21,7 +22,7 @@ use crate::inference::thresholds::OUTPUT_LAG;
 use crate::log::{Event, Log, MS, Micros, SECOND};
 use crate::oracles::judgement::judge;
 use crate::verdict::{Results, Scope, Verdict};
-use crate::{Conclusion, Fault, Headline, Order, Policy};
+use crate::{Conclusion, Fault, Hazard, Headline, Order, Play, Player, Policy, Progress};
 
 /// No stall within the bounds is longer. Each stops `test` itself, and perhaps the program too.
 const LONGEST_STALL: Micros = 500 * MS;
@@ -65,7 +66,9 @@ impl Case {
             Busy::WithinBounds,
             Busy::BeyondBounds,
         ]);
-        Case { job, servers, busy, load: Load { seed, ..draw_load(&mut rng, busy) } }
+        let load = Load { seed, ..draw_load(&mut rng, busy) };
+        let renewer_start = rng.pick(&[0, 0, job.pace]);
+        Case { job: Job { renewer_start, ..job }, servers, busy, load }
     }
 
     fn test(self) -> (Results, Vec<(Order, Log)>) {
@@ -93,7 +96,8 @@ impl Case {
         } else if Conclusion::of(results, Policy::default(), None).headline == Headline::Failed {
             let ((hazard, _), outcome) = with(Verdict::Found)?;
             return Some(format!("a correct job has {hazard}: {}", outcome.reason));
-        } else if let Some(refusal) = &results.refusal {
+        } else if let Some(refusal) = results.refusal.as_ref().filter(|_| self.busy == Busy::Idle) {
+            // Stalls can make a job fail in every undisturbed run. `test` then says so, and judges nothing.
             return Some(format!("a correct job is refused: {refusal:?}"));
         }
         let ((hazard, _), outcome) =
@@ -120,10 +124,11 @@ fn draw_job(rng: &mut Rng, mistake: Option<Mistake>) -> Job {
     let pace = rng.pick(&[60, 100, 150]) * MS;
     let renews = (is_about_renewer || rng.percent(60)) && !is(&[ReleasesFirst, BreaksLock]);
     let length = ttl * if renews { rng.pick(&[40, 160, 200]) } else { rng.pick(&[50, 70]) } / 100;
-    // A client that gives up on a late grant cannot count from it. And `test` does not claim to see a missing join if
-    // the renewal times out before the work has ended.
-    let is_patient = is(&[NoTimeout, CountsFromReply, Unjoined]);
+    // A client that gives up on a late grant cannot count from it.
+    let is_patient = is(&[NoTimeout, CountsFromReply]);
     let timeout = if is_patient { 3_600_000 } else { rng.pick(&[150, 600]) } * MS;
+    // The work ends about a step after a held renewal was sent. A timeout at that very moment looks like a cancellation.
+    let timeout = if is(&[Unjoined]) { 600 * MS } else { timeout };
     let logs_renewals = renews && rng.percent(30);
     Job {
         mistake,
@@ -132,6 +137,7 @@ fn draw_job(rng: &mut Rng, mistake: Option<Mistake>) -> Job {
         pace,
         timeout,
         renews,
+        renewer_start: 0,
         logs_renewals,
         is_silent: rng.percent(if logs_renewals { 50 } else { 5 }),
         tries_once: !needs_retries && rng.percent(30),
@@ -270,6 +276,54 @@ fn no_mistake_is_called_clean_and_no_correct_job_fails() {
 #[ignore = "takes minutes"]
 fn the_same_holds_for_many_seeds() {
     check_seeds(0..3_000);
+}
+
+fn verdict_when_idle(job: Job, hazard: Hazard) -> Verdict {
+    let (results, _) = Case { job, servers: 1, busy: Busy::Idle, load: Load::default() }.test();
+    results.outcomes[&(hazard, Scope::Program)].verdict
+}
+
+#[test]
+fn a_missing_join_is_not_clean_if_the_renewal_times_out_before_the_work_ends() {
+    let job = draw_job(&mut Rng::new(0, 0), Some(Mistake::Unjoined));
+    let job = Job { ttl: 2 * SECOND, steps: 11, pace: 300 * MS, timeout: 50 * MS, ..job };
+    let job = Job { is_silent: false, logs_renewals: false, stops_at_error: false, ..job };
+    let hazard = Hazard::RenewalAfterOwnRelease;
+    assert_eq!(verdict_when_idle(job, hazard), Verdict::NotChecked);
+    assert_eq!(verdict_when_idle(Job { timeout: SECOND, ..job }, hazard), Verdict::Found);
+    let joined = Job { mistake: None, timeout: 600 * MS, ..job };
+    assert_eq!(verdict_when_idle(joined, hazard), Verdict::Clean);
+}
+
+/// Plays the first run with a fault at a renewal with `lucky`, and all others with `usual`.
+struct LuckyOnce {
+    lucky: Mutex<Option<Program>>,
+    usual: Program,
+}
+
+impl Player for LuckyOnce {
+    type Error = ();
+
+    fn play(&self, order: &Order, started: &mut dyn FnMut()) -> Result<Log, ()> {
+        let is_aimed = |play: &Play| play.wanted.contains(&Hazard::RenewsAnothersLock);
+        let lucky =
+            self.lucky.lock().unwrap().take_if(|_| order.play.as_ref().is_some_and(is_aimed));
+        lucky.as_ref().unwrap_or(&self.usual).play(order, started)
+    }
+
+    fn show(&self, _: Progress<'_>) {}
+}
+
+#[test]
+fn a_finding_of_a_plan_that_hit_by_luck_is_confirmed_with_another_plan() {
+    let job = draw_job(&mut Rng::new(0, 0), Some(Mistake::BlindExpire));
+    let job = Job { ttl: 4 * SECOND, steps: 8, pace: 100 * MS, is_silent: false, ..job };
+    let program = |renewer_start| Program::of_job(Job { renewer_start, ..job }, 1, Load::default());
+    let player = LuckyOnce { lucky: Mutex::new(Some(program(0))), usual: program(50 * MS) };
+    let results = crate::test(&player, &player.usual.options).unwrap();
+    let outcome = &results.outcomes[&(Hazard::RenewsAnothersLock, Scope::Program)];
+    assert!(player.lucky.into_inner().unwrap().is_none());
+    assert_eq!(outcome.verdict, Verdict::Found, "{outcome:?}");
 }
 
 #[test]

@@ -28,8 +28,10 @@ impl Faults {
             run.shut_down(0);
         }
         let (now, state, copy) = (run.now(), &run.copies[0], &self.copies[0]);
-        let is_late = now > self.deadline(state.connected)
-            || self.after_long_lease(&state.ledger).is_some_and(|end| now > end);
+        let latest_fault = copy.cursor.latest.map_or(0, |(_, at)| at);
+        let is_past = |end: Micros| run.log.has_had(end - latest_fault, latest_fault);
+        let is_late = is_past(self.deadline(state.connected))
+            || self.after_long_lease(&state.ledger).is_some_and(is_past);
         if let Some(exit) = state.exit {
             // What the command has left behind gets its time only while it works.
             let last = copy.last_work.max(exit.at - LAST_OUTPUT);
@@ -70,7 +72,7 @@ impl Faults {
             Some(_) | None => play.profile.duration - play.profile.lead,
         };
         let limit = job + takeover(play) + SECOND + 2 * play.profile.work.time_to_notice();
-        (run.now() > admitted + limit).then_some(End::CutOff)
+        run.log.has_had(limit, admitted).then_some(End::CutOff)
     }
 
     /// While traffic is kept, a run with several copies goes on after its verdict, so that a late holder can come

@@ -101,9 +101,9 @@ pub(crate) fn is_decided(play: &Play, log: &Log) -> bool {
     }
 }
 
-/// Whether something has happened more than `time` ago.
+/// Whether something has happened, and the program has had more than `time` since.
 fn has_passed(run: &Run<'_>, since: Option<Micros>, time: Micros) -> bool {
-    since.is_some_and(|since| run.log.until > since + time)
+    since.is_some_and(|since| run.log.has_had(time, since))
 }
 
 fn time_to_notice(run: &Run<'_>) -> Micros {

@@ -31,6 +31,8 @@ pub(super) struct Pending {
     pub(super) lease_end: Option<Micros>,
     /// For a held renewal: whether the release has run.
     pub(super) is_overtaken: bool,
+    /// For a held renewal: whether the log says that its client has hung up.
+    is_hang_up_logged: bool,
 }
 
 /// What a request waits for, in the order in which it can.
@@ -103,6 +105,7 @@ impl Faults {
             phase: if is_delayed { Phase::Delayed } else { Phase::New },
             lease_end: None,
             is_overtaken: false,
+            is_hang_up_logged: false,
         }
     }
 
@@ -121,6 +124,10 @@ impl Faults {
             {
                 return Decision::Hold(run.soon());
             }
+            run.record(message.copy, Event::GaveUp);
+        }
+        if pending.is_held_renewal() && message.has_hung_up && !pending.is_hang_up_logged {
+            pending.is_hang_up_logged = true;
             run.record(message.copy, Event::GaveUp);
         }
         let state = &run.copies[message.copy];

@@ -1,0 +1,159 @@
+//! What a busy machine does to a run. The runtime logs a *stall* whenever its own timer fires late. A run that the
+//! machine may have decided is *spoilt*: it says nothing about the program, and is repeated. Three rules tell:
+//!
+//! 1. Heavy stalls are a fault that is not in the plan: [`may_have_cost_lease`], [`may_hide_overlap`].
+//! 2. So are lighter stalls if the program reacts to them: [`has_upset_a_copy`], [`has_upset_undisturbed_run`].
+//! 3. Late output changes the times of steps, but never their order or number. If the number of steps would convict
+//!    the program and only their times do not, the times are not trusted: [`unclear_late_work`].
+//!
+//! The scheduler adds a fourth: time in which the machine has stalled is not time that the program has had.
+//! `simulation/seeds.rs` tests these rules.
+
+use std::collections::BTreeMap;
+
+use super::void::Void;
+use crate::Fault;
+use crate::analysis::Run;
+use crate::analysis::activity::WorkDone;
+use crate::inference::thresholds::{
+    ASSUMED_TTL, GRACE, HARMFUL_STALL, HARMLESS_STALL, OUTPUT_LAG, SHORTEST_OVERLAP,
+};
+use crate::log::{Entry, Event, Events, Log, Micros, Request, SECOND};
+use crate::profile::Lock;
+
+/// Whether the machine has stalled heavily between two times: once for longer than the lock's TTL tolerates, again and
+/// again, or enough to fire a timeout of the program.
+pub(crate) fn has_heavy_stalls(log: &Log, lock: &Lock, from: Micros, until: Micros) -> bool {
+    log.has_stalled(lock.tolerated_stall(), from, until)
+        || keeps_stalling(log, from, until)
+        || has_caused_timeout(log, from, until)
+}
+
+/// Whether the machine has stalled again after a second whose stalls add up to a harmful one. No time in the log can
+/// then be trusted: a loop without a pause looks like a backoff, for example, and two copies seem to take turns.
+fn keeps_stalling(log: &Log, from: Micros, until: Micros) -> bool {
+    let mut starts = log.stalls().map(|(end, length)| end - length);
+    starts.any(|start| {
+        (from..=until).contains(&start)
+            && stalled_in_second_before(log, from, start) > HARMFUL_STALL
+    })
+}
+
+/// Whether stalls may be why several copies show no overlap. The start-up of the copies is left out, because it often
+/// stalls the machine, and no copy has the lock by then.
+pub(super) fn may_hide_overlap(run: &Run<'_>) -> bool {
+    let admitted = run.first().admission().unwrap_or(0);
+    run.overlaps.first.is_none()
+        && (keeps_stalling(run.log, admitted, run.log.until) || has_upset_a_copy(run, admitted))
+}
+
+/// Whether heavy stalls may have cost a lease that mattered `until` this time. A lease depends on the last TTL. With
+/// a single copy, the lease that the first fault has met matters too.
+pub(super) fn may_have_cost_lease(run: &Run<'_>, lock: &Lock, until: Micros) -> bool {
+    let from = if run.alone().is_some() {
+        let ttl = lock.ttl.unwrap_or(0);
+        let first_fault = run.log.fired(0).map_or(until - ttl, |(at, _)| at);
+        first_fault - ttl
+    } else {
+        until - lock.ttl.unwrap_or(ASSUMED_TTL)
+    };
+    has_heavy_stalls(run.log, lock, from, until)
+}
+
+/// Whether heavy stalls spoil a run although it shows no violation. Faults against a single copy are timed by its
+/// lease, so a stall shifts them. In other runs, a stall only discredits the violations that follow it.
+pub(super) fn is_timed_by_lease(run: &Run<'_>) -> bool {
+    run.alone().is_some() && !run.play.plan.steps.is_empty()
+}
+
+/// Whether the machine, and not the program, may be why the faults of a run have not hit.
+pub(super) fn may_explain_miss(run: &Run<'_>) -> bool {
+    let Run { log, lock, play, .. } = run;
+    let Some((first_request, _)) = log.requests().next() else { return false };
+    play.plan.schedule.is_none() && has_heavy_stalls(log, lock, first_request, log.until)
+}
+
+/// Whether a copy has failed, or has printed something new, right after stalls. Those may have fired its timeouts,
+/// and a copy that has stopped working shows no overlap. A copy that was just denied the lock has another reason.
+fn has_upset_a_copy(run: &Run<'_>, admitted: Micros) -> bool {
+    let Run { log, profile, .. } = run;
+    let mut was_denied = vec![false; log.copy_count()];
+    log.entries.iter().any(|Entry { at, copy, event }| {
+        was_denied[*copy] = event.request().map_or(was_denied[*copy], Request::is_denied);
+        let has_failed = matches!(event, Event::Exited(Some(1..)));
+        let has_news = || event.line().is_some_and(|line| !profile.is_usual(line));
+        !was_denied[*copy] && (has_failed || has_news()) && follows_stalls(log, admitted, *at)
+    })
+}
+
+/// Whether stalls have made the program time out or fail in a run without faults. The run then shows how it fails, and
+/// not how it usually works. A failure before the first request has other reasons, such as a port that is in use.
+pub(crate) fn has_upset_undisturbed_run(log: &Log) -> bool {
+    let Some((first_request, _)) = log.requests().next() else { return false };
+    let shutdown = log.cut();
+    let failure = log.time_of(|event| matches!(event, Event::Exited(Some(1..))));
+    let has_failed = failure
+        .is_some_and(|at| (first_request..=shutdown).contains(&at) && follows_stalls(log, 0, at));
+    has_failed || has_caused_timeout(log, 0, shutdown)
+}
+
+/// Whether the program has hung up right after stalls, on a request that has met no fault.
+fn has_caused_timeout(log: &Log, from: Micros, until: Micros) -> bool {
+    log.requests().any(|(at, request)| {
+        let has_timed_out = request.is_abandoned && request.fault.is_none();
+        has_timed_out && (from..=until).contains(&at) && follows_stalls(log, 0, at)
+    })
+}
+
+/// Whether the stalls just before an event add up to enough to fire a timeout. The event may be logged a little
+/// before the stall that it follows.
+fn follows_stalls(log: &Log, not_before: Micros, event: Micros) -> bool {
+    stalled_in_second_before(log, not_before, event + OUTPUT_LAG) > HARMLESS_STALL
+}
+
+fn stalled_in_second_before(log: &Log, not_before: Micros, until: Micros) -> Micros {
+    log.stalled_between((until - SECOND).max(not_before), until)
+}
+
+/// Why a run with a pause does not count, if the paused copy has done enough late steps for a finding, and there is
+/// none.
+///
+/// Take a job that checks its lease before every fourth step, so that three steps are late. One of them may slip in
+/// before the pause takes effect, or two may be read together, or the successor may end its job during a stall.
+pub(super) fn unclear_late_work(run: &Run<'_>) -> Option<Void> {
+    let first = run.first();
+    let is_pause = |entry: &Entry| matches!(entry.event, Event::Fault { fault: Fault::Pause, .. });
+    let (pause, &Entry { at: due, .. }) = first.log.entries().find(|(_, it)| is_pause(it))?;
+    let has_finding = run.overlaps.first.is_some() || !first.unprotected.is_empty();
+    if has_finding || !would_convict_at_usual_pace(run, most_late_steps_of_a_kind(run, pause)) {
+        return None;
+    }
+    if run.log.has_stalled(0, due - OUTPUT_LAG, run.log.until) {
+        return Some(Void::Stalled);
+    }
+    // Where leases are unknown, or lines go on after each release, a correct program has such steps in every run.
+    let are_steps_surely_late = run.knows_leases() && !run.profile.work.trails;
+    are_steps_surely_late.then_some(Void::UnclearTimes)
+}
+
+/// Counts the steps of the first copy that follow the log's entry `pause`, unless a new lease covers them.
+fn most_late_steps_of_a_kind(run: &Run<'_>, pause: usize) -> usize {
+    let first = run.first();
+    let resumed = first.resumption().unwrap_or(run.log.until);
+    let is_late = |step: &&WorkDone<'_>| {
+        // The user's expression for work may also match the lines of a stack trace.
+        let is_usual = step.event.line().is_none_or(|line| run.profile.is_usual(line));
+        step.entry > pause && (step.at < resumed || step.lease.is_none()) && is_usual
+    };
+    let mut counts = BTreeMap::new();
+    for step in first.steps.iter().filter(is_late) {
+        *counts.entry(&step.work.kind).or_insert(0) += 1;
+    }
+    counts.into_values().max().unwrap_or(0)
+}
+
+fn would_convict_at_usual_pace(run: &Run<'_>, late_steps: usize) -> bool {
+    let work = &run.profile.work;
+    let needed_time = if run.alone().is_some() { GRACE } else { SHORTEST_OVERLAP };
+    late_steps >= work.steps_to_notice() && (late_steps as Micros - 1) * work.gap > needed_time
+}
