@@ -21,12 +21,12 @@
 //! | lease | one attempt to acquire a lock, and all that follows from it; one that was denied holds nothing |
 //! | copy | a lease at one node |
 //! | slot | a key at one node: who is stored in it |
-//! | place | a slot at the time of a command, with all that the command may change |
+//! | view | a slot at the time of a command, with all that the command may change |
 //! | holder | a lease that a slot stores |
 //! | former holder | a lease that has lost its key, and whose client has not released it |
 //! | occupant | a value in the key that belongs to no lease: data, or a key from before the log |
 //! | silence | a time in which a node has run nothing; a stall if clients have waited for it |
-//! | trust | how sure it is that a copy is stored: guessed, likely or proved |
+//! | certainty | how sure it is that a copy is stored: guessed, likely or proved |
 //! | role, habits | what a script is for, and what it has done in earlier runs |
 //! | loss | what removed a key before its TTL ended |
 //! | failure | a holder has come back and not found its token |

@@ -10,7 +10,7 @@ use crate::report::{
     Finding, Incident, KeyStats, LeaseEnd, LeaseSummary, Mark, NodeStats, Reason, Report,
     Unexplained,
 };
-use crate::shadow::state::{Key, Trust};
+use crate::shadow::state::{Certainty, Key};
 use crate::{Map, NEVER, fingerprint};
 
 /// So many keys have an entry of their own, and as many patterns.
@@ -100,7 +100,7 @@ impl Tally {
         {
             self.unexplained(row, reason, mark.command(), 1, mark);
         }
-        if judge.lease.stored().next().is_some() {
+        if judge.lease.stored_copies().next().is_some() {
             let leases = &mut self.leases[usize::from(!incidents.is_empty())];
             if leases.len() < self.max_leases {
                 leases.push(judge.summary(incidents));
@@ -245,7 +245,7 @@ fn add_stats(stats: &mut KeyStats, judge: &Judge<'_>, incidents: &[Incident]) {
     stats.has_retry_after_clean_up |= judge.is_retry_after_clean_up();
     stats.is_redlock |= judge.quorum > 1;
     let Some(copy) =
-        lease.stored().max_by_key(|copy| copy.renewals.count).filter(|_| judge.is_held)
+        lease.stored_copies().max_by_key(|copy| copy.renewals.count).filter(|_| judge.is_held)
     else {
         stats.denials += u64::from(lease.acquired_by.is_some());
         let is_clean_up =
@@ -254,7 +254,7 @@ fn add_stats(stats: &mut KeyStats, judge: &Judge<'_>, incidents: &[Incident]) {
         return;
     };
     stats.repeated_releases += u64::from(
-        incidents.is_empty() && lease.stored().any(|copy| judge.is_release_repeated(copy)),
+        incidents.is_empty() && lease.stored_copies().any(|copy| judge.is_release_repeated(copy)),
     );
     let (end, until) = judge.end();
     stats.has_ordinary_hold |= end == LeaseEnd::Released && incidents.is_empty();
@@ -276,7 +276,8 @@ fn add_stats(stats: &mut KeyStats, judge: &Judge<'_>, incidents: &[Incident]) {
     let is_reported = incidents.iter().any(|it| it.cause == Cause::RenewalAfterOwnRelease);
     stats.late_renewals_at_minority +=
         u64::from(!is_reported && copies().any(|it| judge.late_renewal_at(it).is_some()));
-    let has_lost_key = copies()
-        .any(|it| it.problems().failure.as_ref().is_some_and(|it| it.trust > Trust::Guessed));
+    let has_lost_key = copies().any(|it| {
+        it.problems().failure.as_ref().is_some_and(|it| it.certainty > Certainty::Guessed)
+    });
     stats.losses_at_minority += u64::from(!lease.is_lost && has_lost_key);
 }

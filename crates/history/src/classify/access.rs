@@ -1,4 +1,4 @@
-//! What single commands do to their keys.
+//! What single Redis commands do to their keys.
 
 use crate::NEVER;
 use crate::names::{as_digest, digest_of};
@@ -11,31 +11,32 @@ pub(crate) enum Condition<'a> {
     Always,
     Missing,
     Exists,
-    /// The key has this value, or one with this digest.
+    /// The key must have this value, or a value with this digest.
     Equals(&'a [u8]),
 }
 
+/// What one command does to one key, whichever of several equivalent commands the client has chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Access<'a> {
     ReadValue,
-    /// Of a field of a hash, or of a member of a set.
+    /// Reads a field of a hash, or a member of a set.
     ReadMember(&'a [u8]),
-    /// Of whether the key exists, or of its size.
+    /// Reads whether the key exists, or its size.
     ReadSize,
     ReadTtl,
-    /// Without a `ttl`, the key keeps the one that it has.
+    /// Stores a string. Without a `ttl`, the key keeps the TTL that it has.
     Store {
         value: &'a [u8],
         condition: Condition<'a>,
         ttl: Option<i64>,
     },
-    /// `value` is that of a field.
+    /// Adds a member to a set, or a field with its `value` to a hash.
     AddMember {
         member: &'a [u8],
         value: &'a [u8],
         condition: Condition<'a>,
     },
-    /// Of the number of times that a holder has locked.
+    /// Lowers a field of a hash. Reentrant locks count there how often their holder has locked.
     Decrement(&'a [u8]),
     RemoveMember(&'a [u8]),
     Delete(Condition<'a>),
@@ -53,21 +54,48 @@ pub(crate) enum Access<'a> {
     },
     /// The key is moved here from another shard.
     Arrive,
-    /// The key is a counter.
+    /// Increments or decrements the key, which is therefore a counter.
     Count,
-    /// The name of the command.
+    /// A command with this name, whose effect is not modelled.
     Unknown(&'a [u8]),
 }
 
-/// A time in seconds or milliseconds from `origin`, as a TTL.
+impl Access<'_> {
+    pub(crate) fn is_read(self) -> bool {
+        self.rank() == 0
+    }
+
+    /// How much a call says about the purpose of its script; 0 for a read. The highest rank decides: a script that
+    /// counts down with `HINCRBY` and then calls `DEL` has released the lock.
+    pub(super) fn rank(self) -> u8 {
+        match self {
+            Access::ReadValue | Access::ReadMember(_) | Access::ReadSize | Access::ReadTtl => 0,
+            Access::AddMember { .. } => 1,
+            Access::Expire(_) => 2,
+            Access::Unknown(_)
+            | Access::Arrive
+            | Access::StoreField { .. }
+            | Access::ExpireField { .. } => 3,
+            Access::Decrement(_) => 4,
+            Access::RemoveMember(_) => 5,
+            Access::Store { .. } | Access::Count => 6,
+            Access::Delete(_) => 7,
+        }
+    }
+}
+
+/// Converts a command's time argument to a TTL in microseconds. `unit` is the length of its unit in microseconds.
+/// `origin` is 0 for a duration, and the current time for an absolute time such as that of `PEXPIREAT`.
 fn ttl(word: &[u8], unit: i64, origin: i64) -> Option<i64> {
     Some(number(word)?.saturating_mul(unit).saturating_sub(origin).clamp(0, NEVER))
 }
 
-const SECOND: i64 = 1_000_000;
-const MILLISECOND: i64 = 1_000;
+pub(super) const SECOND: i64 = 1_000_000;
+pub(super) const MILLISECOND: i64 = 1_000;
 
-/// The options of `SET` or `HSETEX`; `None` if one is unknown or invalid.
+/// Parses the options of `SET`, `MSETEX` or `HSETEX`, from the word at `first` on, into the condition and the TTL. The
+/// TTL is [`NEVER`] without an option for it, and `None` with `KEEPTTL`. Returns `None` if an option is unknown or
+/// invalid, because the effect of the command is then not known.
 fn set_options<'a>(
     command: Command<'a>,
     first: usize,
@@ -91,7 +119,9 @@ fn set_options<'a>(
         } else if is("IFEQ") {
             condition = Condition::Equals(words.next()?);
         } else if is("IFDEQ") {
-            let (digest, value) = (words.next()?, command.word(2));
+            // The digest of the very value that is stored makes this a renewal, like `SET k v IFEQ v`.
+            let digest = words.next()?;
+            let value = command.word(2);
             let is_own = as_digest(digest) == Some(digest_of(value));
             condition = Condition::Equals(if is_own { value } else { digest });
         } else if is("FIELDS") {
@@ -105,7 +135,8 @@ fn set_options<'a>(
     Some((condition, lifetime))
 }
 
-/// Calls `visit` with each key of a command that ran at `now`.
+/// Calls `visit` with each key of a command that ran at `now`, and with what the command does to that key. A command or
+/// an option that is not modelled yields [`Access::Unknown`], so that no write to a lock is overlooked.
 pub(crate) fn accesses<'a>(
     command: Command<'a>,
     now: i64,
@@ -114,7 +145,8 @@ pub(crate) fn accesses<'a>(
     use Condition::{Always, Equals, Missing};
     use Verb::*;
     let word = |index| command.word(index);
-    let (key, length) = (word(1), command.words().len());
+    let key = word(1);
+    let length = command.words().len();
     let unknown = Access::Unknown(word(0));
     let store = |value, options: Option<_>| {
         options.map_or(unknown, |(condition, ttl)| Access::Store { value, condition, ttl })
@@ -181,9 +213,9 @@ pub(crate) fn accesses<'a>(
             command.words_from(1).take(2).for_each(|key| visit(key, unknown));
         }
         DelEx | Restore | Other => visit(key, unknown),
-        // Its lease is followed to the server at which the key arrives.
+        // A lease that migrates is picked up at the server where its key arrives, with `RESTORE-ASKING`.
         Migrate => {}
-        // Semaphores let their members expire with it.
+        // Semaphores remove expired members with this command. We treat that as an expiry, and not as a write.
         ZRemRangeByScore => {}
         Eval | EvalSha | Fcall | EvalRo | EvalShaRo | FcallRo | Script | FlushAll | FlushDb
         | SwapDb | Type | Watch | StrLen | ZRange | Keys | Echo | Publish | SPublish
@@ -191,13 +223,15 @@ pub(crate) fn accesses<'a>(
     }
 }
 
-/// Those of a command that gives fields a TTL; `None` if it has an unknown option.
+/// Calls `visit` for each field of `HSETEX`, or of `HEXPIRE` and its variants, which give the fields of a hash TTLs of
+/// their own. Returns `None` if the command has an option that is not modelled, as in `HEXPIRE k 10 GT FIELDS 1 f`.
 fn field_accesses<'a>(
     command: Command<'a>,
     now: i64,
     visit: &mut dyn FnMut(Access<'a>),
 ) -> Option<()> {
     let options = command.words_from(2).position(|word| is_any(word, &["FIELDS"]))?;
+    // Skips the name, the key, the options, `FIELDS` and the number of fields.
     let mut words = command.words_from(options + 4);
     if command.verb == Verb::HSetEx {
         let (condition, ttl) = set_options(command, 2, now)?;
@@ -217,7 +251,9 @@ fn field_accesses<'a>(
     Some(())
 }
 
-/// Whether the first argument of a command that is no [`Verb`] is a key. Of others, it may be a password.
+/// Whether the first argument of the command with this name is known to be a key, and so may appear in a report. The
+/// first argument of an unknown command may be a password, as with a renamed `AUTH`. An empty name stands for an access
+/// whose key is already known, such as that of a script.
 pub(crate) fn begins_with_key(name: &[u8]) -> bool {
     const WRITES: [&str; 17] = [
         "LPOP",
@@ -241,12 +277,13 @@ pub(crate) fn begins_with_key(name: &[u8]) -> bool {
     Verb::of(name) != Verb::Other || name.is_empty() || is_any(name, &WRITES) || adds_element(name)
 }
 
-/// Whether a command that is no [`Verb`] leaves a collection in its key.
+/// Whether a command that has no [`Verb`] leaves a collection in its key. Such a key denies every `SET NX`.
 pub(crate) fn adds_element(name: &[u8]) -> bool {
     is_any(name, &["LPUSH", "RPUSH", "XADD", "ZINCRBY", "GEOADD", "PFADD"])
 }
 
-/// Whether such a command is known to leave a collection in place. Any other may remove its last element.
+/// Whether a command that has no [`Verb`] is known to leave a collection in place. Any other, such as `LPOP`, may
+/// remove the last element and so free the key.
 pub(crate) fn keeps_elements(name: &[u8]) -> bool {
     const NAMES: [&str; 12] = [
         "LLEN", "LRANGE", "LINDEX", "LPOS", "LSET", "XLEN", "XRANGE", "XACK", "XTRIM", "HSCAN",

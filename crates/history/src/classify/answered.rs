@@ -1,24 +1,26 @@
 //! The operation of a script whose calls are not known, from its text, its arguments and its reply.
 
+use super::access::{MILLISECOND, SECOND};
 use super::roles::{Role, Roles};
-use super::script::{Run, is_time, looks_like_token};
-use super::text::Text;
+use super::script::{ScriptRun, is_time, looks_like_token};
+use super::text::ScriptText;
 use super::{Claim, Form, KeyFacts, Operation, Outcome, TokenFacts};
 use crate::names::deadline;
 use crate::reply::Reply;
 use crate::request::number;
 use crate::verb::Verb;
 
-/// Without the text of its script, a smaller TTL is one in seconds.
+/// Without the text of its script, a smaller TTL is taken to be in seconds.
 const MIN_MILLISECONDS: i64 = 100;
-/// What a saved log has in place of a short number.
+/// The numbers that a saved log has in place of short numbers, which may be secret.
 const HASHED: std::ops::Range<i64> = 9_000_000..10_000_000;
 /// No script of a lock on one key has more keys.
 const MAX_KEYS: usize = 3;
-/// A later time is a deadline, and an earlier one the client's clock.
+/// A timestamp that lies further in the future is a deadline. An earlier one is a reading of the client's clock.
 const MIN_DEADLINE: i64 = 20_000;
 
-/// The argument of a script that is most likely its TTL: a time in the future, or else the largest number.
+/// The argument of a script that is most likely its TTL: a timestamp in the future, or else the largest number. The
+/// current time, which clients pass too, and numbers that a saved log has hidden do not count.
 pub(crate) fn ttl_argument<'a>(
     arguments: impl Iterator<Item = &'a [u8]>,
     now: i64,
@@ -34,8 +36,10 @@ pub(crate) fn ttl_argument<'a>(
     arguments.filter(is_ttl).max_by_key(|word| number(word))
 }
 
-impl<'a> Run<'a, '_> {
-    /// `now` is on the server's clock.
+impl<'a> ScriptRun<'a, '_> {
+    /// What a script means for the lock in one key if only its reply is known, as in the recording of a proxy. The
+    /// script's text tells its role and what its reply means. Without the text, both are guessed from the arguments and
+    /// from earlier runs. `now` is on the server's clock.
     pub(crate) fn answered(
         &self,
         reply: &Reply,
@@ -43,135 +47,197 @@ impl<'a> Run<'a, '_> {
         facts: &impl KeyFacts,
         roles: &mut Roles,
     ) -> Option<Operation<'a>> {
-        let token = self.presented(facts, roles).unwrap_or_default();
+        let token = self.presented_token(facts, roles).unwrap_or_default();
         let known = facts.token(token);
         let text = roles.text(self.script).cloned();
         let text = text.as_ref();
         let ttl = self.stated_ttl(text, known, now);
-        let is_other_script =
-            known.and_then(|known| known.acquired_by).is_some_and(|by| by != self.script);
         let role = match text {
-            // A script of a job queue has many keys, and its first is no lock.
-            _ if known.is_none()
-                && self.words.len() - self.arguments >= MAX_KEYS
-                && text.is_none_or(|text| text.calls(&[Verb::Other])) =>
-            {
-                None
-            }
-            // It computes further keys, and a reply does not tell which of them is the lock.
-            Some(text)
-                if known.is_none()
-                    && self.words.len() == self.arguments
-                    && text.writes_several_keys() =>
-            {
-                None
-            }
+            _ if known.is_none() && self.is_unlike_lock_script(text) => None,
             Some(text) => {
                 text.likely_role().filter(|role| *role != Role::Acquire || text.may_acquire())
             }
             None if token.is_empty() => None,
-            None if ttl.is_some() && !is_other_script => {
-                roles.of(self.script, false).or(Some(Role::Acquire))
-            }
-            // A release may also have a time, for another key or for a minimum hold.
-            None if ttl.is_some_and(|ttl| !self.is_unlike_ttl(ttl, known)) => Some(Role::Renew),
-            None if ttl.is_none() && matches!(reply, Reply::Many | Reply::Value(_)) => {
-                Some(Role::Query)
-            }
-            None => roles.of(self.script, true).or(Some(Role::Release)),
+            None => Some(self.role_without_text(reply, ttl, known, roles)),
         };
         let Some(role) = role else { return Some(Operation::Unknown(b"")) };
         // Without the text, a second grant may be that of a semaphore.
-        let form = if text.is_none_or(Text::has_members) { Form::Shared } else { Form::Exclusive };
-        let outcome = match text.and_then(|text| text.has_written(reply)) {
+        let form =
+            if text.is_none_or(ScriptText::has_members) { Form::Shared } else { Form::Exclusive };
+        let outcome = match text {
             _ if reply.is_rejection() => Outcome::Rejected,
             _ if matches!(reply, Reply::Error(_)) => Outcome::Refused,
-            Some(has_written) => Outcome::of(has_written),
-            None if text.is_some() => Outcome::Unknown,
+            Some(text) => text.has_written(reply).map_or(Outcome::Unknown, Outcome::of),
             None => {
                 let is_last = facts.last_token() == Some(token);
                 self.outcome_by_habit(role, reply, known, is_last, roles)
             }
         };
         let claim = Claim { token, outcome, ttl, form };
-        let counts = text.is_some_and(|text| text.calls(&[Verb::HIncrBy]));
-        let reads_value = match text {
-            Some(text) => text.compares_first(),
-            None => outcome == Outcome::Done || facts.last_token() != Some(token),
-        };
-        let is_renewal =
-            !counts && (is_other_script || reads_value && known.is_some_and(|known| known.is_open));
-        let (role, operation) = match role {
-            Role::Query => return known.map(|_| Operation::Ask(token)),
-            Role::Acquire if token.is_empty() => return Some(Operation::Unknown(b"")),
-            // It guards a write to another key.
-            Role::Acquire
-                if is_renewal
-                    && self.words.len() > self.arguments
-                    && !self.has_only_ttl(ttl, known) =>
-            {
-                return Some(Operation::Ask(token));
-            }
-            Role::Acquire if is_renewal => {
-                let has_failed = text.is_some_and(|text| text.has_created(reply));
-                (Role::Renew, self.stored_again(claim, has_failed, facts))
-            }
-            Role::Acquire => (role, Operation::Acquire(claim)),
-            _ if token.is_empty() && !self.has_empty_argument() => {
-                return Some(Operation::Unknown(b""));
-            }
-            Role::Renew => (role, Operation::Renew(claim)),
-            Role::Release if counts && *reply == Reply::Zero => (
-                role,
-                Operation::Leave(Claim {
-                    outcome: Outcome::Done,
-                    ttl: known.map(|known| known.ttl),
-                    ..claim
-                }),
-            ),
-            Role::Release => (role, Operation::Release(claim)),
-        };
-        if (outcome == Outcome::Done || text.is_some() && role != Role::Acquire)
-            && let Some(habits) = roles.learn(self.script, role)
-        {
-            habits.has_served_holder |= outcome == Outcome::Done && role != Role::Acquire;
-        }
+        let operation = self.operation_of_role(role, claim, reply, text, known, facts)?;
+        self.learn_role(operation, outcome, text.is_some(), roles);
         Some(operation)
     }
 
-    fn stated_ttl(&self, text: Option<&Text>, known: Option<TokenFacts>, now: i64) -> Option<i64> {
+    /// Whether the script declares more than one key. Only the keys after the first are among `words`.
+    fn has_several_keys(&self) -> bool {
+        self.words.len() > self.argument_count
+    }
+
+    /// Whether the script's first key is probably no lock. A script of a job queue has many keys and calls commands
+    /// that locks do not use. Another script may declare one key and compute others, and a reply does not tell which of
+    /// them is the lock.
+    fn is_unlike_lock_script(&self, text: Option<&ScriptText>) -> bool {
+        let has_many_keys = self.words.len() - self.argument_count >= MAX_KEYS;
+        let is_queue = has_many_keys && text.is_none_or(|text| text.calls(&[Verb::Other]));
+        is_queue || (!self.has_several_keys() && text.is_some_and(ScriptText::writes_several_keys))
+    }
+
+    /// Guesses the role of a script from its arguments and its reply. With a TTL it acquires, or renews if the token's
+    /// lease began in another way. Without a TTL it releases, unless it answers with data, as a query does. In the
+    /// cases of acquiring and releasing, a role that was learned earlier takes precedence.
+    fn role_without_text(
+        &self,
+        reply: &Reply,
+        ttl: Option<i64>,
+        known: Option<TokenFacts>,
+        roles: &Roles,
+    ) -> Role {
+        let is_other_script = known.is_some_and(|known| known.is_acquired_without(self.script));
+        match ttl {
+            Some(_) if !is_other_script => roles.of(self.script, false).unwrap_or(Role::Acquire),
+            Some(ttl) if self.fits_lease(ttl, known) => Role::Renew,
+            None if matches!(reply, Reply::Many | Reply::Value(_)) => Role::Query,
+            // A release may also have a time, for another key or for a minimum hold.
+            Some(_) | None => roles.of(self.script, true).unwrap_or(Role::Release),
+        }
+    }
+
+    /// Turns the role of a script whose calls are not known into an operation. A script that stores does not always
+    /// acquire, because holders may run it too. A script without any token has an unknown effect.
+    fn operation_of_role(
+        &self,
+        role: Role,
+        claim: Claim<'a>,
+        reply: &Reply,
+        text: Option<&ScriptText>,
+        known: Option<TokenFacts>,
+        facts: &impl KeyFacts,
+    ) -> Option<Operation<'a>> {
+        let is_reentrant = text.is_some_and(|text| text.calls(&[Verb::HIncrBy]));
+        Some(match role {
+            Role::Query => return known.map(|_| Operation::Query(claim.token)),
+            Role::Acquire if claim.token.is_empty() => Operation::Unknown(b""),
+            Role::Acquire if !is_reentrant && self.is_run_by_holder(claim, text, known, facts) => {
+                let has_ttl_of_lease = claim.ttl.is_some_and(|ttl| self.fits_lease(ttl, known));
+                if self.has_several_keys() && !has_ttl_of_lease {
+                    // The script checks the token in order to guard a write to another key.
+                    Operation::Query(claim.token)
+                } else {
+                    let has_failed = text.is_some_and(|text| text.has_created(reply));
+                    self.stored_again(claim, has_failed, facts)
+                }
+            }
+            Role::Acquire => Operation::Acquire(claim),
+            _ if claim.token.is_empty() && !self.has_empty_argument() => Operation::Unknown(b""),
+            Role::Renew => Operation::Renew(claim),
+            // A reentrant lock answers 0 if it has counted down and is still held.
+            Role::Release if is_reentrant && *reply == Reply::Zero => {
+                let ttl = known.map(|known| known.ttl);
+                Operation::Leave(Claim { outcome: Outcome::Done, ttl, ..claim })
+            }
+            Role::Release => Operation::Release(claim),
+        })
+    }
+
+    /// Whether a script that stores a token is run by a holder, and so is no new attempt. Either the token's lease
+    /// began in another way, or the lease is still open and the script can recognize its holder by reading the value.
+    /// Without the text, we assume that it can, unless it has not succeeded with the key's latest token.
+    fn is_run_by_holder(
+        &self,
+        claim: Claim<'_>,
+        text: Option<&ScriptText>,
+        known: Option<TokenFacts>,
+        facts: &impl KeyFacts,
+    ) -> bool {
+        let Some(known) = known else { return false };
+        let reads_value = match text {
+            Some(text) => text.compares_first(),
+            None => claim.outcome == Outcome::Done || facts.last_token() != Some(claim.token),
+        };
+        known.is_acquired_without(self.script) || (reads_value && known.is_open)
+    }
+
+    /// Remembers the role in which a script has just run, unless that role is only a guess. A success confirms any
+    /// role, and the script's text confirms a renewal or a release.
+    fn learn_role(
+        &self,
+        operation: Operation<'_>,
+        outcome: Outcome,
+        has_text: bool,
+        roles: &mut Roles,
+    ) {
+        use Operation::{Acquire, Exchange, Leave, Release, Renew, Restore};
+        let role = if matches!(operation, Acquire(_)) {
+            Role::Acquire
+        } else if matches!(operation, Renew(_) | Restore { .. } | Exchange(_)) {
+            Role::Renew
+        } else if matches!(operation, Release(_) | Leave(_)) {
+            Role::Release
+        } else {
+            return;
+        };
+        let is_done = outcome == Outcome::Done;
+        let serves_holder = role != Role::Acquire;
+        let is_confirmed = is_done || (has_text && serves_holder);
+        if is_confirmed && let Some(habits) = roles.learn(self.script, role) {
+            habits.has_served_holder |= is_done && serves_holder;
+        }
+    }
+
+    /// The TTL in microseconds that a script probably sets: a constant in its text, or else one of its arguments.
+    /// Without the text, a number is taken as seconds if it is small or if that gives the TTL of the token's lease.
+    fn stated_ttl(
+        &self,
+        text: Option<&ScriptText>,
+        known: Option<TokenFacts>,
+        now: i64,
+    ) -> Option<i64> {
         if let Some((ttl, unit)) = text.and_then(|text| text.fixed_ttl.zip(text.unit)) {
             return Some(ttl.clamp(0, crate::NEVER / unit) * unit);
         }
-        let arguments = || self.words[..self.arguments].iter().copied();
-        let Some(word) = ttl_argument(arguments(), now) else {
+        let Some(word) = ttl_argument(self.arguments(), now) else {
+            // A saved log hides the numbers that a holder passes, so we assume the TTL that its lease has.
             let is_hashed = |word| number(word).is_some_and(|number| HASHED.contains(&number));
-            return known.map(|known| known.ttl).filter(|_| arguments().any(is_hashed));
+            return known.map(|known| known.ttl).filter(|_| self.arguments().any(is_hashed));
         };
         if let Some(at) = deadline(word, now) {
             return Some(at - now);
         }
         let ttl = number(word)?;
         let is_seconds =
-            ttl < MIN_MILLISECONDS || known.is_some_and(|known| known.ttl == ttl * 1_000_000);
-        let unit =
-            text.and_then(|text| text.unit).unwrap_or(if is_seconds { 1_000_000 } else { 1_000 });
+            ttl < MIN_MILLISECONDS || known.is_some_and(|known| known.ttl == ttl * SECOND);
+        let unit = text.and_then(|text| text.unit).unwrap_or(if is_seconds {
+            SECOND
+        } else {
+            MILLISECOND
+        });
         // Without the text, 1 may be a flag.
         (text.is_some() || ttl > 1).then_some(ttl * unit)
     }
 
-    fn has_only_ttl(&self, ttl: Option<i64>, known: Option<TokenFacts>) -> bool {
-        ttl.is_some_and(|ttl| !self.is_unlike_ttl(ttl, known))
-    }
-
-    fn is_unlike_ttl(&self, ttl: i64, known: Option<TokenFacts>) -> bool {
-        let has_more_keys = self.words.len() > self.arguments;
-        known.is_some_and(|known| {
-            ttl < known.ttl / 3 || has_more_keys && (ttl - known.ttl).abs() > known.ttl / 10
+    /// Whether a time among a script's arguments may be the TTL of a renewal of the `known` lease. A time below a third
+    /// of the lease's TTL is rather a minimum hold. If the script has several keys, the time may be meant for another
+    /// of them, so it must be within a tenth of the lease's TTL.
+    fn fits_lease(&self, ttl: i64, known: Option<TokenFacts>) -> bool {
+        known.is_none_or(|known| {
+            let is_close = || (ttl - known.ttl).abs() <= known.ttl / 10;
+            ttl >= known.ttl / 3 && (!self.has_several_keys() || is_close())
         })
     }
 
-    /// A holder runs a script that stores: it renews, or it hands over to a new token.
+    /// The operation of a script that stores a token and is run by a holder. If it succeeds and has a new token among
+    /// its arguments, it hands the lock over to that token. Otherwise it renews.
     fn stored_again(
         &self,
         claim: Claim<'a>,
@@ -181,14 +247,17 @@ impl<'a> Run<'a, '_> {
         let is_new = |word: &&[u8]| {
             looks_like_token(word) && !word.starts_with(claim.token) && facts.token(word).is_none()
         };
-        match self.words[..self.arguments].iter().copied().find(is_new) {
+        match self.arguments().find(is_new) {
             _ if claim.outcome != Outcome::Done => Operation::Renew(claim),
             Some(token) => Operation::Exchange(Claim { token, ..claim }),
             None => Operation::Restore { claim, has_failed },
         }
     }
 
-    /// Most scripts answer 1 for a success, but some 0 or nil. Their replies to holders show which.
+    /// Guesses from its reply whether a script has succeeded, if its text is not known. Most scripts answer 1 for a
+    /// success, but some 0 or nil. So we count how the script answers when we expect it to succeed, and leave the
+    /// outcome unknown where that count does not support the usual reading. `is_last` says that the script's token is
+    /// the latest that the key has stored.
     fn outcome_by_habit(
         &self,
         role: Role,
@@ -197,25 +266,28 @@ impl<'a> Run<'a, '_> {
         is_last: bool,
         roles: &mut Roles,
     ) -> Outcome {
-        let balance = roles.habits(self.script).positive_replies;
-        let is_expected = if role == Role::Acquire {
+        let acquires = role == Role::Acquire;
+        let expects_success = if acquires {
             *reply == Reply::One
         } else {
             is_last && known.is_some_and(|known| known.is_stored)
         };
-        if is_expected && let Some(habits) = roles.learn(self.script, Role::Query) {
+        let balance = roles.habits(self.script).positive_replies;
+        if expects_success && let Some(habits) = roles.learn(self.script, Role::Query) {
             habits.positive_replies =
                 balance.saturating_add(if reply.is_positive() { 1 } else { -1 });
         }
+        let success_is_positive = balance > 0;
+        let has_no_habit = balance == 0;
         match reply {
             _ if reply.is_ok() => Outcome::Done,
-            Reply::One if balance > 0 || balance == 0 && is_expected => Outcome::Done,
-            Reply::Nil | Reply::Zero | Reply::Negative if balance > 0 => Outcome::Refused,
-            Reply::Zero if role == Role::Acquire => Outcome::Refused,
-            Reply::Zero | Reply::Nil if role != Role::Acquire && balance == 0 && !is_expected => {
+            Reply::One if success_is_positive || (has_no_habit && expects_success) => Outcome::Done,
+            Reply::Nil | Reply::Zero | Reply::Negative if success_is_positive => Outcome::Refused,
+            Reply::Zero if acquires => Outcome::Refused,
+            Reply::Zero | Reply::Nil if !acquires && has_no_habit && !expects_success => {
                 Outcome::Refused
             }
-            Reply::Negative if role != Role::Acquire => Outcome::Refused,
+            Reply::Negative if !acquires => Outcome::Refused,
             Reply::One
             | Reply::Nil
             | Reply::Zero

@@ -1,4 +1,4 @@
-//! What the text of a script tells. It is searched, not run.
+//! What the Lua text of a script tells about its role and its replies. We search the text, and never run it.
 
 use memchr::memmem::{find, find_iter, rfind};
 use smallvec::SmallVec;
@@ -40,30 +40,31 @@ enum Success {
     One,
     Zero,
     Nil,
-    /// It answers the same if it has not.
+    /// The script answers the same whether or not it has written.
     Always,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Text {
-    /// Each once. [`Verb::Other`] also stands for a name that is computed.
+pub(crate) struct ScriptText {
+    /// The commands that the script calls, each once. [`Verb::Other`] also stands for a name that is computed.
     calls: SmallVec<[Verb; 8]>,
-    /// Microseconds in one unit of its TTL, if it sets one.
+    /// Microseconds in one unit of the script's TTL, if it sets one.
     pub(crate) unit: Option<i64>,
-    /// Its TTL, if that is no argument.
+    /// The script's TTL, if that is a constant in the text.
     pub(crate) fixed_ttl: Option<i64>,
-    /// Whether it stores only in a free key.
+    /// Whether the script stores only in a free key.
     is_conditional: bool,
-    /// Whether it may return a string of its own. Then any other than `OK` is no success.
+    /// Whether the script may return a string of its own, such as `BUSY`. Then only the string `OK` is a success.
     answers_in_words: bool,
-    /// Whether it answers a string after one write, and the server's own reply after a later one with `NX`.
+    /// Whether the script answers a string after one write, and the server's own reply after a later one with `NX`.
     has_two_answers: bool,
     success: Success,
 }
 
-impl Text {
-    /// `None` if it has no calls, like the text that a log has hidden.
-    pub(crate) fn read(text: &[u8]) -> Option<Text> {
+impl ScriptText {
+    /// Searches the Lua text of a script for its calls, its TTL and what it answers after a write. Returns `None` if
+    /// the text has no calls, like the placeholder for a text that a log has hidden.
+    pub(crate) fn read(text: &[u8]) -> Option<ScriptText> {
         let mut calls = SmallVec::new();
         let mut last_write = None;
         for start in find_iter(text, b"call") {
@@ -83,6 +84,7 @@ impl Text {
                 calls.push(verb);
             }
         }
+        // Options are searched for in lower case, and in single quotes.
         let lower = text
             .to_ascii_lowercase()
             .iter()
@@ -96,8 +98,10 @@ impl Text {
         let in_seconds =
             option(&["ex", "expire", "setex", "exat", "expireat", "hexpire", "hexpireat"]);
         let first_word = find(&lower, b"return '");
+        let has_word_before_write =
+            first_word.zip(last_write).is_some_and(|(word, write)| word < write);
         let success = last_write.map_or(Success::Always, |write| success(text, write));
-        (!calls.is_empty()).then(|| Text {
+        (!calls.is_empty()).then(|| ScriptText {
             calls,
             unit: in_milliseconds.map(|_| 1_000).or(in_seconds.map(|_| 1_000_000)),
             fixed_ttl: in_milliseconds
@@ -107,7 +111,7 @@ impl Text {
             answers_in_words: first_word.is_some(),
             has_two_answers: option(&["nx"]).is_some()
                 && success == Success::Positive
-                && first_word.zip(last_write).is_some_and(|(word, write)| word < write),
+                && has_word_before_write,
             success,
         })
     }
@@ -116,7 +120,8 @@ impl Text {
         verbs.iter().any(|verb| self.calls.contains(verb))
     }
 
-    /// Its role, if its calls allow only one.
+    /// The script's role, if its calls allow only one: apart from reads, a query calls nothing, a release only deletes,
+    /// and a renewal only sets a TTL.
     pub(crate) fn only_role(&self) -> Option<Role> {
         let only_calls = |verbs: &[&[Verb]]| {
             self.calls
@@ -128,7 +133,9 @@ impl Text {
         roles.into_iter().find(|(verbs, _)| only_calls(verbs)).map(|(_, role)| role)
     }
 
-    /// Its most likely role, unless it is no script of a lock. One that stores may also renew.
+    /// The script's most likely role, or `None` if it is no script of a lock. Deleting the key outweighs all else,
+    /// because the release of a reentrant lock also calls `HINCRBY` and `PEXPIRE`. Storing outweighs removing members,
+    /// because a semaphore may drop old ones when it acquires. A script that stores may also renew.
     pub(crate) fn likely_role(&self) -> Option<Role> {
         if self.calls(DELETES) {
             Some(Role::Release)
@@ -143,35 +150,36 @@ impl Text {
         }
     }
 
-    /// Whether it reads the value before it stores one, and so can tell a holder.
+    /// Whether the script reads the key's value before it stores one, and so can recognize a holder.
     pub(crate) fn compares_first(&self) -> bool {
         let mut before = self.calls.iter().take_while(|call| !STORES.contains(call));
         before.any(|call| matches!(call, Get | GetRange))
     }
 
-    /// Whether this reply to a holder shows that its key was missing, and has been stored again.
+    /// Whether this reply to a holder shows that its key was missing, and has been stored again. Such a script answers
+    /// a string if it finds the token, and otherwise passes on the reply of `SET NX`.
     pub(crate) fn has_created(&self, reply: &Reply) -> bool {
         self.has_two_answers && *reply == Reply::One
     }
 
-    /// Whether its key may have several holders.
+    /// Whether the script treats its key as a hash or a set, which may have several holders.
     pub(crate) fn has_members(&self) -> bool {
         self.calls(ADDS)
             || self.calls(REMOVES)
             || self.calls(&[HExists, ZScore, HSetEx, HExpire, HPExpire])
     }
 
-    /// Whether it writes a string and a collection, which cannot be one key.
+    /// Whether the script writes both a string and a collection, which cannot be the same key.
     pub(crate) fn writes_several_keys(&self) -> bool {
         self.calls(&[Set, SetNx, SetEx, PSetEx]) && (self.calls(ADDS) || self.calls(REMOVES))
     }
 
-    /// Whether what it stores may be a lock: it expires, or the key must be free.
+    /// Whether what the script stores may be a lock: it expires, or the key must be free.
     pub(crate) fn may_acquire(&self) -> bool {
         self.unit.is_some() || self.is_conditional
     }
 
-    /// Whether a reply says that the script has written, if it tells.
+    /// Whether this reply says that the script has written; `None` if the script answers the same either way.
     pub(crate) fn has_written(&self, reply: &Reply) -> Option<bool> {
         Some(match self.success {
             Success::Positive if self.answers_in_words && matches!(reply, Reply::Value(_)) => {
@@ -186,10 +194,10 @@ impl Text {
     }
 }
 
-/// The last argument of a call, if it is a number.
+/// The last numeric literal among the arguments of a Lua call, which is its TTL in `'PX', 300)`.
 fn last_argument(call: &[u8]) -> Option<i64> {
     let arguments = &call[..memchr::memchr(b')', call)?];
-    // The count of fields follows their TTL.
+    // In `HPEXPIRE`, the number after `FIELDS` counts the fields, and is no TTL.
     let arguments = &arguments[..find(arguments, b"'fields'").unwrap_or(arguments.len())];
     arguments
         .split(|byte| *byte == b',')
@@ -197,26 +205,29 @@ fn last_argument(call: &[u8]) -> Option<i64> {
         .find_map(|argument| crate::request::number(argument.trim_ascii()))
 }
 
-/// What a script returns after its last write, which begins at `write`.
+/// What a script answers after its last write, which begins at the offset `write` of its Lua text. We look at the first
+/// `return` after the write. Its value shows a success only if the path without a write cannot end there too.
 fn success(text: &[u8], write: usize) -> Success {
     let (before, after) = text.split_at(write);
     let starts = ["\n", ";", " then", " else", " end", " do"];
     let statement = starts.iter().filter_map(|start| rfind(before, start.as_bytes())).max();
     if find(&before[statement.unwrap_or(0)..], b"return").is_some() {
+        // The script passes on the reply of the write, as in `return redis.call('del', KEYS[1])`.
         return Success::Positive;
     }
     let Some(end) = find(after, b"return") else { return Success::Always };
     let is_word = |byte: &u8| byte.is_ascii_alphanumeric() || *byte == b'_';
     let mut between = after[..end].split(|byte| !is_word(byte));
-    let is_shared = between.any(|word| word == b"end" || word == b"else");
-    let is_only = find_iter(text, b"return").count() == 1;
+    let is_outside_branch = between.any(|word| word == b"end" || word == b"else");
+    let is_only_return = find_iter(text, b"return").count() == 1;
     let value = after[end + 6..].trim_ascii_start();
     match value.split(|byte| !is_word(byte)).next() {
+        // We cannot tell what a string other than `OK` means.
         _ if matches!(value, [b'"' | b'\'', rest @ ..] if !rest.starts_with(b"OK")) => {
             Success::Always
         }
-        Some(b"0" | b"nil" | b"false") if is_shared || is_only => Success::Always,
-        Some(b"1" | b"true") if is_only => Success::Always,
+        Some(b"0" | b"nil" | b"false") if is_outside_branch || is_only_return => Success::Always,
+        Some(b"1" | b"true") if is_only_return => Success::Always,
         Some(b"0") => Success::Zero,
         Some(b"nil" | b"false") => Success::Nil,
         Some(b"1" | b"true") => Success::One,
@@ -224,10 +235,11 @@ fn success(text: &[u8], write: usize) -> Success {
     }
 }
 
-/// Stands for a script whose text may contain secrets. It has the same digest, and tells the same.
+/// The text that a saved log has in place of a script, whose own text may contain secrets. [`digest`] and
+/// [`ScriptText::read`] give the same results for the outline as for the script.
 pub(crate) fn outline(text: &[u8]) -> String {
     let mut outline = format!("{OUTLINE}{}", digest(text));
-    if let Some(text) = Text::read(text) {
+    if let Some(text) = ScriptText::read(text) {
         if text.has_two_answers {
             outline += " return '';";
         }
@@ -254,7 +266,7 @@ pub(crate) fn outline(text: &[u8]) -> String {
     outline
 }
 
-/// The name by which `EVALSHA` calls it.
+/// The SHA-1 digest by which `EVALSHA` calls a script. An outline names the digest of the script that it stands for.
 pub(crate) fn digest(text: &[u8]) -> String {
     match text.strip_prefix(OUTLINE.as_bytes()).and_then(|rest| rest.get(..40)) {
         Some(digest) => String::from_utf8_lossy(digest).into_owned(),

@@ -10,7 +10,7 @@ use crate::shadow::state::NodeLease;
 pub(super) enum Ending<'a> {
     /// A command or an event of the server has removed the key, or has shown it to be gone.
     Removed(&'a Loss),
-    /// It was gone before its TTL ended, and nothing shows why.
+    /// The key was gone before its TTL ended, and nothing shows why.
     Vanished {
         from: i64,
         until: i64,
@@ -23,13 +23,16 @@ pub(super) enum Ending<'a> {
 pub(super) struct Expiry {
     /// The holder has renewed in time, but not its own key or not for long enough.
     pub(super) despite_renewals: bool,
-    /// Its renewal has waited for the server.
+    /// The holder's renewal has waited for a stalled server.
     pub(super) during_stall: bool,
     /// Another client had the lock before the holder came back.
     pub(super) was_taken: bool,
 }
 
 impl Judge<'_> {
+    /// Names the cause of a lost lease. A key that vanished is put down to a restart if the log was interrupted by a
+    /// reconnection, and to an eviction if the server evicted keys meanwhile. For an expiry, a reason why the renewals
+    /// did not help comes first, because a longer TTL is then not the remedy.
     pub(super) fn cause(&self, copy: &NodeLease, ending: Ending<'_>) -> Cause {
         let vanished = |from, until| {
             if self.node(copy).has_evicted(from, until) { Cause::Evicted } else { Cause::GoneEarly }

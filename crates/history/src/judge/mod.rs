@@ -1,21 +1,34 @@
-//! What went wrong with one lease. Only what costs it a majority is a finding.
+//! What went wrong with one lease. With several nodes, only what costs the lease its majority is a finding.
+//!
+//! The terms of [`crate::shadow`] apply here too, and these:
+//!
+//! | term | meaning |
+//! |---|---|
+//! | incident | one cause in one lease, with the lines of the log that show it |
+//! | seen | the log proves the incident; otherwise the incident is inferred, as the most likely explanation |
+//! | clue | a detail of an incident that points to the mistake |
+//! | second holder | a client that got the lock while the lease was not released |
+//! | unexplained | a command that belongs neither to a healthy lease nor to an incident |
+//!
+//! [`Judge::incidents`] is the entry. Most checks look at one copy of the lease and return an incident for that node.
+//! [`Judge::at_majority`] or [`Judge::at_enough_nodes`] then combines the nodes.
 
 mod account;
 mod blocked;
+mod commands;
+mod denial;
 mod ending;
+mod failure;
 mod loss;
 mod second_release;
 mod summary;
 
 use crate::NEVER;
-use crate::cause::{Cause, Clue};
+use crate::cause::Cause;
 use crate::classify::roles::{PLAIN, Role, Roles};
-use crate::report::{Evidence, Incident, LeaseEnd, Mark, Meaning};
+use crate::report::{Evidence, Incident, Mark, Meaning};
 use crate::shadow::node::Node;
-use crate::shadow::state::{Attempt, Key, Lease, LeaseId, Leases, NodeLease, ROUND, Trust};
-
-/// A hold of this many TTLs is worth a note.
-const LONG_HOLD: i64 = 3;
+use crate::shadow::state::{Certainty, HolderCommand, Key, Lease, LeaseId, Leases, NodeLease};
 
 pub(crate) struct Judge<'a> {
     id: LeaseId,
@@ -25,10 +38,15 @@ pub(crate) struct Judge<'a> {
     nodes: &'a [Node],
     roles: &'a Roles,
     pub(crate) quorum: usize,
+    /// Whether the lease has had the lock. Otherwise it is an attempt that was denied, or whose grant is not in the
+    /// log.
     pub(crate) is_held: bool,
 }
 
 impl<'a> Judge<'a> {
+    /// Prepares to judge a lease, and decides whether it has had the lock: a quorum of the nodes must have stored it. A
+    /// grant that was only inferred does not count if an older value has since turned out to have been in the key at
+    /// that time. `voters` is the number of Redlock's nodes, or 1.
     pub(crate) fn new(
         id: LeaseId,
         key: &'a Key,
@@ -40,22 +58,24 @@ impl<'a> Judge<'a> {
         let lease = &leases.all[id];
         let quorum = key.quorum(voters);
         let was_granted = |copy: &&NodeLease| {
-            let occupant =
-                key.slot(copy.first.node).and_then(|slot| key.slots[slot].occupant.as_ref());
-            copy.trust == Trust::Proved
+            let occupant = key.occupant(copy.first.node);
+            copy.certainty == Certainty::Proved
                 || occupant.is_none_or(|occupant| occupant.denied_all_until < copy.first.at)
         };
-        let is_held = lease.had_majority && lease.stored().filter(was_granted).count() >= quorum;
+        let is_held =
+            lease.had_majority && lease.stored_copies().filter(was_granted).count() >= quorum;
         Judge { id, lease, key, leases, nodes, roles, quorum, is_held }
     }
 
-    /// Without `is_lock`, the key is only assumed to be one, and may be meant to expire.
+    /// All that went wrong with the lease. The checks go from the worst kind to the mildest, and a milder kind is
+    /// looked for only if nothing worse was found, because it is often a mere consequence. Without `is_lock`, the key
+    /// is only assumed to be a lock and may be meant to expire, so a stuck key or a harmless expiry does not count.
     pub(crate) fn incidents(&self, is_lock: bool) -> Vec<Incident> {
         let mut incidents = Vec::new();
-        let is_plain = |it: &NodeLease| !it.has_problems() && !it.is_acquired_late;
-        if !self.lease.copies.iter().all(is_plain) {
+        let is_unusual = |copy: &NodeLease| copy.has_problems() || copy.is_acquired_late;
+        if self.lease.copies.iter().any(is_unusual) {
             let loss = self.loss().filter(|it| is_lock || it.cause != Cause::ExpiredNobodyHolds);
-            incidents.extend(loss.or_else(|| self.refusal()));
+            incidents.extend(loss.or_else(|| self.refused_write()));
             incidents.extend(self.renewal_of_another());
             incidents.extend(self.rejection());
             incidents.extend(self.late_renewal());
@@ -78,16 +98,18 @@ impl<'a> Judge<'a> {
         incidents
     }
 
-    /// One incident, if enough nodes have one to cost the lease its majority.
+    /// Runs a check at each node that has stored the lease. Returns one combined incident if the nodes without an
+    /// incident are too few for a majority, since a Redlock survives the failure of the rest.
     fn at_enough_nodes(
         &self,
         at_node: impl Fn(&NodeLease) -> Option<Incident>,
     ) -> Option<Incident> {
-        let incidents: Vec<_> = self.lease.stored().filter_map(at_node).collect();
+        let incidents: Vec<_> = self.lease.stored_copies().filter_map(at_node).collect();
         self.costs_majority(incidents.len()).then(|| self.join(incidents))?
     }
 
-    /// One incident, if a majority of the nodes has one.
+    /// Runs a check on each of `copies`, and returns one combined incident if a majority of the nodes has one. This
+    /// suits what matters only on a majority, such as a key that keeps other clients out.
     fn at_majority<'c>(
         &self,
         copies: impl Iterator<Item = &'c NodeLease>,
@@ -101,29 +123,36 @@ impl<'a> Judge<'a> {
         &self.nodes[usize::from(copy.first.node)]
     }
 
-    /// What the command was for, by all that is known now, and whether that is more than a guess.
-    fn role(&self, attempt: &Attempt) -> (Role, bool) {
-        let is_holder = self.lease.acquired_by.is_some_and(|by| by != attempt.script)
-            || self
-                .lease
-                .at(attempt.mark.node)
-                .and_then(|it| it.release)
-                .is_none_or(|it| it.mark.line >= attempt.mark.line);
-        match self.roles.of(attempt.script, is_holder) {
-            Some(Role::Acquire)
-                if attempt.role == Role::Renew
-                    && is_holder
-                    && self.lease.acquired_by == Some(attempt.script) =>
-            {
+    /// What a holder's command was for, by all that has been learned about its script since it ran.
+    fn role(&self, command: &HolderCommand) -> Role {
+        self.role_and_is_known(command).0
+    }
+
+    /// Whether a command is known to have this role, so that the role is more than a guess.
+    fn has_known_role(&self, command: &HolderCommand, role: Role) -> bool {
+        self.role_and_is_known(command) == (role, true)
+    }
+
+    /// What a holder's command was for, and whether that is more than a guess. The role of a script that failed was
+    /// guessed when it ran, and later runs may have shown the real one. The role of the script that acquired the lease
+    /// is never sure, because it may be renewing or acquiring again.
+    fn role_and_is_known(&self, command: &HolderCommand) -> (Role, bool) {
+        let has_acquired = self.lease.acquired_by == Some(command.script);
+        let is_other_script = self.lease.acquired_by.is_some() && !has_acquired;
+        let release = self.lease.at(command.mark.node).and_then(|copy| copy.release);
+        let is_after_release = release.is_some_and(|release| release.mark.line < command.mark.line);
+        let is_holder = is_other_script || !is_after_release;
+        match self.roles.of(command.script, is_holder) {
+            Some(Role::Acquire) if command.role == Role::Renew && is_holder && has_acquired => {
                 (Role::Renew, false)
             }
-            // The script that has acquired the lock may be doing so again.
-            Some(role) => (role, self.lease.acquired_by != Some(attempt.script)),
-            None => (attempt.role, attempt.script == PLAIN),
+            Some(role) => (role, !has_acquired),
+            None => (command.role, command.script == PLAIN),
         }
     }
 
-    /// An inferred incident at one node.
+    /// Builds an incident at one node, which counts as inferred until the caller sets `is_seen`. Its evidence is the
+    /// lease's acquisition and `lines`, in the order of the log.
     fn incident(&self, cause: Cause, copy: &NodeLease, lines: &[(Mark, Meaning)]) -> Incident {
         let start = copy.has_attempt.then_some((copy.first, Meaning::Acquired));
         let mut evidence: Vec<_> =
@@ -144,28 +173,30 @@ impl<'a> Judge<'a> {
         }
     }
 
-    /// Whether a round fails without so many of the nodes that have stored the lease.
+    /// Whether the lease falls below its quorum if this many of the nodes that have stored it drop out.
     fn costs_majority(&self, nodes: usize) -> bool {
-        nodes > 0 && self.lease.stored().count() < self.quorum + nodes
+        nodes > 0 && self.lease.stored_copies().count() < self.quorum + nodes
     }
 
-    /// How many nodes may store the lease without their logs showing it.
+    /// How many nodes of a Redlock may store the lease without their logs showing it. Such a node may have kept the
+    /// majority intact. A node is accounted for if it has stored the lease, or if it has provably denied it.
     fn unknown_nodes(&self) -> usize {
-        let is_known = |copy: &&NodeLease| {
-            let refusal = copy.problems().unexplained.or(copy.release);
-            copy.was_stored && !copy.is_doubted
-                || refusal.is_some_and(|it| it.is_proved)
-                    && !self.node(copy).has_gap_after(copy.first)
-                    && copy.has_attempt
-        };
         if self.quorum == 1 {
-            0
-        } else {
-            self.nodes.len() - self.lease.copies.iter().filter(is_known).count()
+            return 0;
         }
+        let has_denied = |copy: &NodeLease| {
+            let command = copy.problems().renewal_without_grant.or(copy.release);
+            copy.has_attempt
+                && command.is_some_and(|command| command.is_proved)
+                && !self.node(copy).has_gap_after(copy.first)
+        };
+        let is_known = |copy: &&NodeLease| copy.was_granted() || has_denied(copy);
+        self.nodes.len() - self.lease.copies.iter().filter(is_known).count()
     }
 
-    /// One incident for those at single nodes: the most frequent. It is seen if enough of them are.
+    /// Combines the incidents of single nodes into one. The most frequent cause wins, then one that the log proves,
+    /// then the worst. The result counts as proved (`is_seen`) only if the nodes that prove it cost the lease its
+    /// majority even if every node with an incomplete log still stores the lease.
     fn join(&self, mut incidents: Vec<Incident>) -> Option<Incident> {
         let like = |cause| incidents.iter().filter(move |it| it.cause == cause);
         let rank = |index: &usize| {
@@ -188,155 +219,5 @@ impl<'a> Judge<'a> {
         let mut nodes: Vec<usize> = incidents.iter().flat_map(|it| it.nodes.clone()).collect();
         nodes.sort_unstable();
         Some(Incident { is_seen, nodes, ..incidents.swap_remove(best) })
-    }
-
-    /// The release at this node and the first renewal after it.
-    pub(crate) fn late_renewal_at(&self, copy: &NodeLease) -> Option<(Attempt, Attempt)> {
-        let (renewal, release) = (copy.problems().late_renewal?, copy.release?);
-        let is_one = self.role(&renewal).0 == Role::Renew && self.role(&release).0 == Role::Release;
-        (is_one && self.lease.stored().count() > 0 && !self.is_of_earlier_try(&release))
-            .then_some((release, renewal))
-    }
-
-    /// Whether a release is the delayed end of an earlier try with this token: a majority is renewed
-    /// long after it.
-    fn is_of_earlier_try(&self, release: &Attempt) -> bool {
-        let renewals = self.lease.copies.iter().filter_map(|copy| copy.last_renewal);
-        self.lease.reuses_token()
-            && renewals.filter(|at| *at > release.mark.at + ROUND).count() >= self.quorum
-    }
-
-    fn late_renewal(&self) -> Option<Incident> {
-        let at_node = |copy: &NodeLease| {
-            // After a release, an acquisition and a renewal may be the next lease with this token.
-            let (release, renewal) =
-                self.late_renewal_at(copy).filter(|_| !copy.is_acquired_late)?;
-            let meaning = if copy.problems().is_stored_again {
-                Meaning::StoredAgain
-            } else {
-                Meaning::RenewalFailed
-            };
-            let lines = [(release.mark, Meaning::Released), (renewal.mark, meaning)];
-            let is_own_release =
-                copy.problems().suspect.is_none() && !self.key.clients.shares_token;
-            let is_seen = renewal.is_proved
-                && is_own_release
-                && self.role(&renewal).1
-                && self.role(&release).1;
-            Some(Incident { is_seen, ..self.incident(Cause::RenewalAfterOwnRelease, copy, &lines) })
-        };
-        self.at_enough_nodes(at_node)
-    }
-
-    fn refusal(&self) -> Option<Incident> {
-        let at_node = |copy: &NodeLease| {
-            let (failure, success) =
-                copy.problems().refusal.as_ref().filter(|it| it.0.attempt.is_proved)?;
-            let failed = match self.role(&failure.attempt) {
-                (Role::Renew, _) => Meaning::RenewalFailed,
-                (Role::Release, true) => Meaning::ReleaseFailed,
-                (Role::Release | Role::Acquire | Role::Query, _) => return None,
-            };
-            let succeeded = match success.role {
-                Role::Renew => Meaning::Renewed,
-                Role::Release => Meaning::Released,
-                Role::Acquire | Role::Query => Meaning::Denied,
-            };
-            Some(self.incident(
-                Cause::WriteRefused,
-                copy,
-                &[(failure.attempt.mark, failed), (success.mark, succeeded)],
-            ))
-        };
-        self.at_enough_nodes(at_node)
-    }
-
-    fn rejection(&self) -> Option<Incident> {
-        self.at_enough_nodes(|copy| {
-            let attempt = copy.problems().rejection?;
-            let meaning = if attempt.role == Role::Renew {
-                Meaning::RenewalFailed
-            } else {
-                Meaning::ReleaseFailed
-            };
-            Some(Incident {
-                is_seen: true,
-                ..self.incident(Cause::WriteRefused, copy, &[(attempt.mark, meaning)])
-            })
-        })
-    }
-
-    fn renewal_of_another(&self) -> Option<Incident> {
-        self.at_enough_nodes(|copy| {
-            let mut lines = vec![(copy.problems().renewed_another?, Meaning::RenewedAnother)];
-            lines.extend(
-                self.lease
-                    .successor
-                    .as_ref()
-                    .map(|second| (second.1.mark, Meaning::TakenByAnother)),
-            );
-            Some(self.incident(Cause::RenewsAnothersLock, copy, &lines))
-        })
-    }
-
-    fn late_acquisition(&self) -> Option<Incident> {
-        let at_node = |copy: &NodeLease| {
-            let has_stayed =
-                copy.gone_at.is_none_or(|at| at >= copy.expires) && copy.renewals_sent == 0;
-            let release = copy
-                .release
-                .filter(|_| copy.is_acquired_late && has_stayed && copy.trust > Trust::Guessed)
-                .filter(|release| self.role(release).0 == Role::Release)?;
-            let mut incident = self.incident(Cause::AcquiredAfterOwnRelease, copy, &[]);
-            let lines = [(release.mark, Meaning::Released), (copy.last_write, Meaning::Acquired)];
-            incident.evidence = lines.map(|(mark, meaning)| Evidence { mark, meaning }).into();
-            Some(incident)
-        };
-        self.at_majority(self.lease.stored(), at_node)
-    }
-
-    fn unchecked_store(&self) -> Option<Incident> {
-        self.at_majority(self.lease.stored(), |copy| {
-            let (store, release) = (copy.problems().unchecked_store?, copy.release?.mark);
-            let lines = [(store, Meaning::Acquired), (release, Meaning::Released)];
-            let incident = self.incident(Cause::Overwritten, copy, &lines);
-            Some(Incident { clue: Some(Clue::WithoutNx), ..incident })
-        })
-    }
-
-    fn never_released(&self) -> Option<Incident> {
-        if self.lease.is_released()
-            || self.unconfirmed_attempt().is_some()
-            || self.unclear_question().is_some()
-        {
-            return None;
-        }
-        let at_node = |copy: &NodeLease| {
-            let has_expired = copy.has_expired() && copy.problems().gap.is_none();
-            let is_holder = copy.trust > Trust::Guessed || copy.renewals_sent > 0;
-            let mut lines = vec![(copy.last_write, Meaning::Renewed)];
-            lines.extend(
-                self.lease.successor.as_ref().map(|it| (it.1.mark, Meaning::TakenByAnother)),
-            );
-            (has_expired && is_holder && !copy.is_shortened)
-                .then(|| self.incident(Cause::NeverReleased, copy, &lines))
-        };
-        self.at_majority(self.lease.stored(), at_node).filter(|_| self.end().0 == LeaseEnd::Expired)
-    }
-
-    fn long_hold(&self) -> Option<Incident> {
-        let is_long = |it: &&NodeLease| {
-            !it.is_shortened && (it.last_write.at - it.first.at) / LONG_HOLD > it.ttl
-        };
-        let copy = self.lease.stored().find(is_long)?;
-        let counted_down = copy.problems().counted_down.filter(|_| !self.lease.is_released());
-        let mut lines = Vec::from_iter(counted_down.map(|mark| (mark, Meaning::CountedDown)));
-        lines.push((copy.last_write, Meaning::Renewed));
-        let incident = self.incident(Cause::LongHold, copy, &lines);
-        Some(Incident {
-            clue: counted_down.map(|_| Clue::Reentry),
-            is_seen: copy.is_proved() && !self.node(copy).has_gap_after(copy.first),
-            ..incident
-        })
     }
 }

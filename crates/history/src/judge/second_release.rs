@@ -8,76 +8,66 @@ use super::Judge;
 use crate::cause::{Cause, Clue};
 use crate::classify::roles::Role;
 use crate::report::{Incident, Mark, Meaning};
-use crate::shadow::state::{CLEAN_UP_WITHIN, NodeLease, ROUND, Sender};
+use crate::shadow::state::{CLEAN_UP_WITHIN, NodeLease, ROUND, SecondRelease, Sender};
 
 /// A task that unlocks in its `finally` does so within this time of its denial.
 const FINALLY_WITHIN: i64 = 5_000;
 
 impl Judge<'_> {
-    /// Whether the second release is the first one again, and nothing else fits.
+    /// Whether a second, failed release is just the first one sent again after a broken connection, which is harmless.
+    /// Any connection of a pool may fall silent by chance, so the first release must have come on the holder's own
+    /// connection, and no inner release or other client may explain it instead.
     pub(crate) fn is_release_repeated(&self, copy: &NodeLease) -> bool {
-        let has_rival_reading = self.is_reentered(copy)
-            || copy.problems().suspect.as_ref().is_some_and(|it| it.sender != Sender::EarlierTry)
+        let suspect = copy.problems().suspect.as_ref();
+        let has_other_explanation = self.is_reentered(copy)
+            || suspect.is_some_and(|suspect| suspect.sender != Sender::EarlierAttempt)
             || denial_before_release(copy, ROUND).is_some();
         let is_own = copy.problems().second_release.as_ref().is_some_and(|second| {
-            [copy.clients[0], copy.open_try_client].contains(&second.clients[0])
+            [copy.first_client, copy.unreleased_client].contains(&second.first_sender)
         });
         self.may_be_sent_again(copy)
-            && (self.leases.tokens_are_fresh || is_own && !has_rival_reading)
+            && (self.leases.tokens_are_fresh || (is_own && !has_other_explanation))
     }
 
-    pub(super) fn may_be_sent_again(&self, copy: &NodeLease) -> bool {
+    /// Whether the connections of two releases fit a client that has lost a reply and sent its release again, as
+    /// ioredis does: the first connection was never used again, and the second is from the same machine. If every
+    /// attempt is known to have its own token, no other sender is possible.
+    fn may_be_sent_again(&self, copy: &NodeLease) -> bool {
         copy.problems().second_release.as_ref().is_some_and(|second| {
-            let [first, again] = second.clients;
-            let has_moved = first != again && first.shares_host(again);
-            self.leases.tokens_are_fresh
-                || has_moved && self.node(copy).connections.has_ended(first)
+            let SecondRelease { first_sender, second_sender, .. } = *second;
+            let has_reconnected = first_sender != second_sender
+                && first_sender.shares_host(second_sender)
+                && self.node(copy).connections.has_ended(first_sender);
+            self.leases.tokens_are_fresh || has_reconnected
         })
     }
 
+    /// Whether the holder has asked for the lock again while it held it, and the lock does not count such re-entries.
+    /// The inner release then frees the key. A lock that has been seen to count down does not have that problem.
     fn is_reentered(&self, copy: &NodeLease) -> bool {
-        // A lock that has counted down is not freed by an inner release.
         (copy.is_reentered || copy.has_met_own_key()) && copy.problems().counted_down.is_none()
     }
 
+    /// Reports a lease that was released twice at a majority of the nodes. Any work between the two releases had no
+    /// lock.
     pub(super) fn early_release(&self) -> Option<Incident> {
-        self.at_majority(self.lease.stored(), |copy| self.early_release_at(copy))
+        self.at_majority(self.lease.stored_copies(), |copy| self.early_release_at(copy))
     }
 
+    /// The incident at one node for a release that failed because an earlier one with the same token had freed the key.
+    /// A release that may merely have been sent again is not reported.
     fn early_release_at(&self, copy: &NodeLease) -> Option<Incident> {
-        let (first, second) = (copy.release?.mark, copy.problems().second_release.as_ref()?);
-        if self.may_be_sent_again(copy) || self.role(&second.attempt).0 != Role::Release {
+        let first = copy.release?.mark;
+        let second = copy.problems().second_release.as_ref()?;
+        if self.may_be_sent_again(copy) || self.role(&second.command) != Role::Release {
             return None;
         }
-        let (acquirer, [releaser, latecomer]) = (copy.clients[0], second.clients);
-        let pause = second.attempt.mark.at - first.at;
-        let suspect = copy.problems().suspect.as_ref().map(|suspect| suspect.sender);
-        let mut lines = vec![(second.attempt.mark, Meaning::ReleaseFailed)];
-        // Code that merely unlocks twice often does so at once, and has done nothing in between.
-        let (cause, clue) = if pause <= ROUND {
-            (Cause::ReleaseRefused, Some(Clue::ReleasedBefore))
-        } else if matches!(suspect, Some(Sender::FormerHolder(_))) {
-            (Cause::DeletedByAnothersRelease, Some(Clue::SharedToken))
-        } else if self.is_reentered(copy)
-            && (pause > CLEAN_UP_WITHIN || second.next_holder.is_some())
-        {
-            (Cause::FreedByInnerRelease, None)
-        } else if let Some(denial) = denial_before_release(copy, FINALLY_WITHIN)
-            && releaser != acquirer
-            && latecomer != releaser
-        {
-            lines.push((denial, Meaning::Denied));
-            (Cause::DeletedByAnothersRelease, Some(Clue::AfterDenial))
-        } else if let Some(denial) = denial_before_release(copy, ROUND) {
-            // The holder has the same connection, and may have released just then.
-            lines.push((denial, Meaning::Denied));
-            (Cause::ReleaseRefused, Some(Clue::ReleasedAfterDenial))
-        } else {
-            (Cause::ReleaseRefused, Some(Clue::ReleasedBefore))
-        };
+        let (cause, clue, denial) = self.explain_first_release(copy, first, second);
         let is_own = cause == Cause::FreedByInnerRelease || clue == Some(Clue::ReleasedBefore);
-        lines.push((first, if is_own { Meaning::Released } else { Meaning::Removed }));
         let next = second.next_holder.as_ref().filter(|_| cause != Cause::ReleaseRefused);
+        let mut lines = vec![(second.command.mark, Meaning::ReleaseFailed)];
+        lines.extend(denial.map(|denial| (denial, Meaning::Denied)));
+        lines.push((first, if is_own { Meaning::Released } else { Meaning::Removed }));
         lines.extend(next.map(|next| (next.mark, Meaning::TakenByAnother)));
         Some(Incident {
             clue,
@@ -85,12 +75,46 @@ impl Judge<'_> {
             ..self.incident(cause, copy, &lines)
         })
     }
+
+    /// Guesses who sent the `first` of two releases with one token: a former holder with the same token, nested code of
+    /// the holder, a task that had just been denied, or else the holder itself. Returns the cause, the clue, and the
+    /// line of that task's denial.
+    fn explain_first_release(
+        &self,
+        copy: &NodeLease,
+        first: Mark,
+        second: &SecondRelease,
+    ) -> (Cause, Option<Clue>, Option<Mark>) {
+        let pause = second.command.mark.at - first.at;
+        let suspect = copy.problems().suspect.as_ref().map(|suspect| suspect.sender);
+        let outer_code_went_on = pause > CLEAN_UP_WITHIN || second.next_holder.is_some();
+        let is_from_other_connection =
+            second.first_sender != copy.first_client && second.first_sender != second.second_sender;
+        if pause <= ROUND {
+            // Code that merely unlocks twice often does so at once, and has done nothing in between.
+            (Cause::ReleaseRefused, Some(Clue::ReleasedBefore), None)
+        } else if matches!(suspect, Some(Sender::FormerHolder(_))) {
+            (Cause::DeletedByAnothersRelease, Some(Clue::SharedToken), None)
+        } else if self.is_reentered(copy) && outer_code_went_on {
+            (Cause::FreedByInnerRelease, None, None)
+        } else if let Some(denial) = denial_before_release(copy, FINALLY_WITHIN)
+            && is_from_other_connection
+        {
+            (Cause::DeletedByAnothersRelease, Some(Clue::AfterDenial), Some(denial))
+        } else if let Some(denial) = denial_before_release(copy, ROUND) {
+            // The holder may share the denied task's connection, and may have released just then.
+            (Cause::ReleaseRefused, Some(Clue::ReleasedAfterDenial), Some(denial))
+        } else {
+            (Cause::ReleaseRefused, Some(Clue::ReleasedBefore), None)
+        }
+    }
 }
 
-/// The denial that the connection of the first release has got just before it.
+/// For a lease that was released twice: the attempt that its key denied on the connection of the first release, at most
+/// `within` before it. Such a release may be that of the denied task, which unlocks in its `finally`.
 fn denial_before_release(copy: &NodeLease, within: i64) -> Option<Mark> {
     let blocked = copy.blocked.as_ref().filter(|blocked| blocked.count > 0)?;
-    let releaser = copy.problems().second_release.as_ref()?.clients[0];
+    let releaser = copy.problems().second_release.as_ref()?.first_sender;
     (blocked.last_client == releaser && copy.release?.mark.at - blocked.last.at < within)
         .then_some(blocked.last)
 }

@@ -11,44 +11,51 @@ use crate::shadow::state::NodeLease;
 use crate::verb::Verb;
 
 impl Judge<'_> {
-    /// The latest time that a majority reaches, or all nodes of an attempt without one.
+    /// The latest time that a quorum of the lease's copies reaches or exceeds. With expiry times, that is when the
+    /// lease loses its majority. If fewer nodes have stored the lease, it is the earliest of their times.
     fn latest_of_majority(&self, time: impl Fn(&NodeLease) -> i64) -> i64 {
-        let mut times: SmallVec<[i64; 5]> = self.lease.stored().map(time).collect();
+        let mut times: SmallVec<[i64; 5]> = self.lease.stored_copies().map(time).collect();
         times.sort_unstable();
         times.get(times.len().saturating_sub(self.quorum)).copied().unwrap_or(0)
     }
 
+    /// When a quorum of the nodes had stored the lease. Negating the times turns "latest" into "earliest".
     pub(crate) fn held_from(&self) -> i64 {
         -self.latest_of_majority(|copy| -copy.first.at)
     }
 
+    /// When the TTLs that the lease has set no longer cover a quorum of the nodes.
     pub(super) fn promised_until(&self) -> i64 {
         self.latest_of_majority(|copy| copy.expires)
     }
 
-    /// A deletion counts, unless the holder comes back or its library checks tokens. So does an exchange,
-    /// unless the holder comes back.
+    /// When the holder gave up the lease at this node. Besides a release with the token, that may be a plain `DEL` or a
+    /// hand-over to another token, unless the holder comes back later and so shows that it had not let go. If the key's
+    /// clients release with a token, a `DEL` counts only on the holder's own connection.
     pub(super) fn released_at(&self, copy: &NodeLease) -> Option<i64> {
         let deletion = copy.problems().loss.as_ref().filter(|loss| {
-            let is_last = !copy.has_failed()
-                && !loss.is_foreign
-                && (loss.is_own || !self.key.clients.checks_token);
-            self.is_release(loss)
-                || loss.cause == Cause::DeletedByThirdParty && is_last
-                || loss.is_exchange && !copy.has_failed()
+            let may_be_holders =
+                !loss.is_from_non_holder && (loss.is_own || !self.key.habits.checks_token);
+            let may_be_release =
+                loss.is_exchange || (loss.cause == Cause::DeletedByThirdParty && may_be_holders);
+            self.is_release(loss) || (may_be_release && !copy.has_failed())
         });
-        copy.release.map(|it| it.mark.at).or(deletion.map(|it| it.mark.at))
+        copy.release.map(|release| release.mark.at).or(deletion.map(|loss| loss.mark.at))
     }
 
+    /// When the first node got the holder's release.
     fn released(&self) -> Option<i64> {
         self.lease.copies.iter().filter_map(|copy| self.released_at(copy)).min()
     }
 
+    /// How and when the lease ended. A release counts only if it came while a majority still had the key. Otherwise the
+    /// lease is still held when the logs end, or its key was removed early, or its TTL ran out.
     pub(crate) fn end(&self) -> (LeaseEnd, i64) {
         let gone_at = self.latest_of_majority(|copy| copy.gone_at.unwrap_or(copy.expires));
-        let last = self.lease.stored().map(|copy| self.node(copy).stats.last).max().unwrap_or(0);
+        let last =
+            self.lease.stored_copies().map(|copy| self.node(copy).stats.last).max().unwrap_or(0);
         match self.released() {
-            Some(at) if at < gone_at || at == gone_at && !self.lease.is_lost => {
+            Some(at) if at < gone_at || (at == gone_at && !self.lease.is_lost) => {
                 (LeaseEnd::Released, at)
             }
             _ if gone_at > last => (LeaseEnd::Held, last),
@@ -57,10 +64,15 @@ impl Judge<'_> {
         }
     }
 
+    pub(super) fn how_it_ended(&self) -> LeaseEnd {
+        self.end().0
+    }
+
+    /// The lease as the report lists it. The next holder is shown only if it got the lock before this lease's release.
     pub(crate) fn summary(&self, incidents: Vec<Incident>) -> LeaseSummary {
         let (end, until) = self.end();
         let released = self.released();
-        let second = self.lease.successor.as_ref().map(|it| it.1.clone());
+        let second = self.lease.successor.as_ref().map(|successor| successor.1.clone());
         LeaseSummary {
             key: text(&self.key.name),
             database: self.key.database,
@@ -78,8 +90,9 @@ impl Judge<'_> {
         }
     }
 
+    /// The lease at one node, as the report lists it. A grant that was retracted does not count as stored.
     fn node_summary(&self, copy: &NodeLease) -> NodeSummary {
-        let is_stored = copy.was_stored && !copy.is_doubted;
+        let is_stored = copy.was_granted();
         let late = self.late_renewal_at(copy).map(|(_, renewal)| renewal.mark.at);
         NodeSummary {
             node: copy.first.node.into(),

@@ -1,8 +1,11 @@
 //! Attempts to acquire a lock: which lease they begin, and whether they succeed.
 
 use super::signs::Sign;
-use super::slot::{Place, Source};
-use super::state::{Attempt, CLEAN_UP_WITHIN, LeaseId, TOLERANCE, Trust, Try, Waiter};
+use super::slot::{KeyView, Source};
+use super::state::{
+    CLEAN_UP_WITHIN, Certainty, Denials, HolderCommand, LastAttempt, Lease, LeaseId, NodeLease,
+    TOLERANCE, Waiter,
+};
 use crate::classify::roles::PLAIN;
 use crate::classify::{Claim, Form, Outcome};
 use crate::client::Client;
@@ -14,18 +17,19 @@ const MAX_DELAY: i64 = 1_000_000;
 const MAX_RETRY_DELAY: i64 = 5_000_000;
 /// A client that finds nothing to renew acquires within this time.
 const ACQUIRE_WITHIN: i64 = 100_000;
-/// Libraries renew less often than this.
+/// Libraries renew fewer times than this within one TTL.
 const RENEWALS_PER_TTL: i64 = 5;
 const MAX_WAITERS: usize = 32;
 
-impl Place<'_> {
-    /// Returns whether it is granted.
+impl KeyView<'_> {
+    /// Applies an attempt to acquire the lock: decides whether it is granted, finds or begins its lease, and records
+    /// the grant or the denial. Returns whether it is granted.
     pub(super) fn acquire(&mut self, claim: Claim<'_>, source: Source<'_>) -> bool {
         let mark = self.mark;
-        self.reconsider(claim, source);
+        self.correct_earlier_guesses(claim, source);
         let slot = self.slot();
-        let is_free = slot.holders.is_empty() && slot.trust == Trust::Proved;
-        let granted = self.grant(claim);
+        let was_free = slot.holders.is_empty() && slot.certainty == Certainty::Proved;
+        let granted = self.infer_grant(claim);
         let id = self.lease_of_attempt(claim, granted.is_some(), source);
         self.leases.all[id].acquired_by.get_or_insert(source.script);
         self.leases.all[id].nodes_tried |= 1 << mark.node;
@@ -34,27 +38,28 @@ impl Place<'_> {
         if is_first {
             copy.is_unchecked = claim.form == Form::Unchecked;
             copy.has_attempt = true;
-            copy.clients = [source.client; 2];
+            copy.first_client = source.client;
+            copy.last_client = source.client;
             copy.ttl = claim.ttl.unwrap_or(NEVER);
-            self.count_tries(id, granted.is_some());
+            self.carry_over_attempts(id, granted.is_some());
         } else if copy.is_stored() && granted.is_some() {
             self.note_reentry(id, source);
         }
-        if self.slot().tries > 0 && !self.leases.all[id].reuses_token() {
+        if self.slot().attempts > 0 && !self.leases.all[id].reuses_token() {
             self.key.signs.note_new_token(self.leases.all[id].token.reveal());
         }
         self.note_retry(source.client);
         self.note_rivalry(source.client);
         match granted {
-            Some(trust) => self.store(id, claim, trust, mark),
-            None => self.deny(id, claim, source, is_free),
+            Some(certainty) => self.store(id, claim, certainty, mark),
+            None => self.deny(id, claim, source, was_free),
         }
         if is_first {
             self.note_wait(id, claim, source.client, granted.is_some());
         }
         let slot = self.slot();
-        slot.tries = slot.tries.saturating_add(1);
-        slot.last_try = Some(Try {
+        slot.attempts = slot.attempts.saturating_add(1);
+        slot.last_attempt = Some(LastAttempt {
             lease: id,
             client: source.client,
             at: mark.at,
@@ -64,7 +69,8 @@ impl Place<'_> {
         granted.is_some()
     }
 
-    /// The script that has acquired the lock has succeeded again. That is no renewal if most of the TTL is left.
+    /// Notes a re-entry if the script that acquired the lock has succeeded again within the first fifth of the TTL. A
+    /// renewal would come later. If the lock does not count re-entries, the inner release will free it.
     pub(super) fn note_reentry(&mut self, id: LeaseId, source: Source<'_>) {
         let now = self.mark.at;
         let copy = self.copy(id);
@@ -72,107 +78,103 @@ impl Place<'_> {
             source.script != PLAIN && now - copy.first.at < copy.ttl / RENEWALS_PER_TTL;
     }
 
-    /// Notes whether the last attempt came from another connection.
+    /// Notes if the previous attempt on the key came from another connection. Rivals suggest a lock.
     fn note_rivalry(&mut self, client: Client) {
-        self.key.signs.has_rivals |= self.slot().last_try.is_some_and(|last| last.client != client);
+        self.key.signs.has_rivals |=
+            self.slot().last_attempt.is_some_and(|last| last.client != client);
     }
 
-    /// Carries on what the try before, with the same token, has left.
-    fn count_tries(&mut self, id: LeaseId, is_granted: bool) {
-        let mark = self.mark;
+    /// Links a new attempt to the previous one with the same token, because a client may keep its token while it
+    /// retries. We carry over how many attempts were not released, since each may still get a clean-up, and how many
+    /// were denied in a row, since that shows a waiter.
+    fn carry_over_attempts(&mut self, id: LeaseId, is_granted: bool) {
+        let now = self.mark.at;
         let lease = &self.leases.all[id];
-        let earlier = lease
-            .earlier
-            .filter(|_| lease.has_unique_token())
-            .and_then(|id| self.leases.all.get(id));
-        let Some((earlier, copy)) =
-            earlier.and_then(|earlier| Some((earlier, earlier.at(mark.node)?)))
-        else {
-            return;
-        };
-        let was_held = copy.renewals_sent > 0
-            || copy.release.is_some_and(|release| {
-                release.has_succeeded
-                    && copy.open_tries == 0
-                    && release.mark.at - copy.first.at > CLEAN_UP_WITHIN
-            });
-        let is_open = copy.has_attempt && copy.release.is_none();
-        let open_tries = if was_held { 0 } else { copy.open_tries.saturating_add(is_open.into()) };
-        let client = if is_open { copy.clients[0] } else { copy.open_try_client };
-        let was_denied = earlier.stored().count() < self.quorum
-            && mark.at - copy.first.at <= self.patience(copy.ttl);
+        let earlier = lease.earlier.filter(|_| lease.has_unique_token());
+        let Some(earlier) = earlier.and_then(|id| self.leases.all.get(id)) else { return };
+        let Some(copy) = earlier.at(self.mark.node) else { return };
+        let (unreleased, client) = copy.unreleased_attempts_for_retry();
+        let follows_denial = earlier.stored_copies().count() < self.quorum
+            && now - copy.first.at <= max_retry_delay(copy.ttl);
         let denials = match earlier.denials {
-            _ if !was_denied => (0, 0),
-            (0, _) => (1, copy.first.at),
-            (count, since) => (count.saturating_add(1), since),
+            _ if !follows_denial => Denials::default(),
+            Denials { count: 0, .. } => Denials { count: 1, since: copy.first.at },
+            Denials { count, since } => Denials { count: count.saturating_add(1), since },
         };
-        self.key.signs.has_had_waiter |= is_granted && denials.0 > 1;
-        self.key.clients.skips_clean_up |= open_tries > 1;
-        let is_polling = denials.0 > 1 && (mark.at - denials.1) / i64::from(denials.0) <= MAX_DELAY;
+        self.key.signs.has_had_waiter |= is_granted && denials.count > 1;
+        self.key.habits.skips_clean_up |= unreleased > 1;
+        let is_polling =
+            denials.count > 1 && (now - denials.since) / i64::from(denials.count) <= MAX_DELAY;
         if is_polling {
-            self.note(Sign::Polled(id));
+            self.note_sign(Sign::Polled(id));
         }
         self.leases.all[id].denials = denials;
         let copy = self.copy(id);
-        copy.open_tries = open_tries;
-        copy.open_try_client = client;
+        copy.unreleased_attempts = unreleased;
+        copy.unreleased_client = client;
     }
 
-    /// A client that has not tried for this long has stopped waiting.
-    fn patience(&self, ttl: i64) -> i64 {
-        if ttl < NEVER { ttl.max(MAX_RETRY_DELAY) } else { MAX_RETRY_DELAY }
-    }
-
-    /// Whether a write that needs a free key succeeds, and how sure that is.
-    pub(super) fn grant(&mut self, claim: Claim<'_>) -> Option<Trust> {
+    /// Decides whether a write that needs a free key succeeds. Returns how sure the grant is, or `None` for a denial.
+    /// If the log does not show the outcome, as for `SET NX` in `MONITOR`, the write succeeds unless we know of a
+    /// holder or another value in the key. Whatever casts doubt on our model of the key makes the next grant a guess.
+    pub(super) fn infer_grant(&mut self, claim: Claim<'_>) -> Option<Certainty> {
         let now = self.mark.at;
         let holder = self.slot().holders.first().copied();
         match (claim.outcome, holder) {
-            (Outcome::Done, _) => return Some(Trust::Proved),
+            (Outcome::Done, _) => return Some(Certainty::Proved),
             (Outcome::Refused, Some(_)) | (Outcome::Rejected, _) => {}
-            (Outcome::Refused, None) => self.slot().trust = Trust::Guessed,
+            // The key seemed to be free, so it may have a holder that the log has not shown.
+            (Outcome::Refused, None) => self.slot().certainty = Certainty::Guessed,
             (Outcome::Unknown, Some(holder)) => {
                 let holder = self.copy(holder);
-                holder.has_denied = true;
+                holder.has_inferred_denial = true;
+                // So close to the expiry, the attempt may have been granted after all.
                 if holder.expires - now < TOLERANCE {
-                    self.slot().trust = Trust::Guessed;
+                    self.slot().certainty = Certainty::Guessed;
                 }
             }
             (Outcome::Unknown, None) if now < self.slot().occupied_until() => {}
             (Outcome::Unknown, None) => {
-                return Some(self.trust_in_free_key(claim.ttl.unwrap_or(NEVER)));
+                return Some(self.certainty_of_free_key(claim.ttl.unwrap_or(NEVER)));
             }
         }
         None
     }
 
-    fn trust_in_free_key(&self, ttl: i64) -> Trust {
-        let (slot, now) = (&self.key.slots[self.slot], self.mark.at);
-        let last = || self.leases.all.get(slot.last?)?.at(slot.node);
-        if (now - slot.expired_at.max(slot.occupied_until())).abs() < TOLERANCE && now != 0
-            || self.is_held_elsewhere()
-        {
-            Trust::Guessed
-        } else if slot.trust > Trust::Guessed {
-            slot.trust
-        } else if self.node.covers(now, ttl)
-            && !last().is_some_and(|it| it.has_denied && it.release.is_none())
-        {
-            // Unless an attempt that seemed to be denied has the lock.
-            Trust::Likely
+    /// How sure it is that a key without a known holder is really free, so that an attempt with this TTL is granted. It
+    /// is a guess right at an expiry, or if the key may have been replicated from another primary. If nothing has shown
+    /// the key free, that becomes likely once the log is longer than a TTL, since older keys have then expired.
+    fn certainty_of_free_key(&self, ttl: i64) -> Certainty {
+        let slot = &self.key.slots[self.slot];
+        let now = self.mark.at;
+        let freed_at = slot.expired_at.max(slot.occupied_until());
+        let is_at_expiry = (now - freed_at).abs() < TOLERANCE && now != 0;
+        // If the last holder lost its key unseen, an attempt that seemed to be denied has the lock.
+        let may_have_hidden_holder = || {
+            let last = slot.last.and_then(|id| self.leases.all.get(id)?.at(slot.node));
+            last.is_some_and(|last| last.has_inferred_denial && last.release.is_none())
+        };
+        if is_at_expiry || self.is_held_elsewhere() {
+            Certainty::Guessed
+        } else if slot.certainty > Certainty::Guessed {
+            slot.certainty
+        } else if self.node.has_complete_log_for(now, ttl) && !may_have_hidden_holder() {
+            Certainty::Likely
         } else {
-            Trust::Guessed
+            Certainty::Guessed
         }
     }
 
-    /// Many clients use a token for all attempts of one call, and some for all their leases.
+    /// The lease that an attempt belongs to: usually a new one. A known token does not settle this, because many
+    /// clients use one token for all retries of a call, and some for all their leases. The attempt joins the token's
+    /// lease only if it reaches a further node, repeats a grant, repairs a lost key, or was overtaken by its release.
     fn lease_of_attempt(
         &mut self,
         claim: Claim<'_>,
         is_granted: bool,
         source: Source<'_>,
     ) -> LeaseId {
-        let Some(id) = self.current(claim.token) else {
+        let Some(id) = self.lease_of_token(claim.token) else {
             return self.new_lease(claim.token);
         };
         if self.leases.tokens_are_fresh {
@@ -182,52 +184,59 @@ impl Place<'_> {
         }
         let lease = &self.leases.all[id];
         let Some(copy) = lease.at(self.mark.node) else {
-            let is_recent = lease.copies.iter().any(|it| {
-                self.mark.at - it.release.map_or(it.first, |release| release.mark).at < MAX_DELAY
-            });
-            // On another primary, the same short value is that of another client.
-            let is_same = lease.has_unique_token() || !self.is_one_of_several();
-            return if is_same && (lease.is_open() || is_recent) {
-                id
-            } else {
-                self.new_lease(claim.token)
-            };
+            return if self.reaches_further_node(lease) { id } else { self.new_lease(claim.token) };
         };
         if copy.is_stored() && !is_granted {
-            // Another client with the same value, such as `1`. The token still stands for the holder.
+            // This may be another client with the same value, such as `1`. The token still stands for the holder.
             return self.new_lease(b"");
         }
-        let is_repair = self.quorum > 1 && lease.is_open() && copy.renewals_sent > 0;
         // Only a script can grant a key that is not free.
-        if copy.is_stored() && copy.release.is_none() && source.script != PLAIN || is_repair {
+        let is_granted_again = copy.is_stored() && copy.release.is_none() && source.script != PLAIN;
+        // A Redlock holder may store its key again at a node that has lost it.
+        let is_repair = self.quorum > 1 && lease.is_open() && copy.renewals_sent > 0;
+        if is_granted_again || is_repair {
             return id;
         }
-        let is_late = !copy.has_attempt
-            && !copy.was_stored
-            && !lease.reuses_token()
-            && copy.release.is_some_and(|it| !self.node.has_gap_after(it.mark));
+        let is_first_attempt = !copy.has_attempt && !copy.was_stored && !lease.reuses_token();
+        let was_overtaken = is_first_attempt
+            && copy.release.is_some_and(|release| !self.node.has_gap_after(release.mark));
         self.excuse_renewal(id);
-        let id = if is_late { id } else { self.new_lease(claim.token) };
-        self.copy(id).is_acquired_late = is_late && is_granted;
+        let id = if was_overtaken { id } else { self.new_lease(claim.token) };
+        self.copy(id).is_acquired_late = was_overtaken && is_granted;
         id
     }
 
-    /// "Renew, or else acquire" with a fixed token: the failed renewal belongs to this attempt, if clients
-    /// have been seen to begin like that.
+    /// Whether an attempt at this node belongs to a lease with the same token that only other nodes have seen. It does
+    /// if that lease is still held, or has only just begun or ended, as when one node of a Redlock is slow.
+    fn reaches_further_node(&self, lease: &Lease) -> bool {
+        let is_recent = lease.copies.iter().any(|copy| {
+            self.mark.at - copy.release.map_or(copy.first, |release| release.mark).at < MAX_DELAY
+        });
+        // On another primary, the same short value is that of another client.
+        let is_same_client = lease.has_unique_token() || !self.is_on_independent_nodes();
+        is_same_client && (lease.is_open() || is_recent)
+    }
+
+    /// Excuses a renewal that has failed just before this attempt with the same token, since some clients "renew, or
+    /// else acquire". A token that begins like that shows the habit. Until one has, a renewal after the release of the
+    /// lease `before` is still reported, but no longer as proved.
     fn excuse_renewal(&mut self, before: LeaseId) {
-        let is_recent = |it: &mut Attempt| self.mark.at - it.mark.at < ACQUIRE_WITHIN;
+        let is_recent =
+            |renewal: &mut HolderCommand| self.mark.at - renewal.mark.at < ACQUIRE_WITHIN;
         let copy = self.leases.all[before].at_mut(self.mark);
         let is_first_use = !copy.has_attempt && self.quorum == 1;
         let Some(problems) = copy.existing_problems() else { return };
-        self.key.clients.renews_first |=
-            is_first_use && problems.unexplained.take_if(is_recent).is_some();
+        self.key.habits.renews_first |=
+            is_first_use && problems.renewal_without_grant.take_if(is_recent).is_some();
         if let Some(late) = problems.late_renewal.take_if(is_recent)
-            && !self.key.clients.renews_first
+            && !self.key.habits.renews_first
         {
-            problems.late_renewal = Some(Attempt { is_proved: false, ..late });
+            problems.late_renewal = Some(HolderCommand { is_proved: false, ..late });
         }
     }
 
+    /// Measures how long clients wait for the lock. A denial begins or continues a wait, and a grant ends it. A waiter
+    /// is recognized by its token or its connection, since a retry may change either.
     fn note_wait(&mut self, id: LeaseId, claim: Claim<'_>, client: Client, is_granted: bool) {
         let now = self.mark.at;
         if is_granted && self.slot().waiters.is_empty() {
@@ -235,12 +244,12 @@ impl Place<'_> {
         }
         let is_unique = claim.token.len() >= crate::classify::MIN_UNIQUE_TOKEN;
         let token = is_unique.then(|| fingerprint(claim.token));
-        let patience = self.patience(claim.ttl.unwrap_or(NEVER));
+        let max_delay = max_retry_delay(claim.ttl.unwrap_or(NEVER));
         let waiters = &mut self.slot().waiters;
-        waiters.retain(|waiter| now - waiter.last <= patience);
-        let index = waiters
-            .iter()
-            .position(|waiter| token.is_some() && waiter.token == token || waiter.client == client);
+        waiters.retain(|waiter| now - waiter.last <= max_delay);
+        let index = waiters.iter().position(|waiter| {
+            (token.is_some() && waiter.token == token) || waiter.client == client
+        });
         let since = index.map(|index| waiters.swap_remove(index).since);
         if is_granted {
             let waited = &mut self.leases.all[id].waited;
@@ -249,4 +258,30 @@ impl Place<'_> {
             waiters.push(Waiter { client, token, since: since.unwrap_or(now), last: now });
         }
     }
+}
+
+impl NodeLease {
+    /// What the next attempt with this token takes over: how many attempts still lack a release, and the connection of
+    /// the last. The count starts again after a real hold, which is one that was renewed, or released too late for a
+    /// clean-up.
+    fn unreleased_attempts_for_retry(&self) -> (u16, Client) {
+        let is_holders_release = |release: HolderCommand| {
+            release.has_succeeded
+                && self.unreleased_attempts == 0
+                && release.mark.at - self.first.at > CLEAN_UP_WITHIN
+        };
+        let was_held = self.renewals_sent > 0 || self.release.is_some_and(is_holders_release);
+        let is_unreleased = self.has_attempt && self.release.is_none();
+        let count = if was_held {
+            0
+        } else {
+            self.unreleased_attempts.saturating_add(is_unreleased.into())
+        };
+        (count, if is_unreleased { self.first_client } else { self.unreleased_client })
+    }
+}
+
+/// How long a waiter may pause between attempts with this TTL. It may sleep for a whole TTL, until the key expires.
+fn max_retry_delay(ttl: i64) -> i64 {
+    if ttl < NEVER { ttl.max(MAX_RETRY_DELAY) } else { MAX_RETRY_DELAY }
 }

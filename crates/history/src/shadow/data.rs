@@ -4,7 +4,7 @@ use super::state::Occupant;
 use crate::Map;
 use crate::report::{Mark, Meaning};
 
-/// At least so many are remembered.
+/// At least so many keys are remembered.
 const MAX_KEYS: usize = 4_096;
 
 /// The latest write to a key that is not known as a lock.
@@ -17,13 +17,14 @@ pub(super) struct Data {
 }
 
 impl Data {
+    /// The data as a value that denies attempts, for when its key turns out to be used as a lock.
     pub(super) fn occupant(self) -> Occupant {
-        let occupant = Occupant::new((self.mark, Meaning::DataStored), self.until);
+        let occupant = Occupant::new(self.mark, Meaning::DataStored, self.until);
         Occupant { is_free: self.was_free, ..occupant }
     }
 }
 
-/// By the fingerprint of database and name.
+/// The latest writes, by the fingerprint of database and name.
 #[derive(Clone, Debug, Default)]
 pub(super) struct DataKeys {
     newer: Map<u64, Data>,
@@ -31,6 +32,8 @@ pub(super) struct DataKeys {
 }
 
 impl DataKeys {
+    /// Remembers a write. To bound the memory cheaply, the older of two generations is dropped whenever the newer is
+    /// full.
     pub(super) fn insert(&mut self, key: u64, data: Data) {
         if self.newer.len() == MAX_KEYS {
             std::mem::swap(&mut self.newer, &mut self.older);
@@ -39,6 +42,7 @@ impl DataKeys {
         self.newer.insert(key, data);
     }
 
+    /// Removes and returns the latest write to a key, from whichever generation has it.
     pub(super) fn take(&mut self, key: u64) -> Option<Data> {
         let older = self.older.remove(&key);
         self.newer.remove(&key).or(older)

@@ -9,12 +9,13 @@ const MAX_HASHES: usize = 100_000;
 
 /// Tells the fields of a hash apart.
 pub(super) type FieldId = u64;
-/// Also the first field that gets a TTL, since its lease may have begun before that.
+/// The id of a key as a whole. The first field that gets a TTL has it too, since its lease may have begun before that.
 pub(super) const WHOLE_KEY: FieldId = 0;
 
 impl History {
-    /// Notes a hash whose fields expire, unless they are the tokens of its holders. `others` are the accesses of the
-    /// same request.
+    /// Notes a hash whose fields have TTLs of their own, so that each field is followed as a separate lock. A field
+    /// that is itself a token does not count: the hash is then one lock, and its fields are the holders. `others` are
+    /// the accesses of the same request.
     #[inline]
     pub(super) fn note_field_ttl<'a>(
         &mut self,
@@ -37,7 +38,9 @@ impl History {
         }
     }
 
-    /// The field that an access is to, and the access as it would be to a key in its place.
+    /// Translates an access to a hash whose fields are separate locks. Returns the field's id, and the access as it
+    /// would be to a key in the field's place: `HGET` becomes `GET`, and `HDEL` becomes `DEL`. Accesses to other keys
+    /// stay with the whole key.
     #[inline]
     pub(super) fn by_field<'a>(
         &self,
@@ -67,13 +70,15 @@ impl History {
             | Access::Unknown(_) => return (WHOLE_KEY, access),
         };
         match self.first_fields.get(&fingerprint(name)) {
+            // For the first field, this gives `WHOLE_KEY`.
             Some(first) => (first ^ fingerprint(field), to_key),
             None if matches!(access, Access::ExpireField { .. }) => (WHOLE_KEY, to_key),
             None => (WHOLE_KEY, access),
         }
     }
 
-    /// For a script whose calls are not known: the field in use that an argument names.
+    /// Guesses which field of a hash a script works on if its calls are not known: the first of its `words` that names
+    /// a field that is followed as a lock. If there is none, the script is taken to work on the whole key.
     pub(super) fn field_among(&self, name: (u32, &[u8]), words: &[&[u8]]) -> FieldId {
         let hash = fingerprint(name);
         let Some(first) = self.first_fields.get(&hash) else { return WHOLE_KEY };

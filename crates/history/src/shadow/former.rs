@@ -1,12 +1,9 @@
 //! Former holders: leases that have lost their key, while their clients may still work.
-//!
-//! A release that removes the holder's key is taken for the holder's. If another client may have sent it, that
-//! is kept as a suspicion, which is confirmed when the holder comes back all the same.
 
 use super::node::Loss;
-use super::slot::{Place, Source};
+use super::slot::{KeyView, Source};
 use super::state::{
-    Attempt, CLEAN_UP_WITHIN, Lease, LeaseId, NodeLease, ROUND, Sender, Suspect, Trust,
+    CLEAN_UP_WITHIN, Certainty, HolderCommand, Lease, LeaseId, NodeLease, ROUND, Sender,
 };
 use crate::cause::{Cause, Clue};
 use crate::classify::roles::{PLAIN, Role};
@@ -18,22 +15,32 @@ const MAX_FORMER_HOLDERS: usize = 4;
 const COMES_BACK_WITHIN: i64 = 10;
 
 impl NodeLease {
-    /// Whether a command on this connection is likely to be its own.
-    pub(super) fn is_at(&self, client: Client) -> bool {
-        self.clients.contains(&client) && !self.has_retried
+    /// Whether a command on this connection is likely to belong to this lease: the lease has used the connection, and
+    /// the connection has not gone on to another attempt since the key was lost.
+    pub(super) fn is_likely_sender(&self, client: Client) -> bool {
+        self.has_used(client) && !self.has_retried
     }
 
+    /// Whether the lease lost its key recently enough for a command without clear origin to be charged to it. After
+    /// many TTLs, its client has more likely crashed.
     pub(super) fn may_come_back(&self, now: i64) -> bool {
         self.gone_at.is_some_and(|gone_at| (now - gone_at) / COMES_BACK_WITHIN < self.full_ttl)
     }
+
+    /// Whether the lease lost its key recently, and was acquired on the machine of this connection.
+    fn may_come_back_from(&self, client: Client, now: i64) -> bool {
+        self.first_client.shares_host(client) && self.may_come_back(now)
+    }
 }
 
-impl Place<'_> {
+impl KeyView<'_> {
+    /// Remembers a lease that has lost its key, so that its late commands can be traced to it. Only a few are kept. If
+    /// one must go, we drop a lease whose client is done or whose key was deleted, since most deletions are releases.
     pub(super) fn add_former_holder(&mut self, id: LeaseId) {
-        let (leases, node) = (&self.leases.all, self.mark.node);
+        let leases = &self.leases.all;
+        let node = self.mark.node;
         let former = &mut self.key.slots[self.slot].former;
         if former.len() >= MAX_FORMER_HOLDERS {
-            // Most deletions are releases, so these go first.
             let is_dispensable = |id: &LeaseId| {
                 let copy = leases.get(*id).and_then(|lease| lease.at(node));
                 copy.is_none_or(|copy| {
@@ -45,7 +52,7 @@ impl Place<'_> {
         former.push(id);
     }
 
-    /// The latest that fits.
+    /// The latest lease that has lost this key without releasing it, and that `fits`.
     pub(super) fn former_holder(
         &self,
         fits: impl Fn(&Lease, &NodeLease) -> bool,
@@ -53,7 +60,7 @@ impl Place<'_> {
         self.former_lease(|lease, copy| copy.is_former_holder() && fits(lease, copy))
     }
 
-    /// The same, including leases that seem to have been released.
+    /// The latest lease that has lost this key and that `fits`, including leases that seem to have been released.
     fn former_lease(&self, fits: impl Fn(&Lease, &NodeLease) -> bool) -> Option<LeaseId> {
         self.key.slots[self.slot].former.iter().rev().copied().find(|id| {
             let lease = self.leases.all.get(*id);
@@ -62,62 +69,77 @@ impl Place<'_> {
         })
     }
 
-    /// Whether its attempt may have been denied by an older key, as that of the lease before it.
+    /// Whether a lease may never have had the lock: its grant is not proved, it has not renewed, and the lease before
+    /// it also expired without a release. A key from before the log that denies everybody produces just such a series.
     pub(super) fn may_have_been_denied(&self, lease: &Lease, copy: &NodeLease) -> bool {
         let before = lease.predecessor.and_then(|id| self.leases.all.get(id)?.at(self.mark.node));
         let has_expired = |copy: &NodeLease| copy.has_expired() && copy.release.is_none();
-        copy.trust < Trust::Proved && copy.renewals.count == 0 && before.is_some_and(has_expired)
+        copy.certainty < Certainty::Proved
+            && copy.renewals.count == 0
+            && before.is_some_and(has_expired)
     }
 
-    /// Whether the command comes from another machine than the holder's, which has not been seen before.
-    pub(super) fn is_from_elsewhere(&self, source: Source<'_>) -> bool {
+    /// Whether a command comes from another machine than the one that acquired the lock. This tells nothing, and is
+    /// false, for a key whose holders are known to be served from other machines, as when a worker releases what a web
+    /// server has locked.
+    pub(super) fn is_from_other_host(&self, source: Source<'_>) -> bool {
         let is_other =
-            |copy: &NodeLease| copy.has_attempt && !copy.clients[0].shares_host(source.client);
-        !self.key.clients.crosses_hosts && self.holders().next().is_some_and(is_other)
+            |copy: &NodeLease| copy.has_attempt && !copy.first_client.shares_host(source.client);
+        !self.key.habits.crosses_hosts && self.holders().next().is_some_and(is_other)
     }
 
-    /// Who has sent a command that looks like the holder's, if its machine shows that the holder has not.
-    /// With a `token`, the sender must have that one too.
+    /// Who has sent a command that looks like the holder's, if it comes from another machine than the holder's. The
+    /// sender is a former holder on that machine, or else a client there that was just denied and cleans up. Machines
+    /// still tell clients apart if each command has a new connection. With a `token`, the sender must have that one
+    /// too.
     pub(super) fn sender_by_host(
         &self,
         token: Option<&[u8]>,
         source: Source<'_>,
     ) -> Option<Sender> {
-        if !self.is_from_elsewhere(source) {
+        if !self.is_from_other_host(source) {
             return None;
         }
-        let has_token = |lease: &Lease| token.is_none_or(|token| lease.token.reveal() == token);
-        let former = self.former_holder(|lease, copy| {
-            let problems = copy.problems();
-            let is_guessed =
-                problems.loss.as_ref().is_some_and(|loss| loss.clue == Some(Clue::AfterDenial));
-            let is_own_deletion = (problems.suspect.is_some() || is_guessed) && token.is_none();
-            has_token(lease)
-                && copy.clients[0].shares_host(source.client)
-                && copy.may_come_back(self.mark.at)
-                && !is_own_deletion
-                && !self.may_have_been_denied(lease, copy)
+        let former = self.former_holder_on_host(token, source);
+        if let Some(former) = former.or_else(|| self.released_by_rival(token?, source)) {
+            return Some(Sender::FormerHolder(former));
+        }
+        let has_denied_sender = self.holders().any(|copy| {
+            copy.certainty > Certainty::Guessed && (token.is_none() || copy.has_denied_own_token())
         });
-        let former = former.or_else(|| self.released_by_rival(token?, source));
-        let is_held = self.holders().any(|copy| {
-            let has_denied_own = copy.has_denied_own_token();
-            copy.trust > Trust::Guessed && (token.is_none() || has_denied_own)
-        });
-        // Without a token, a worker may release what another machine has locked.
+        // Without a token, a worker may release what another machine has locked, so the denial must be very recent.
         let within = if token.is_some() { CLEAN_UP_WITHIN } else { ROUND };
-        let is_denied = self.follows_denial_of_host(source, within) && is_held;
-        former.map(Sender::FormerHolder).or(is_denied.then_some(Sender::DeniedClient))
+        (has_denied_sender && self.follows_denial_of_host(source, within))
+            .then_some(Sender::DeniedClient)
     }
 
+    /// A recent former holder on the sender's machine, with this `token` if the command names one. For a command
+    /// without a token, we skip a lease whose key was deleted by what may have been its own release.
+    fn former_holder_on_host(&self, token: Option<&[u8]>, source: Source<'_>) -> Option<LeaseId> {
+        self.former_holder(|lease, copy| {
+            let problems = copy.problems();
+            let may_have_released = problems.suspect.is_some()
+                || problems.loss.as_ref().is_some_and(|loss| loss.clue == Some(Clue::AfterDenial));
+            let fits_command =
+                token.map_or(!may_have_released, |token| lease.token.reveal() == token);
+            fits_command
+                && copy.may_come_back_from(source.client, self.mark.at)
+                && !self.may_have_been_denied(lease, copy)
+        })
+    }
+
+    /// Whether the latest attempt was just denied and came from the sender: on the same connection, or on another
+    /// connection of its machine at most `within` ago, as with a pool.
     pub(super) fn follows_denial_of_host(&self, source: Source<'_>, within: i64) -> bool {
-        let is_its_try = self.key.slots[self.slot].last_try.is_some_and(|last| {
+        let is_senders_attempt = self.key.slots[self.slot].last_attempt.is_some_and(|last| {
             last.client == source.client
                 || (last.client.shares_host(source.client) && self.mark.at - last.at < within)
         });
-        is_its_try && self.follows_denial(None)
+        is_senders_attempt && self.follows_denial(None)
     }
 
-    /// A lease of this machine that another one has released with the same token, just after it was denied.
+    /// A lease of the sender's machine that only seems to be released: the release came from another machine with the
+    /// same token, just after that machine was denied. The real holder does not know, and may still renew or release.
     fn released_by_rival(&self, token: &[u8], source: Source<'_>) -> Option<LeaseId> {
         self.former_lease(|lease, copy| {
             let is_by_rival = copy.problems().suspect.as_ref().is_some_and(|suspect| {
@@ -126,12 +148,13 @@ impl Place<'_> {
             });
             is_by_rival
                 && lease.token.reveal() == token
-                && copy.clients[0].shares_host(source.client)
-                && copy.may_come_back(self.mark.at)
+                && copy.may_come_back_from(source.client, self.mark.at)
         })
     }
 
-    /// Someone other than the holder has renewed or deleted its key.
+    /// Applies a renewal or release that has hit the holder's key, but that `sender` has sent. If that is a former
+    /// holder, it has thereby shown that it still relied on its lost lease. A release also costs the current holder its
+    /// key.
     pub(super) fn apply_from_non_holder(
         &mut self,
         sender: Sender,
@@ -150,157 +173,60 @@ impl Place<'_> {
         }
         if role == Role::Release {
             let clue = clue.or((sender == Sender::DeniedClient).then_some(Clue::AfterDenial));
-            self.empty(&Loss { clue, ..self.loss(Cause::DeletedByAnothersRelease, source) });
+            self.clear_key(&Loss { clue, ..self.loss(Cause::DeletedByAnothersRelease, source) });
         }
     }
 
-    /// Notes whether holders of this key are served from other machines.
+    /// Notes that this key's holders are served from other machines, if a command for a proved holder comes from one
+    /// that was not just denied. From then on, the machine no longer tells who has sent a command.
     pub(super) fn note_host(&mut self, source: Source<'_>) {
         let is_denied = self.follows_denial(Some(source.client));
-        self.key.clients.crosses_hosts |= self.is_from_elsewhere(source)
+        self.key.habits.crosses_hosts |= self.is_from_other_host(source)
             && self.holders().any(NodeLease::is_proved)
             && !is_denied;
     }
 
-    /// A client that tries again is not about to release its old lease.
+    /// Notes that a connection has made a new attempt. Its later commands belong to that attempt, and no longer to a
+    /// lease that it has lost before.
     pub(super) fn note_retry(&mut self, client: Client) {
-        while let Some(id) = self.former_holder(|_, copy| copy.is_at(client)) {
+        while let Some(id) = self.former_holder(|_, copy| copy.is_likely_sender(client)) {
             self.copy(id).has_retried = true;
         }
     }
 
-    /// A reply shows that these holders' keys are gone.
-    pub(super) fn vanish(&mut self, is_gone: impl Fn(&Lease) -> bool) {
+    /// Removes the holders for which `is_gone` holds, because a reply has shown their key to be missing or to have
+    /// another value. A holder is spared if the command may have run before its grant, since a proxy does not know the
+    /// exact order.
+    pub(super) fn remove_vanished(&mut self, is_gone: impl Fn(&Lease) -> bool) {
         let mark = self.mark;
         for id in self.slot().holders.clone() {
             if is_gone(&self.leases.all[id]) && self.copy(id).first.at <= mark.at - self.leeway {
                 self.copy(id).problems_mut().loss = Some(Loss::new(Cause::GoneEarly, mark));
-                self.remove(id, Trust::Guessed);
+                self.remove(id, Certainty::Guessed);
                 self.add_former_holder(id);
             }
         }
     }
 
-    /// A command that is taken for that of a lease, and has not found its token.
-    pub(super) fn inferred(&self, role: Role, mark: Mark) -> Attempt {
-        Attempt { mark, script: PLAIN, role, has_succeeded: false, is_proved: false }
+    /// A command at `mark` that we attribute to a lease, and take to have missed its token, although the log proves
+    /// neither.
+    pub(super) fn inferred_failure(&self, role: Role, mark: Mark) -> HolderCommand {
+        HolderCommand { mark, script: PLAIN, role, has_succeeded: false, is_proved: false }
     }
 
-    /// The client of a former holder has sent the command at `mark`.
+    /// Records that the client of a former holder has sent the command at `mark`, and so still relied on the lock. If
+    /// its key was removed by a release that we took for its own, that release was another former holder's, which has
+    /// then come back too. The loop follows this chain.
     pub(super) fn come_back(&mut self, id: LeaseId, role: Role, mark: Mark) {
         let mut next = Some((id, role, mark));
         while let Some((id, role, mark)) = next.filter(|(id, ..)| self.leases.all.contains_key(*id))
         {
             next = self.confirm_suspect(id).map(|(sender, mark)| (sender, Role::Release, mark));
-            let attempt = self.inferred(role, mark);
-            self.fail(id, attempt);
+            let command = self.inferred_failure(role, mark);
+            self.fail(id, command);
             if role == Role::Release {
-                self.copy(id).release.get_or_insert(attempt);
+                self.copy(id).release.get_or_insert(command);
             }
         }
-    }
-
-    /// What removed the key was not the holder's release. Returns the former holder who sent it, if one did.
-    fn confirm_suspect(&mut self, id: LeaseId) -> Option<(LeaseId, Mark)> {
-        let copy = self.copy(id);
-        let Suspect { sender, loss } = copy.existing_problems()?.suspect.take()?;
-        let (cause, clue) = match sender {
-            Sender::FormerHolder(_) => (Cause::DeletedByAnothersRelease, None),
-            Sender::DeniedClient => (Cause::DeletedByAnothersRelease, Some(Clue::AfterDenial)),
-            Sender::EarlierTry => (Cause::DeletedByLateCleanup, None),
-            Sender::Unknown => (loss.cause, None),
-        };
-        let clue = loss.clue.clone().or(clue).filter(|_| sender != Sender::EarlierTry);
-        let mark = loss.mark;
-        copy.release = None;
-        copy.problems_mut().loss =
-            Some(Loss { cause, clue, is_own: false, is_foreign: true, ..loss });
-        let Sender::FormerHolder(former) = sender else { return None };
-        self.leases.all.get_mut(former)?.at_mut(mark).problems_mut().has_deleted_another = true;
-        Some((former, mark))
-    }
-
-    /// Before a release with the holder's token: notes if someone else has that token too.
-    pub(super) fn suspect_release(&mut self, id: LeaseId, source: Source<'_>) {
-        let lease = &self.leases.all[id];
-        let Some(copy) =
-            lease.at(self.mark.node).filter(|copy| copy.is_stored() && !copy.is_shared)
-        else {
-            return;
-        };
-        // A second client asks every node. An attempt that only a minority has got twice was sent again.
-        let denials = lease.copies.iter().filter(|copy| copy.has_denied_own_token()).count();
-        let has_denied_own = copy.has_denied_own_token() && denials >= self.quorum;
-        if self.leases.tokens_are_fresh || !lease.reuses_token() && !has_denied_own {
-            return;
-        }
-        let is_holder = copy.clients.contains(&source.client);
-        let is_unique = lease.has_unique_token();
-        let former = self.former_holder(|other, copy| {
-            other.token == lease.token && copy.may_come_back(self.mark.at)
-        });
-        let is_clean_up = is_unique
-            && copy.open_tries > 0
-            && !is_holder
-            && (self.key.clients.cleans_up
-                || copy.open_try_client == source.client
-                    && former.is_none()
-                    && !self.key.clients.skips_clean_up);
-        self.key.clients.shares_token |=
-            !is_unique || has_denied_own && is_holder && copy.open_try_client != source.client;
-        let sender = match former {
-            _ if has_denied_own && self.follows_denial(Some(source.client)) => Sender::DeniedClient,
-            _ if is_clean_up => Sender::EarlierTry,
-            Some(former) => Sender::FormerHolder(former),
-            None => return,
-        };
-        let loss = Loss {
-            clue: Some(Clue::SharedToken),
-            ..self.loss(Cause::DeletedByAnothersRelease, source)
-        };
-        self.copy(id).problems_mut().suspect = Some(Suspect { sender, loss });
-        if sender == Sender::DeniedClient {
-            self.add_former_holder(id);
-        }
-    }
-
-    /// Before a renewal or release that finds no key: decides whether another client has deleted it.
-    pub(super) fn judge_suspect(&mut self, id: LeaseId, role: Role, source: Source<'_>) {
-        let lease = &self.leases.all[id];
-        let Some(copy) = lease.at(self.mark.node).filter(|copy| copy.release.is_some()) else {
-            return;
-        };
-        let Some(Suspect { sender, loss }) = &copy.problems().suspect else { return };
-        let is_holder = copy.clients[0] == source.client;
-        // A renewal that races with the holder's own release follows it closely.
-        let patience = if self.key.clients.cleans_up { ROUND } else { CLEAN_UP_WITHIN };
-        let was_deleted_by_another = match (role, sender) {
-            (Role::Renew, _) => {
-                self.mark.at - loss.mark.at > patience || self.key.clients.shares_token && is_holder
-            }
-            (_, Sender::EarlierTry) if self.key.clients.cleans_up => {
-                is_holder || loss.client == copy.open_try_client
-            }
-            (_, Sender::EarlierTry) => is_holder && self.mark.at - loss.mark.at > patience,
-            _ => {
-                is_holder && loss.client != source.client
-                    || !lease.has_unique_token()
-                    || self.key.clients.shares_token
-            }
-        };
-        if was_deleted_by_another {
-            self.key.clients.shares_token |= matches!(sender, Sender::FormerHolder(_));
-            self.reassign_release(id);
-        }
-    }
-
-    /// The release of this lease was that of its suspect, so the holders before and after it have overlapped with it.
-    pub(super) fn reassign_release(&mut self, id: LeaseId) {
-        let successor = self.key.holder.filter(|holder| *holder != id);
-        if let Some((former, mark)) = self.confirm_suspect(id) {
-            self.note_second_holder(former, id);
-            self.come_back(former, Role::Release, mark);
-        }
-        successor.into_iter().for_each(|successor| self.note_second_holder(id, successor));
     }
 }

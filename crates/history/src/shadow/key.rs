@@ -6,7 +6,7 @@ use leasehold_protocol::quorum;
 use smallvec::SmallVec;
 
 use super::signs::Signs;
-use super::state::{LeaseId, Slot};
+use super::state::{LeaseId, Occupant, Slot};
 use crate::report::{Mark, Reason};
 
 #[derive(Clone, Debug, Default)]
@@ -17,24 +17,24 @@ pub(crate) struct Key {
     pub(crate) slots: SmallVec<[Slot; 1]>,
     /// The last lease with a majority.
     pub(crate) holder: Option<LeaseId>,
-    /// How many leases refer to it.
+    /// How many leases refer to the key.
     pub(crate) leases: usize,
     pub(crate) signs: Signs,
-    pub(crate) clients: ClientHabits,
+    pub(crate) habits: ClientHabits,
     pub(crate) log: LogLimits,
-    /// The longest that a holder has asked for.
+    /// The longest TTL that a holder has asked for.
     pub(crate) ttl: Option<i64>,
-    /// The same, without those that never end.
+    /// Like `ttl`, but ignoring holders that have set no TTL.
     pub(crate) finite_ttl: Option<i64>,
     /// The longest hold that has ended with a release.
     pub(crate) longest_hold: i64,
-    /// Whether any client has renewed or released it.
+    /// Whether any client has renewed or released the key.
     pub(crate) has_had_holder: bool,
     /// The other keys that a script has read when it was denied, although this one had no holder.
     pub(crate) other_keys: Vec<String>,
-    /// Whether one of those has had a holder then, as the readers of a read-write lock are.
-    pub(crate) has_held_neighbour: bool,
-    /// Its entry in the tally.
+    /// Whether one of `other_keys` had a holder at that time, such as the readers of a read-write lock.
+    pub(crate) has_held_other_key: bool,
+    /// The key's entry in the tally.
     pub(crate) row: Option<usize>,
     /// Commands that belong to no lease.
     pub(crate) unexplained: BTreeMap<(Reason, String), (u64, Mark)>,
@@ -46,31 +46,31 @@ pub(crate) struct ClientHabits {
     /// Whether a release has named its token.
     pub(crate) checks_token: bool,
     pub(crate) has_release_script: bool,
-    /// Whether clients read it and then renew or delete it, without a script.
+    /// Whether clients read the key and then renew or delete it, without a script.
     pub(crate) is_read_first: bool,
-    /// Whether a holder has released it in that way.
+    /// Whether a holder has released the key with `GET` and then `DEL`.
     pub(crate) is_read_before_release: bool,
-    /// Whether scripts compare only a part of its value.
+    /// Whether scripts compare only a part of the key's value.
     pub(crate) compares_part: bool,
     /// Whether a client has tried again and again without cleaning up.
     pub(crate) skips_clean_up: bool,
-    /// Whether a client has sent `WATCH` for it.
+    /// Whether a client has sent `WATCH` for the key.
     pub(crate) is_watched: bool,
-    /// How often a holder's key was deleted without a token.
+    /// How often a holder's key was deleted without a token, and without a read before.
     pub(crate) deletions: u32,
-    /// Whether that has happened on another connection than the holder's.
+    /// Whether a holder's key was deleted or renewed without a token on another connection than the holder's.
     pub(crate) is_pooled: bool,
     /// Whether a holder has been served from another machine than the one that acquired.
     pub(crate) crosses_hosts: bool,
-    /// Whether clients release it after an attempt that was denied.
+    /// Whether clients release the key after an attempt that was denied.
     pub(crate) cleans_up: bool,
-    /// Whether a client has released it after another attempt with the same token was denied.
+    /// Whether several clients use the same token.
     pub(crate) shares_token: bool,
-    /// Whether a command without a token has renewed or deleted it.
+    /// Whether a command without a token has renewed or deleted the key.
     pub(crate) skips_token: bool,
-    /// Whether the script that acquires it also renews it, by storing it.
+    /// Whether the script that acquires the key also renews it, by storing it.
     pub(crate) renews_by_storing: bool,
-    /// Whether clients try a renewal before they acquire it.
+    /// Whether clients try a renewal before they try to acquire.
     pub(crate) renews_first: bool,
 }
 
@@ -81,12 +81,14 @@ pub(crate) struct LogLimits {
     pub(crate) has_unseen_scripts: bool,
     /// Whether the text of such a script is missing too.
     pub(crate) has_unknown_scripts: bool,
-    /// Whether the outcomes of its commands are known.
+    /// Whether the outcomes of the key's commands are known.
     pub(crate) has_replies: bool,
 }
 
 impl Key {
-    /// `voters` is the number of Redlock's nodes, or 1. A client may also use only one of them.
+    /// How many nodes must store a lease of this key for it to hold the lock. `voters` is the number of Redlock's
+    /// nodes, or 1. A key that has appeared at only one node needs only that one, because a client may use just one of
+    /// the servers.
     pub(crate) fn quorum(&self, voters: usize) -> usize {
         if self.slots.len() > 1 {
             quorum(u8::try_from(voters).unwrap_or(u8::MAX)).into()
@@ -99,6 +101,12 @@ impl Key {
         self.slots.iter().position(|slot| slot.node == node)
     }
 
+    pub(crate) fn occupant(&self, node: u8) -> Option<&Occupant> {
+        self.slots[self.slot(node)?].occupant.as_deref()
+    }
+
+    /// Counts a command on this key that belongs to no lease, so that the report lists it as unexplained. To bound the
+    /// memory, commands beyond the first eight kinds share an entry.
     pub(crate) fn cannot_explain(&mut self, reason: Reason, command: String, mark: Mark) {
         let mut id = (reason, command);
         if self.unexplained.len() >= 8 && !self.unexplained.contains_key(&id) {
@@ -107,6 +115,7 @@ impl Key {
         self.unexplained.entry(id).or_insert((0, mark)).0 += 1;
     }
 
+    /// Remembers the longest TTL that holders ask for, by which we later judge whether a key has stayed too long.
     pub(crate) fn note_ttl(&mut self, ttl: Option<i64>) {
         self.ttl = self.ttl.max(ttl);
         self.finite_ttl = self.finite_ttl.max(ttl.filter(|ttl| *ttl < crate::NEVER));

@@ -1,13 +1,11 @@
 //! Leases while they are in use.
 
-use slotmap::SlotMap;
 use smallvec::SmallVec;
 
 use super::node::{Gap, Loss};
 use super::second_release::SecondRelease;
-use super::silence::Pattern;
-use super::state::{KeyId, LeaseId, ROUND, Trust};
-use crate::Map;
+use super::silence::SilencePattern;
+use super::state::{Certainty, KeyId, LeaseId, ROUND};
 use crate::cause::{Cause, Clue};
 use crate::classify::roles::{Role, ScriptId};
 use crate::client::Client;
@@ -19,37 +17,46 @@ use crate::report::{Mark, Meaning, SecondHolder, Spread};
 pub(crate) struct Lease {
     pub(crate) key: KeyId,
     pub(crate) token: Token,
-    /// The token that its attempt has stored, if its client has since written another.
+    /// The token that the attempt has stored, if its client has since written another.
     pub(crate) first_token: Option<Box<Token>>,
     pub(crate) acquired_by: Option<ScriptId>,
     pub(crate) copies: SmallVec<[NodeLease; 1]>,
-    /// The last lease before it with the same token.
+    /// The last lease before this one with the same token.
     pub(crate) earlier: Option<LeaseId>,
-    /// Whether its token has held the lock before, and has not released it.
+    /// Whether the token has held the lock before, and has not released it.
     pub(crate) follows_own_hold: bool,
     /// Whether a later lease has the same token.
     pub(crate) is_superseded: bool,
-    /// A bit for each node at which its token has made an attempt, also in earlier leases.
+    /// A bit for each node at which the token has made an attempt, also in earlier leases.
     pub(crate) nodes_tried: u128,
-    /// The holder before it.
+    /// The lease that held the lock before this one.
     pub(crate) predecessor: Option<LeaseId>,
+    /// The lease that got the lock next, if this one had not been released by then.
     pub(crate) successor: Option<Box<(LeaseId, SecondHolder)>>,
     pub(crate) had_majority: bool,
-    /// Whether the holder that seemed to deny it has turned out to have had the key.
+    /// Whether the holder that seemed to deny this attempt has turned out to have had the key.
     pub(crate) was_denied: bool,
-    /// Whether its client came back when no majority had its token.
+    /// Whether the client came back when no majority had its token.
     pub(crate) is_lost: bool,
     pub(crate) waited: Option<i64>,
-    /// How many attempts with its token were denied just before it, and when the first of them was.
-    pub(crate) denials: (u32, i64),
+    pub(crate) denials: Denials,
+}
+
+/// The attempts with a lease's token that were denied just before it.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Denials {
+    pub(crate) count: u32,
+    /// The time of the first of these attempts.
+    pub(crate) since: i64,
 }
 
 impl Lease {
+    /// The lease's copy at this node, if the node has had a command of it.
     pub(crate) fn at(&self, node: u8) -> Option<&NodeLease> {
         self.copies.iter().find(|copy| copy.first.node == node)
     }
 
-    /// Begins at `mark` if the node has had no command of this lease.
+    /// The lease's copy at the node of `mark`. If that node has had no command of this lease, a copy begins at `mark`.
     pub(crate) fn at_mut(&mut self, mark: Mark) -> &mut NodeLease {
         let index = self.copies.iter().position(|copy| copy.first.node == mark.node);
         let index = index.unwrap_or_else(|| {
@@ -60,15 +67,22 @@ impl Lease {
         &mut self.copies[index]
     }
 
-    pub(crate) fn stored(&self) -> impl Iterator<Item = &NodeLease> + Clone {
-        self.copies.iter().filter(|copy| copy.was_stored && !copy.is_doubted && !copy.has_moved)
+    /// The copies that count toward the lease's majority: those that a node has stored at some time, even if they are
+    /// gone by now. A lease that has moved to another server counts only there.
+    pub(crate) fn stored_copies(&self) -> impl Iterator<Item = &NodeLease> + Clone {
+        self.copies.iter().filter(|copy| copy.was_granted() && !copy.has_moved)
     }
 
+    pub(crate) fn was_stored_anywhere(&self) -> bool {
+        self.stored_copies().next().is_some()
+    }
+
+    /// Whether an earlier lease of this key had the same token, as with retries or a fixed value.
     pub(crate) fn reuses_token(&self) -> bool {
         self.earlier.is_some()
     }
 
-    /// Whether its token is too long to equal another by chance.
+    /// Whether the token is too long to equal that of another client by chance, as `1` or `locked` may.
     pub(crate) fn has_unique_token(&self) -> bool {
         self.token.reveal().len() >= crate::classify::MIN_UNIQUE_TOKEN
     }
@@ -77,7 +91,7 @@ impl Lease {
         self.copies.iter().any(|copy| copy.release.is_some())
     }
 
-    /// Whether its client may still believe that it holds the lock.
+    /// Whether the lease's client may still believe that it holds the lock.
     pub(crate) fn is_open(&self) -> bool {
         self.had_majority && !self.is_lost && !self.is_released()
     }
@@ -88,37 +102,42 @@ impl Lease {
 pub(crate) struct NodeLease {
     pub(crate) first: Mark,
     pub(crate) last_write: Mark,
-    /// Of its first and its last command.
-    pub(crate) clients: [Client; 2],
+    /// The connection of the attempt.
+    pub(crate) first_client: Client,
+    /// The connection of the latest command with the token.
+    pub(crate) last_client: Client,
     pub(crate) was_stored: bool,
     /// Whether it has turned out that the attempt was probably denied.
-    pub(crate) is_doubted: bool,
+    pub(crate) is_retracted: bool,
     pub(crate) has_attempt: bool,
+    /// Whether the attempt was granted after the release of its own token.
     pub(crate) is_acquired_late: bool,
+    /// Whether the key may have other holders at the same time, as a semaphore does.
     pub(crate) is_shared: bool,
-    /// Whether its attempt would have stored it in a held key, too.
+    /// Whether the attempt would have stored its token in a held key, too.
     pub(crate) is_unchecked: bool,
-    /// Whether its holder has been granted the lock once more.
+    /// Whether the holder has been granted the lock once more.
     pub(crate) is_reentered: bool,
     /// Whether the last renewal has shortened the TTL: some releases leave the key for a minimum time.
     pub(crate) is_shortened: bool,
-    /// Whether an attempt was denied only because of it.
-    pub(crate) has_denied: bool,
-    /// Whether its connection has made another attempt since the key was lost.
+    /// Whether we took an attempt for denied only because this copy seemed to have the key.
+    pub(crate) has_inferred_denial: bool,
+    /// Whether the holder's connection has made another attempt since the key was lost.
     pub(crate) has_retried: bool,
     /// Whether the lease goes on at another server, after a failover or a move of its slot.
     pub(crate) has_moved: bool,
-    /// Whether it is only taken to be stored because it was at that other server.
+    /// Whether the copy is only taken to be stored because the lease was stored at the server that it came from.
     pub(crate) is_inherited: bool,
-    /// How many earlier attempts with its token were not released, and the connection of the last.
-    pub(crate) open_tries: u16,
-    pub(crate) open_try_client: Client,
-    /// The longest TTL that it has had.
+    /// How many other attempts with this token were not released.
+    pub(crate) unreleased_attempts: u16,
+    /// The connection of the last of those attempts.
+    pub(crate) unreleased_client: Client,
+    /// The longest TTL that the copy has had.
     pub(crate) full_ttl: i64,
-    /// Once a renewal has set a longer TTL than the lease had.
+    /// Is set once a renewal has set a longer TTL than the lease had.
     pub(crate) growth: Option<Box<Growth>>,
     pub(crate) blocked: Option<Box<Blocked>>,
-    pub(crate) trust: Trust,
+    pub(crate) certainty: Certainty,
     pub(crate) ttl: i64,
     pub(crate) expires: i64,
     pub(crate) gone_at: Option<i64>,
@@ -128,7 +147,7 @@ pub(crate) struct NodeLease {
     pub(crate) renewals_sent: u32,
     pub(crate) unknown_outcomes: u32,
     pub(crate) closest_to_expiry: Option<i64>,
-    pub(crate) release: Option<Attempt>,
+    pub(crate) release: Option<HolderCommand>,
     problems: Option<Box<Problems>>,
 }
 
@@ -143,6 +162,7 @@ pub(crate) struct Growth {
 }
 
 impl Growth {
+    /// Records a renewal that has set a longer TTL than all before it.
     pub(crate) fn note(&mut self, ttl: i64, at: i64) {
         let first = if self.rises == 0 { ttl } else { self.first };
         *self = Growth { first, longest: ttl, rises: self.rises.saturating_add(1), last_rise: at };
@@ -155,11 +175,11 @@ pub(crate) struct Blocked {
     pub(crate) count: u32,
     pub(crate) last: Mark,
     pub(crate) last_client: Client,
-    /// How many of them had its own token.
+    /// How many of the attempts had the holder's own token.
     pub(crate) own: u32,
-    /// How many of them have set its TTL again.
+    /// How many of the attempts have set the key's TTL again.
     pub(crate) renewals: u32,
-    /// One whose client has tried to renew all the same.
+    /// A denied lease whose client has tried to renew all the same.
     pub(crate) renewer: Option<LeaseId>,
     /// How often a waiter has read the key instead of making an attempt.
     pub(crate) polls: u32,
@@ -172,60 +192,63 @@ impl Blocked {
         self.count.saturating_add(self.polls)
     }
 
+    /// The last line at which a client found the lock taken, by an attempt or by a poll.
     pub(crate) fn last_wait(&self) -> Mark {
         if self.count == 0 || self.last_poll.at > self.last.at { self.last_poll } else { self.last }
     }
 }
 
-/// A renewal, a release, or a question for the token.
+/// A renewal, a release, or a query for the token.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Attempt {
+pub(crate) struct HolderCommand {
     pub(crate) mark: Mark,
     pub(crate) script: ScriptId,
-    /// It may have been guessed.
+    /// What the command seemed to be for when it ran. This may be a guess.
     pub(crate) role: Role,
     pub(crate) has_succeeded: bool,
-    /// Whether the log proves that.
+    /// Whether the log proves `has_succeeded`.
     pub(crate) is_proved: bool,
 }
 
-/// What only few leases have.
+/// What only few copies have. It is boxed, so that a healthy lease stays small.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Problems {
-    /// Since the last write.
+    /// A gap in the log since the last write.
     pub(crate) gap: Option<Gap>,
     pub(crate) loss: Option<Loss>,
     pub(crate) failure: Option<Failure>,
     /// A failure, and the success that shows that the token was there all along.
-    pub(crate) refusal: Option<(Failure, Attempt)>,
+    pub(crate) refused_write: Option<(Failure, HolderCommand)>,
     /// A failed renewal of a token that the log does not show being stored.
-    pub(crate) unexplained: Option<Attempt>,
-    pub(crate) late_renewal: Option<Attempt>,
+    pub(crate) renewal_without_grant: Option<HolderCommand>,
+    /// The first renewal after the release.
+    pub(crate) late_renewal: Option<HolderCommand>,
     pub(crate) late_renewals: u32,
     pub(crate) is_stored_again: bool,
     /// A renewal or release that the server has not run.
-    pub(crate) rejection: Option<Attempt>,
+    pub(crate) rejection: Option<HolderCommand>,
     /// The release that has removed the key, if another client may have sent it.
     pub(crate) suspect: Option<Suspect>,
     /// A command that was meant for this lease, and has missed it.
-    pub(crate) near_miss: Option<(Attempt, Clue)>,
-    /// Whether this is no lease, but a command that is explained with another one.
-    pub(crate) is_stray: bool,
-    /// Why its attempt was denied, if not by a holder, and the line that shows it.
+    pub(crate) near_miss: Option<(HolderCommand, Clue)>,
+    /// Whether this is no lease of its own, but stands for a command that was meant for another one.
+    pub(crate) is_misdirected: bool,
+    /// Why the attempt was denied, if not by a holder, and the line that shows it.
     pub(crate) denied_by: Option<(Cause, (Mark, Meaning))>,
-    /// Its renewal that has changed the TTL of the next holder.
+    /// The renewal with which this lease has changed the TTL of the next holder.
     pub(crate) renewed_another: Option<Mark>,
-    /// Whether its release has deleted the key of the next holder.
+    /// Whether this lease's release has deleted the key of the next holder.
     pub(crate) has_deleted_another: bool,
-    /// Whether its failure is a `GET` from a connection that it has never used.
-    pub(crate) is_read_elsewhere: bool,
-    /// Its last release that has only counted down.
+    /// Whether `failure` is a `GET` from a connection that the holder has never used.
+    pub(crate) is_read_on_other_connection: bool,
+    /// The last release that has only counted down.
     pub(crate) counted_down: Option<Mark>,
     /// A release that has found nothing, because one like it had worked before.
     pub(crate) second_release: Option<SecondRelease>,
-    /// The write with which its own connection has replaced its token. It is a loss if that token comes back.
+    /// The write with which the holder's connection has replaced its token. It is a loss if the old token is used
+    /// again.
     pub(crate) own_write: Option<Loss>,
-    /// The plain `SET` that has stored its token.
+    /// The `SET` without `NX` that has stored the token.
     pub(crate) unchecked_store: Option<Mark>,
 }
 
@@ -233,7 +256,7 @@ pub(crate) struct Problems {
 #[derive(Clone, Debug)]
 pub(crate) struct Suspect {
     pub(crate) sender: Sender,
-    /// As it is if the suspicion is right.
+    /// The holder's loss, if the suspicion is right.
     pub(crate) loss: Loss,
 }
 
@@ -244,8 +267,8 @@ pub(crate) enum Sender {
     FormerHolder(LeaseId),
     /// A client that had just been denied.
     DeniedClient,
-    /// The holder, before it got the lock.
-    EarlierTry,
+    /// The holder, cleaning up an attempt from before it got the lock.
+    EarlierAttempt,
     /// Some connection other than the holder's.
     Unknown,
 }
@@ -253,24 +276,25 @@ pub(crate) enum Sender {
 /// The holder has come back and not found its token. The other fields are as they were then.
 #[derive(Clone, Debug)]
 pub(crate) struct Failure {
-    pub(crate) attempt: Attempt,
+    pub(crate) command: HolderCommand,
     pub(crate) last_write: Mark,
     pub(crate) expires: i64,
     pub(crate) gap: Option<Gap>,
     pub(crate) loss: Option<Loss>,
-    pub(crate) trust: Trust,
-    /// Whether the node had stored no other token after it.
+    pub(crate) certainty: Certainty,
+    /// Whether the node had stored no other token after the holder's.
     pub(crate) was_last: bool,
-    /// Those of the server while the lease ran out.
-    pub(crate) silences: Option<Box<Pattern>>,
+    /// The silences of the server while the lease ran out.
+    pub(crate) silences: Option<Box<SilencePattern>>,
     /// Whether the token has been stored again since.
     pub(crate) is_repaired: bool,
 }
 
 impl Failure {
-    /// Whether the node lacked the token at this time.
-    pub(crate) fn covers(&self, at: i64) -> bool {
-        let noticed = self.attempt.mark.at;
+    /// Whether the node lacked the holder's token at this time. It did from the removal or expiry of the key until the
+    /// token was stored again. If neither is known, we only assume that for the round in which the holder noticed.
+    pub(crate) fn lacked_token_at(&self, at: i64) -> bool {
+        let noticed = self.command.mark.at;
         let since = match &self.loss {
             Some(loss) => loss.mark.at,
             None if self.expires < noticed => self.expires,
@@ -284,19 +308,19 @@ static NO_PROBLEMS: Problems = Problems {
     gap: None,
     loss: None,
     failure: None,
-    refusal: None,
-    unexplained: None,
+    refused_write: None,
+    renewal_without_grant: None,
     late_renewal: None,
     late_renewals: 0,
     is_stored_again: false,
     rejection: None,
     suspect: None,
     near_miss: None,
-    is_stray: false,
+    is_misdirected: false,
     denied_by: None,
     renewed_another: None,
     has_deleted_another: false,
-    is_read_elsewhere: false,
+    is_read_on_other_connection: false,
     counted_down: None,
     second_release: None,
     own_write: None,
@@ -304,11 +328,12 @@ static NO_PROBLEMS: Problems = Problems {
 };
 
 impl NodeLease {
-    /// Before the node has stored anything.
+    /// A copy that the node has not stored yet.
     pub(crate) fn new(first: Mark) -> NodeLease {
         NodeLease { first, ..NodeLease::default() }
     }
 
+    /// The copy's problems, or a shared empty set, so that reading them allocates nothing.
     pub(crate) fn problems(&self) -> &Problems {
         self.problems.as_deref().unwrap_or(&NO_PROBLEMS)
     }
@@ -325,120 +350,81 @@ impl NodeLease {
         self.problems.as_deref_mut()
     }
 
-    /// As of the last command on its key at its node.
+    /// The connections that the holder is known to use. With a pool, it may use others too.
+    pub(crate) fn clients(&self) -> [Client; 2] {
+        [self.first_client, self.last_client]
+    }
+
+    pub(crate) fn has_used(&self, client: Client) -> bool {
+        self.clients().contains(&client)
+    }
+
+    /// Whether the node has stored the token at some time, and nothing has since shown the attempt to be denied.
+    pub(crate) fn was_granted(&self) -> bool {
+        self.was_stored && !self.is_retracted
+    }
+
+    /// Whether the node stores the token, as of the last command on the key at that node.
     pub(crate) fn is_stored(&self) -> bool {
         self.was_stored && self.gone_at.is_none()
     }
 
-    /// Whether it was stored until its TTL ended.
+    /// Whether the key was removed from one of the holder's own connections, as by a release with a plain `DEL`.
+    pub(crate) fn is_removed_by_holder(&self) -> bool {
+        self.problems().loss.as_ref().is_some_and(|loss| loss.is_own)
+    }
+
+    /// Whether the token was stored until its TTL ended.
     pub(crate) fn has_expired(&self) -> bool {
         self.gone_at == Some(self.expires)
     }
 
+    /// Whether the key has denied an attempt with the holder's own token: a retry, a re-entry, or another client with
+    /// the same value.
     pub(crate) fn has_denied_own_token(&self) -> bool {
         self.blocked.as_ref().is_some_and(|blocked| blocked.own > 0)
     }
 
-    /// Whether its client has tried to store it. Otherwise it may be any argument of a script.
+    /// Whether the value is known to be meant as a token, because it was stored, or a client has tried to store it with
+    /// a TTL. Otherwise it may be any argument of a script.
     pub(crate) fn is_token(&self) -> bool {
-        self.was_stored || self.has_attempt && self.ttl < crate::NEVER
+        self.was_stored || (self.has_attempt && self.ttl < crate::NEVER)
     }
 
+    /// Whether the log proves that the node has stored the token, and has no gap since in which that may have changed.
     pub(crate) fn is_proved(&self) -> bool {
-        self.trust == Trust::Proved && self.problems().gap.is_none()
+        self.certainty == Certainty::Proved && self.problems().gap.is_none()
     }
 
-    /// Whether it is only guessed to be stored, and its own connection goes on trying.
+    /// Whether the supposed holder is rather a waiter: its grant is only a guess, and its own connection goes on
+    /// trying.
     pub(crate) fn may_be_waiter(&self) -> bool {
-        self.trust == Trust::Guessed
-            && self.open_tries > 1
-            && self.open_try_client == self.clients[0]
+        self.certainty == Certainty::Guessed
+            && self.unreleased_attempts > 1
+            && self.unreleased_client == self.first_client
     }
 
-    /// Whether it has lost the key, and its client has not released it yet.
+    /// Whether the lease has lost its key while its client may still be at work, so that a later `DEL` or `PEXPIRE` may
+    /// be that client's. This ends once the client has let go in any way, or a gap in the log may hide that it has.
     pub(crate) fn is_former_holder(&self) -> bool {
-        let problems = self.problems();
-        let has_come_back = problems
-            .failure
-            .as_ref()
-            .is_some_and(|failure| !failure.is_repaired && failure.attempt.role == Role::Release);
-        self.was_stored
-            && !self.is_stored()
-            && !self.is_doubted
-            && self.release.is_none()
-            && !has_come_back
-            // A test suite cleans up after itself.
-            && !problems.loss.as_ref().is_some_and(|loss| loss.cause == Cause::Flushed && loss.is_own)
-            && problems.gap.is_none()
-            && (!self.is_shortened || self.ttl == 0)
+        let has_lost_key = self.was_granted() && !self.is_stored();
+        has_lost_key && !self.has_let_go() && self.problems().gap.is_none()
     }
 
+    /// Whether the client is done with the lease. Besides a release, successful or not, that is a flush from its own
+    /// connection, as when a test suite cleans up, or a shortened TTL, which leaves the key for a minimum hold.
+    fn has_let_go(&self) -> bool {
+        let Problems { failure, loss, .. } = self.problems();
+        let has_failed_release = failure
+            .as_ref()
+            .is_some_and(|failure| !failure.is_repaired && failure.command.role == Role::Release);
+        let has_flushed = loss.as_ref().is_some_and(Loss::is_own_flush);
+        let has_left_minimum_hold = self.is_shortened && self.ttl != 0;
+        self.release.is_some() || has_failed_release || has_flushed || has_left_minimum_hold
+    }
+
+    /// Whether the holder has missed its token at this node, and has not stored it again since.
     pub(crate) fn has_failed(&self) -> bool {
         self.problems().failure.as_ref().is_some_and(|failure| !failure.is_repaired)
     }
-}
-
-/// The leases that are not judged yet.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Leases {
-    pub(crate) all: SlotMap<LeaseId, Lease>,
-    /// The latest lease, by the fingerprint of its key and token.
-    pub(crate) by_token: Map<u64, LeaseId>,
-    /// Oldest first.
-    pub(crate) recent: std::collections::VecDeque<LeaseId>,
-    /// See [`Options::tokens_are_fresh`](crate::Options::tokens_are_fresh).
-    pub(crate) tokens_are_fresh: bool,
-}
-
-impl Leases {
-    pub(crate) fn latest(&self, key: KeyId, token: &[u8]) -> Option<LeaseId> {
-        self.by_token.get(&crate::fingerprint((key, token))).copied()
-    }
-
-    pub(crate) fn insert(&mut self, key: KeyId, token: &[u8]) -> LeaseId {
-        let id = self.all.insert_with_key(|id| Lease {
-            key,
-            token: Token(SmallVec::from_slice(token)),
-            earlier: self.by_token.insert(crate::fingerprint((key, token)), id),
-            ..Lease::default()
-        });
-        if let Some(earlier) = self.all[id].earlier.and_then(|earlier| self.all.get_mut(earlier)) {
-            earlier.is_superseded = true;
-            let has_held =
-                (earlier.had_majority || earlier.follows_own_hold) && !earlier.is_released();
-            self.all[id].nodes_tried = earlier.nodes_tried;
-            self.all[id].follows_own_hold = has_held;
-        }
-        self.recent.push_back(id);
-        id
-    }
-
-    /// From now on, the lease has this token. Its first one still leads to it.
-    pub(crate) fn replace_token(&mut self, id: LeaseId, token: &[u8]) {
-        let lease = &mut self.all[id];
-        let (key, old) = (lease.key, std::mem::replace(&mut lease.token, Token::from(token)));
-        if lease.first_token.is_none() {
-            lease.first_token = Some(Box::new(old));
-        } else {
-            forget_token(&mut self.by_token, id, key, &old);
-        }
-        let earlier = self.by_token.insert(crate::fingerprint((key, token)), id);
-        if let Some(earlier) = earlier.filter(|it| *it != id).and_then(|it| self.all.get_mut(it)) {
-            earlier.is_superseded = true;
-        }
-    }
-
-    pub(crate) fn remove(&mut self, id: LeaseId) {
-        let Some(lease) = self.all.get(id) else { return };
-        for token in std::iter::once(&lease.token).chain(lease.first_token.as_deref()) {
-            forget_token(&mut self.by_token, id, lease.key, token);
-        }
-        self.all.remove(id);
-    }
-}
-
-#[inline]
-fn forget_token(by_token: &mut Map<u64, LeaseId>, id: LeaseId, key: KeyId, token: &Token) {
-    let entry = by_token.entry(crate::fingerprint((key, token.reveal())));
-    entry.and_replace_entry_with(|_, latest| (latest != id).then_some(latest));
 }

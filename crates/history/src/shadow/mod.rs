@@ -1,4 +1,22 @@
 //! Follows what each node must be storing, request by request.
+//!
+//! `MONITOR` shows no replies, so we keep a model of each key and infer from it whether a command has succeeded. Such
+//! an inference is a guess until a later command confirms or corrects it. The crate's documentation defines node, mark,
+//! lease, copy, slot, holder, former holder, occupant, loss and failure. These terms are used too:
+//!
+//! | term | meaning |
+//! |---|---|
+//! | attempt | one command that tries to acquire a lock; it is granted or denied |
+//! | holder's command | a renewal, a release, or a query whether the key still has the token |
+//! | to come back | of a holder that has lost its key: to send such a command, and so show that it relied on the lock |
+//! | clean-up | the release that a library sends after a denied attempt, in case a node has stored it |
+//! | near miss | a holder's command with a slightly wrong token or key |
+//! | suspect | a client other than the holder that may have sent the release of a lease |
+//! | sign | something that clients do to locks, and that may show a key to be one |
+//! | habits | how the clients of a key have treated it so far |
+//!
+//! A request enters in `dispatch`, reaches each of its keys in `on_key`, and is passed by `apply` to the module for its
+//! operation. `retire` hands old leases to the judge.
 
 mod acquire;
 mod apply;
@@ -7,26 +25,34 @@ mod connections;
 mod data;
 mod denial;
 mod dispatch;
+mod facts;
+mod failure;
 mod fields;
 mod former;
 mod inspection;
 mod key;
 mod lease;
+mod leases;
 mod near_miss;
 pub(crate) mod node;
+mod on_key;
 mod outcome;
+mod plain_delete;
+mod plain_expire;
 mod plain_write;
 mod poll;
 mod present;
 mod read;
 mod retire;
 mod retry;
+mod scripts;
 mod second_release;
 mod servers;
 mod signs;
 pub(crate) mod silence;
 mod slot;
 pub(crate) mod state;
+mod suspect;
 mod tokenless;
 
 use std::collections::VecDeque;
@@ -46,7 +72,7 @@ use data::DataKeys;
 use fields::{FieldId, WHOLE_KEY};
 use inspection::Readings;
 use node::{Gap, Loss, Node, NodeEvent};
-use slot::Place;
+use slot::KeyView;
 use state::{Key, KeyId, LeaseId, Leases, Slot};
 
 /// The most logs of one history.
@@ -77,17 +103,12 @@ pub struct Options {
 pub enum Event {
     /// Commands may be missing.
     Gap,
-    /// So they may, and the server may have restarted.
+    /// Commands may be missing, and the server may have restarted.
     Reconnected,
     /// The server has restarted without its keys, or an empty one has taken over.
     Emptied,
-    /// The server has evicted some keys in this time.
-    Evicted {
-        /// The start, on the server's clock.
-        from: i64,
-        /// The end.
-        until: i64,
-    },
+    /// The server has evicted some keys between these times on its clock.
+    Evicted { from: i64, until: i64 },
 }
 
 /// The history of all locks on some nodes. Pass it their requests, roughly in the order of time. For a report
@@ -96,7 +117,7 @@ pub enum Event {
 pub struct History {
     nodes: Vec<Node>,
     keys: SlotMap<KeyId, Key>,
-    /// By the fingerprint of database and name.
+    /// The keys that are followed, by the fingerprint of database and name.
     key_ids: Map<u64, KeyId>,
     leases: Leases,
     /// Leases of locks that are not recent, but whose holders may come back. Oldest first.
@@ -106,6 +127,7 @@ pub struct History {
     lock_patterns: Map<u64, ()>,
     /// For each hash whose fields have TTLs, the first of these. Both are fingerprints.
     first_fields: Map<u64, u64>,
+    /// The patterns of [`Options::keys`].
     filter: Vec<WildMatch>,
     assume_locks: bool,
     tally: Tally,
@@ -172,12 +194,13 @@ impl History {
         std::mem::take(&mut self.questions)
     }
 
-    /// The clock of this node is ahead of that of node 0. Call it before the first request.
+    /// Declares how far the clock of this node is ahead of that of node 0. Call it before the first request.
     pub fn set_clock_offset(&mut self, node: usize, offset: i64) {
         self.nodes[node].stats.clock_offset = offset;
     }
 
-    /// Something has happened to a node: `at` this time, or else after its last request.
+    /// Records a gap in a node's log, a restart or an eviction: `at` this time, or else after the node's last request.
+    /// The keys learn of it when they are next used.
     pub fn event(&mut self, node: usize, event: Event, at: Option<i64>, line: u64) {
         let mark = self.mark(node, at, line);
         self.forget_unused_keys();
@@ -197,27 +220,32 @@ impl History {
         }
     }
 
-    /// A server tells that a key has expired. If that is too early, its clock has jumped.
+    /// A server reports that a key has expired. If a holder's TTL has not ended yet, the server's clock has jumped
+    /// forward, and the holder has lost its key.
     pub fn expired(&mut self, node: usize, database: u32, key: &[u8], at: i64) {
         let mark = self.mark(node, Some(at), 0);
-        if let (Some(mut place), _) = self.place((database, key), WHOLE_KEY, mark, false)
-            && place.holders().any(|copy| copy.expires - mark.at > state::TOLERANCE)
+        if let (Some(mut view), _) = self.view((database, key), WHOLE_KEY, mark, false)
+            && view.holders().any(|copy| copy.expires - mark.at > state::TOLERANCE)
         {
-            place.empty(&Loss::new(Cause::ClockJumped, mark));
+            view.clear_key(&Loss::new(Cause::ClockJumped, mark));
         }
     }
 
-    /// The logs of all nodes are complete until this time on the clock of node 0.
+    /// Declares the logs of all nodes complete until this time on the clock of node 0, so that leases can expire
+    /// although no command has come.
     pub fn advance(&mut self, to: i64) {
         self.nodes.iter_mut().for_each(|node| node.stats.last = node.stats.last.max(to));
     }
 
-    /// What is known about keys without a lease may no longer hold.
+    /// Forgets the data and the inspections of keys that are not followed, because a flush, a restart or a gap in the
+    /// log may have changed them.
     fn forget_unused_keys(&mut self) {
         self.data = DataKeys::default();
         self.readings = Readings::default();
     }
 
+    /// The position of a line in a node's log, with its time converted to the clock of node 0. Without a time, the line
+    /// counts as coming right after the node's last request.
     fn mark(&self, node: usize, at: Option<i64>, line: u64) -> Mark {
         let stats = &self.nodes[node].stats;
         Mark {
@@ -228,14 +256,15 @@ impl History {
         }
     }
 
-    /// The key at the node of `mark`, if a token has been used with it there or if it is to be created.
-    fn place(
+    /// Looks up a key at the node of `mark`. Most keys are no locks, so a key is followed at a node only once a caller
+    /// asks for that with `creates`. The scripts' roles are returned too, because the view borrows the history.
+    fn view(
         &mut self,
         (database, name): (u32, &[u8]),
         field: FieldId,
         mark: Mark,
         creates: bool,
-    ) -> (Option<Place<'_>>, &mut Roles) {
+    ) -> (Option<KeyView<'_>>, &mut Roles) {
         let fingerprint = fingerprint((database, name)) ^ field;
         let id = match self.key_ids.get(&fingerprint) {
             Some(&id) => id,
@@ -256,16 +285,16 @@ impl History {
                 ..Slot::default()
             });
         }
-        self.place_of(id, mark)
+        self.view_of(id, mark)
     }
 
-    /// The key at the node of `mark`, after all that has happened there until then.
+    /// The state of a followed key at the node of `mark`, after all expiries, flushes and gaps until then.
     #[inline]
-    fn place_of(&mut self, id: KeyId, mark: Mark) -> (Option<Place<'_>>, &mut Roles) {
+    fn view_of(&mut self, id: KeyId, mark: Mark) -> (Option<KeyView<'_>>, &mut Roles) {
         let voters = self.voters();
         let (key, node) = (&mut self.keys[id], &mut self.nodes[usize::from(mark.node)]);
         let quorum = key.quorum(voters);
-        let mut place = key.slot(mark.node).map(|slot| Place {
+        let mut view = key.slot(mark.node).map(|slot| KeyView {
             id,
             key,
             slot,
@@ -275,7 +304,7 @@ impl History {
             mark,
             leeway: 0,
         });
-        place.iter_mut().for_each(Place::catch_up);
-        (place, &mut self.roles)
+        view.iter_mut().for_each(KeyView::catch_up);
+        (view, &mut self.roles)
     }
 }

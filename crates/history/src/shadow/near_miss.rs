@@ -2,8 +2,8 @@
 
 use super::History;
 use super::signs::Sign;
-use super::slot::{Place, Source};
-use super::state::{Attempt, LeaseId, NodeLease};
+use super::slot::{KeyView, Source};
+use super::state::{HolderCommand, Lease, LeaseId, NodeLease};
 use crate::cause::Clue;
 use crate::classify::roles::Role;
 use crate::names::{near_miss, text};
@@ -11,83 +11,97 @@ use crate::names::{near_miss, text};
 /// The lease of a token that went to the wrong key is looked for among so many of the latest.
 const MAX_SEARCH: usize = 1_024;
 
-impl Place<'_> {
-    /// Returns whether a holder has a token like this one.
+impl KeyView<'_> {
+    /// Charges a refused renewal or release to the holder or former holder whose token resembles the one that was sent:
+    /// the same token in another encoding or with another thread's number, or any token if an empty one was sent. A
+    /// lease on the sender's machine is preferred. Returns whether there is such a lease.
     pub(super) fn match_similar_token(
         &mut self,
         token: &[u8],
-        attempt: Attempt,
+        command: HolderCommand,
         source: Source<'_>,
     ) -> bool {
         let slot = &self.key.slots[self.slot];
         let candidates = slot.holders.iter().chain(slot.former.iter().rev());
         let found = candidates.filter_map(|id| {
             let lease = self.leases.all.get(*id).filter(|lease| !lease.is_released())?;
-            let is_far = !lease.at(slot.node)?.clients[0].shares_host(source.client);
+            let is_far = !lease.at(slot.node)?.first_client.shares_host(source.client);
             Some((is_far, *id, near_miss(lease.token.reveal(), token)?))
         });
         let Some((is_far, id, clue)) = found.min_by_key(|(is_far, ..)| *is_far) else {
             return false;
         };
+        // Even with a wrong token, a renewal shows that a former holder still relies on the lock.
         let has_come_back =
-            !is_far && attempt.role == Role::Renew && self.copy(id).is_former_holder();
-        if has_come_back && self.copy(id).may_come_back(attempt.mark.at) {
-            self.fail(id, Attempt { is_proved: false, ..attempt });
+            !is_far && command.role == Role::Renew && self.copy(id).is_former_holder();
+        if has_come_back && self.copy(id).may_come_back(command.mark.at) {
+            self.fail(id, HolderCommand { is_proved: false, ..command });
         }
-        self.note(if clue == Clue::EmptyToken { Sign::EmptyToken(id) } else { Sign::NearMiss });
-        self.copy(id).note_near_miss(attempt, clue);
+        self.note_sign(if clue == Clue::EmptyToken {
+            Sign::EmptyToken(id)
+        } else {
+            Sign::NearMiss
+        });
+        self.copy(id).note_near_miss(command, clue);
         true
     }
 
-    /// Returns whether the connection is that of a holder.
+    /// Charges a refused release with an unknown token to the holder, if it came on the connection that acquired the
+    /// lock. That client has probably released with a newly made token. Returns whether the connection is the holder's.
     pub(super) fn match_holders_connection(
         &mut self,
-        attempt: Attempt,
+        command: HolderCommand,
         source: Source<'_>,
     ) -> bool {
         let Some(&holder) = self.slot().holders.first() else { return false };
         let copy = self.copy(holder);
-        let is_holder = copy.clients[0] == source.client;
+        let is_holder = copy.first_client == source.client;
         if is_holder {
-            copy.note_near_miss(attempt, Clue::OtherToken);
-            self.note(Sign::OtherTokenFromHolder);
+            copy.note_near_miss(command, Clue::OtherToken);
+            self.note_sign(Sign::OtherTokenFromHolder);
         }
         is_holder
     }
 }
 
 impl NodeLease {
-    /// Keeps the first since the last write.
-    fn note_near_miss(&mut self, attempt: Attempt, clue: Clue) {
+    /// Records a command that was meant for this lease and missed it. The first one is kept, except that a missed
+    /// renewal is dropped once a later write has succeeded, because it then did no harm.
+    fn note_near_miss(&mut self, command: HolderCommand, clue: Clue) {
         let last_write = self.last_write.at;
         let known = &mut self.problems_mut().near_miss;
         known.take_if(|(known, _)| known.role == Role::Renew && known.mark.at < last_write);
-        known.get_or_insert((attempt, clue));
+        known.get_or_insert((command, clue));
     }
 }
 
 impl History {
-    /// Looks for the token of `stray` under the same name with another prefix, or in another database.
-    pub(super) fn match_other_key(&mut self, stray: LeaseId, attempt: Attempt) {
-        let lease = &self.leases.all[stray];
+    /// Charges a refused renewal or release to a lease with the same token under a similar key: the same name with
+    /// another prefix, such as `app:k` for `k`, or in another database. `misdirected` is the lease that was begun for
+    /// the command under the wrong key.
+    pub(super) fn match_other_key(&mut self, misdirected: LeaseId, command: HolderCommand) {
+        let lease = &self.leases.all[misdirected];
         let key = &self.keys[lease.key];
+        let has_similar_key = |other: &Lease| {
+            let name = &self.keys[other.key].name;
+            other.key != lease.key && (name.ends_with(&key.name) || key.name.ends_with(name))
+        };
+        let is_unreleased = |other: &Lease| {
+            !other.is_released() && other.at(command.mark.node).is_some_and(|copy| copy.was_stored)
+        };
         let is_meant = |id: &LeaseId| {
             let other = &self.leases.all[*id];
-            other.token == lease.token && other.key != lease.key && !other.is_released() && {
-                let name = &self.keys[other.key].name;
-                (name.ends_with(&key.name) || key.name.ends_with(name))
-                    && other.at(attempt.mark.node).is_some_and(|copy| copy.was_stored)
-            }
+            other.token == lease.token && is_unreleased(other) && has_similar_key(other)
         };
         let Some(id) = self.leases.recent.iter().rev().take(MAX_SEARCH).copied().find(is_meant)
         else {
             return;
         };
         let clue = Clue::OtherKey(text(&key.name), key.database);
-        self.leases.all[stray].at_mut(attempt.mark).problems_mut().is_stray = true;
+        self.leases.all[misdirected].at_mut(command.mark).problems_mut().is_misdirected = true;
         let meant = &mut self.leases.all[id];
-        meant.at_mut(attempt.mark).note_near_miss(attempt, clue);
+        meant.at_mut(command.mark).note_near_miss(command, clue);
         let key = meant.key;
-        self.keys[key].note(Sign::NearMiss, attempt.mark.node, &self.leases);
+        self.keys[key].note_sign(Sign::NearMiss, command.mark.node, &self.leases);
     }
 }

@@ -21,7 +21,7 @@ const BURST: i64 = 20_000;
 #[derive(Clone, Debug)]
 pub(crate) enum NodeEvent {
     Gap(Gap),
-    /// Of one database, or of all.
+    /// One database has lost its keys, or with `None` all have.
     Emptied {
         database: Option<u32>,
         loss: Loss,
@@ -45,8 +45,8 @@ pub(crate) struct Loss {
     pub(crate) is_own: bool,
     /// Whether the culprit has named the token, as after a hand-over.
     pub(crate) is_exchange: bool,
-    /// Whether it has turned out to be no release of the holder.
-    pub(crate) is_foreign: bool,
+    /// Whether the removal has turned out to be no release of the holder.
+    pub(crate) is_from_non_holder: bool,
     /// The culprit's connection, if it is known.
     pub(crate) client: Client,
     pub(crate) clue: Option<Clue>,
@@ -60,11 +60,25 @@ impl Loss {
             culprit: None,
             is_own: false,
             is_exchange: false,
-            is_foreign: false,
+            is_from_non_holder: false,
             client: Client::default(),
             clue: None,
         }
     }
+
+    /// Whether the holder has flushed its own key, as a test suite does when it cleans up. That ends its lease.
+    pub(crate) fn is_own_flush(&self) -> bool {
+        self.cause == Cause::Flushed && self.is_own
+    }
+}
+
+/// An unusual silence of a node, which becomes a stall if two clients turn out to have waited for its end.
+#[derive(Clone, Copy, Debug)]
+struct PossibleStall {
+    from: i64,
+    until: i64,
+    /// The first client after the silence that had been seen before.
+    first_client: Option<Client>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -75,13 +89,12 @@ pub(crate) struct Node {
     pub(crate) last_gap: Option<Gap>,
     events: VecDeque<NodeEvent>,
     pub(crate) event_count: usize,
-    /// An unusual silence, and the first known client after it.
-    silence: Option<(i64, i64, Option<Client>)>,
-    /// The first clients, and after them any counts as known.
+    possible_stall: Option<PossibleStall>,
+    /// The first clients of the node. Once the list is full, every client counts as seen before.
     clients: Vec<Client>,
     /// Whether a key has been used there in a way that locks are.
     pub(crate) has_keys: bool,
-    /// Whether the log has notes. Then they tell the stalls.
+    /// Whether the log has the notes of a live capture, which measures stalls so that we need not infer them.
     has_notes: bool,
     pub(crate) silences: Silences,
     pub(crate) connections: Connections,
@@ -89,6 +102,7 @@ pub(crate) struct Node {
     evictions: VecDeque<(i64, i64)>,
 }
 
+/// Appends an event, and forgets the oldest one if there are too many.
 fn remember<T>(events: &mut VecDeque<T>, event: T) {
     if events.len() == MAX_EVENTS {
         events.pop_front();
@@ -97,42 +111,58 @@ fn remember<T>(events: &mut VecDeque<T>, event: T) {
 }
 
 impl Node {
-    /// A client has sent the command with this name.
+    /// Records that a client has sent the command with this name, for the node's statistics and to find its stalls.
     pub(crate) fn request(&mut self, mark: Mark, client: Client, name: &[u8]) {
         self.silences.note_command(mark, client, name);
         self.connections.note_command(client);
-        let at = mark.at;
-        let NodeStats { first, last, requests, .. } = self.stats;
-        if requests == 0 && !self.has_notes {
-            self.stats.first = at;
+        if self.stats.requests == 0 && !self.has_notes {
+            self.stats.first = mark.at;
         }
-        let is_unusual = || {
-            !self.has_notes
-                && requests > 3
-                && at - last > STALL_FACTOR * ((last - first) / requests as i64)
-        };
-        let is_silence = at - last > MIN_STALL && self.complete_since.is_some() && is_unusual();
-        // Only a client that was there before can have waited for the server.
+        self.infer_stall(mark.at, client);
+        self.complete_since.get_or_insert(mark.at);
+        self.stats.requests += 1;
+        self.stats.last = self.stats.last.max(mark.at);
+    }
+
+    /// Infers that the server has stalled if an unusual silence ends with commands of two clients at once. One client
+    /// may have paused by itself, but hardly two for the same time. Only a client that was seen before counts as having
+    /// waited.
+    #[inline]
+    fn infer_stall(&mut self, at: i64, client: Client) {
         let is_known = self.clients.len() == MAX_CLIENTS || self.clients.contains(&client);
         if !is_known {
             self.clients.push(client);
         }
-        if is_silence {
-            self.silence = Some((last, at, is_known.then_some(client)));
-        } else if let Some(silence @ (_, _, None)) = &mut self.silence {
-            silence.2 = is_known.then_some(client);
-        } else if let Some((from, until, _)) =
-            self.silence.take_if(|silence| is_known && silence.2 != Some(client))
-            && at - until < BURST
+        let known_client = is_known.then_some(client);
+        if self.ends_unusual_silence(at) {
+            let from = self.stats.last;
+            self.possible_stall =
+                Some(PossibleStall { from, until: at, first_client: known_client });
+        } else if let Some(stall @ PossibleStall { first_client: None, .. }) =
+            &mut self.possible_stall
         {
-            // One client may have paused, but hardly two for the same time.
-            remember(&mut self.stalls, (from, until));
+            stall.first_client = known_client;
+        } else if let Some(stall) =
+            self.possible_stall.take_if(|stall| is_known && stall.first_client != Some(client))
+            && at - stall.until < BURST
+        {
+            remember(&mut self.stalls, (stall.from, stall.until));
         }
-        self.complete_since.get_or_insert(at);
-        self.stats.requests += 1;
-        self.stats.last = last.max(at);
     }
 
+    /// Whether a command at this time ends a silence that is far longer than the node's mean time between commands. A
+    /// gap in the log is no silence, and a live capture needs no such guess, because it measures stalls.
+    #[inline]
+    fn ends_unusual_silence(&self, at: i64) -> bool {
+        let NodeStats { first, last, requests, .. } = self.stats;
+        let is_silence = at - last > MIN_STALL && self.complete_since.is_some();
+        let is_unusual =
+            || requests > 3 && at - last > STALL_FACTOR * ((last - first) / requests as i64);
+        is_silence && !self.has_notes && is_unusual()
+    }
+
+    /// Applies a note of a live capture: that it was still watching at this time, so that the log is complete until
+    /// then, or that it has measured a stall.
     pub(crate) fn note(&mut self, note: &Note, at: i64) {
         if self.stats.requests == 0 && !self.has_notes {
             self.stats.first = at;
@@ -151,11 +181,13 @@ impl Node {
         }
     }
 
-    /// Whether every key with this TTL must have been stored by a command in the log.
-    pub(crate) fn covers(&self, at: i64, ttl: i64) -> bool {
+    /// Whether the log has had no gap for more than `ttl` before `at`. Any key with that TTL must then have been stored
+    /// by a command in the log.
+    pub(crate) fn has_complete_log_for(&self, at: i64, ttl: i64) -> bool {
         self.complete_since.is_some_and(|since| at - since > ttl)
     }
 
+    /// Records a gap or a flush. It is not applied to all keys at once: each key catches up when it is next used.
     pub(crate) fn add(&mut self, event: NodeEvent) {
         if let NodeEvent::Gap(gap) = event {
             self.stats.gaps += u64::from(self.complete_since.take().is_some());
@@ -166,16 +198,18 @@ impl Node {
         self.event_count += 1;
     }
 
-    /// Those after the first `known`, and whether some of them are forgotten.
+    /// The node's events after the first `known`, and whether some of them have been forgotten.
     pub(crate) fn events_after(&self, known: usize) -> (impl Iterator<Item = &NodeEvent>, bool) {
         let first = self.events.len().checked_sub(self.event_count - known);
         (self.events.range(first.unwrap_or(0)..), first.is_none())
     }
 
+    /// Whether commands may be missing from the log at or after this line.
     pub(crate) fn has_gap_after(&self, mark: Mark) -> bool {
         self.last_gap.is_some_and(|gap| (gap.mark.at, gap.mark.line) >= (mark.at, mark.line))
     }
 
+    /// Records a period in which the server has evicted keys, and merges it with the previous one if they touch.
     pub(crate) fn evicted(&mut self, from: i64, until: i64) {
         match self.evictions.back_mut() {
             Some(last) if last.1 >= from => last.1 = until,
@@ -183,6 +217,7 @@ impl Node {
         }
     }
 
+    /// Whether the server has evicted any keys in this period. The server does not say which.
     pub(crate) fn has_evicted(&self, from: i64, until: i64) -> bool {
         self.evictions.iter().any(|it| it.0 <= until && from <= it.1)
     }
@@ -192,7 +227,8 @@ impl Node {
         self.has_notes.then(|| self.stalls.iter().any(|it| it.0 < until && from < it.1))
     }
 
-    /// Whether a command that ran `at` has waited for the server since before `deadline`.
+    /// Whether a command that ran `at` may have waited for the server since before `deadline`: it ran right at the end
+    /// of a stall that had begun by then.
     pub(crate) fn was_stalled(&self, deadline: i64, at: i64) -> bool {
         self.stalls
             .iter()

@@ -1,7 +1,7 @@
 //! Judges and forgets leases: the oldest when there are too many, and all at the end.
 
 use super::History;
-use super::state::{LeaseId, Trust};
+use super::state::{Certainty, KeyId, LeaseId, NodeLease};
 use crate::judge::Judge;
 use crate::report::Report;
 
@@ -15,7 +15,8 @@ const BATCH: usize = 64;
 const SLACK: usize = 4_000;
 
 impl History {
-    /// Judges all leases.
+    /// Judges all leases that are left, and returns the report. Unless every key is assumed to be a lock, a key that is
+    /// only ever held for long is excused as that of a leader.
     pub fn finish(mut self) -> Report {
         while let Some(id) = self.open.pop_front().or_else(|| self.leases.recent.pop_front()) {
             self.retire(id);
@@ -26,37 +27,23 @@ impl History {
         self.tally.into_report(self.nodes.iter().map(|node| node.stats).collect())
     }
 
+    /// Keeps the memory bounded, by judging and forgetting the oldest leases once there are too many. A lease whose
+    /// holder may still send a command is moved to a second, larger queue instead.
     pub(super) fn retire_old_leases(&mut self) {
-        // Growing step by step would end at twice the limit, and keep the earlier steps in memory too.
-        let most = MAX_RECENT + MAX_OPEN + SLACK;
-        if self.leases.all.len() > SLACK && self.leases.all.capacity() < most {
-            self.leases.all.reserve(most - self.leases.all.len());
-            self.keys.reserve(most.saturating_sub(self.keys.len()));
-        }
+        self.reserve_tables();
         if self.leases.recent.len() < MAX_RECENT + BATCH {
             return;
         }
-        // A long lease may just have been released, and its last renewal be on its way.
-        let mut newer = self
+        let mut newer_half = self
             .leases
             .recent
             .range(MAX_RECENT / 2..)
             .take(BATCH)
             .filter_map(|id| self.leases.all[*id].copies.first());
-        let fresh_from = newer.next().map(|copy| copy.first.at);
+        let recent_from = newer_half.next().map(|copy| copy.first.at);
         while self.leases.recent.len() > MAX_RECENT {
             let Some(id) = self.leases.recent.pop_front() else { return };
-            let lease = &self.leases.all[id];
-            let key = &self.keys[lease.key];
-            let is_deleted = lease
-                .copies
-                .iter()
-                .any(|it| it.problems().loss.as_ref().is_some_and(|it| it.is_own));
-            let is_fresh = |at| fresh_from.is_some_and(|from| from < at);
-            let has_just_ended = lease.copies.iter().filter_map(|it| it.gone_at).any(is_fresh);
-            if (lease.is_open() && !is_deleted || has_just_ended)
-                && (key.signs.is_proved() || !key.signs.is_data)
-            {
+            if self.may_get_more_commands(id, recent_from) {
                 self.open.push_back(id);
             } else {
                 self.retire(id);
@@ -68,7 +55,33 @@ impl History {
         }
     }
 
-    /// Keeps the open leases that are most likely to matter: those of locks, and the latest.
+    /// Reserves room for the most leases and keys that are ever kept, once a log has turned out to be large. Growing
+    /// step by step would end at twice the limit, and keep the earlier steps in memory too.
+    #[inline]
+    fn reserve_tables(&mut self) {
+        let most = MAX_RECENT + MAX_OPEN + SLACK;
+        if self.leases.all.len() > SLACK && self.leases.all.capacity() < most {
+            self.leases.all.reserve(most - self.leases.all.len());
+            self.keys.reserve(most.saturating_sub(self.keys.len()));
+        }
+    }
+
+    /// Whether an old lease is worth keeping, because its key may be a lock and its holder may still send a command.
+    /// That is so if it was not released, or ended after `recent_from`: its last renewal may then still be on its way.
+    fn may_get_more_commands(&self, id: LeaseId, recent_from: Option<i64>) -> bool {
+        let lease = &self.leases.all[id];
+        let signs = &self.keys[lease.key].signs;
+        let may_be_lock = signs.is_proved() || !signs.is_data;
+        let is_unreleased =
+            lease.is_open() && !lease.copies.iter().any(NodeLease::is_removed_by_holder);
+        let is_recent = |at| recent_from.is_some_and(|from| from < at);
+        let has_just_ended = lease.copies.iter().filter_map(|copy| copy.gone_at).any(is_recent);
+        may_be_lock && (is_unreleased || has_just_ended)
+    }
+
+    /// Judges and forgets all but `keep` of the old leases that were not released. Those that are most likely to matter
+    /// stay: first leases that still hold a lock, then others of locks, and among equals the latest. Held leases that
+    /// must go are counted, so that the report can warn about them.
     fn thin_out(&mut self, keep: usize) {
         let mut open = Vec::from(std::mem::take(&mut self.open));
         let now = self.nodes.iter().map(|node| node.stats.last).max().unwrap_or(0);
@@ -77,7 +90,7 @@ impl History {
             let is_lock = history.is_lock(&history.keys[lease.key]);
             let is_held = is_lock
                 && lease.is_open()
-                && lease.stored().any(|it| it.is_stored() && now < it.expires);
+                && lease.stored_copies().any(|it| it.is_stored() && now < it.expires);
             (
                 is_held,
                 is_lock,
@@ -92,32 +105,55 @@ impl History {
         }
     }
 
+    /// Judges a lease and forgets it. Its key is forgotten with its last lease.
     fn retire(&mut self, id: LeaseId) {
         let key_id = self.leases.all[id].key;
-        for slot in 0..self.keys[key_id].slots.len() {
-            let state = &self.keys[key_id].slots[slot];
-            if state.holders.contains(&id) {
-                let mark = self.mark(state.node.into(), None, 0);
-                // Its key catches up with the end of the log.
-                self.place_of(key_id, mark);
-                let state = &mut self.keys[key_id].slots[slot];
-                if let Some(index) = state.holders.iter().position(|holder| *holder == id) {
-                    state.holders.remove(index);
-                    state.trust = Trust::Guessed;
+        self.remove_from_slots(id, key_id);
+        self.judge_lease(id, key_id);
+        self.leases.remove(id);
+        let key = &mut self.keys[key_id];
+        key.leases -= 1;
+        if key.leases == 0 {
+            self.tally.unexplained_of(key);
+            self.key_ids.remove(&key.fingerprint);
+            self.keys.remove(key_id);
+        }
+    }
+
+    /// Takes a lease that is about to be forgotten out of its key at each node. The key first catches up with the log,
+    /// since the lease may have expired. If it has not, the key now has a holder that we no longer know.
+    fn remove_from_slots(&mut self, id: LeaseId, key_id: KeyId) {
+        for index in 0..self.keys[key_id].slots.len() {
+            let slot = &self.keys[key_id].slots[index];
+            if slot.holders.contains(&id) {
+                let end_of_log = self.mark(slot.node.into(), None, 0);
+                self.view_of(key_id, end_of_log);
+                let slot = &mut self.keys[key_id].slots[index];
+                if let Some(position) = slot.holders.iter().position(|holder| *holder == id) {
+                    slot.holders.remove(position);
+                    slot.certainty = Certainty::Guessed;
                 }
             }
         }
+    }
+
+    /// Adds a lease to the report, in a way that depends on whether its key is a lock. The lease of a lock is judged in
+    /// full. Any other key that was acquired is listed as left out, and yields a possible finding only if ordinary data
+    /// would hardly fail like that.
+    fn judge_lease(&mut self, id: LeaseId, key_id: KeyId) {
         let is_lock = self.is_lock(&self.keys[key_id]);
         let voters = self.voters();
         let key = &mut self.keys[key_id];
         let lease = &self.leases.all[id];
-        if is_lock || self.assume_locks && !key.signs.is_data && lease.stored().count() > 0 {
+        let is_assumed_lock =
+            self.assume_locks && !key.signs.is_data && lease.was_stored_anywhere();
+        let lacks_nx = || lease.copies.iter().any(|copy| copy.problems().unchecked_store.is_some());
+        if is_lock || is_assumed_lock {
             let row = self.tally.row(key);
             let judge = Judge::new(id, key, &self.leases, &self.nodes, &self.roles, voters);
             self.tally.lease(row, &judge, is_lock);
-        } else if self.assume_locks
-            && lease.copies.iter().any(|it| it.problems().unchecked_store.is_some())
-        {
+        } else if self.assume_locks && lacks_nx() {
+            // A lock without `NX` looks like data, except that it is released with its token.
             let judge = Judge::new(id, key, &self.leases, &self.nodes, &self.roles, voters);
             judge.incidents(false).iter().for_each(|it| self.tally.possible_incident(key, it));
         } else if lease.acquired_by.is_some() && (!key.signs.is_data || key.may_count_holders()) {
@@ -128,13 +164,6 @@ impl History {
                     self.tally.possible_incident(key, incident);
                 }
             }
-        }
-        self.leases.remove(id);
-        key.leases -= 1;
-        if key.leases == 0 {
-            self.tally.unexplained_of(key);
-            self.key_ids.remove(&key.fingerprint);
-            self.keys.remove(key_id);
         }
     }
 }

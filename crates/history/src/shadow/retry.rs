@@ -1,21 +1,23 @@
-//! Clients that try again with the same token.
+//! Clients that try again with the same token, as go-redsync does.
 //!
-//! A client gives up a try by releasing its token at all nodes. If a node runs an attempt soon after
-//! that, its log cannot tell the delayed attempt of the old try from that of the next one. So the key
-//! is charged to the old try, until a renewal shows that the client holds the lock.
+//! A client gives up an attempt by releasing its token at all nodes. If a node stores the token soon after that, its
+//! log cannot tell whether the old attempt was delayed or the next one has come. So the key is charged to the old
+//! attempt, until a renewal shows that the client holds the lock.
 
-use super::slot::Place;
+use super::slot::KeyView;
 use super::state::NodeLease;
 
 impl NodeLease {
-    /// Whether it is stored by an attempt that came after the first release at any node.
+    /// Whether this copy is stored by an attempt that came after `released`, the lease's first release at any node.
+    /// Such an attempt may belong to the client's next retry.
     fn is_stored_after(&self, released: i64) -> bool {
         let is_unreleased_attempt = self.has_attempt && self.release.is_none();
         self.is_stored()
-            && (self.is_acquired_late || is_unreleased_attempt && self.first.at > released)
+            && (self.is_acquired_late || (is_unreleased_attempt && self.first.at > released))
     }
 
-    /// Splits off all that has happened since the release.
+    /// Splits a copy that was stored after its release in two. The release stays here, with the attempt that was given
+    /// up. The stored key is returned, as a fresh copy for the retry.
     fn take_after_release(&mut self) -> NodeLease {
         let mut released = NodeLease::new(self.first);
         released.release = self.release.take();
@@ -31,10 +33,12 @@ impl NodeLease {
     }
 }
 
-impl Place<'_> {
-    /// Before a renewal: moves the keys that were stored after a release of `token` to its next try.
+impl KeyView<'_> {
+    /// Called before a renewal with `token`. If this node has stored the token after its release, we took that for a
+    /// delayed attempt that the client had given up. The renewal shows that it was a successful retry with the same
+    /// token, as in go-redsync. So all such copies move to the lease of the retry, and the renewal is not late.
     pub(super) fn credit_retry(&mut self, token: &[u8]) {
-        let Some(given_up) = self.current(token) else { return };
+        let Some(given_up) = self.lease_of_token(token) else { return };
         let lease = &self.leases.all[given_up];
         let releases = lease.copies.iter().filter_map(|copy| copy.release);
         let Some(released) = releases.map(|release| release.mark.at).min() else { return };
@@ -55,7 +59,7 @@ impl Place<'_> {
                 ids.filter(|id| **id == given_up).for_each(|id| *id = retry);
             }
         }
-        let last_grant = new.stored().map(|copy| copy.first).max_by_key(|mark| mark.at);
+        let last_grant = new.stored_copies().map(|copy| copy.first).max_by_key(|mark| mark.at);
         self.retract_majority(given_up);
         self.check_majority(retry, last_grant.unwrap_or(self.mark));
     }

@@ -3,19 +3,20 @@
 
 use super::History;
 use super::node::Gap;
-use super::slot::Place;
-use super::state::{CLEAN_UP_WITHIN, LeaseId, NodeLease, ROUND};
+use super::slot::KeyView;
+use super::state::{CLEAN_UP_WITHIN, Lease, LeaseId, NodeLease, ROUND};
 use crate::classify::Operation;
 
 /// A client that goes to the next server with the same token takes longer than this.
 const SAME_ROUND: i64 = 50_000;
 
-impl Place<'_> {
-    /// Whether another server has just run the same operation with the same token.
-    pub(super) fn is_part_of_round(&self, mut operation: Operation<'_>) -> bool {
+impl KeyView<'_> {
+    /// Whether this operation shows the servers to be the nodes of a Redlock: another server has just run the same
+    /// operation with the same token, or the token has gone to three servers. After a failover, a token reaches a
+    /// second server too, but later.
+    pub(super) fn is_part_of_round(&self, operation: Operation<'_>) -> bool {
         let now = self.mark.at;
-        let token =
-            operation.claim_mut().map(|claim| claim.token).filter(|token| !token.is_empty());
+        let token = operation.claim().map(|claim| claim.token).filter(|token| !token.is_empty());
         let Some(id) = token.and_then(|token| self.leases.latest(self.id, token)) else {
             return false;
         };
@@ -24,43 +25,49 @@ impl Place<'_> {
         if lease.has_unique_token() && (lease.nodes_tried | 1 << self.mark.node).count_ones() > 2 {
             return true;
         }
+        // A short value may be that of another client, so it must come closer in time.
         let window = if lease.has_unique_token() { SAME_ROUND } else { ROUND };
         let own_attempt =
             lease.at(self.mark.node).filter(|copy| copy.has_attempt).map(|copy| copy.first.at);
         lease.copies.iter().filter(|other| other.first.node != self.mark.node).any(|other| {
             let released = other.release.map(|release| release.mark.at);
             if matches!(operation, Operation::Release(_) | Operation::Leave(_)) {
+                // If the attempt here came after the release there, the client has used one server after the other.
                 released.is_some_and(|at| {
                     now - at < CLEAN_UP_WITHIN && own_attempt.is_none_or(|own| own <= at)
                 })
             } else if matches!(operation, Operation::Renew(_) | Operation::Restore { .. }) {
                 other.renewals_sent > 0 && now - other.last_write.at < window
             } else {
-                other.has_attempt
-                    && now - other.first.at < if released.is_some() { ROUND } else { window }
+                let window = if released.is_some() { ROUND } else { window };
+                other.has_attempt && now - other.first.at < window
             }
         })
     }
 
-    /// Whether the key is used at several servers that each decide alone.
-    pub(super) fn is_one_of_several(&self) -> bool {
+    /// Whether the key is used at several servers that each decide alone, such as the old and new primary of a
+    /// failover.
+    pub(super) fn is_on_independent_nodes(&self) -> bool {
         self.quorum == 1 && self.key.slots.len() > 1
     }
 
-    /// Whether another such server has a holder, whose key may have been copied here.
+    /// Whether another server that decides alone has a holder of this key. Its key may have been replicated here before
+    /// a failover, so this server cannot be assumed to be free.
     pub(super) fn is_held_elsewhere(&self) -> bool {
         let holders = self.key.slots.iter().filter(|slot| slot.node != self.mark.node);
         let mut copies = holders.flat_map(|slot| {
             slot.holders.iter().filter_map(|id| self.leases.all[*id].at(slot.node))
         });
-        self.is_one_of_several()
+        self.is_on_independent_nodes()
             && copies.any(|copy| !copy.has_moved && self.mark.at <= copy.expires)
     }
 
-    /// If this lease was last at another server, it goes on here. Its key `may_be_lost` on the way.
-    pub(super) fn follow(&mut self, id: LeaseId, may_be_lost: bool) {
+    /// Continues a lease at this server if it was last at another one that decides alone, as after a failover or the
+    /// move of a cluster slot. The new copy counts as gone until a command shows it here. If the key `may_be_lost` on
+    /// the way, as with asynchronous replication, a missing key is put down to this server having started without it.
+    pub(super) fn follow_from_other_node(&mut self, id: LeaseId, may_be_lost: bool) {
         let mark = self.mark;
-        if !self.is_one_of_several() {
+        if !self.is_on_independent_nodes() {
             return;
         }
         let lease = &mut self.leases.all[id];
@@ -84,12 +91,13 @@ impl Place<'_> {
         self.slot().holders.retain(|holder| *holder != id);
     }
 
-    /// The key has moved here with its holders.
+    /// Applies `RESTORE-ASKING`, with which a cluster moves a key to this shard. The key's holders come with it, and
+    /// hold it here unless their TTL has ended.
     pub(super) fn arrive(&mut self) {
         let others = self.key.slots.iter().filter(|slot| slot.node != self.mark.node);
         let holders: Vec<LeaseId> = others.flat_map(|slot| slot.holders.iter().copied()).collect();
         for id in holders {
-            self.follow(id, false);
+            self.follow_from_other_node(id, false);
             let now = self.mark.at;
             let is_here =
                 |copy: &NodeLease| !copy.has_moved && copy.has_expired() && now <= copy.expires;
@@ -103,48 +111,51 @@ impl Place<'_> {
 }
 
 impl History {
-    /// How many nodes vote on a key that is used at several.
+    /// How many nodes vote on a key that is used at several: all in a Redlock, and otherwise each alone.
     pub(super) fn voters(&self) -> usize {
         if self.is_redlock { self.nodes.len() } else { 1 }
     }
 
-    /// Takes back what single servers have decided so far.
+    /// Switches to judging by majority, because a token has shown the servers to be the nodes of a Redlock. Until now
+    /// each server decided alone, so we take back what followed from that: leases that seemed to move between servers,
+    /// and leases that seemed to hold the lock with only a minority.
     pub(super) fn become_redlock(&mut self) {
         self.is_redlock = true;
-        let quorum = |history: &History, id: LeaseId| {
-            history.keys[history.leases.all[id].key].quorum(history.voters())
-        };
+        self.leases.all.values_mut().for_each(Lease::undo_moves);
         let ids: Vec<LeaseId> = self.leases.all.keys().collect();
-        for lease in self.leases.all.values_mut() {
-            for copy in &mut lease.copies {
-                copy.has_moved = false;
-                if copy.is_inherited && !copy.is_stored() {
-                    let release = copy.release;
-                    *copy = NodeLease::new(copy.first);
-                    copy.release = release;
-                    lease.is_lost = false;
-                }
-            }
-        }
-        let lacks_majority = |history: &History, id: LeaseId| {
-            history
-                .leases
-                .all
-                .get(id)
-                .is_some_and(|lease| lease.stored().count() < quorum(history, id))
-        };
         for id in ids {
             let successor = self.leases.all[id].successor.as_ref().map(|successor| successor.0);
-            if lacks_majority(self, id)
-                || successor.is_some_and(|successor| lacks_majority(self, successor))
-            {
-                self.leases.all[id].successor = None;
-            }
-            if lacks_majority(self, id) {
+            if self.lacks_majority(id) {
                 let lease = &mut self.leases.all[id];
+                lease.successor = None;
                 lease.had_majority = false;
                 lease.is_lost = false;
                 self.keys[lease.key].holder.take_if(|holder| *holder == id);
+            } else if successor.is_some_and(|successor| self.lacks_majority(successor)) {
+                self.leases.all[id].successor = None;
+            }
+        }
+    }
+
+    /// Whether fewer than a quorum of the nodes have stored this lease. False if the lease has been forgotten.
+    fn lacks_majority(&self, id: LeaseId) -> bool {
+        self.leases.all.get(id).is_some_and(|lease| {
+            lease.stored_copies().count() < self.keys[lease.key].quorum(self.voters())
+        })
+    }
+}
+
+impl Lease {
+    /// Takes back the assumption that this lease has moved between servers, once they turn out to form a Redlock. A
+    /// node that only inherited the lease and does not store it never had it, so a failure there was no loss.
+    fn undo_moves(&mut self) {
+        for copy in &mut self.copies {
+            copy.has_moved = false;
+            if copy.is_inherited && !copy.is_stored() {
+                let release = copy.release;
+                *copy = NodeLease::new(copy.first);
+                copy.release = release;
+                self.is_lost = false;
             }
         }
     }

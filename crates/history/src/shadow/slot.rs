@@ -2,24 +2,20 @@
 
 use super::fields::FieldId;
 use super::node::{Gap, Loss, Node, NodeEvent};
-use super::read::WRITE_WITHIN;
 use super::signs::Sign;
-use super::state::{Key, KeyId, Lease, LeaseId, Leases, NodeLease, Slot, Trust};
+use super::state::{Certainty, Key, KeyId, Lease, LeaseId, Leases, NodeLease, Slot};
 use crate::NEVER;
 use crate::cause::Cause;
-use crate::classify::roles::ScriptId;
-use crate::classify::script::find;
-use crate::classify::{Claim, Form, KeyFacts, MIN_UNIQUE_TOKEN, TokenFacts};
+use crate::classify::roles::{PLAIN, ScriptId};
+use crate::classify::{Claim, Form};
 use crate::client::Client;
-use crate::names::{deadline, looks_random};
 use crate::report::{Mark, SecondHolder};
-use crate::request::number;
 
 /// The expiry of further holders of a semaphore is not followed.
 const MAX_HOLDERS: usize = 256;
 
-/// One key at one node, at the time of a command.
-pub(crate) struct Place<'a> {
+/// One key at one node at the time of a command, with all that the command may change.
+pub(crate) struct KeyView<'a> {
     pub(crate) id: KeyId,
     pub(crate) key: &'a mut Key,
     /// The index in [`Key::slots`].
@@ -27,6 +23,7 @@ pub(crate) struct Place<'a> {
     pub(crate) leases: &'a mut Leases,
     pub(crate) node: &'a mut Node,
     pub(crate) quorum: usize,
+    /// The line of the current command.
     pub(crate) mark: Mark,
     /// See [`Request::leeway`](crate::Request::leeway).
     pub(crate) leeway: i64,
@@ -41,98 +38,31 @@ pub(crate) struct Source<'a> {
     pub(crate) field: FieldId,
     /// The argument of the script that looks like a TTL.
     pub(crate) stated_ttl: Option<i64>,
-    /// Whether it has found or changed its key, if a reply or the server tells.
+    /// Whether the command has found or changed its key, if a reply or the server tells.
     pub(crate) has_effect: Option<bool>,
     pub(crate) is_from_proxy: bool,
-    /// Whether its connection has just made an attempt, on any key.
+    /// Whether the command's connection has just made an attempt, on any key.
     pub(crate) follows_attempt: bool,
 }
 
-impl KeyFacts for Option<Place<'_>> {
-    fn token(&self, token: &[u8]) -> Option<TokenFacts> {
-        let place = self.as_ref()?;
-        let lease = &place.leases.all[place.current(token)?];
-        let copy = lease.at(place.mark.node);
-        Some(TokenFacts {
-            acquired_by: lease.acquired_by,
-            is_token: lease.copies.iter().any(NodeLease::is_token),
-            is_stored: copy.is_some_and(NodeLease::is_stored),
-            is_open: copy.is_some_and(|it| {
-                (it.was_stored || lease.is_open()) && it.release.is_none() && !it.has_failed()
-            }),
-            is_proved: copy.is_some_and(|it| it.trust == Trust::Proved),
-            has_expired: copy.is_some_and(|copy| copy.has_expired() && !copy.is_doubted),
-            has_just_expired: !lease.reuses_token()
-                && copy.is_some_and(|copy| {
-                    copy.has_expired() && place.mark.at - copy.expires < copy.ttl
-                }),
-            ttl: copy.map_or(0, |it| it.ttl),
-        })
-    }
-
-    fn last_token(&self) -> Option<&[u8]> {
-        let place = self.as_ref()?;
-        Some(place.leases.all.get(place.key.slots[place.slot].last?)?.token.reveal())
-    }
-
-    fn token_in<'w>(&self, word: &'w [u8], may_hold: bool) -> Option<&'w [u8]> {
-        let place = self.as_ref().filter(|_| word.len() > MIN_UNIQUE_TOKEN)?;
-        let slot = &place.key.slots[place.slot];
-        let mut recent = slot.last.iter().filter(|_| may_hold).chain(slot.former.iter().rev());
-        recent.find_map(|id| {
-            let lease = place.leases.all.get(*id)?;
-            let token = find(word, lease.token.reveal())?;
-            // A client whose encoding was wrong before has not lost its lock just now.
-            let is_lost =
-                !lease.is_superseded && lease.at(slot.node)?.problems().near_miss.is_none();
-            (may_hold || is_lost).then_some(token)
-        })
-    }
-
-    fn is_part_of_token(&self, word: &[u8]) -> bool {
-        self.as_ref().is_some_and(|place| place.lease_containing(word).is_some())
-    }
-
-    fn was_checked(&self, value: &[u8]) -> bool {
-        self.as_ref().is_some_and(|place| {
-            let checked_at = place.key.slots[place.slot].checked_at;
-            let is_recent = |at: i64| place.mark.at - at < WRITE_WITHIN;
-            // A client that reads the value first may change a counter, or renew.
-            let may_have_read_nothing = || {
-                let is_token = looks_random(value) || deadline(value, place.mark.at).is_some();
-                (is_token || (place.key.signs.is_chosen && number(value).is_none()))
-                    && place.holders().all(|copy| is_recent(copy.first.at))
-            };
-            checked_at > 0
-                && is_recent(checked_at)
-                && (place.key.signs.reads == 0 || may_have_read_nothing())
-        })
-    }
-
-    fn is_deadline(&self, value: &[u8]) -> bool {
-        let is_time =
-            |value| self.as_ref().is_some_and(|place| deadline(value, place.mark.at).is_some());
-        is_time(value) && self.last_token().is_some_and(is_time)
-    }
-
-    fn has_release_script(&self) -> bool {
-        self.as_ref().is_some_and(|place| place.key.clients.has_release_script)
-    }
-
-    fn is_known(&self) -> bool {
-        self.as_ref().is_some_and(|place| place.holders().any(NodeLease::is_proved))
+impl Source<'_> {
+    /// Whether the command is a script that a proxy has recorded, so that we have its reply but not its calls.
+    pub(super) fn is_script_from_proxy(self) -> bool {
+        self.is_from_proxy && self.script != PLAIN
     }
 }
 
-impl Place<'_> {
+impl KeyView<'_> {
     pub(super) fn slot(&mut self) -> &mut Slot {
         &mut self.key.slots[self.slot]
     }
 
+    /// The lease's copy at this node. If the node has had no command of the lease, a copy begins with the current one.
     pub(super) fn copy(&mut self, id: LeaseId) -> &mut NodeLease {
         self.leases.all[id].at_mut(self.mark)
     }
 
+    /// The copies that this node stores in the key. Only a key such as a semaphore has more than one.
     pub(super) fn holders(&self) -> impl Iterator<Item = &NodeLease> {
         self.key.slots[self.slot]
             .holders
@@ -140,8 +70,10 @@ impl Place<'_> {
             .filter_map(|id| self.leases.all[*id].at(self.mark.node))
     }
 
-    /// The lease that a command with this token belongs to. A node may be behind the others.
-    pub(super) fn current(&self, token: &[u8]) -> Option<LeaseId> {
+    /// The lease that a command with this token belongs to: usually the token's latest. But if a client reuses its
+    /// token and this node has not seen the latest lease yet, the command belongs to the older lease that the node
+    /// still stores.
+    pub(super) fn lease_of_token(&self, token: &[u8]) -> Option<LeaseId> {
         // Most commands are the holder's, and that is faster to find.
         if let Some(&id) = self.key.slots[self.slot].holders.first()
             && let holder = &self.leases.all[id]
@@ -164,7 +96,8 @@ impl Place<'_> {
         self.leases.insert(self.id, token)
     }
 
-    /// Applies what has happened since the last command on the key.
+    /// Applies what has happened at the node since the last command on the key, in order: expiries, gaps in the log,
+    /// and flushes. If the node has forgotten some of its events, that counts as a gap.
     pub(crate) fn catch_up(&mut self) {
         let count = self.node.event_count;
         let known = std::mem::replace(&mut self.slot().known_events, count);
@@ -184,7 +117,7 @@ impl Place<'_> {
                         if database.is_none_or(|it| it == self.key.database) =>
                     {
                         self.expire(loss.mark.at);
-                        self.empty(loss);
+                        self.clear_key(loss);
                     }
                     NodeEvent::Emptied { .. } => {}
                 }
@@ -193,8 +126,10 @@ impl Place<'_> {
         self.expire(self.mark.at);
     }
 
+    /// Notes that commands on the key may be missing, so that nothing about its state is proved any more. A holder
+    /// keeps an earlier gap that may have been a restart, because that would explain a missing key.
     pub(super) fn gap(&mut self, gap: Gap) {
-        self.slot().trust = Trust::Guessed;
+        self.slot().certainty = Certainty::Guessed;
         self.slot().occupant.iter_mut().for_each(|occupant| occupant.denials = 0);
         for id in self.slot().holders.clone() {
             let known = &mut self.copy(id).problems_mut().gap;
@@ -202,20 +137,25 @@ impl Place<'_> {
         }
     }
 
+    /// Removes the holders whose TTL has ended by `now`. The key is then free only as surely as we knew its holder, and
+    /// a gap in the log may hide a renewal. The last holder to expire is remembered, because its client may come back.
     fn expire(&mut self, now: i64) {
         let mut expired = None;
-        let Slot { holders, trust, expired_at, .. } = &mut self.key.slots[self.slot];
+        let Slot { holders, certainty, expired_at, .. } = &mut self.key.slots[self.slot];
         holders.retain(|id| {
             let copy = self.leases.all[*id].at_mut(self.mark);
             if now <= copy.expires {
                 return true;
             }
             copy.gone_at = Some(copy.expires);
-            *trust =
-                if copy.problems().gap.is_some() { Trust::Guessed } else { copy.trust.min(*trust) };
-            if copy.has_denied {
+            *certainty = if copy.problems().gap.is_some() {
+                Certainty::Guessed
+            } else {
+                copy.certainty.min(*certainty)
+            };
+            if copy.has_inferred_denial {
                 // If the key was evicted, an attempt that seemed to be denied has it.
-                *trust = Trust::Likely.min(*trust);
+                *certainty = Certainty::Likely.min(*certainty);
             }
             expired = Some(*id);
             *expired_at = copy.expires;
@@ -224,44 +164,45 @@ impl Place<'_> {
         expired.into_iter().for_each(|id| self.add_former_holder(id));
     }
 
-    /// The key is gone.
-    pub(crate) fn empty(&mut self, loss: &Loss) {
+    /// Removes the key with all its holders, who suffer this loss. They are remembered as former holders, except after
+    /// a plain `DEL` or a hand-over, which usually is the holder's own release.
+    pub(crate) fn clear_key(&mut self, loss: &Loss) {
         for id in std::mem::take(&mut self.slot().holders) {
             let copy = self.copy(id);
             copy.gone_at = Some(loss.mark.at);
-            copy.problems_mut().loss = Some(Loss {
-                is_own: loss.is_own || copy.clients.contains(&loss.client),
-                ..loss.clone()
-            });
+            copy.problems_mut().loss =
+                Some(Loss { is_own: loss.is_own || copy.has_used(loss.client), ..loss.clone() });
             if loss.cause != Cause::DeletedByThirdParty && !loss.is_exchange {
                 self.add_former_holder(id);
             }
         }
-        self.slot().trust = Trust::Proved;
-        self.vacate();
+        self.slot().certainty = Certainty::Proved;
+        self.clear_occupant();
     }
 
-    /// The node does not store this lease any more.
-    pub(super) fn remove(&mut self, id: LeaseId, trust: Trust) {
+    /// Records that the node no longer stores this lease. `certainty` says how sure it is that the key is then free.
+    pub(super) fn remove(&mut self, id: LeaseId, certainty: Certainty) {
         let now = self.mark.at;
         if self.copy(id).is_stored() {
             self.copy(id).gone_at = Some(now);
             self.slot().holders.retain(|holder| *holder != id);
-            self.slot().trust = trust;
+            self.slot().certainty = certainty;
         }
     }
 
-    /// The attempt has probably been denied after all. If its client acts as a holder later, it was not.
-    pub(super) fn doubt(&mut self, id: LeaseId) {
-        self.remove(id, Trust::Guessed);
-        self.copy(id).is_doubted = true;
+    /// Takes back a grant that we had inferred, because the attempt has probably been denied after all. If its client
+    /// acts as a holder later, the grant counts again.
+    pub(super) fn retract_grant(&mut self, id: LeaseId) {
+        self.remove(id, Certainty::Guessed);
+        self.copy(id).is_retracted = true;
         self.retract_majority(id);
     }
 
-    /// If too few nodes have stored the lease after all, the holder is the one before it.
+    /// If too few nodes have stored this lease after all, makes its predecessor the key's last holder again, so that
+    /// the two are not reported as overlapping.
     pub(super) fn retract_majority(&mut self, id: LeaseId) {
         let lease = &self.leases.all[id];
-        if self.key.holder == Some(id) && lease.stored().count() < self.quorum {
+        if self.key.holder == Some(id) && lease.stored_copies().count() < self.quorum {
             self.key.holder = lease.predecessor;
             if let Some(before) = self.key.holder.and_then(|it| self.leases.all.get_mut(it)) {
                 before.successor.take_if(|it| it.0 == id);
@@ -269,12 +210,20 @@ impl Place<'_> {
         }
     }
 
-    /// The node stores the token now, with the TTL of `claim` if it has one. It has done so `since`.
-    pub(super) fn store(&mut self, id: LeaseId, claim: Claim<'_>, trust: Trust, since: Mark) {
+    /// Records that the node stores the lease's token, after a grant or a command that has found it. If that is news,
+    /// the lease becomes a holder as of the line `since`, which is earlier than the current one if its grant was
+    /// overlooked.
+    pub(super) fn store(
+        &mut self,
+        id: LeaseId,
+        claim: Claim<'_>,
+        certainty: Certainty,
+        since: Mark,
+    ) {
         let mark = self.mark;
         self.key.note_ttl(claim.ttl);
-        if trust == Trust::Proved {
-            self.vacate();
+        if certainty == Certainty::Proved {
+            self.clear_occupant();
         }
         let leeway = self.leeway;
         let copy = self.copy(id);
@@ -282,6 +231,7 @@ impl Place<'_> {
         match claim.ttl {
             Some(ttl) => {
                 copy.set_ttl(mark, ttl);
+                // A proxy sees only the reply, so the TTL may have begun this much earlier.
                 copy.expires -= if ttl < NEVER { leeway } else { 0 };
             }
             None if !copy.was_stored => {
@@ -289,17 +239,7 @@ impl Place<'_> {
             }
             None => {}
         }
-        copy.trust = trust;
-        copy.was_stored = true;
-        copy.is_doubted = false;
-        copy.is_inherited &= trust < Trust::Proved;
-        copy.is_shared |= claim.form == Form::Shared;
-        copy.gone_at = None;
-        if let Some(problems) = copy.existing_problems() {
-            problems.loss = None;
-            problems.gap.take_if(|_| trust == Trust::Proved);
-            problems.failure.iter_mut().for_each(|failure| failure.is_repaired = true);
-        }
+        copy.note_stored(claim.form, certainty);
         if is_new {
             if !copy.is_shared {
                 self.displace(claim.form, since);
@@ -310,86 +250,119 @@ impl Place<'_> {
             self.slot().last = Some(id);
             self.check_majority(id, since);
         }
-        self.slot().trust = trust;
+        self.slot().certainty = certainty;
     }
 
-    /// Another token has been stored, so those that were expected are not.
+    /// Removes the holders that we expected in the key, because another token has been stored there. A write without a
+    /// check has overwritten them. A write that needs a free key shows that they were gone already. A holder whose
+    /// grant was never proved and who has not renewed was more likely denied in the first place.
     fn displace(&mut self, form: Form, mark: Mark) {
         while let Some(&id) = self.slot().holders.first() {
             let cause = if form == Form::Unchecked { Cause::Overwritten } else { Cause::GoneEarly };
             self.key.signs.is_data |= form == Form::Unchecked;
             if form == Form::Exclusive || self.slot().checked_at > 0 {
-                self.note(Sign::HolderReplaced);
+                self.note_sign(Sign::HolderReplaced);
             }
             let copy = self.copy(id);
             copy.problems_mut().loss = Some(Loss::new(cause, mark));
-            if copy.trust < Trust::Proved && copy.renewals_sent == 0 {
-                self.doubt(id);
+            if copy.certainty < Certainty::Proved && copy.renewals_sent == 0 {
+                self.retract_grant(id);
             }
-            self.remove(id, Trust::Guessed);
+            self.remove(id, Certainty::Guessed);
             self.add_former_holder(id);
         }
     }
 
+    /// Makes this lease the holder of the lock if a quorum of the nodes stores it as of the line `mark`. If the
+    /// previous holder has not released, this lease is recorded as its successor, which may mean two holders at once.
     pub(super) fn check_majority(&mut self, id: LeaseId, mark: Mark) {
         let now = self.mark.at;
-        let is_live = |copy: &&NodeLease| copy.is_stored() && now <= copy.expires;
         let lease = &mut self.leases.all[id];
         // The first that a node shows of its grant may be the release, when others have released already.
-        let is_late = mark != self.mark || lease.acquired_by.is_none();
-        let counts = |copy: &&NodeLease| is_live(copy) || is_late && copy.was_stored;
+        let is_learned_late = mark != self.mark || lease.acquired_by.is_none();
+        let counts = |copy: &&NodeLease| copy.is_live(now) || (is_learned_late && copy.was_stored);
         if self.key.holder == Some(id) || lease.copies.iter().filter(counts).count() < self.quorum {
             return;
         }
         lease.had_majority = true;
         self.key.signs.grants = self.key.signs.grants.saturating_add(1);
         lease.predecessor = self.key.holder.replace(id);
-        let before = lease.predecessor.map(|before| [id, before]);
-        if let Some([lease, before]) =
-            before.and_then(|both| self.leases.all.get_disjoint_mut(both))
-            && !before.is_released()
-            && (before.token != lease.token
-                || !lease.has_unique_token()
-                || is_elsewhere(before, lease))
-            && !before.copies.iter().filter(is_live).any(|copy| copy.is_shared)
+        let both = lease.predecessor.map(|before| [id, before]);
+        if let Some([lease, before]) = both.and_then(|both| self.leases.all.get_disjoint_mut(both))
+            && takes_lock_from(lease, before, now)
         {
             let second = SecondHolder { token: lease.token.clone(), mark };
             before.successor.get_or_insert_with(|| Box::new((id, second)));
         }
     }
 
-    /// Another lease has got the lock while this one seemed to be released.
+    /// Records afterwards that `successor` got the lock while the lease `id` was unreleased. That was missed at the
+    /// time, because another client's release was taken for that of `id`.
     pub(super) fn note_second_holder(&mut self, id: LeaseId, successor: LeaseId) {
         let Some(second) = self.as_second_holder(successor) else { return };
         self.leases.all[id].successor.get_or_insert_with(|| Box::new((successor, second)));
     }
 
+    /// A lease as the report names a second holder: by its token, and by its grant at the last node that has stored it.
     pub(super) fn as_second_holder(&self, id: LeaseId) -> Option<SecondHolder> {
         let lease = self.leases.all.get(id)?;
-        let mark = lease.stored().map(|copy| copy.first).max_by_key(|mark| mark.at)?;
+        let mark = lease.stored_copies().map(|copy| copy.first).max_by_key(|mark| mark.at)?;
         Some(SecondHolder { token: lease.token.clone(), mark })
     }
 }
 
-/// Whether two leases were acquired from different machines.
-fn is_elsewhere(one: &Lease, other: &Lease) -> bool {
+/// Whether a lease that has just won the lock takes it from another client that has not released it. The same unique
+/// token from the same machine is that client acquiring again, and the live holders of a semaphore may share the lock.
+fn takes_lock_from(lease: &Lease, before: &Lease, now: i64) -> bool {
+    let is_same_client = || {
+        before.token == lease.token
+            && lease.has_unique_token()
+            && !are_on_different_hosts(before, lease)
+    };
+    let is_shared = || before.copies.iter().any(|copy| copy.is_live(now) && copy.is_shared);
+    !before.is_released() && !is_same_client() && !is_shared()
+}
+
+/// Whether two leases are known to have been acquired from different machines.
+fn are_on_different_hosts(one: &Lease, other: &Lease) -> bool {
     let client = |lease: &Lease| {
-        lease.copies.iter().find(|copy| copy.has_attempt).map(|copy| copy.clients[0])
+        lease.copies.iter().find(|copy| copy.has_attempt).map(|copy| copy.first_client)
     };
     client(one).zip(client(other)).is_some_and(|(one, other)| !one.shares_host(other))
 }
 
 impl NodeLease {
+    /// Whether the node stores the token at this time. A key is updated only when it is used, so the TTL must be
+    /// checked too.
+    fn is_live(&self, now: i64) -> bool {
+        self.is_stored() && now <= self.expires
+    }
+
+    /// Marks the token as stored, which repairs any earlier loss or failure. Only a proof also ends the doubts that
+    /// come from a gap in the log, or from a move between servers.
+    fn note_stored(&mut self, form: Form, certainty: Certainty) {
+        self.certainty = certainty;
+        self.was_stored = true;
+        self.is_retracted = false;
+        self.is_inherited &= certainty < Certainty::Proved;
+        self.is_shared |= form == Form::Shared;
+        self.gone_at = None;
+        if let Some(problems) = self.existing_problems() {
+            problems.loss = None;
+            problems.gap.take_if(|_| certainty == Certainty::Proved);
+            problems.failure.iter_mut().for_each(|failure| failure.is_repaired = true);
+        }
+    }
+
+    /// Applies the TTL that the command at `mark` has set. For the judge, we also note if it is clearly shorter than
+    /// the last one, as when a release leaves the key for a minimum hold, or longer than all before it.
     pub(super) fn set_ttl(&mut self, mark: Mark, ttl: i64) {
-        self.is_shortened = self.was_stored
-            && !self.is_shared
-            && self.ttl < NEVER
-            && ttl < self.ttl - self.ttl / 10;
+        let had_own_ttl = self.was_stored && !self.is_shared && self.ttl < NEVER;
+        self.is_shortened = had_own_ttl && ttl < self.ttl - self.ttl / 10;
         // Symfony stores its key for five minutes, and at once sets the TTL that was asked for.
-        let completes_grant = self.has_attempt
-            && self.last_write == self.first
-            && ttl > 0
-            && mark.at - self.first.at < (self.ttl / 100).min(ttl / 4);
+        let is_second_write = self.has_attempt && self.last_write == self.first;
+        let completes_grant =
+            is_second_write && ttl > 0 && mark.at - self.first.at < (self.ttl / 100).min(ttl / 4);
         if self.was_stored && !completes_grant && (self.full_ttl + 1..NEVER).contains(&ttl) {
             self.growth.get_or_insert_default().note(ttl, mark.at);
         }

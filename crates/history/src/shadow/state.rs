@@ -5,9 +5,11 @@ use smallvec::SmallVec;
 
 pub(crate) use super::key::Key;
 pub(crate) use super::lease::{
-    Attempt, Failure, Growth, Lease, Leases, NodeLease, Sender, Suspect,
+    Denials, Failure, Growth, HolderCommand, Lease, NodeLease, Sender, Suspect,
 };
+pub(crate) use super::leases::Leases;
 use super::poll::Polling;
+pub(crate) use super::second_release::SecondRelease;
 use crate::client::Client;
 use crate::report::{Mark, Meaning};
 
@@ -25,11 +27,11 @@ pub(crate) const CLEAN_UP_WITHIN: i64 = 250_000;
 
 /// How sure it is that a node stores a token, or that a key is free.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Trust {
+pub(crate) enum Certainty {
     /// The key may have a holder that the log has not shown.
     #[default]
     Guessed,
-    /// Such a holder would need a longer TTL.
+    /// A holder that the log has not shown would need a longer TTL than the clients use.
     Likely,
     Proved,
 }
@@ -39,29 +41,30 @@ pub(crate) enum Trust {
 pub(crate) struct Slot {
     pub(crate) node: u8,
     pub(crate) holders: SmallVec<[LeaseId; 2]>,
-    /// That it is free, if it has no holders.
-    pub(crate) trust: Trust,
+    /// How sure it is that the key is free, if it has no holders.
+    pub(crate) certainty: Certainty,
     /// What denies attempts, if no holder does.
     pub(crate) occupant: Option<Box<Occupant>>,
     /// When the last holder that was not released has expired.
     pub(crate) expired_at: i64,
     /// Leases that have lost the key, and whose clients may not know. The latest is last.
     pub(crate) former: SmallVec<[LeaseId; 2]>,
-    pub(crate) last_try: Option<Try>,
-    /// When a client last sent `EXISTS` or `WATCH` for it, if its name says "lock".
+    pub(crate) last_attempt: Option<LastAttempt>,
+    /// When a client last sent `EXISTS` or `WATCH` for the key, if it is named as a lock; otherwise 0.
     pub(crate) checked_at: i64,
-    /// How many attempts there were.
-    pub(crate) tries: u32,
+    pub(crate) attempts: u32,
+    /// The lease that the key has stored most recently, even if it has ended.
     pub(crate) last: Option<LeaseId>,
     /// When and from which connection the last `GET` came, unless a write has followed.
     pub(crate) last_read: Option<(i64, Client)>,
     pub(crate) polling: Option<Box<Polling>>,
+    /// How many of the node's events have been applied to the key.
     pub(crate) known_events: usize,
     pub(crate) waiters: Vec<Waiter>,
 }
 
 impl Slot {
-    /// Until when it has a value that is no token.
+    /// Until when the key has a value that belongs to no lease; 0 if it has none.
     pub(crate) fn occupied_until(&self) -> i64 {
         self.occupant.as_ref().map_or(0, |occupant| occupant.until)
     }
@@ -70,36 +73,39 @@ impl Slot {
 /// A value in the key that belongs to no lease of the log.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Occupant {
-    /// The line that shows it: data is stored, a live capture asks, or an attempt is denied.
-    pub(crate) shown_by: (Mark, Meaning),
-    /// Until when it is known to be there.
+    /// The line that shows the value to be there.
+    pub(crate) mark: Mark,
+    /// What that line does: it stores data, it is the inspection of a live capture, or it is a denied attempt.
+    pub(crate) meaning: Meaning,
+    /// Until when the value is known to be there.
     pub(crate) until: i64,
     pub(crate) denials: u32,
-    /// Until when it has denied attempts that seemed to be granted.
+    /// Until when the value has denied even the attempts that seemed to be granted.
     pub(crate) denied_all_until: i64,
-    /// When it has turned out to be a lease that began before the log.
+    /// When the value has turned out to be a lease that began before the log, and has a live holder.
     pub(crate) released_at: i64,
     /// Whether the key is known to have been free: before the data was stored, or while attempts are denied.
     pub(crate) is_free: bool,
-    /// Whether a live capture has found it before the first attempt.
+    /// Whether a live capture has found the value before the first attempt.
     pub(crate) is_from_start: bool,
 }
 
 /// The latest attempt on a key.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Try {
+pub(crate) struct LastAttempt {
     pub(crate) lease: LeaseId,
     pub(crate) client: Client,
     pub(crate) at: i64,
     pub(crate) is_denied: bool,
-    /// Whether it has set no TTL, so that its client may send one next.
+    /// Whether the attempt has set no TTL, so that its client may send `EXPIRE` next.
     pub(crate) lacks_ttl: bool,
 }
 
+/// A client that was denied, and may try again.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Waiter {
     pub(crate) client: Client,
-    /// The fingerprint, if it is unique.
+    /// The fingerprint of the waiter's token, if that is long enough to be unique.
     pub(crate) token: Option<u64>,
     pub(crate) since: i64,
     pub(crate) last: i64,
