@@ -5,7 +5,6 @@ use std::str::FromStr;
 use leasehold_failures::LockFailure;
 use serde::Serialize;
 
-/// How bad a [`Cause`] is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Severity {
@@ -27,7 +26,6 @@ macro_rules! causes {
         }
 
         impl Cause {
-            /// All causes.
             pub const ALL: &[Cause] = &[$(Cause::$cause,)*];
 
             /// Its entry in the catalogue of all commands.
@@ -35,7 +33,6 @@ macro_rules! causes {
                 match self { $(Cause::$cause => LockFailure::$cause,)* }
             }
 
-            /// How bad it is.
             pub fn severity(self) -> Severity {
                 match self { $(Cause::$cause => Severity::$severity,)* }
             }

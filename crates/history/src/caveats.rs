@@ -40,14 +40,12 @@ pub struct Caveat {
     pub level: Severity,
     /// A name for programs.
     pub kind: &'static str,
-    /// For people.
     pub text: String,
 }
 
 /// What a verdict is based on.
 #[derive(Debug)]
 pub struct CaveatInput<'a> {
-    /// What the logs show.
     pub report: &'a Report,
     /// The keys of the report, in the order in which to name them.
     pub keys: &'a [&'a KeyStats],
@@ -55,7 +53,6 @@ pub struct CaveatInput<'a> {
     pub patterns: &'a [String],
     /// One for each log.
     pub counts: &'a [LineCounts],
-    /// How the logs were put together.
     pub layout: &'a Layout,
     /// The name of each log, ready to be shown.
     pub names: Vec<String>,

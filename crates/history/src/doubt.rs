@@ -70,17 +70,12 @@ impl Reason {
 /// Commands of one kind on the key of a lock, which neither a healthy lease nor a finding explains.
 #[derive(Clone, Debug)]
 pub struct Unexplained {
-    /// What is odd about them.
     pub reason: Reason,
-    /// The key.
     pub key: String,
-    /// Its database.
     pub database: u32,
     /// The name of the command, without its arguments.
     pub command: String,
-    /// How many there were.
     pub count: u64,
-    /// One of them.
     pub example: Mark,
 }
 
@@ -112,7 +107,6 @@ pub enum BlindSpot {
 }
 
 impl BlindSpot {
-    /// In a few words.
     pub fn words(self) -> &'static str {
         match self {
             BlindSpot::NoToken => "no command checks its token",

@@ -10,18 +10,11 @@ const CLIENT: &[u8] = b"leasehold-1";
 pub enum Note {
     /// The server is being watched. So the log reaches this time, and a silence in it is no sign of a stall.
     Watching,
-    /// The server has kept a command waiting, and ran no other.
-    Stalled {
-        /// The start, on the server's clock.
-        from: i64,
-        /// The end.
-        until: i64,
-    },
+    /// The server has kept a command waiting between these times on its clock, and ran no other.
+    Stalled { from: i64, until: i64 },
     /// The answer to a question of [`History::take_questions`](crate::History::take_questions).
     Found {
-        /// The number that `SELECT` takes.
         database: u32,
-        /// The name of the key.
         key: Vec<u8>,
         /// What `PTTL` has answered: -1 without a TTL, and -2 without a key.
         ttl_ms: i64,

@@ -5,9 +5,7 @@
 pub enum Reply {
     /// Nil, false, or an empty list.
     Nil,
-    /// A number below 0.
     Negative,
-    /// The number 0.
     Zero,
     /// The number 1, true, or a status such as `OK`.
     One,
@@ -39,7 +37,6 @@ const REJECTIONS: [&str; 15] = [
 ];
 
 impl Reply {
-    /// The reply for a number.
     pub fn number(number: i64) -> Reply {
         match number {
             ..0 => Reply::Negative,

@@ -52,7 +52,6 @@ pub struct NodeStats {
     pub clock_offset: i64,
     /// Places where commands may be missing.
     pub gaps: u64,
-    /// Scripts.
     pub scripts: u64,
     /// Scripts with a call or a reply. If there are none, the log lacks the lines that show outcomes.
     pub scripts_with_calls: u64,
@@ -61,9 +60,7 @@ pub struct NodeStats {
 /// A place in a log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Mark {
-    /// The time.
     pub at: i64,
-    /// The number of the line.
     pub line: u64,
     /// The number of the log.
     pub node: u8,
@@ -90,11 +87,8 @@ impl Mark {
 /// One cause on one key.
 #[derive(Clone, Debug)]
 pub struct Finding {
-    /// The key.
     pub key: String,
-    /// Its database.
     pub database: u32,
-    /// What went wrong.
     pub cause: Cause,
     /// With how many leases.
     pub count: u64,
@@ -111,13 +105,10 @@ pub struct Finding {
 /// One cause in one lease.
 #[derive(Clone, Debug)]
 pub struct Incident {
-    /// What went wrong.
     pub cause: Cause,
     /// Whether the log proves it. Otherwise it is the most likely explanation.
     pub is_seen: bool,
-    /// Of the lease.
     pub token: Token,
-    /// Where it happened.
     pub nodes: Vec<usize>,
     /// The lines that show it at one of these nodes, by time.
     pub evidence: Vec<Evidence>,
@@ -136,9 +127,7 @@ pub struct Incident {
 /// A line that shows a part of an [`Incident`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Evidence {
-    /// Where it is.
     pub mark: Mark,
-    /// What it shows.
     pub meaning: Meaning,
 }
 
@@ -213,15 +202,12 @@ impl Meaning {
 pub struct Spread {
     /// How many there are. Without any, the other fields are 0.
     pub count: u64,
-    /// The shortest.
     pub min: i64,
-    /// The longest.
     pub max: i64,
     sum: i64,
 }
 
 impl Spread {
-    /// The mean.
     pub fn mean(&self) -> Option<i64> {
         self.sum.checked_div(i64::try_from(self.count).ok()?)
     }
@@ -245,9 +231,7 @@ impl Spread {
 /// How one lock was used.
 #[derive(Clone, Debug, Default)]
 pub struct KeyStats {
-    /// The key.
     pub key: String,
-    /// Its database.
     pub database: u32,
     /// On how many nodes it was used.
     pub nodes: usize,
@@ -295,11 +279,8 @@ pub struct KeyStats {
 /// One lease, or an attempt that some nodes have stored.
 #[derive(Clone, Debug)]
 pub struct LeaseSummary {
-    /// The key.
     pub key: String,
-    /// Its database.
     pub database: u32,
-    /// What it stored.
     pub token: Token,
     /// Its first command.
     pub start: i64,
@@ -309,7 +290,6 @@ pub struct LeaseSummary {
     pub released: Option<i64>,
     /// When the last TTL of a majority ends; `None` without a TTL.
     pub promised_until: Option<i64>,
-    /// How it ended.
     pub end: LeaseEnd,
     /// When it ended, or else the log.
     pub until: i64,
@@ -317,20 +297,17 @@ pub struct LeaseSummary {
     pub second_holder: Option<SecondHolder>,
     /// The nodes that got a command of it.
     pub nodes: Vec<NodeSummary>,
-    /// What went wrong.
     pub incidents: Vec<Incident>,
 }
 
 /// See [`LeaseSummary::second_holder`].
 #[derive(Clone, Debug)]
 pub struct SecondHolder {
-    /// What it stored.
     pub token: Token,
     /// The command that gave it a majority.
     pub mark: Mark,
 }
 
-/// How a lease ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LeaseEnd {
@@ -347,7 +324,6 @@ pub enum LeaseEnd {
 /// A lease at one node.
 #[derive(Clone, Copy, Debug)]
 pub struct NodeSummary {
-    /// The number of the node.
     pub node: usize,
     /// When it stored the token, if it did.
     pub stored_from: Option<i64>,

@@ -31,7 +31,6 @@ pub struct Request {
 /// See [`Request::changed_keys`].
 #[derive(Clone, Debug)]
 pub struct ChangedKey {
-    /// Its name.
     pub key: Vec<u8>,
     /// `None` unless it is a string.
     pub value: Option<Vec<u8>>,

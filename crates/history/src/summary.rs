@@ -40,9 +40,7 @@ pub struct SummaryOptions<'a> {
 /// What some logs show, sorted and put into words.
 #[derive(Debug)]
 pub struct Summary<'a> {
-    /// What the user has asked for.
     pub options: SummaryOptions<'a>,
-    /// What the logs show.
     pub reading: &'a Reading,
     /// The worst first.
     pub groups: Vec<Group<'a>>,
@@ -53,7 +51,6 @@ pub struct Summary<'a> {
 /// All findings of one cause.
 #[derive(Debug)]
 pub struct Group<'a> {
-    /// The cause.
     pub cause: Cause,
     /// Whether the user accepts it.
     pub is_allowed: bool,
@@ -163,7 +160,6 @@ impl<'a> Summary<'a> {
         }
     }
 
-    /// The name of a server's log.
     pub fn log_name(&self, node: usize) -> String {
         self.escaped(&self.reading.names[node])
     }
@@ -174,7 +170,6 @@ impl<'a> Summary<'a> {
         self.escaped(&layout.place(mark, &names[usize::from(mark.node)]))
     }
 
-    /// The file and the line.
     pub fn locate(&self, mark: Mark) -> (&str, u64) {
         let Reading { layout, names, .. } = self.reading;
         layout.locate(mark, &names[usize::from(mark.node)])

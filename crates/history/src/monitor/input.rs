@@ -27,7 +27,6 @@ pub trait Input {
 pub struct Text<'a> {
     /// How findings name it.
     pub name: String,
-    /// Its content.
     pub bytes: &'a [u8],
 }
 

@@ -84,7 +84,6 @@ pub enum Item<'a> {
 /// How much of a log could be read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct LineCounts {
-    /// All lines.
     pub lines: u64,
     /// Commands, including the calls of scripts.
     pub records: u64,
@@ -119,7 +118,6 @@ pub struct Parser {
 }
 
 impl Parser {
-    /// What has been read so far.
     pub fn counts(&self) -> LineCounts {
         self.counts
     }
