@@ -8,7 +8,7 @@ use crate::inference::service::hands_over;
 use crate::log::{Effect, Entry, Event, Key, Log, Micros, Request};
 use crate::play::Play;
 
-/// A copy has deleted or renewed the key of another, which nothing had disturbed.
+/// A copy has deleted or renewed the key of another copy, although no fault had disturbed that holder.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Intrusion<'a> {
     pub(crate) at: Micros,
@@ -17,7 +17,7 @@ pub(crate) struct Intrusion<'a> {
     pub(crate) request: &'a Request,
 }
 
-/// With one copy, it is empty.
+/// What the copies of a run have done to each other's keys. It is empty for a run with one copy.
 #[derive(Default)]
 pub(crate) struct Contention<'a> {
     /// The keys with which one copy has turned another away, each with its lock.
@@ -32,6 +32,9 @@ pub(crate) struct Contention<'a> {
 }
 
 impl<'a> Contention<'a> {
+    /// Finds what the copies have done to each other's keys. Some programs take a lock in one process and do the job in
+    /// another, as with celery-singleton. The copy that has done the job then rightly deletes the key, so no deletion
+    /// counts against it.
     pub(super) fn new(play: &Play, log: &'a Log, copies: &[Activity<'_>]) -> Self {
         let mut contention = Contention::default();
         if copies.len() < 2 {
@@ -39,7 +42,6 @@ impl<'a> Contention<'a> {
         }
         contention.follow_keys(log);
         if hands_over(play, copies) {
-            // The copy that has done the job rightly deletes the key.
             return Contention {
                 has_handed_over: true,
                 has_wiped: false,
@@ -50,72 +52,136 @@ impl<'a> Contention<'a> {
         contention
     }
 
-    /// Follows which copy has stored each key. Tokens cannot tell, because two copies may have the same.
+    /// Follows which copy holds each key of a lock, and judges each request that meets the key of another copy.
     fn follow_keys(&mut self, log: &'a Log) {
-        let mut holders: BTreeMap<(usize, &str), usize> = BTreeMap::new();
-        // The keys that each copy has tried to get, and not given back.
-        let mut wanted: BTreeSet<(usize, usize, &str)> = BTreeSet::new();
-        // A disturbed copy may rightly lose a key that still exists, if its value has a deadline.
-        let mut disturbed = BTreeSet::new();
-        // Where the present hold has turned a copy away. Whoever replaces such a hold does not share it.
-        let mut exclusive = BTreeSet::new();
-        let mut databases: BTreeMap<&str, u32> = BTreeMap::new();
+        let mut keys = Keys::default();
         for &Entry { at, copy, ref event } in &log.entries {
-            if let Event::Fault { fault, node, key, .. } = event {
-                disturbed.extend((fault.cuts_off() || fault.pauses()).then_some(copy));
-                wanted.extend(node.map(|node| (copy, node, key.as_str())));
-            }
-            self.has_wiped |= matches!(event, Event::Flushed { .. })
-                && holders.iter().any(|((node, key), holder)| {
-                    *holder != copy && event.flushes(*node, databases[key])
-                });
+            keys.note_fault(copy, event);
+            self.has_wiped |= keys.flushes_key_of_another(copy, event);
             let Event::Request(request) = event else { continue };
             let Some((lock, role)) = request.part.filter(|_| !request.is_on_other_field()) else {
                 continue;
             };
-            let (place, effect) = ((request.node, request.key.as_str()), request.effect());
-            databases.insert(&request.key, request.database);
-            let holder = holders.get(&place).copied();
+            let holder = keys.holders.get(&key_at_server(request)).copied();
             if let Some(holder) = holder.filter(|other| *other != copy && request.before.is_some())
             {
-                let is_holding = !disturbed.contains(&holder);
-                match (role, effect) {
-                    // Other errors may be denials, as in aioredlock.
-                    (_, Effect::None) if request.error.as_deref() == Some("NOSCRIPT") => {}
-                    (Role::Acquire, Effect::None | Effect::Renewed | Effect::Armed) => {
-                        self.contended.insert((lock, request.key.clone()));
-                        exclusive.insert(place);
-                    }
-                    (Role::Acquire, Effect::Replaced)
-                        if !is_holding || exclusive.contains(&place) => {}
-                    (Role::Acquire, _) => drop(self.shared.insert(request.key.clone())),
-                    (_, Effect::None) => {}
-                    _ if self.shared.contains(&request.key) => {}
-                    _ if role == Role::Fixture || !wanted.contains(&(copy, place.0, place.1)) => {
-                        self.has_wiped = true;
-                    }
-                    (_, Effect::Removed) | (Role::Renew, _) if is_holding => {
-                        self.intrusion.get_or_insert(Intrusion { at, copy, holder, request });
-                    }
-                    _ => {}
+                // After NOSCRIPT, the script has not run. Other errors may be denials, as in aioredlock.
+                let has_not_run = request.effect() == Effect::None
+                    && request.error.as_deref() == Some("NOSCRIPT");
+                if role != Role::Acquire {
+                    self.judge_change(&keys, role, Intrusion { at, copy, holder, request });
+                } else if !has_not_run {
+                    self.judge_attempt(&mut keys, request, lock, holder);
                 }
             }
-            let gives_back =
-                holder == Some(copy) && (role, effect) == (Role::Release, Effect::Removed);
-            if request.after.is_none() || (gives_back && request.signature == "HDEL") {
-                holders.remove(&place);
-            } else if request.before.is_none()
-                || (holder.is_none() && (role, effect) == (Role::Acquire, Effect::Added))
-                || role == Role::Acquire && effect == Effect::Replaced
-            {
-                holders.insert(place, copy);
-                exclusive.retain(|other| *other != place || request.before.is_some());
+            keys.apply(copy, role, request);
+        }
+    }
+
+    /// Judges an attempt on a key that another copy holds. If the value stays, the key has denied the copy. If it
+    /// changes, the server lets both hold the key, as with a read lock. But overwriting it is a takeover, and no
+    /// sharing, if the key has denied a copy before, or if a fault has disturbed the holder, whose deadline in the key
+    /// may have passed.
+    fn judge_attempt(
+        &mut self,
+        keys: &mut Keys<'a>,
+        request: &'a Request,
+        lock: usize,
+        holder: usize,
+    ) {
+        let key = key_at_server(request);
+        match request.effect() {
+            Effect::None | Effect::Renewed | Effect::Armed => {
+                self.contended.insert((lock, request.key.clone()));
+                keys.exclusive.insert(key);
             }
-            if role == Role::Acquire {
-                wanted.insert((copy, place.0, place.1));
-            } else if role == Role::Release && effect == Effect::Removed {
-                wanted.remove(&(copy, place.0, place.1));
+            Effect::Replaced
+                if keys.disturbed.contains(&holder) || keys.exclusive.contains(&key) => {}
+            Effect::Replaced | Effect::Added | Effect::Removed | Effect::Counted => {
+                self.shared.insert(request.key.clone());
             }
+        }
+    }
+
+    /// Judges a request other than an attempt on a key that another copy holds. A copy that changes the key without
+    /// having tried to get it wipes it, as the fixtures of tests do. Otherwise a deletion or a renewal is an intrusion,
+    /// unless the key is shared, or a fault has disturbed the holder, which may then rightly lose its key.
+    fn judge_change(&mut self, keys: &Keys<'a>, role: Role, change: Intrusion<'a>) {
+        let Intrusion { copy, holder, request, .. } = change;
+        if request.effect() == Effect::None || self.shared.contains(&request.key) {
+            return;
+        }
+        let deletes_or_renews = request.effect() == Effect::Removed || role == Role::Renew;
+        if role == Role::Fixture || !keys.wanted.contains(&(copy, key_at_server(request))) {
+            self.has_wiped = true;
+        } else if deletes_or_renews && !keys.disturbed.contains(&holder) {
+            self.intrusion.get_or_insert(change);
+        }
+    }
+}
+
+/// The index of a server, and a key there.
+type KeyAtServer<'a> = (usize, &'a str);
+
+fn key_at_server(request: &Request) -> KeyAtServer<'_> {
+    (request.node, &request.key)
+}
+
+/// The state of the locks' keys at one point of a log.
+#[derive(Default)]
+struct Keys<'a> {
+    /// The copy that has stored each key. Tokens cannot tell, because two copies may have the same.
+    holders: BTreeMap<KeyAtServer<'a>, usize>,
+    /// Each copy with the keys that it has tried to get, and has not released since.
+    wanted: BTreeSet<(usize, KeyAtServer<'a>)>,
+    /// The copies that a fault has paused or cut off.
+    disturbed: BTreeSet<usize>,
+    /// The keys that have denied a copy since they were created.
+    exclusive: BTreeSet<KeyAtServer<'a>>,
+    databases: BTreeMap<&'a str, u32>,
+}
+
+impl<'a> Keys<'a> {
+    /// Notes a fault that has struck a copy. The copy also counts as having tried to get the key of that fault, whether
+    /// or not its request has run.
+    fn note_fault(&mut self, copy: usize, event: &'a Event) {
+        if let Event::Fault { fault, node, key, .. } = event {
+            self.disturbed.extend((fault.cuts_off() || fault.pauses()).then_some(copy));
+            self.wanted.extend(node.map(|node| (copy, (node, key.as_str()))));
+        }
+    }
+
+    /// Whether an event of this copy is a `FLUSHDB` or `FLUSHALL` that removes a key which another copy holds.
+    fn flushes_key_of_another(&self, copy: usize, event: &Event) -> bool {
+        matches!(event, Event::Flushed { .. })
+            && self.holders.iter().any(|((node, key), holder)| {
+                *holder != copy && event.flushes(*node, self.databases[key])
+            })
+    }
+
+    /// Updates who holds and who wants the key of a request. A lock may be one field of a hash that has other data too.
+    /// So `HDEL` can free a key that still exists, and an attempt can take such a key without creating it.
+    fn apply(&mut self, copy: usize, role: Role, request: &'a Request) {
+        let key = key_at_server(request);
+        let holder = self.holders.get(&key).copied();
+        let releases = role == Role::Release && request.effect() == Effect::Removed;
+        let removes_own_field = releases && holder == Some(copy) && request.signature == "HDEL";
+        let takes_existing_key = role == Role::Acquire
+            && (request.effect() == Effect::Replaced
+                || request.effect() == Effect::Added && holder.is_none());
+        self.databases.insert(&request.key, request.database);
+        if request.after.is_none() || removes_own_field {
+            self.holders.remove(&key);
+        } else if request.before.is_none() {
+            self.holders.insert(key, copy);
+            self.exclusive.remove(&key);
+        } else if takes_existing_key {
+            self.holders.insert(key, copy);
+        }
+        if role == Role::Acquire {
+            self.wanted.insert((copy, key));
+        } else if releases {
+            self.wanted.remove(&(copy, key));
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The story of a finding: what happened to its key, briefly.
+//! The timeline of a finding: what happened to its key, briefly.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -15,10 +15,12 @@ use crate::secrets::masked;
 use crate::work::Recogniser;
 use crate::{Fault, Role};
 
-/// Earlier moments are left out, apart from the first and the faults.
+/// A timeline shows this many latest moments. Of the earlier ones, it keeps only the first, the first fault and the
+/// first moment of a rival.
 const MOMENTS: usize = 14;
+/// A timeline has at most this many steps of each copy, and this many times in which a rival had the key.
 const STEPS: usize = 200;
-/// How the moments of a copy that waits for the lock end.
+/// The endings of the texts that show a copy waiting for the lock.
 const WAITING: [&str; 5] =
     ["is refused", "does not own it", "without effect", "checks the lock", "uses the key"];
 
@@ -36,34 +38,32 @@ pub struct Timeline {
 /// What one copy of the program did.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Row {
-    /// When it had a lease on the key.
+    /// When the copy had a lease on the key.
     pub leases: Vec<(Micros, Micros)>,
-    /// Its last steps of work, and whether a lease covered each.
+    /// The copy's last steps of work, and whether a lease covered each.
     pub steps: Vec<(Micros, bool)>,
 }
 
 /// One line of a timeline.
 #[derive(Clone, Debug, Serialize)]
 pub struct Moment {
-    /// When it first happened.
+    /// When it happened; for a moment that repeats, the first time.
     pub at: Micros,
-    /// Who acted.
     pub kind: MomentKind,
-    /// What happened.
     pub text: String,
-    /// In the story of a schedule: whose column it belongs in, if that is known.
+    /// In the timeline of a schedule: the copy in whose column the moment belongs, if that is known.
     pub copy: Option<usize>,
 }
 
 impl Moment {
-    /// What happened, for a list without columns.
+    /// The text with the number of its copy, for a list without columns.
     pub fn sentence(&self) -> String {
         self.copy
             .map_or_else(|| self.text.clone(), |copy| format!("copy {}: {}", copy + 1, self.text))
     }
 }
 
-/// Who acted.
+/// Who has caused a moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum MomentKind {
@@ -83,30 +83,22 @@ struct Repetition {
     nodes: Vec<usize>,
 }
 
-/// The story of what was found `until` this time, at this key. An empty key stands for that of the first fault.
+/// The timeline that explains the finding `text`: what happened to its `key` until the time of the finding. An empty
+/// key stands for that of the first fault. A run with a schedule has a timeline of its own kind, with a column for each
+/// copy.
 pub(crate) fn timeline(run: &Run<'_>, until: Micros, key: &str, text: &str) -> Timeline {
-    if let Some(turns) = Interleaving::of(run) {
-        return side_by_side(&turns, until, text);
+    if let Some(interleaving) = Interleaving::of(run) {
+        return side_by_side(&interleaving, until, text);
     }
-    let (profile, copies) = (run.profile, &run.copies[..]);
-    let Activity { log, ledger, .. } = run.first();
-    let first_fault = log.fired(0).map(|(at, _)| at).filter(|at| *at <= until);
-    let key = if key.is_empty() { log.fired(0).map_or("", |(_, key)| key) } else { key };
-    let leases = ledger.leases.iter().filter(|lease| lease.key == key && lease.from <= until);
-    let began = first_fault.unwrap_or(until);
-    // Without a fault, the story begins with the lease that was lost, if one was.
-    let lost = leases.clone().rfind(|lease| first_fault.is_none() && lease.has_expired(until + 1));
-    let own = lost
-        .or_else(|| leases.clone().rfind(|lease| lease.from <= began && lease.until >= began - MS));
-    let from = match copies {
-        [_] => own.map_or(began, |lease| lease.from) - 5 * MS,
-        _ => copies[0].admission().unwrap_or(0),
-    };
+    let Run { profile, copies, .. } = run;
+    let key =
+        if key.is_empty() { run.first().log.fired(0).map_or("", |(_, key)| key) } else { key };
+    let from = start_of_timeline(run, key, until);
 
     let mut moments = Vec::new();
     let mut rows = Vec::new();
     for (index, copy) in copies.iter().enumerate() {
-        let (mut own, row) = story(profile, copy, key, from..=until);
+        let (mut own, row) = moments_and_row(profile, copy, key, from..=until);
         for (moment, _) in own.iter_mut().filter(|_| copies.len() > 1) {
             moment.text = format!("copy {}: {}", index + 1, moment.text);
             if index > 0 && moment.kind == MomentKind::Program {
@@ -125,20 +117,44 @@ pub(crate) fn timeline(run: &Run<'_>, until: Micros, key: &str, text: &str) -> T
         text: text.to_owned(),
         copy: None,
     });
+    from_zero(Timeline { moments, rows, rival: holds_of_rival(run.log, key, until) })
+}
 
+/// When the timeline of a finding at `until` begins. With several copies, that is when the first was let in. With one,
+/// it is just before the lease that explains the finding: the one that the first fault has met, or without a fault the
+/// last that has expired, or else the one at the finding.
+fn start_of_timeline(run: &Run<'_>, key: &str, until: Micros) -> Micros {
+    let copy = run.first();
+    if !run.others().is_empty() {
+        return copy.admission().unwrap_or(0);
+    }
+    let first_fault = copy.log.fired(0).map(|(at, _)| at).filter(|at| *at <= until);
+    let cause = first_fault.unwrap_or(until);
+    let leases = copy.ledger.leases.iter().filter(|lease| lease.key == key && lease.from <= until);
+    let expired =
+        leases.clone().rfind(|lease| first_fault.is_none() && lease.has_expired(until + 1));
+    let lease = expired
+        .or_else(|| leases.clone().rfind(|lease| lease.from <= cause && lease.until >= cause - MS));
+    lease.map_or(cause, |lease| lease.from) - 5 * MS
+}
+
+/// Counts all times of a timeline from its first moment, and cuts off what lies before that. Of the times in which a
+/// rival had the key, only the latest are kept.
+fn from_zero(Timeline { mut moments, mut rows, rival }: Timeline) -> Timeline {
     let zero = moments[0].at;
     moments.iter_mut().for_each(|moment| moment.at -= zero);
     for row in &mut rows {
         row.leases.iter_mut().for_each(|lease| *lease = ((lease.0 - zero).max(0), lease.1 - zero));
         row.steps.iter_mut().for_each(|(at, _)| *at -= zero);
     }
-    let holds = holds_of_rival(run.log, key, until).into_iter().filter(|(_, left)| *left >= zero);
+    let holds = rival.into_iter().filter(|(_, left)| *left >= zero);
     let mut rival: Vec<_> = holds.map(|(came, left)| ((came - zero).max(0), left - zero)).collect();
     rival.drain(..rival.len().saturating_sub(STEPS));
     Timeline { moments, rows, rival }
 }
 
-/// A rival keeps the key until the program takes it away. That of [`Fault::Busy`] leaves after one request.
+/// The times in which a rival, our imitation of another holder, had the key at a server. A rival keeps the key until a
+/// request of the program removes or replaces it, or finds it gone. That of [`Fault::Busy`] leaves after one request.
 fn holds_of_rival(log: &Log, key: &str, until: Micros) -> Vec<(Micros, Micros)> {
     let mut holds = Vec::new();
     let mut since = BTreeMap::new();
@@ -160,14 +176,16 @@ fn holds_of_rival(log: &Log, key: &str, until: Micros) -> Vec<(Micros, Micros)> 
     holds
 }
 
-/// What one copy did in a time: each moment with its server, and its row.
-fn story(
+/// What one copy did to a key in a `time`: its moments, each with its server, and its row of leases and steps.
+/// Successive steps of work are one moment, until they gain or lose their lease. Of its other output, only lines that
+/// no undisturbed run has printed are shown, since those may be its reaction to the fault.
+fn moments_and_row(
     profile: &Profile,
     Activity { log, ledger, steps, .. }: &Activity<'_>,
     key: &str,
     time: RangeInclusive<Micros>,
 ) -> (Vec<(Moment, Option<usize>)>, Row) {
-    let (from, until) = (*time.start(), *time.end());
+    let (from, until) = time.clone().into_inner();
     let leases = ledger.leases.iter();
     let leases =
         leases.filter(|lease| lease.key == key && lease.from <= until && lease.until >= from);
@@ -179,37 +197,14 @@ fn story(
     let mut add =
         |at, kind, text: String, node| moments.push((Moment { at, kind, text, copy: None }, node));
     for (at, event) in log.events().filter(|(at, _)| is_shown(at)) {
-        let (kind, text) = match event {
-            Event::Request(request) if request.key == key => {
-                (MomentKind::Program, describe(request))
+        if let Event::Line(line) = event {
+            let is_unusual = recogniser.step(event).is_none() && !profile.is_usual(line);
+            // Of unusual lines in quick succession, as in a stack trace, only the first is shown.
+            if !is_unusual || last_line.replace(at).is_some_and(|last| at - last <= 100 * MS) {
+                continue;
             }
-            Event::Fault { fault, role, .. } => {
-                (MomentKind::Fault, format!("as it {}: {}", verbs(*role).1, fault.text()))
-            }
-            Event::Rival { .. } => (MomentKind::Rival, "a rival has the lock".to_owned()),
-            Event::Line(line) if recogniser.step(event).is_none() && !profile.is_usual(line) => {
-                // A stack trace is one piece of news.
-                if last_line.replace(at).is_some_and(|last| at - last <= 100 * MS) {
-                    continue;
-                }
-                (MomentKind::Program, format!("it prints: {:.70}", masked(line).trim()))
-            }
-            Event::Shutdown => (MomentKind::Program, "it gets SIGTERM".to_owned()),
-            Event::Resumed => (MomentKind::Program, "the fault ends".to_owned()),
-            Event::Exited(_) => (MomentKind::Program, "it exits".to_owned()),
-            Event::Request(_)
-            | Event::Call(_)
-            | Event::Scheduled(_)
-            | Event::Connected
-            | Event::Admitted
-            | Event::Line(_)
-            | Event::Write { .. }
-            | Event::Flushed { .. }
-            | Event::GaveUp
-            | Event::WriteBlocked
-            | Event::Stalled(_)
-            | Event::Expects(_) => continue,
-        };
+        }
+        let Some((kind, text)) = describe_event(event, key) else { continue };
         let node = if let Resource::Server(node) = event.resource() { node } else { None };
         add(at, kind, text, node);
     }
@@ -229,7 +224,35 @@ fn story(
     (moments, row)
 }
 
-/// What the program does at a point, after "to" and after "it".
+/// Who has caused an event and what it says, or `None` if it does not belong in the timeline of this key.
+fn describe_event(event: &Event, key: &str) -> Option<(MomentKind, String)> {
+    Some(match event {
+        Event::Request(request) if request.key == key => (MomentKind::Program, describe(request)),
+        Event::Fault { fault, role, .. } => {
+            (MomentKind::Fault, format!("as it {}: {}", verbs(*role).1, fault.text()))
+        }
+        Event::Rival { .. } => (MomentKind::Rival, "a rival has the lock".to_owned()),
+        Event::Line(line) => {
+            (MomentKind::Program, format!("it prints: {:.70}", masked(line).trim()))
+        }
+        Event::Shutdown => (MomentKind::Program, "it gets SIGTERM".to_owned()),
+        Event::Resumed => (MomentKind::Program, "the fault ends".to_owned()),
+        Event::Exited(_) => (MomentKind::Program, "it exits".to_owned()),
+        Event::Request(_)
+        | Event::Call(_)
+        | Event::Scheduled(_)
+        | Event::Connected
+        | Event::Admitted
+        | Event::Write { .. }
+        | Event::Flushed { .. }
+        | Event::GaveUp
+        | Event::WriteBlocked
+        | Event::Stalled(_)
+        | Event::Expects(_) => return None,
+    })
+}
+
+/// What the program does in a role, in two forms: to follow "it tries to", and to follow "it".
 fn verbs(role: Role) -> (&'static str, &'static str) {
     match role {
         Role::Acquire => ("acquire the lock", "acquires the lock"),
@@ -245,6 +268,9 @@ fn verbs(role: Role) -> (&'static str, &'static str) {
     }
 }
 
+/// A sentence for a request on a lock. It names the effect only if that is not the one that the request's role
+/// promises, as in "it renews the lock, which sets the key". A request without any effect gets the reason, as far as
+/// the key shows one.
 pub(super) fn describe(request: &Request) -> String {
     let role = request.role().unwrap_or(Role::Other);
     let (to_do, does) = verbs(role);
@@ -276,7 +302,9 @@ pub(super) fn describe(request: &Request) -> String {
     }
 }
 
-/// Joins the moments of one round at several servers, and repetitions.
+/// Joins equal moments, each of which comes with its server: one that directly repeats the last, the same request at
+/// several servers within 50 ms, and the tries of a waiting copy, which go on between all that the holder does. Only
+/// the six latest groups are searched.
 fn grouped(moments: Vec<(Moment, Option<usize>)>) -> Vec<Repetition> {
     let mut groups: Vec<Repetition> = Vec::new();
     for (moment, node) in moments {
@@ -284,7 +312,6 @@ fn grouped(moments: Vec<(Moment, Option<usize>)>) -> Vec<Repetition> {
         let same = groups.iter_mut().enumerate().rev().take(6).find(|(index, group)| {
             let is_round = node.is_some_and(|node| !group.nodes.contains(&node))
                 && moment.at - group.moment.at < 50 * MS;
-            // A waiter's tries go on beside all that the holder does.
             let is_waiting = moment.kind == MomentKind::Rival
                 && moment.text.starts_with("copy")
                 && WAITING.iter().any(|end| moment.text.ends_with(end));
@@ -298,13 +325,16 @@ fn grouped(moments: Vec<(Moment, Option<usize>)>) -> Vec<Repetition> {
     groups
 }
 
+/// The moments to show, so that a timeline stays brief: the first, the latest [`MOMENTS`], and between them the first
+/// fault and the first moment of a rival. An ellipsis stands for the rest.
 fn shortened(groups: Vec<Repetition>, several_nodes: bool) -> Vec<Moment> {
-    let cut = groups.len().saturating_sub(MOMENTS);
+    let first_recent = groups.len().saturating_sub(MOMENTS);
     let mut moments: Vec<Moment> = Vec::new();
-    for (index, Repetition { mut moment, mut nodes }) in groups.into_iter().enumerate() {
-        let is_news = moment.kind != MomentKind::Program
+    for (index, group) in groups.into_iter().enumerate() {
+        let moment = &group.moment;
+        let is_first_of_kind = moment.kind != MomentKind::Program
             && moments.iter().all(|known| known.kind != moment.kind);
-        if index > 0 && index < cut && !is_news {
+        if index > 0 && index < first_recent && !is_first_of_kind {
             if moments.last().is_some_and(|last| last.text != "…") {
                 moments.push(Moment {
                     at: moment.at,
@@ -315,6 +345,16 @@ fn shortened(groups: Vec<Repetition>, several_nodes: bool) -> Vec<Moment> {
             }
             continue;
         }
+        moments.push(group.into_moment(several_nodes));
+    }
+    moments
+}
+
+impl Repetition {
+    /// The moment, with how often it happened at each server if that was more than once. It names those servers only
+    /// if the lock has `several_nodes`.
+    fn into_moment(self, several_nodes: bool) -> Moment {
+        let Repetition { mut moment, mut nodes } = self;
         let count = nodes.len();
         nodes.sort_unstable();
         nodes.dedup();
@@ -325,9 +365,8 @@ fn shortened(groups: Vec<Repetition>, several_nodes: bool) -> Vec<Moment> {
             let names: Vec<String> = nodes.iter().map(|node| format!("n{node}")).collect();
             moment.text += &format!(" ({})", names.join(", "));
         }
-        moments.push(moment);
+        moment
     }
-    moments
 }
 
 #[cfg(test)]

@@ -16,13 +16,14 @@ use crate::work::quoted;
 /// How work has come to be without a lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Lapse {
-    /// A job has begun without one. Its first step counts.
+    /// A job has begun without a lease. Its first step already counts.
     Starts,
     /// A job has gone on after its lease. That counts after [`STEPS`] steps and [`GRACE`].
     ///
     /// [`STEPS`]: crate::inference::thresholds::STEPS
+    /// [`GRACE`]: crate::inference::thresholds::GRACE
     GoesOn,
-    /// The same, but no sooner than in a run without faults.
+    /// A job has gone on after its lease, but no sooner than it does in a run without faults.
     Overruns,
 }
 
@@ -40,7 +41,7 @@ pub(crate) struct Unprotected {
 /// Follows the requests and steps of one copy, in order.
 pub(super) struct Tracker<'a> {
     profile: &'a Profile,
-    /// The first of each kind.
+    /// The first work of each kind of [`Lapse`].
     pub(super) found: Vec<Unprotected>,
     /// For each lease that has ended and each kind of step: the first such step since, and their number.
     streaks: BTreeMap<(usize, String), (Micros, usize)>,
@@ -59,6 +60,8 @@ impl<'a> Tracker<'a> {
         }
     }
 
+    /// Notes what later findings need from a request on a lock: the latest attempt, which marks a new job, and whether
+    /// a renewal has changed the key of a rival, which explains why the program went on.
     pub(super) fn request(&mut self, ran: LockRequest<'a>) {
         self.has_renewed_rival |=
             (ran.role, ran.anomaly) == (Role::Renew, Some(Anomaly::ChangedRival));
@@ -67,7 +70,9 @@ impl<'a> Tracker<'a> {
         }
     }
 
-    /// Whether a step without a lease belongs to another job than the lease that has ended `last`.
+    /// Whether a step without a lease belongs to another job than the lease that has ended `last`. It does if there was
+    /// no lease, or if the copy has released that and has tried for a lock again. Output can lag, so an attempt right
+    /// after the release does not count: the step may be a late line of the old job.
     pub(super) fn is_new_job(&self, last: Option<&Lease>) -> bool {
         last.is_none_or(|lease| {
             lease.is_released
@@ -75,20 +80,26 @@ impl<'a> Tracker<'a> {
         })
     }
 
-    /// `copy` has all that came before the step. `last` is the index of the lease that has ended last.
+    /// Decides whether a step of work lacks a lease, and if so, whether its job has started without one or has gone on
+    /// after it. A job has gone on only if the lease that has ended `last` covered some of its steps. While the leases
+    /// of any lock are unknown, nothing is judged, since one of those may cover the step. `copy` has all that came
+    /// before it.
     pub(super) fn step(&mut self, copy: &Activity<'_>, step: &WorkDone<'_>, last: Option<usize>) {
         if step.lease.is_some() || !self.profile.knows_all_leases() || !self.is_real(copy, step) {
             return;
         }
         let Some(index) = last else {
-            return self.starts(step, self.last_attempt.map_or("", |ran| &ran.request.key), None);
+            let key = self.last_attempt.map_or("", |ran| &ran.request.key);
+            return self.report_start(step, key, None);
         };
-        let (work, lease) = (&self.profile.work, &copy.ledger.leases[index]);
+        let work = &self.profile.work;
+        let lease = &copy.ledger.leases[index];
         if self.is_new_job(Some(lease)) {
-            return self.starts(step, &lease.key, None);
+            return self.report_start(step, &lease.key, None);
         }
-        if work.trails && (lease.is_released || work.may_trail() && lease.let_go.is_some()) {
-            // Only two copies can show that this is work.
+        // If such lines also follow the release in undisturbed runs, only two copies can show that they need the lock.
+        let follows_release = lease.is_released || work.may_trail() && lease.let_go.is_some();
+        if work.trails && follows_release {
             return;
         }
         // A lock may be several keys, of which only one gets the steps.
@@ -96,13 +107,14 @@ impl<'a> Tracker<'a> {
         let is_covered =
             |step: &&WorkDone<'_>| step.at <= lease.until && step.lease.is_some_and(is_own);
         match copy.steps_during(index).filter(is_covered).count() {
-            0 => self.starts(step, &lease.key, (!lease.is_released).then_some(lease.until)),
-            covered => self.goes_on(step, (index, lease), covered),
+            0 => self.report_start(step, &lease.key, (!lease.is_released).then_some(lease.until)),
+            covered => self.count_late_step(step, (index, lease), covered),
         }
     }
 
-    /// The user's expression may also match a stack trace, or a log that a test runner prints again. But those are
-    /// unlike the lines of undisturbed runs, and come all at once.
+    /// Whether a line that matches `--work` is really a step. The expression may also match a stack trace, or a log
+    /// that a test runner prints again. But those come all at once, and are unlike the lines of undisturbed runs. So a
+    /// step must come at the usual pace or look usual, unless no pace is known.
     fn is_real(&self, copy: &Activity<'_>, step: &WorkDone<'_>) -> bool {
         let gap = self.profile.work.gap;
         let usual = gap / GAP_SPREAD..=gap * GAP_SPREAD;
@@ -111,7 +123,9 @@ impl<'a> Tracker<'a> {
             || step.event.line().is_none_or(|line| self.profile.is_usual(line))
     }
 
-    fn starts(&mut self, step: &WorkDone<'_>, key: &str, expiry: Option<Micros>) {
+    /// Records that a job has begun without a lease. `expiry` is the end of a lease that it had, but that ran out
+    /// before its first step.
+    fn report_start(&mut self, step: &WorkDone<'_>, key: &str, expiry: Option<Micros>) {
         let when = expiry.map_or("without the lock".to_owned(), |expiry| {
             format!("{} after the lease had ended", duration(step.at - expiry))
         });
@@ -120,8 +134,15 @@ impl<'a> Tracker<'a> {
         });
     }
 
-    /// The lease has `covered` so many steps before it ended.
-    fn goes_on(&mut self, step: &WorkDone<'_>, (index, lease): (usize, &Lease), covered: usize) {
+    /// Counts a step after the end of a lease that had `covered` so many steps. No lock can stop a step in flight, so
+    /// late steps are reported only once there are enough of them. If an undisturbed run also outlasts its lease after
+    /// as many steps, the fault is not to blame, and the lapse is [`Lapse::Overruns`].
+    fn count_late_step(
+        &mut self,
+        step: &WorkDone<'_>,
+        (index, lease): (usize, &Lease),
+        covered: usize,
+    ) {
         let profile = self.profile;
         let streak = self.streaks.entry((index, step.work.kind.clone())).or_insert((step.at, 0));
         streak.1 += 1;
@@ -129,9 +150,9 @@ impl<'a> Tracker<'a> {
         if !profile.work.is_noticed(count, step.at - first) {
             return;
         }
-        // Beside another lock, the steps of one lease cannot be counted.
+        // If a lock is held beside another, its steps cannot be counted. Any late step may then be its usual overrun.
         let is_unclear = |lock: &Lock| lock.overrun.is_some() && !profile.can_attribute(lock);
-        let is_usual =
+        let happens_without_fault =
             profile.locks[lease.lock].overrun.is_some_and(|usual| covered + count >= usual)
                 || profile.locks.iter().any(is_unclear);
         let remark = if self.has_renewed_rival {
@@ -139,7 +160,8 @@ impl<'a> Tracker<'a> {
         } else {
             ""
         };
-        self.add(if is_usual { Lapse::Overruns } else { Lapse::GoesOn }, step, &lease.key, || {
+        let kind = if happens_without_fault { Lapse::Overruns } else { Lapse::GoesOn };
+        self.add(kind, step, &lease.key, || {
             format!(
                 "{} of work in the {} after the lease had ended, such as {}{remark}",
                 counted(count, "step"),
@@ -149,6 +171,7 @@ impl<'a> Tracker<'a> {
         });
     }
 
+    /// Records work without a lease, unless an earlier step has shown the same kind of lapse.
     fn add(&mut self, kind: Lapse, step: &WorkDone<'_>, key: &str, text: impl FnOnce() -> String) {
         if self.found.iter().all(|known| known.kind != kind) {
             self.found.push(Unprotected { kind, at: step.at, key: key.to_owned(), text: text() });

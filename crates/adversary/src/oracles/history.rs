@@ -1,6 +1,7 @@
 //! The lock history, which `diagnose` uses, finds nothing in an undisturbed run.
 //!
-//! - **Violated** if it does, unless another oracle knows better. Those also see probes of the keys, and output.
+//! - **Violated** if it finds something, unless another oracle knows better. The history sees only requests, while the
+//!   other oracles also see the keys before and after each, and the program's output.
 //!
 //! Reports list these hazards only if they are found.
 
@@ -19,10 +20,12 @@ use crate::{Hazard, Role};
 pub(super) struct History;
 
 impl Oracle for History {
+    /// No run calls the findings of the lock history clean: reports list them only if they are found.
     fn hazards(&self) -> &[Hazard] {
         &[]
     }
 
+    /// Reports what the rules of `diagnose` have found at keys that had a lease in this run, unless we know better.
     fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
         let of_locks =
             run.log.logged.iter().filter(|logged| run.first().ledger.latest(&logged.key).is_some());
@@ -30,31 +33,28 @@ impl Oracle for History {
     }
 }
 
+/// Turns a finding of the rules of `diagnose` into a violation, with the remedy that they give.
 fn violation(Logged { hazard, key, at, count, remedy }: &Logged) -> Violation {
     let text = format!("{} of {key} in an undisturbed run", counted(*count, "lease"));
     Violation { remedy: remedy.clone(), ..Violation::new(*hazard, *at, key, text) }
 }
 
-/// For a lock that has no lease in the profile, because no request creates it on a condition.
+/// Judges a run by one finding of the rules of `diagnose` alone. That is for a lock which is set without a condition,
+/// such as `SET` without `NX`: it has no leases, so no oracle can judge it.
 pub(crate) fn without_lease(play: &Play, log: &Log, logged: &Logged) -> Judgement {
     Judgement::only(&Run::new(play, log), violation(logged).on(Basis::Requests))
 }
 
-fn is_explained(run: &Run<'_>, Logged { hazard, key, .. }: &Logged) -> bool {
+/// Whether to drop a finding of the rules of `diagnose`, which see only requests. It is dropped if another oracle
+/// judges it or names it better, or if the run shows an innocent cause. For example, a service that we have stopped
+/// under a valid lease seems never to release it. A long hold and contention are never reported.
+fn is_explained(run: &Run<'_>, logged @ Logged { hazard, key, .. }: &Logged) -> bool {
     use Cause::{ExpiredNobodyHolds, NeverReleased, TakenAfterExpiry, WriteRefused};
-    // A program may replace its marker with a result, and then try a release that is meant to do nothing.
-    let is_meant = *hazard != Hazard::Logged(Cause::Overwritten)
-        || run.log.has_succeeded() && !names_lock(key);
-    if is_meant
-        && run
-            .first()
-            .ledger
-            .latest(key)
-            .is_some_and(|lease| run.profile.locks[lease.lock].stores_result())
-    {
+    if is_due_to_stored_result(run, logged) {
         return true;
     }
     let Hazard::Logged(cause) = hazard else {
+        // These have oracles of their own.
         return matches!(
             hazard,
             Hazard::RenewalAfterOwnRelease
@@ -66,8 +66,8 @@ fn is_explained(run: &Run<'_>, Logged { hazard, key, .. }: &Logged) -> bool {
     if matches!(cause, TakenAfterExpiry | ExpiredNobodyHolds | NeverReleased | WriteRefused) {
         let has_expired =
             run.first().ledger.leases.iter().any(|lease| lease.has_expired(run.log.until));
-        let is_of_shutdown = run.log.end == End::Stopped && !has_expired;
-        is_of_shutdown || is_expiry_explained(run, key)
+        let is_due_to_shutdown = run.log.end == End::Stopped && !has_expired;
+        is_due_to_shutdown || is_expiry_explained(run, key)
     } else if *cause == Cause::GoneEarly {
         stores_new_values(key, run.log)
     } else {
@@ -75,8 +75,20 @@ fn is_explained(run: &Run<'_>, Logged { hazard, key, .. }: &Logged) -> bool {
     }
 }
 
-/// A renewal may store a new value, such as the progress of the job. In a log, that looks like a key that was gone.
-/// The probes show that it was there whenever its holder came back.
+/// Whether a finding comes from a program that replaces its lock's value with the result of its work, as a cache of
+/// pages does. To the rules of `diagnose`, that result is the token of another holder, and the release after it fails.
+/// But an overwritten key is a real finding if the run has failed, or if the key is named like a lock.
+fn is_due_to_stored_result(run: &Run<'_>, Logged { hazard, key, .. }: &Logged) -> bool {
+    let lease = run.first().ledger.latest(key);
+    let stores_result = lease.is_some_and(|lease| run.profile.locks[lease.lock].stores_result());
+    let may_be_intended = *hazard != Hazard::Logged(Cause::Overwritten)
+        || run.log.has_succeeded() && !names_lock(key);
+    stores_result && may_be_intended
+}
+
+/// Whether the renewals of a key store new values, such as the progress of the job. To the rules of `diagnose`, that
+/// looks like a key that was gone early. But we read the key around each request, and so see that it was there for
+/// every renewal and release.
 fn stores_new_values(key: &str, log: &Log) -> bool {
     let of_holders = log.requests().map(|(_, request)| request).filter(|request| {
         request.key == key

@@ -1,5 +1,5 @@
-//! Lines that were not taken for work, and that would have changed a verdict as work. They convict nobody, but the
-//! user is asked about them.
+//! Lines and writes that were not taken for work, but that would be a finding if they were work. `test` accuses no
+//! program on a guess, so they only leave a hazard unchecked, and the user is asked about them.
 
 use std::collections::BTreeMap;
 
@@ -12,46 +12,49 @@ use crate::profile::{Profile, Source};
 use crate::verdict::Outcome;
 use crate::work::quoted;
 
-/// What a single copy has done without a lease since its first fault, and that may be work. With each: its kind.
-fn unprotected<'a>(
+/// The lines and writes of a single copy that may be work and that no lease covers, from its first fault until its
+/// shutdown, each with its kind. There are none if the user has named the work with `--work`. If the work shows in
+/// lines, writes are ignored, since a rare write is then the bookkeeping of a queue.
+fn possible_work_without_lease<'a>(
     run: &'a Run<'_>,
     copy: &'a Activity<'_>,
 ) -> impl Iterator<Item = (Micros, &'a Event, String)> {
     let work = &run.profile.work;
     let time = run.log.fired(0).map_or(NEVER, |(at, _)| at)..=run.log.cut();
-    let events = run
-        .log
-        .events()
-        .filter(move |(at, _)| time.contains(at) && work.source() == Source::Guessed);
-    // Beside lines of work, a rare write is the bookkeeping of a queue.
+    let is_work_guessed = work.source() == Source::Guessed;
+    let events = run.log.events().filter(move |(at, _)| is_work_guessed && time.contains(at));
     let events = events.filter(|(_, event)| event.line().is_some() || work.lines.is_empty());
     events.filter_map(move |(at, event)| {
         let step = work.candidate(event)?;
-        let mut leases = copy
-            .ledger
-            .leases
-            .iter()
-            .filter(|lease| (lease.from..=lease.until + OUTPUT_LAG).contains(&at));
-        let is_covered = leases
+        let leases = copy.ledger.leases.iter();
+        let mut current = leases.filter(|it| (it.from..=it.until + OUTPUT_LAG).contains(&at));
+        // Only the known kinds of work are known to name their keys. Any lease covers the others.
+        let is_covered = current
             .any(|lease| work.may_belong_to(&step, &lease.key) || !work.lines.contains(&step.kind));
         (!is_covered).then_some((at, event, step.kind))
     })
 }
 
-/// Whether undisturbed runs had such a line or write only under the lock.
-fn is_of_section(profile: &Profile, event: &Event, kind: &str) -> bool {
+/// Whether undisturbed runs had such a line or write only under the lock, although it is not counted as a step. Either
+/// its kind was too rare to be taken for work, or it fits a pattern of work but has a new word, or it is new and
+/// resembles a line that came only once. A line with a random word is of another kind in each run.
+fn is_of_critical_section(profile: &Profile, event: &Event, kind: &str) -> bool {
     let work = &profile.work;
-    // A line with a random word is of another kind in each run.
     let mut unique = work.left_out.iter().filter(|(_, recurs)| !**recurs);
+    let is_work_with_new_word =
+        work.lines.contains(kind) && !work.new_words(kind, event).is_empty();
     work.left_out.contains_key(kind)
-        || work.lines.contains(kind) && !work.new_words(kind, event).is_empty()
+        || is_work_with_new_word
         || is_new_line(profile, event) && unique.any(|(known, _)| resembles(kind, known))
 }
 
+/// Whether an event is a line unlike any that the undisturbed runs have printed.
 fn is_new_line(profile: &Profile, event: &Event) -> bool {
     event.line().is_some_and(|line| !profile.is_usual(line))
 }
 
+/// The outcome that asks the user whether an event is work. `what` says what the event has done. For a line, the hint
+/// has a value for `--work`.
 fn ask(run: &Run<'_>, event: &Event, what: &str) -> Outcome {
     match event.line() {
         Some(line) => run.profile.work.ask_about(line, what),
@@ -62,27 +65,30 @@ fn ask(run: &Run<'_>, event: &Event, what: &str) -> Outcome {
     }
 }
 
-/// For a copy that never had a valid lease, a single line of its locked section is too many.
+/// Asks the user if a copy that never had a valid lease may have begun its work. For such a copy, a single line or
+/// write of its critical section is too many. A line is quoted rather than a write, since `--work` can name it.
 pub(super) fn begins(run: &Run<'_>, copy: &Activity<'_>) -> Option<Outcome> {
-    let of_section =
-        unprotected(run, copy).filter(|(_, event, kind)| is_of_section(run.profile, event, kind));
+    let of_section = possible_work_without_lease(run, copy)
+        .filter(|(_, event, kind)| is_of_critical_section(run.profile, event, kind));
     let (_, event, _) = of_section.min_by_key(|(_, event, _)| event.line().is_none())?;
     Some(ask(run, event, "also comes without the lock"))
 }
 
-/// After a lease, lines must repeat. A line of work may change a word once the lock is lost, but so may one that
-/// says that the work is skipped.
+/// Asks the user if a copy may have gone on working after it lost its lease. One line may have been in flight, so lines
+/// must repeat. Those that only resemble work count too: a line of work may change a word once the lock is lost, but so
+/// may one that says that the work is skipped, and only the user can tell.
 pub(super) fn goes_on(run: &Run<'_>, copy: &Activity<'_>) -> Option<Outcome> {
-    let (profile, work) = (run.profile, &run.profile.work);
+    let profile = run.profile;
+    let work = &profile.work;
     let lost = copy.ledger.leases.iter().map(|lease| lease.until).chain(copy.resumption()).max();
     let mut streaks: BTreeMap<String, (Micros, usize)> = BTreeMap::new();
-    let (_, event, _) = unprotected(run, copy).find(|(at, event, kind)| {
-        let is_known = is_of_section(profile, event, kind);
+    let (_, event, _) = possible_work_without_lease(run, copy).find(|(at, event, kind)| {
+        let is_known = is_of_critical_section(profile, event, kind);
         let is_changed =
             is_new_line(profile, event) && work.lines.iter().any(|known| resembles(kind, known));
         let (first, count) = streaks.entry(kind.clone()).or_insert((*at, 0));
         *count += usize::from(is_known || is_changed);
-        // The slow job of a leader may come only once in a run.
+        // A service that keeps its lock for good may run a slow job only once in a run. One late line then suffices.
         let is_new_job =
             is_known && run.lock.is_kept() && lost.is_some_and(|lost| *at > lost + GRACE);
         is_new_job || work.is_noticed(*count, at - *first)

@@ -25,30 +25,34 @@ impl Oracle for Once {
         &[Hazard::RanTwice]
     }
 
-    fn race(&self, turns: &Interleaving<'_>) -> Option<Violation> {
-        let log = turns.run.log;
-        let text = printed_twice(&turns.run.profile.harness, &log.entries)?;
+    /// Reports a text of `--once` that was printed twice, by whichever copies: the work that it stands for was done
+    /// twice.
+    fn race(&self, interleaving: &Interleaving<'_>) -> Option<Violation> {
+        let log = interleaving.run.log;
+        let text = printed_twice(&interleaving.run.profile.harness, &log.entries)?;
         Some(
             Violation::new(Hazard::RanTwice, log.until, "", text)
                 .on(Basis::Schedule)
-                .advising(race_remedy(turns)),
+                .advising(race_remedy(interleaving)),
         )
     }
 
+    /// A run in which nothing matches `--once` proves nothing, since no copy may have done the work at all.
     fn unknown(&self, _: Hazard, run: &Run<'_>) -> Option<Outcome> {
         let is_silent = once_matches(&run.profile.harness, &run.log.entries).is_empty();
         is_silent.then(|| Outcome::not_checked(Void::NoMatch.reason(), Void::NoMatch.hint()))
     }
 }
 
-/// Says which text that matches `--once` has come again, if one has.
+/// A sentence about the first text that matches `--once` and is printed a second time, if there is one.
 pub(crate) fn printed_twice(harness: &Harness, entries: &[Entry]) -> Option<String> {
     let mut printed = BTreeSet::new();
     let twice = once_matches(harness, entries).into_iter().find(|text| !printed.insert(*text))?;
     Some(format!("\"{}\" was printed twice", shortened(twice)))
 }
 
-/// The texts that match `--once`. A line of JSON may repeat its message, so each counts once for a line.
+/// The texts in the output that match `--once`. A line of JSON may repeat its message, so a text counts only once for
+/// each line.
 pub(crate) fn once_matches<'a>(harness: &Harness, entries: &'a [Entry]) -> Vec<&'a str> {
     let Some(Ok(regex)) = harness.once.as_deref().map(Regex::new) else { return Vec::new() };
     let lines = entries.iter().filter_map(|entry| entry.event.line());

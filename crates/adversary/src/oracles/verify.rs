@@ -19,18 +19,20 @@ impl Oracle for Verify {
         &[Hazard::VerifyFailed]
     }
 
-    fn race(&self, turns: &Interleaving<'_>) -> Option<Violation> {
-        let text = failure(turns.run.log)?;
-        let has_gone_on = turns.has_ignored_denial() || turns.has_broken_lock();
-        (has_gone_on || !turns.is_held_until(Until::WaitersGiveUp)).then(|| {
-            Violation::new(Hazard::VerifyFailed, turns.run.log.until, "", text)
+    /// Reports a failed `--verify`. If we have held the lock's owner until a waiter gave up, the check may rightly miss
+    /// that waiter's work. The failure then counts only if the waiter has gone on without the lock, or has broken it.
+    fn race(&self, interleaving: &Interleaving<'_>) -> Option<Violation> {
+        let text = failure(interleaving.run.log)?;
+        let has_gone_on = interleaving.has_ignored_denial() || interleaving.has_broken_lock();
+        (has_gone_on || !interleaving.is_held_until(Until::WaitersGiveUp)).then(|| {
+            Violation::new(Hazard::VerifyFailed, interleaving.run.log.until, "", text)
                 .on(Basis::Schedule)
-                .advising(race_remedy(turns))
+                .advising(race_remedy(interleaving))
         })
     }
 }
 
-/// What it has said, if it has failed.
+/// If `--verify` has failed after this run: its last lines without secrets, or else its exit code.
 pub(crate) fn failure(log: &Log) -> Option<String> {
     let Verified { code, output } = log.verified.as_ref().filter(|it| it.code != 0)?;
     let said = Vec::from_iter(output.iter().map(|line| format!("{:.200}", masked(line).trim())));
