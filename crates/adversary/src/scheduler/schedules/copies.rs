@@ -6,7 +6,7 @@ use std::ops::Range;
 use super::SLOWDOWN;
 use crate::analysis::ledger::Lease;
 use crate::inference::baseline::calls;
-use crate::log::{Admission, Answer, End, Event, MS, Micros, Request, SECOND, Scheduling};
+use crate::log::{Admission, Answer, Call, End, Event, MS, Micros, Request, SECOND, Scheduling};
 use crate::play::Play;
 use crate::scheduler::undisturbed::SHUTDOWN;
 use crate::scheduler::{Control, RunState};
@@ -16,14 +16,14 @@ use crate::{Disturbance, Harness, Role, Schedule};
 const LATE_LOG: Micros = 30 * MS;
 /// A web server that works after its response may try again for a lock this long after a denial.
 const NEXT_TRY: Micros = 2 * SECOND;
-/// After so long, an unreadable request is taken for one that gets no answer, such as the closing of a statement.
+/// After this long, an unreadable request is taken for one that gets no answer, such as the closing of a statement.
 const NO_ANSWER: Micros = SECOND;
 
-/// Where the requests of a copy wait for its turn.
+/// Where the requests of a copy wait until it may run.
 #[derive(Clone, Copy)]
 struct Gate {
     arrived: Option<Micros>,
-    /// When it first opened.
+    /// When the gate first opened.
     admitted: Option<Micros>,
     is_open: bool,
 }
@@ -32,13 +32,14 @@ pub(super) struct Copies {
     pub(super) play: Play,
     pub(super) schedule: Schedule,
     gates: Vec<Gate>,
-    /// Those whose processes are stopped, so that their timeouts do not fire.
+    /// The copies whose processes are paused with SIGSTOP, so that their timeouts do not fire.
     stopped: BTreeSet<usize>,
-    /// What has cost the leader a message, until that has ended.
+    /// The disturbance that has dropped a message of the leader, until the leader has ended.
     pub(super) struck_by: Option<Disturbance>,
 }
 
 impl Copies {
+    /// All gates begin closed, unless the schedule lets the copies run freely from the start.
     pub(super) fn new(play: Play, schedule: Schedule) -> Copies {
         let is_open = schedule.admission == Admission::Free;
         let gate = Gate { arrived: None, admitted: is_open.then_some(0), is_open };
@@ -59,6 +60,7 @@ impl Copies {
         &self.play.profile.harness
     }
 
+    /// Notes that a request of this copy has reached its gate, so its start-up is over.
     pub(super) fn arrive(&mut self, copy: usize, run: &mut RunState) {
         self.gates[copy].arrived.get_or_insert(run.now());
         run.note_start(copy);
@@ -72,12 +74,14 @@ impl Copies {
         self.gates[copy].admitted
     }
 
-    /// A shared proxy does not know whose a request is.
+    /// Whether the requests of a copy may pass its gate. If all copies share one proxy, as behind a web server, a
+    /// request does not show its copy, so all pass.
     pub(super) fn may_pass(&self, copy: usize) -> bool {
         self.gates[copy].is_open || self.harness().shares_proxy()
     }
 
-    /// Returns how long its first request usually takes from now.
+    /// Opens the gate of a copy, and starts its process if the schedule has deferred that. Returns how long its first
+    /// request usually takes from now, so that its start-up is not taken for waiting.
     pub(super) fn admit(&mut self, copy: usize, run: &mut RunState) -> Micros {
         let gate = &mut self.gates[copy];
         gate.is_open = true;
@@ -94,7 +98,8 @@ impl Copies {
         self.play.profile.baseline(copy).lead
     }
 
-    /// Its first request has waited until now.
+    /// Logs how long the first request of a copy has been kept at its gate. If the copy then fails, that wait may have
+    /// fired its timeout, and the run does not count.
     pub(super) fn note_wait(&self, copy: usize, run: &mut RunState) {
         if let Some(since) = self.gates[copy].arrived {
             run.note(copy, Scheduling::KeptWaiting(run.now() - since));
@@ -105,8 +110,9 @@ impl Copies {
         (0..).zip(&mut self.gates).for_each(|(copy, gate)| gate.is_open = copies.contains(&copy));
     }
 
-    /// Whether one has ended before its turn. It has timed out, unless it needs no server at all.
-    pub(super) fn has_one_left_its_gate(&self, run: &mut RunState) -> bool {
+    /// Whether a copy has exited before it was let in. If all copies had sent a request, it has timed out at its gate,
+    /// which is logged. Otherwise it may need no server at all.
+    pub(super) fn has_one_exited_at_gate(&self, run: &mut RunState) -> bool {
         let has_left = |copy| self.admitted(copy).is_none() && run.copies[copy].exit.is_some();
         let has_left = self.all().any(has_left);
         if has_left && self.have_arrived() {
@@ -115,31 +121,36 @@ impl Copies {
         has_left
     }
 
+    /// Pauses the processes of a copy, so that its timeouts do not fire while its message is held.
     pub(super) fn stop(&mut self, copy: usize, run: &mut RunState) {
         if self.stopped.insert(copy) {
             run.control(copy, Control::Stop);
         }
     }
 
-    /// Call this [`HEAD_START`](crate::scheduler::HEAD_START) after their messages were let go.
+    /// Lets the paused copies go on. Call this [`HEAD_START`](crate::scheduler::HEAD_START) after their messages were
+    /// let go, so that each finds its reply before it reads its clock.
     pub(super) fn resume(&mut self, run: &mut RunState) {
         for copy in std::mem::take(&mut self.stopped) {
             run.control(copy, Control::Continue);
         }
     }
 
+    /// How long the slower of the two commands takes alone, including its start-up.
     pub(super) fn longest_job(&self) -> Micros {
         self.play.profile.baselines.iter().map(|usual| usual.lead + usual.length).fold(0, Ord::max)
     }
 
-    /// How long the copies get for their jobs, from their start or from the end of a hold.
+    /// How long the copies get for their jobs, from their start or from the end of a hold. That allows for a slow job,
+    /// a wait for the lock of up to `--patience`, and the shutdown of a service.
     pub(super) fn time_limit(&self) -> Micros {
         let profile = &self.play.profile;
         SLOWDOWN * self.longest_job().max(profile.duration) + profile.patience + SHUTDOWN
     }
 
-    /// Whether a copy that has been free to act `since` this time has ended. A service gets SIGTERM for that. Without
-    /// the user's check, nothing after its first lease matters, except for the exit codes of a serial run.
+    /// Whether a copy that has been free to act `since` this time is done; a service is shut down when its time is up.
+    /// The client of a web server is done only when the server is idle too. In a run that no user's check judges,
+    /// nothing after the copy's first lease matters, so its release is enough, unless a serial run needs its exit code.
     pub(super) fn await_end(&self, copy: usize, since: Micros, run: &mut RunState) -> bool {
         let state = &run.copies[copy];
         let lease = state.ledger.leases_of(self.play.lock).next();
@@ -151,46 +162,63 @@ impl Copies {
             return !self.harness().has_server
                 || self.is_server_idle(copy, exit.at.max(since), run);
         }
+        self.end_service_when_due(copy, since, run);
+        false
+    }
+
+    /// Sends SIGTERM to a service once it has run for the time of `--for`, and SIGKILL if it ignores that. The time
+    /// counts from its first connection, but not from before it was free to act `since`, so a hold does not use it up.
+    fn end_service_when_due(&self, copy: usize, since: Micros, run: &mut RunState) {
+        let state = &run.copies[copy];
         if let Some(shutdown) = state.shutdown {
             if run.now() > shutdown + SHUTDOWN {
                 run.control(copy, Control::Kill);
             }
-        } else if let Some(time) = self.play.profile.service_time
-            && run.now()
-                > since.max(state.connected.unwrap_or(since + self.play.profile.lead)) + time
-        {
-            run.shut_down(copy);
+        } else if let Some(time) = self.play.profile.service_time {
+            let connected = state.connected.unwrap_or(since + self.play.profile.lead);
+            if run.now() > since.max(connected) + time {
+                run.shut_down(copy);
+            }
         }
-        false
     }
 
-    /// Whether the web server has finished what it began for this client, which has been gone `since` this time.
+    /// Whether the user's web server or worker has finished what it began for a client that has been gone `since` this
+    /// time. A handler may go on after its response, and `--verify` must not run before it is done. So we wait for as
+    /// long as it usually goes on, for the answers to its requests, for a release that it always sends, and for its
+    /// next try after a denial.
     fn is_server_idle(&self, copy: usize, since: Micros, run: &RunState) -> bool {
-        let (now, tail) = (run.now(), self.play.profile.baseline(copy).tail);
-        let from = self.admitted(copy).unwrap_or(0);
-        let entries = run.log.between(from, now);
-        let is_due = |lease: &Lease| {
-            let mut usual = self.play.profile.locks[lease.lock].leases();
-            lease.from >= from
-                && lease.covers(now)
-                && lease.let_go.is_none()
-                && usual.all(|usual| usual.is_released)
+        let now = run.now();
+        let admitted = self.admitted(copy).unwrap_or(0);
+        let has_had_usual_time =
+            now > since + LATE_LOG + SLOWDOWN * self.play.profile.baseline(copy).tail;
+        let is_settled = |call: &Call| {
+            call.answer != Answer::Pending || !call.is_readable() && now > since + NO_ANSWER
         };
-        let mut recent =
-            run.log.between(now - NEXT_TRY, now).iter().filter_map(|entry| entry.event.request());
-        let attempt = recent.rfind(|request| request.role() == Some(Role::Acquire));
-        // A copy that has given up on its job leaves it to the worker.
-        let has_failed = run.copies[copy].exit.is_some_and(|exit| exit.code != Some(0));
-        let may_try_again = tail > 0 || self.harness().has_worker && has_failed;
-        now > since + LATE_LOG + SLOWDOWN * tail
-            && calls(entries).all(|call| {
-                call.answer != Answer::Pending || !call.is_readable() && now > since + NO_ANSWER
-            })
-            && !run.leases().any(is_due)
-            && !(may_try_again && attempt.is_some_and(Request::is_denied))
+        let awaits_release = |lease: &Lease| {
+            let is_held = lease.from >= admitted && lease.covers(now) && lease.let_go.is_none();
+            is_held && self.play.profile.locks[lease.lock].leases().all(|usual| usual.is_released)
+        };
+        has_had_usual_time
+            && calls(run.log.between(admitted, now)).all(is_settled)
+            && !run.leases().any(awaits_release)
+            && !self.may_server_try_again(copy, run)
     }
 
-    /// How the run ends, once nothing has been held `since` this time.
+    /// Whether the user's server may still be waiting for the lock although this client has ended: its latest attempt
+    /// was denied a moment ago, and its work can outlive the client. That is so if it usually works after its response,
+    /// or if the client has given up on a job and left it to the worker.
+    fn may_server_try_again(&self, copy: usize, run: &RunState) -> bool {
+        let recent = run.log.between(run.now() - NEXT_TRY, run.now());
+        let mut requests = recent.iter().filter_map(|entry| entry.event.request());
+        let attempt = requests.rfind(|request| request.role() == Some(Role::Acquire));
+        let has_failed = run.copies[copy].exit.is_some_and(|exit| exit.code != Some(0));
+        let outlives_client =
+            self.play.profile.baseline(copy).tail > 0 || self.harness().has_worker && has_failed;
+        outlives_client && attempt.is_some_and(Request::is_denied)
+    }
+
+    /// How the run ends once nothing has been held `since` this time: decided when all copies are done, or cut off at
+    /// the time limit. Every copy is asked each time, because asking also shuts down a service.
     pub(super) fn finish(&self, since: Micros, run: &mut RunState) -> Option<End> {
         if self.all().filter(|copy| !self.await_end(*copy, since, run)).count() == 0 {
             return Some(End::Decided);
@@ -198,15 +226,16 @@ impl Copies {
         (run.now() > since + self.time_limit()).then_some(End::CutOff)
     }
 
-    /// Lets in each copy that has not had its turn once the latest has ended, and then ends the run.
-    pub(super) fn take_turns(&mut self, since: Micros, run: &mut RunState) -> Option<End> {
+    /// Runs the copies that have not been let in yet one after the other, and then returns how the run ends. A copy
+    /// that `--crash` or `--fail-requests` has struck may first be started once more, as a queue would retry its job.
+    pub(super) fn run_remaining(&mut self, since: Micros, run: &mut RunState) -> Option<End> {
         let latest = self.all().max_by_key(|copy| self.admitted(*copy))?;
         let since = since.max(self.admitted(latest)?);
         let Some(next) = self.all().find(|copy| self.admitted(*copy).is_none()) else {
             return self.finish(since, run);
         };
         if !self.await_end(latest, since, run) {
-            // In the first serial run, nothing is known about the time that the command of `--other` takes.
+            // A serial run sets no limit before the exit: the first one does not know how long `--other` takes.
             let exit = run.copies[latest].exit.map(|exit| exit.at.max(since));
             let since = if self.schedule.rules.is_empty() { exit? } else { since };
             return (run.now() > since + self.time_limit()).then_some(End::CutOff);

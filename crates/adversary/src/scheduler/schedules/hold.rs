@@ -1,18 +1,19 @@
-//! One rule: it finds its message, and holds that while the other copies run.
+//! Carries out one rule of a schedule: finds its message, and holds that while the other copies run.
 //!
-//! Only the connection stands still. A forgotten `await` shows if the release overtakes a held query.
+//! Only the connection stands still, not the process. So a forgotten `await` shows if the release overtakes a held
+//! query.
 
 use std::collections::BTreeMap;
 
 use super::copies::Copies;
-use super::waiting::Watch;
+use super::waiting::WaitDetector;
 use super::{QUIET, SETTLING, SLOWDOWN};
-use crate::Role;
 use crate::analysis::Run;
 use crate::analysis::interleaving::Interleaving;
 use crate::log::{Call, Entry, Event, Held, HoldEnd, MS, Micros, REDIS, Scheduling, Until};
 use crate::schedule::{Rule, Target};
 use crate::scheduler::{Decision, Message, Point, RunState};
+use crate::{Profile, Role};
 
 /// How long each further attempt of a waiter is delayed.
 const POLLING: Micros = 20 * MS;
@@ -22,19 +23,19 @@ pub(super) struct Hold {
     is_last: bool,
     /// Since when the rule has applied.
     since: Micros,
-    /// How many requests of the target's kind its copy has sent.
+    /// How many requests of the target's kind the rule's copy has sent.
     count: usize,
     /// For each server, the connection that is held. A client may send one request to all servers at once, and go
     /// on with a majority.
     connections: BTreeMap<usize, u32>,
+    /// When the message was first held.
     began: Option<Micros>,
-    /// When the other copies were let in.
-    pub(super) joined: Option<Micros>,
+    pub(super) others_admitted: Option<Micros>,
     pub(super) end: Option<HoldEnd>,
     has_hung_up: bool,
-    /// For the held copy, and for each of the others.
-    own: Watch,
-    watches: BTreeMap<usize, Watch>,
+    /// The detectors that tell when the held copy waits, and when each of the others does.
+    own: WaitDetector,
+    others: BTreeMap<usize, WaitDetector>,
 }
 
 impl Hold {
@@ -46,14 +47,17 @@ impl Hold {
             count: 0,
             connections: BTreeMap::new(),
             began: None,
-            joined: None,
+            others_admitted: None,
             end: None,
             has_hung_up: false,
-            own: Watch::default(),
-            watches: BTreeMap::new(),
+            own: WaitDetector::default(),
+            others: BTreeMap::new(),
         }
     }
 
+    /// Holds the message that the rule names, and lets all others pass. To hold a reply, its request is intercepted and
+    /// allowed to run. The proxy asks again and again while a message is held, which shows whether its client has hung
+    /// up, and whether a request of another copy is queued behind it on a shared connection.
     pub(super) fn decide(
         &mut self,
         copies: &mut Copies,
@@ -75,27 +79,41 @@ impl Hold {
             return self.lose_message(copies, run).unwrap_or(Decision::Hold(run.soon()));
         };
         let is_queued = message.has_queue && copies.harness().shares_proxy();
-        self.watches.values_mut().for_each(|watch| watch.is_queued = is_queued);
-        // A client that leaves at once has wanted no answer. Only those of Redlock have timeouts as short as that.
-        let has_waited =
-            run.now() > began + SETTLING || call.server == REDIS && copies.play.profile.servers > 1;
-        if message.has_hung_up && !std::mem::replace(&mut self.has_hung_up, true) && has_waited {
-            run.record(self.rule.copy, Event::GaveUp);
-            self.end = Some(HoldEnd::TimeUp);
+        self.others.values_mut().for_each(|other| other.is_queued = is_queued);
+        if message.has_hung_up && !std::mem::replace(&mut self.has_hung_up, true) {
+            self.end_if_timed_out(copies, call, began, run);
         }
         Decision::Hold(run.soon())
     }
 
-    /// A waiter that tries without a pause would keep a web server busy, so that the held request never seems to wait.
+    /// The client has closed the held connection. If it had waited for the answer, its timeout has fired, and the hold
+    /// ends. A client that leaves at once has wanted no answer; only clients of Redlock have timeouts as short as that.
+    fn end_if_timed_out(
+        &mut self,
+        copies: &Copies,
+        call: &Call,
+        began: Micros,
+        run: &mut RunState,
+    ) {
+        let is_redlock = call.server == REDIS && copies.play.profile.servers > 1;
+        if run.now() > began + SETTLING || is_redlock {
+            run.record(self.rule.copy, Event::GaveUp);
+            self.end = Some(HoldEnd::TimeUp);
+        }
+    }
+
+    /// Delivers a message that is not held, but delays each attempt on the lock while a denied copy polls. A waiter
+    /// that tries without a pause would keep a web server busy, so that the held copy would never seem to wait.
     fn slow_down(&self, message: &Message<'_>, run: &RunState) -> Decision {
         let attempt = message.requests.iter().find(|request| request.role() == Some(Role::Acquire));
         let is_polling =
-            self.rule.until == Until::AllWait && self.watches.values().any(Watch::is_polling);
+            self.rule.until == Until::AllWait && self.others.values().any(WaitDetector::is_polling);
         let due = attempt.filter(|_| is_polling).map(|request| request.arrived + POLLING);
         due.filter(|due| run.now() < *due).map_or(Decision::Deliver, Decision::Hold)
     }
 
-    /// `None` if the message is to be held.
+    /// If the rule's disturbance drops the message, as `--crash` and `--fail-requests` do, carries that out, ends the
+    /// hold, and returns how the message is lost. Returns `None` if the message is to be held.
     fn lose_message(&mut self, copies: &mut Copies, run: &mut RunState) -> Option<Decision> {
         let behaviour = self.rule.disturbance?.behaviour();
         let loss = behaviour.loss()?;
@@ -105,25 +123,33 @@ impl Hold {
         Some(loss)
     }
 
+    /// Whether a message is to be held. Counts the requests of the target's kind, and from the one with its number on,
+    /// holds their connection. Until the other copies are let in, the same request to further servers is held too,
+    /// since a client of Redlock would otherwise go on with a majority.
     fn is_target(&mut self, copies: &Copies, message: &Message<'_>, call: &Call) -> bool {
-        let is_own = message.copy == self.rule.copy || copies.harness().shares_proxy();
+        let may_be_own = message.copy == self.rule.copy || copies.harness().shares_proxy();
         let Some(id) = self.rule.target.call() else {
+            // The target is the first attempt on the lock, whichever copy sends it.
             let attempt = Some((copies.play.lock, Role::Acquire));
-            return (is_own || self.began.is_none())
+            return (may_be_own || self.began.is_none())
                 && message.requests.iter().any(|request| request.part == attempt);
         };
-        let is_open = self.joined.is_none() && !self.connections.contains_key(&message.node);
-        if is_own && is_open && id.matches(call) {
+        let is_still_sought =
+            self.others_admitted.is_none() && !self.connections.contains_key(&message.node);
+        if may_be_own && is_still_sought && id.matches(call) {
             self.count += 1;
             let connection = (message.node, message.connection);
             self.connections.extend((self.count >= id.number).then_some(connection));
         }
-        is_own && self.connections.get(&message.node) == Some(&message.connection)
+        may_be_own && self.connections.get(&message.node) == Some(&message.connection)
     }
 
+    /// Starts the hold, and logs it. Any copy may send the first attempt on the lock, so for that target the `sender`
+    /// takes the number of the rule's copy. It is also paused, so that its timeout does not fire while the others have
+    /// the lock.
     fn begin(&mut self, copies: &mut Copies, sender: usize, held: Held, run: &mut RunState) {
         self.began = Some(run.now());
-        self.own = Watch::new(copies, self.rule.copy, 0, run);
+        self.own = WaitDetector::new(copies, self.rule.copy, 0, run);
         if self.rule.target == Target::Attempt {
             run.note_start(sender);
             run.swap_numbers(sender, self.rule.copy);
@@ -136,26 +162,31 @@ impl Hold {
         }
     }
 
+    /// Lets the other copies run during the hold, after the rule's disturbance, if any. A hold until the waiters give
+    /// up is long, so the held copy is paused to keep its timeouts from firing. A web server cannot be paused, since it
+    /// works for the other copies too.
     fn let_others_in(&mut self, copies: &mut Copies, run: &mut RunState) {
         let Rule { copy: held, until, disturbance, .. } = self.rule;
-        self.joined = Some(run.now());
+        self.others_admitted = Some(run.now());
         disturbance.inspect(|it| it.behaviour().strike(held, &copies.schedule, run));
         if until == Until::WaitersGiveUp && !copies.harness().has_server {
             copies.stop(held, run);
         }
         for copy in copies.all().filter(|copy| *copy != held) {
             let start_up = copies.admit(copy, run);
-            self.watches.insert(copy, Watch::new(copies, copy, start_up, run));
+            self.others.insert(copy, WaitDetector::new(copies, copy, start_up, run));
         }
     }
 
+    /// Shows a new entry of the log to the detector of each copy.
     pub(super) fn see(&mut self, copies: &Copies, entry: &Entry) {
-        for watch in self.watches.values_mut().chain([&mut self.own]) {
-            watch.see(entry, &copies.play.profile);
+        for detector in self.others.values_mut().chain([&mut self.own]) {
+            detector.see(entry, &copies.play.profile);
         }
     }
 
-    /// Whether its message has not come within `limit`, or can no longer come.
+    /// Whether the message to hold has not come within `limit`, or can no longer come because each copy that could send
+    /// it has ended.
     pub(super) fn is_out_of_reach(
         &self,
         copies: &Copies,
@@ -171,70 +202,90 @@ impl Hold {
         self.began.is_none() && (has_ended() || run.now() > self.since + limit)
     }
 
+    /// Advances the hold with time. The other copies are let in after a moment, in which the held copy can send what it
+    /// does not wait for. From then on, the hold ends when there is a reason. For a hold until the waiters give up,
+    /// finding one reads the whole log, so that is done only if `may_analyse`.
     pub(super) fn tick(&mut self, copies: &mut Copies, run: &mut RunState, may_analyse: bool) {
         let (Some(began), now) = (self.began, run.now()) else { return };
-        for watch in self.watches.values_mut().chain([&mut self.own]) {
-            watch.tick(run, self.rule.until != Until::OthersWait);
+        for detector in self.others.values_mut().chain([&mut self.own]) {
+            detector.tick(run, self.rule.until != Until::OthersWait);
         }
-        match (self.rule.until, self.joined) {
+        match (self.rule.until, self.others_admitted) {
             (Until::Elapsed(time), _) => self.end = (now > began + time).then_some(HoldEnd::TimeUp),
             (_, None) if now > began + SETTLING => self.let_others_in(copies, run),
-            (until, Some(joined)) if may_analyse || until != Until::WaitersGiveUp => {
-                self.end = self.reason_to_end(copies, joined, run);
+            (until, Some(admitted)) if may_analyse || until != Until::WaitersGiveUp => {
+                self.end = self.reason_to_end(copies, admitted, run);
             }
             _ => {}
         }
     }
 
+    /// Why the hold should end now, if it should. Usually it ends when nothing more can happen without the held
+    /// message: each copy that was `admitted` has ended or waits, and the held copy is done too. A service never ends,
+    /// so its first release counts as its end. If the copies wait for different reasons, that of the first is given.
     fn reason_to_end(
         &self,
         copies: &Copies,
-        joined: Micros,
+        admitted: Micros,
         run: &mut RunState,
     ) -> Option<HoldEnd> {
         let profile = &copies.play.profile;
-        let mut running = Vec::from_iter(&self.watches);
-        running.retain(|(copy, _)| !copies.await_end(**copy, joined, run));
-        let is_held_copy_done = self.rule.until != Until::AllWait
-            || run.copies[self.rule.copy].exit.is_some() && !profile.harness.has_server
-            || self.own.is_silent(profile, run);
+        let mut running = Vec::from_iter(&self.others);
+        running.retain(|(copy, _)| !copies.await_end(**copy, admitted, run));
+        let is_held_copy_done = self.is_held_copy_done(profile, run);
         if running.is_empty() && is_held_copy_done {
             return Some(HoldEnd::Ended);
         } else if self.rule.until == Until::WaitersGiveUp {
-            return self.end_of_long_hold(copies, joined, run);
-        } else if run.now() > joined + copies.time_limit() {
+            return self.end_of_long_hold(copies, admitted, run);
+        } else if run.now() > admitted + copies.time_limit() {
             return Some(HoldEnd::TimeUp);
         } else if self.rule.until == Until::OthersHadLock || !is_held_copy_done {
             return None;
         }
-        let reasons = running.into_iter().map(|(copy, watch)| {
+        let reasons = running.into_iter().map(|(copy, detector)| {
             let mut leases = run.copies[*copy].ledger.leases.iter();
             let has_done_round = profile.is_service() && leases.any(|lease| lease.let_go.is_some());
-            has_done_round.then_some(HoldEnd::Ended).or_else(|| watch.wait(profile, run))
+            has_done_round.then_some(HoldEnd::Ended).or_else(|| detector.why_waiting(profile, run))
         });
         reasons.collect::<Option<Vec<_>>>()?.first().copied()
     }
 
-    /// The held copy must still be able to finish within its lease.
-    fn end_of_long_hold(&self, copies: &Copies, joined: Micros, run: &RunState) -> Option<HoldEnd> {
+    /// Whether the held copy has done all that it can without its held message, such as a release after a forgotten
+    /// `await`. Only a hold until all copies wait asks for that. The exit of a web server's client does not show it,
+    /// since the server may go on.
+    fn is_held_copy_done(&self, profile: &Profile, run: &RunState) -> bool {
+        let has_exited = run.copies[self.rule.copy].exit.is_some() && !profile.harness.has_server;
+        self.rule.until != Until::AllWait || has_exited || self.own.is_silent(profile, run)
+    }
+
+    /// Why a hold that waits for the waiters to give up should end while one still runs. Either a denied copy has
+    /// entered its critical section and the holder must now run beside it: the section sends no request, so only a real
+    /// overlap can show the race, or the copy is blocked, as by a row that the holder has locked. Or the time is up:
+    /// `--patience` has passed, or the holder needs the rest of its lease to finish.
+    fn end_of_long_hold(
+        &self,
+        copies: &Copies,
+        admitted: Micros,
+        run: &RunState,
+    ) -> Option<HoldEnd> {
         let profile = &copies.play.profile;
         let analysed = Run::new(&copies.play, &run.log);
-        let turns = Interleaving::of(&analysed)?;
-        let goes_on = self.watches.iter().any(|(copy, watch)| {
-            let Some((done, section)) = turns.after_denial(*copy) else { return false };
+        let interleaving = Interleaving::of(&analysed)?;
+        let needs_holder = |(copy, detector): (&usize, &WaitDetector)| {
+            let Some((done, section)) = interleaving.after_denial(*copy) else { return false };
+            let has_entered_section = !done.common(section).is_empty();
             let gap = profile.baseline(*copy).gap;
-            let is_silent = run.now() > watch.last_seen + QUIET + SLOWDOWN * gap;
-            // A section without requests can only be raced by running beside it.
-            !done.common(section).is_empty()
-                && (section.calls.is_empty() || is_silent && watch.awaits_answer(run))
-        });
-        if goes_on {
+            let is_silent = run.now() > detector.last_progress + QUIET + SLOWDOWN * gap;
+            has_entered_section
+                && (section.calls.is_empty() || is_silent && detector.awaits_answer(run))
+        };
+        if self.others.iter().any(needs_holder) {
             return Some(HoldEnd::GoesOn);
         }
         let rest_of_job = SLOWDOWN * profile.baseline(self.rule.copy).length + QUIET;
-        let leases = turns.early_leases().filter(|lease| lease.covers(joined));
-        let ends = leases.map(|lease| lease.until - rest_of_job);
-        (run.now() > ends.fold(joined + profile.patience + QUIET, Ord::min))
-            .then_some(HoldEnd::TimeUp)
+        let leases = interleaving.early_leases().filter(|lease| lease.covers(admitted));
+        let latest_ends = leases.map(|lease| lease.until - rest_of_job);
+        let deadline = latest_ends.fold(admitted + profile.patience + QUIET, Ord::min);
+        (run.now() > deadline).then_some(HoldEnd::TimeUp)
     }
 }

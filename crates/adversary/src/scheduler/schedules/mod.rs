@@ -2,7 +2,8 @@
 //! asked for, it only delays messages. So a wrong guess that a copy waits can miss a bug, but cannot invent one.
 //!
 //! `copies` lets the copies in and ends them, `hold` carries out one rule, and `waiting` tells when a copy waits.
-//! `lockstep` is the one order that no rules describe, and `survey` has a scheduler of its own.
+//! `lockstep` is the one order that no rules describe, and `survey` has a scheduler for runs that only observe.
+//! `campaign/schedules/mod.rs` defines the terms. Besides, a copy's *gate* keeps its requests back until it may run.
 
 mod copies;
 mod hold;
@@ -19,17 +20,17 @@ use hold::Hold;
 use lockstep::Lockstep;
 pub(super) use survey::Surveyor;
 
-/// So much more silence than usual means that a copy waits.
+/// A copy that is silent for this much longer than usual is taken to wait.
 const QUIET: Micros = 250 * MS;
-/// The time for what a copy does without waiting for its held message.
+/// How long a copy gets for what it does without waiting for its held message.
 const SETTLING: Micros = 30 * MS;
-/// A copy may take so many times as long as it does alone.
+/// Beside others, a copy may take this many times as long as it does alone.
 const SLOWDOWN: Micros = 3;
 
 enum Phase {
     /// Each copy waits at its first request for the others, so that no start-up counts against a lease.
     Gathering,
-    InStep(Lockstep),
+    Lockstep(Lockstep),
     /// The rule with this index applies.
     Rule(usize, Box<Hold>),
     /// Nothing has been held since this time.
@@ -46,7 +47,8 @@ impl Interleaver {
         Interleaver { copies: Copies::new(play.clone(), schedule.clone()), phase: Phase::Gathering }
     }
 
-    fn lead(&mut self, run: &mut RunState) {
+    /// Lets the leader run, and applies the first rule. A serial run has no rule, so it has already reached its aim.
+    fn admit_leader(&mut self, run: &mut RunState) {
         self.copies.admit(self.copies.schedule.leader, run);
         if self.copies.schedule.rules.is_empty() {
             run.note(0, Scheduling::Reached);
@@ -54,7 +56,9 @@ impl Interleaver {
         self.follow_rule(0, run);
     }
 
-    /// Until its message is held, only its copy runs, and the one that was held before, whose lock that may need.
+    /// Applies the rule with this index, or lets the copies run freely if there is none. Until the message of a second
+    /// rule is held, only two copies may run: that of the rule, and the one that was held before, whose lock it may
+    /// need.
     fn follow_rule(&mut self, index: usize, run: &mut RunState) {
         let rules = &self.copies.schedule.rules;
         let Some(rule) = rules.get(index).cloned() else {
@@ -68,7 +72,10 @@ impl Interleaver {
         self.phase = Phase::Rule(index, Box::new(Hold::new(rule, is_last, run.now())));
     }
 
-    fn at_gate(&mut self, message: &Message<'_>, run: &mut RunState) -> Decision {
+    /// Holds a request of a copy that may not run yet, and lets the leader begin once all copies have sent their first.
+    /// A client that closes its connection meanwhile has timed out because of us, so the run is ended and does not
+    /// count.
+    fn keep_at_gate(&mut self, message: &Message<'_>, run: &mut RunState) -> Decision {
         self.copies.arrive(message.copy, run);
         if message.has_hung_up {
             run.record(message.copy, Event::GaveUp);
@@ -76,12 +83,14 @@ impl Interleaver {
             return Decision::Reset;
         }
         if matches!(self.phase, Phase::Gathering) && self.copies.have_arrived() {
-            self.lead(run);
+            self.admit_leader(run);
         }
         Decision::Hold(run.soon())
     }
 
-    /// Goes on to the next rule once the hold has ended.
+    /// Goes on to the next rule once the hold has ended. If its time ran out before the other copies ended or waited,
+    /// the run cannot count and is cut off. A web server must finish its requests all the same, because it lives on
+    /// into the next run.
     fn advance(&mut self, run: &mut RunState) {
         let Phase::Rule(index, hold) = &self.phase else { return };
         let Some(why) = hold.end else { return };
@@ -90,18 +99,19 @@ impl Interleaver {
         }
         run.wake_at(run.soon() + HEAD_START);
         let is_void = why == HoldEnd::TimeUp && self.copies.schedule.admission != Admission::Serial;
-        // A web server must finish its requests all the same, because it lives on.
-        if is_void && !(self.copies.harness().has_server && hold.joined.is_some()) {
+        let server_must_finish = self.copies.harness().has_server && hold.others_admitted.is_some();
+        if is_void && !server_must_finish {
             run.end(End::CutOff);
         }
         self.follow_rule(index + 1, run);
     }
 
-    /// How long the copies get to come to their gates, and a copy to its held message.
+    /// How long the copies get to come to their gates, and a copy to its held message. The limit is shorter if
+    /// followers wait at their gates: one of them may have a lock of the database there, so that the leader never
+    /// arrives.
     fn time_to_arrive(&self) -> Micros {
         match (self.copies.schedule.admission, self.copies.harness().shares_proxy()) {
             (Admission::Free, _) => SLOWDOWN * self.copies.time_limit(),
-            // A copy at the gate may have a lock of the database, for which the other waits.
             (Admission::Gated, false) => SLOWDOWN * self.copies.longest_job() + SECOND,
             _ => self.copies.time_limit(),
         }
@@ -109,25 +119,28 @@ impl Interleaver {
 }
 
 impl Scheduler for Interleaver {
+    /// Chooses the first phase. Gated copies first gather at their gates. That is impossible if all copies share one
+    /// proxy, as behind a web server, since a request does not show its copy; the leader then begins at once.
     fn start(&mut self, run: &mut RunState) {
         let Schedule { admission, leader, .. } = self.copies.schedule;
         run.note(0, Scheduling::Began { admission, leader });
         match admission {
-            Admission::Lockstep => self.phase = Phase::InStep(Lockstep::default()),
+            Admission::Lockstep => self.phase = Phase::Lockstep(Lockstep::default()),
             Admission::Free => self.follow_rule(0, run),
             Admission::Gated if !self.copies.harness().shares_proxy() => {}
-            Admission::Gated | Admission::Late | Admission::Serial => self.lead(run),
+            Admission::Gated | Admission::Late | Admission::Serial => self.admit_leader(run),
         }
     }
 
+    /// Lets the present phase decide on a request or reply. Messages that concern no data, such as logins, always pass.
     fn decide(&mut self, message: &Message<'_>, run: &mut RunState) -> Decision {
         let Some(call) = message.call else { return Decision::Deliver };
         let decision = match &mut self.phase {
-            Phase::InStep(lockstep) => lockstep.decide(&mut self.copies, message, call, run),
+            Phase::Lockstep(lockstep) => lockstep.decide(&mut self.copies, message, call, run),
             Phase::Rule(_, hold) if self.copies.may_pass(message.copy) => {
                 hold.decide(&mut self.copies, message, call, run)
             }
-            Phase::Gathering | Phase::Rule(..) => self.at_gate(message, run),
+            Phase::Gathering | Phase::Rule(..) => self.keep_at_gate(message, run),
             Phase::Free(_) => Decision::Deliver,
         };
         self.advance(run);
@@ -137,7 +150,7 @@ impl Scheduler for Interleaver {
     fn logged(&mut self, entry: usize, run: &mut RunState) {
         let entry = &run.log.entries[entry];
         match &mut self.phase {
-            Phase::InStep(lockstep) => lockstep.see(&self.copies, entry),
+            Phase::Lockstep(lockstep) => lockstep.see(&self.copies, entry),
             Phase::Rule(_, hold) => hold.see(&self.copies, entry),
             Phase::Gathering | Phase::Free(_) => {}
         }
@@ -147,17 +160,20 @@ impl Scheduler for Interleaver {
         self.copies.resume(run);
     }
 
+    /// Lets the present phase act on the passing of time, and returns how the run ends, once it does. The run is cut
+    /// off if the schedule has become impossible: a copy has exited before it was let in, the copies do not all arrive,
+    /// or the message to hold does not come.
     fn tick(&mut self, run: &mut RunState, may_analyse: bool) -> Option<End> {
         let limit = self.time_to_arrive();
         let is_over = match &mut self.phase {
-            Phase::InStep(lockstep) => return lockstep.tick(&mut self.copies, run, may_analyse),
-            _ if self.copies.has_one_left_its_gate(run) => true,
+            Phase::Lockstep(lockstep) => return lockstep.tick(&mut self.copies, run, may_analyse),
+            _ if self.copies.has_one_exited_at_gate(run) => true,
             Phase::Gathering => run.now() > limit,
             Phase::Rule(_, hold) => {
                 hold.tick(&mut self.copies, run, may_analyse);
                 hold.is_out_of_reach(&self.copies, limit, run)
             }
-            Phase::Free(since) => return self.copies.take_turns(*since, run),
+            Phase::Free(since) => return self.copies.run_remaining(*since, run),
         };
         self.advance(run);
         is_over.then_some(End::CutOff)

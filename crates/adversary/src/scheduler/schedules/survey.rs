@@ -1,4 +1,5 @@
-//! Runs that only answer a question of the search. No check judges them, and at most the leader is started.
+//! Runs that only observe: what the user's idle server sends, or whether the leader waits for certain requests. No
+//! check judges them, and at most the leader is started.
 
 use std::collections::BTreeMap;
 
@@ -15,16 +16,18 @@ pub(crate) struct Surveyor {
     survey: Survey,
     /// How many requests have come, by their server and their label or verb.
     counts: BTreeMap<(String, String), usize>,
-    /// By their connections.
+    /// The requests that are being delayed, by their connections.
     delayed: BTreeMap<u32, Delayed>,
     last_request: Micros,
 }
 
 struct Delayed {
     since: Micros,
-    /// How long the copy must rest, and how long it had been busy when that began.
+    /// How long the copy must be idle to show that it waits for the request.
     rest: Micros,
+    /// The copy's busy time when the delay began.
     busy: Micros,
+    /// Whether the copy has sent another request meanwhile.
     is_overtaken: bool,
 }
 
@@ -39,6 +42,9 @@ impl Surveyor {
         }
     }
 
+    /// Takes note of a new request, and begins to delay it if it is among those to test, by its label or by its verb.
+    /// It also shows that the copy has not waited for the requests that are still delayed, unless it is a renewal or a
+    /// heartbeat, which come regardless.
     fn arrive(&mut self, call: &Call, connection: u32, run: &RunState) {
         let Survey::Awaits(delays) = &self.survey else { return };
         if call.role != Some(Role::Renew) && !self.copies.play.profile.is_idle(call) {
@@ -53,29 +59,40 @@ impl Surveyor {
             let id =
                 CallId { server: call.server.clone(), request: name.to_owned(), number: *count };
             if let Ok(index) = delays.binary_search_by_key(&&id, |(id, _)| id) {
-                let Delay { pause, is_like_hold } = delays[index].1;
-                let usual = self.copies.play.profile.baseline(self.copies.schedule.leader);
-                let hold = if is_like_hold { usual.longest_silence().max(QUIET) } else { 0 };
-                let rest = hold.max(2 * pause) + SETTLING;
+                let rest = self.required_rest(delays[index].1);
                 let delayed =
                     Delayed { since: run.now(), rest, busy: busy(run), is_overtaken: false };
                 self.delayed.insert(connection, delayed);
             }
         }
     }
+
+    /// How long the leader must stay idle to show that it waits for a delayed request: twice its usual pause until its
+    /// next request. A leader that waits with a timeout would sit that out, so some requests are delayed for as long as
+    /// a hold.
+    fn required_rest(&self, Delay { pause, is_like_hold }: Delay) -> Micros {
+        let usual = self.copies.play.profile.baseline(self.copies.schedule.leader);
+        let hold = if is_like_hold { usual.longest_silence().max(QUIET) } else { 0 };
+        hold.max(2 * pause) + SETTLING
+    }
 }
 
+/// For how long threads of the program have been running or ready to run.
 fn busy(run: &RunState) -> Micros {
     run.copies.iter().map(|copy| copy.busy).sum()
 }
 
 impl Scheduler for Surveyor {
+    /// Lets the leader run if its requests are to be delayed. To watch an idle server, no copy is started.
     fn start(&mut self, run: &mut RunState) {
         if matches!(self.survey, Survey::Awaits(_)) {
             self.copies.admit(self.copies.schedule.leader, run);
         }
     }
 
+    /// Delays each request under test until it is clear whether the leader waits for it, and logs the answer. The
+    /// leader waits if it stays idle for long enough. It does not if it sends another request or hangs up, and is not
+    /// known to if it stays busy until the time limit.
     fn decide(&mut self, message: &Message<'_>, run: &mut RunState) -> Decision {
         let (Some(call), Point::Arrival) = (message.call, message.point) else {
             return Decision::Deliver;
@@ -87,7 +104,8 @@ impl Scheduler for Surveyor {
         let passed = run.now() - delayed.since;
         let has_rested = passed - (busy(run) - delayed.busy) > delayed.rest;
         let has_gone_on = delayed.is_overtaken || message.has_hung_up;
-        if !has_rested && !has_gone_on && passed < SLOWDOWN * delayed.rest + QUIET {
+        let has_time_left = passed < SLOWDOWN * delayed.rest + QUIET;
+        if !has_rested && !has_gone_on && has_time_left {
             return Decision::Hold(run.soon());
         }
         run.note(message.copy, Scheduling::Delayed { was_awaited: has_rested && !has_gone_on });
@@ -96,6 +114,8 @@ impl Scheduler for Surveyor {
         Decision::Deliver
     }
 
+    /// Ends the watch of an idle server after its time. A run with delays ends when the leader has ended and nothing is
+    /// delayed. Its time limit counts from the last request, since the delays add up.
     fn tick(&mut self, run: &mut RunState, _: bool) -> Option<End> {
         let has_ended = match self.survey {
             Survey::Idle(time) => run.now() > time,

@@ -1,147 +1,185 @@
 //! Whether a copy has come to wait during a hold.
 //!
-//! It has once it has been silent for longer than in the serial run. Time in which one of its threads was ready to
-//! run, or in which the machine has kept the scheduler from running, is no silence. So load only makes a hold longer.
+//! A copy waits once it has been silent for longer than in the serial run. Time in which one of its threads was ready
+//! to run, or in which the machine has kept the scheduler from running, is no silence. So load only makes a hold
+//! longer.
 
 use std::collections::BTreeMap;
 
 use super::copies::Copies;
 use super::{QUIET, SLOWDOWN};
-use crate::inference::baseline::calls;
+use crate::inference::baseline::{Baseline, calls};
 use crate::inference::template::digest;
-use crate::log::{Answer, Effect, Entry, HoldEnd, Key, MS, Micros, Request, SECOND};
+use crate::log::{Answer, Call, Effect, Entry, HoldEnd, Key, MS, Micros, Request, SECOND};
 use crate::scheduler::RunState;
 use crate::{Profile, Role};
 
-/// So much more silence is needed if nothing explains it. A waiter may do what no copy does alone.
+/// A silence that nothing explains must last this much longer than usual, since a waiter may do what no copy does
+/// alone.
 const UNEXPLAINED: Micros = SECOND;
 /// A tick that comes later than this was delayed.
 const PUNCTUAL: Micros = 25 * MS;
 
-/// What a copy has done since it was held, or let in.
+/// Follows one copy from the moment when it was held or let in, to tell when it waits.
 #[derive(Default)]
-pub(super) struct Watch {
+pub(super) struct WaitDetector {
     copy: usize,
-    /// Behind a shared proxy: the number of copies, all of whose requests are taken for its own.
-    sharers: Option<usize>,
+    /// If all copies share one proxy: their number. All their requests are then taken for those of this copy.
+    sharing_copies: Option<usize>,
     since: Micros,
     last_tick: Micros,
-    /// Its [busy](crate::scheduler::CopyState::busy) time at that tick.
+    /// The copy's [busy](crate::scheduler::CopyState::busy) time at the last tick.
     busy: Micros,
-    /// Its latest progress, or when its first request is overdue, plus the time since then that is no silence.
-    pub(super) last_seen: Micros,
+    /// When the copy last made progress, or when its first request is overdue, plus the time since then that is no
+    /// silence.
+    pub(super) last_progress: Micros,
     counts: BTreeMap<String, usize>,
     lines: usize,
-    /// For each key at each server: its lock, and how often it was denied since it last changed hands.
+    /// For each key at each server: its lock, and how often the copy was denied since the key last changed hands.
     denials: BTreeMap<(Key, usize), (usize, usize)>,
-    /// Whether such a key has been freed, so that its next attempt is due.
-    is_due: bool,
-    /// Whether it has sent a request more often than usual. That is no progress.
-    polls: bool,
+    /// Whether a key that denied the copy has been freed, so that the copy is about to try again.
+    is_attempt_due: bool,
+    /// Whether the copy has sent its latest request more often than usual. That is no progress.
+    repeats_request: bool,
     /// Whether a request is queued behind the held one.
     pub(super) is_queued: bool,
 }
 
-impl Watch {
-    pub(super) fn new(copies: &Copies, copy: usize, start_up: Micros, run: &RunState) -> Watch {
+impl WaitDetector {
+    /// Starts to follow a copy. If its process is only being started, silence counts from well after its usual
+    /// `start_up`.
+    pub(super) fn new(
+        copies: &Copies,
+        copy: usize,
+        start_up: Micros,
+        run: &RunState,
+    ) -> WaitDetector {
         let now = run.now();
-        let watch = Watch {
+        let detector = WaitDetector {
             copy,
-            sharers: copies.harness().shares_proxy().then_some(copies.all().len()),
+            sharing_copies: copies.harness().shares_proxy().then_some(copies.all().len()),
             since: now,
             last_tick: now,
-            last_seen: now + SLOWDOWN * start_up,
-            ..Watch::default()
+            last_progress: now + SLOWDOWN * start_up,
+            ..WaitDetector::default()
         };
-        Watch { busy: watch.busy_time(run), ..watch }
+        WaitDetector { busy: detector.busy_time(run), ..detector }
     }
 
+    /// Whether an entry that is logged for `copy` may be of the followed copy. Behind a shared proxy, any may.
     fn is_own(&self, copy: usize) -> bool {
-        copy == self.copy || self.sharers.is_some()
+        copy == self.copy || self.sharing_copies.is_some()
     }
 
+    /// For how long a thread of the followed copy has been running or ready to run.
     fn busy_time(&self, run: &RunState) -> Micros {
         let own = (0..).zip(&run.copies).filter(|(copy, _)| self.is_own(*copy));
         own.map(|(_, copy)| copy.busy).sum()
     }
 
-    pub(super) fn tick(&mut self, run: &RunState, minds_load: bool) {
-        let busy = if minds_load { self.busy_time(run) } else { self.busy };
+    /// Takes the time since the last tick out of the copy's silence, as far as the copy was busy or this tick is late.
+    /// A copy that computes, or that a loaded machine does not run, is not waiting. A short hold does not discount busy
+    /// time, so that it ends even if a thread never rests.
+    pub(super) fn tick(&mut self, run: &RunState, discounts_busy_time: bool) {
+        let busy = if discounts_busy_time { self.busy_time(run) } else { self.busy };
         let passed = run.now() - std::mem::replace(&mut self.last_tick, run.now());
-        self.last_seen += (busy - self.busy).min(passed).max(passed - PUNCTUAL);
+        self.last_progress += (busy - self.busy).min(passed).max(passed - PUNCTUAL);
         self.busy = busy;
     }
 
-    /// Takes an entry of any copy into account.
+    /// Takes an entry of any copy into account. A request or a usual line of the followed copy is progress, but only as
+    /// often as it comes when the copy runs alone. Otherwise a line that a waiter prints at each try would make a hold
+    /// last for ever. A heartbeat of the user's server is never progress.
     pub(super) fn see(&mut self, Entry { at, copy, event }: &Entry, profile: &Profile) {
-        let (is_own, usual) = (self.is_own(*copy), profile.baseline(self.copy));
-        if let Some(request @ Request { part: Some((lock, _)), key, node, .. }) = event.request() {
-            if is_own && request.is_denied() {
-                self.denials.entry((key.clone(), *node)).or_insert((*lock, 0)).1 += 1;
-            } else if matches!(request.effect(), Effect::Added | Effect::Removed) {
-                let was_denied = self.denials.remove(&(key.clone(), *node)).is_some();
-                self.is_due |= was_denied && request.effect() == Effect::Removed;
-            }
+        let is_own = self.is_own(*copy);
+        let usual = profile.baseline(self.copy);
+        if let Some(request @ Request { part: Some((lock, _)), .. }) = event.request() {
+            self.see_lock_request(request, *lock, is_own);
         } else if let Some(call) = event.call().filter(|call| is_own && !profile.is_idle(call)) {
-            let count = self.counts.entry(call.kind()).or_default();
-            *count += 1;
-            let limit = usual.counts.get(&call.kind()).unwrap_or(&1) * self.sharers.unwrap_or(1);
-            let reacts =
-                self.is_due && (self.sharers.is_none() || call.role == Some(Role::Acquire));
-            self.is_due &= !reacts;
-            self.polls = *count > limit && !reacts;
-            if !self.polls {
-                self.last_seen = *at;
-            }
+            self.see_call(call, *at, usual);
         } else if is_own
             && event.line().is_some_and(|line| usual.marks.lines.contains(&digest(line)))
         {
             self.lines += 1;
-            if self.lines <= usual.lines * self.sharers.unwrap_or(1) {
-                self.last_seen = self.last_seen.max(*at);
+            if self.lines <= usual.lines * self.sharing_copies.unwrap_or(1) {
+                self.last_progress = self.last_progress.max(*at);
             }
         }
     }
 
-    /// Whether a server of `--via` has not answered it yet.
+    /// Counts the denials of the followed copy at each key, until that key changes hands. If the key is freed, the copy
+    /// is no longer kept out, and must get the time for its next attempt.
+    fn see_lock_request(&mut self, request: &Request, lock: usize, is_own: bool) {
+        let key = (request.key.clone(), request.node);
+        if is_own && request.is_denied() {
+            self.denials.entry(key).or_insert((lock, 0)).1 += 1;
+        } else if matches!(request.effect(), Effect::Added | Effect::Removed) {
+            let was_denied = self.denials.remove(&key).is_some();
+            self.is_attempt_due |= was_denied && request.effect() == Effect::Removed;
+        }
+    }
+
+    /// Decides whether a request of the followed copy is progress. It is not if the copy has sent it more often than it
+    /// does alone, as when it polls. But its first request after the lock was freed always is. Behind a shared proxy,
+    /// only an attempt on the lock shows that this request comes from the waiter.
+    fn see_call(&mut self, call: &Call, at: Micros, usual: &Baseline) {
+        let count = self.counts.entry(call.kind()).or_default();
+        *count += 1;
+        let limit = usual.counts.get(&call.kind()).unwrap_or(&1) * self.sharing_copies.unwrap_or(1);
+        let is_from_waiter = self.sharing_copies.is_none() || call.role == Some(Role::Acquire);
+        let follows_release = self.is_attempt_due && is_from_waiter;
+        self.is_attempt_due &= !follows_release;
+        self.repeats_request = *count > limit && !follows_release;
+        if !self.repeats_request {
+            self.last_progress = at;
+        }
+    }
+
+    /// Whether a request of any copy since we began to follow this one is still unanswered by a server of `--via`, as
+    /// when it waits for a locked row.
     pub(super) fn awaits_answer(&self, run: &RunState) -> bool {
         calls(run.log.between(self.since, run.now())).any(|call| call.answer == Answer::Pending)
     }
 
+    /// Whether the copy has been denied the same key more than once, so that it is retrying in a loop.
     pub(super) fn is_polling(&self) -> bool {
         self.denials.values().any(|(_, count)| *count > 1)
     }
 
-    /// For the held copy, whose silence needs no further explanation.
+    /// Whether the held copy has been silent for longer than it ever is alone. The hold explains its silence, so no
+    /// more evidence is needed. Only an unanswered query gets some more time.
     pub(super) fn is_silent(&self, profile: &Profile, run: &RunState) -> bool {
         let margin = if self.awaits_answer(run) { QUIET } else { 0 };
-        run.now() > self.last_seen + profile.baseline(self.copy).longest_silence() + margin
+        run.now() > self.last_progress + profile.baseline(self.copy).longest_silence() + margin
     }
 
-    /// For the others.
-    pub(super) fn wait(&self, profile: &Profile, run: &RunState) -> Option<HoldEnd> {
-        let silence = run.now() - self.last_seen;
+    /// Why a copy that runs during the hold gets no further, or `None` if it still may. It waits for the lock if it was
+    /// denied twice, or once and has since been silent. Otherwise it must be silent for longer than it ever is alone:
+    /// by a little if something explains that, such as an unanswered query, and by a second if nothing does.
+    pub(super) fn why_waiting(&self, profile: &Profile, run: &RunState) -> Option<HoldEnd> {
+        let silence = run.now() - self.last_progress;
         let new = run.leases().filter(|lease| lease.from > self.since && lease.covers(run.now()));
-        let new = Vec::from_iter(new.map(|lease| &lease.key));
-        // A thread that waits for another of its own copy is not kept out by the hold.
-        let denials = self.denials.iter().filter(|((key, _), _)| !new.contains(&key));
+        let newly_locked = Vec::from_iter(new.map(|lease| &lease.key));
+        // A key that was locked during the hold is not the held copy's. A thread may wait for another of its own copy.
+        let denials = self.denials.iter().filter(|((key, _), _)| !newly_locked.contains(&key));
         let denial = denials.map(|(_, denial)| *denial).max_by_key(|(_, count)| *count);
         if let Some((lock, count)) = denial
-            && (count > 1 || new.is_empty() && silence > QUIET)
+            && (count > 1 || newly_locked.is_empty() && silence > QUIET)
         {
             return Some(HoldEnd::Denied(lock));
         }
         let is_blocked = self.awaits_answer(run);
-        let is_explained = is_blocked || self.is_queued || self.polls && new.is_empty();
-        let limit = profile.baseline(self.copy).longest_silence()
-            + if is_explained { QUIET } else { UNEXPLAINED };
-        // The client of a server has ended, and nothing shows that its request still waits.
+        let polls = self.repeats_request && newly_locked.is_empty();
+        let is_explained = is_blocked || self.is_queued || polls;
+        let margin = if is_explained { QUIET } else { UNEXPLAINED };
+        let limit = profile.baseline(self.copy).longest_silence() + margin;
+        // The client of a web server has ended, and nothing shows that its request still waits.
         let is_done = run.copies[self.copy].exit.is_some() && !is_explained && denial.is_none();
         let why = match (is_blocked, is_done) {
             (true, _) => HoldEnd::Blocked,
             (false, true) => HoldEnd::Ended,
             (false, false) => HoldEnd::Waits,
         };
-        (silence > limit && !self.is_due).then_some(why)
+        (silence > limit && !self.is_attempt_due).then_some(why)
     }
 }
