@@ -1,73 +1,83 @@
-//! What requests do to the data once their transactions are taken into account, and what a whole copy does.
+//! The data that requests read and write, once their transactions are taken into account.
+//!
+//! A statement in a transaction does not act when it is sent. It may read from a snapshot that an earlier statement
+//! took, and others see its writes only at the commit. So those requests conflict with all that it conflicts with.
 
 use std::collections::BTreeMap;
 
 use crate::log::{Access, Call, Entry, Micros, REDIS};
 
-/// A request in a log.
+/// A request in a log. Its *position* is its index among all requests.
 #[derive(Clone)]
-pub(crate) struct Sent {
-    /// The index of its entry.
+pub(crate) struct SentRequest {
+    /// The index of its entry in the log.
     pub(crate) entry: usize,
     pub(crate) at: Micros,
-    /// A commit has the writes of its transaction. The statements that may take its snapshot have all its reads.
+    /// A commit has the writes of its transaction. A statement that may take the snapshot reads all that it uses.
     pub(crate) call: Call,
-    /// The place of the later request that ends its transaction.
+    /// The position of the later request that ends its transaction.
     pub(crate) committed_by: Option<usize>,
-    /// Whether that was seen to begin too. It then has no effect before the commit, which cannot overtake it.
-    pub(crate) is_pinned: bool,
+    /// Whether both the `BEGIN` and the end of its transaction were seen. The request then has no effect before the
+    /// commit, which cannot overtake it. Without a `BEGIN`, it may have committed itself.
+    pub(crate) is_in_explicit_transaction: bool,
 }
 
-/// The requests among these entries.
-pub(crate) fn sent(entries: &[Entry]) -> Vec<Sent> {
-    let mut all: Vec<Sent> = Vec::new();
-    // For each connection: the places since its last BEGIN or COMMIT. MySQL needs no BEGIN.
-    let mut open: BTreeMap<(usize, u32), Vec<usize>> = BTreeMap::new();
+/// The requests among these entries, each with the data that it may really touch: the start of an SQL transaction also
+/// reads what later statements use, and its commit writes what they wrote. MySQL needs no `BEGIN`, so all statements
+/// since a connection's last commit count as one transaction. One that never ends counts only if it has a `BEGIN`.
+pub(crate) fn sent_requests(entries: &[Entry]) -> Vec<SentRequest> {
+    let mut all: Vec<SentRequest> = Vec::new();
+    // For each connection of each copy: the positions of its requests since its last BEGIN or COMMIT.
+    let mut transactions: BTreeMap<(usize, u32), Vec<usize>> = BTreeMap::new();
     for (entry, Entry { at, copy, event }) in entries.iter().enumerate() {
         let Some(call) = event.call() else { continue };
-        let place = all.len();
-        all.push(Sent { entry, at: *at, call: call.clone(), committed_by: None, is_pinned: false });
+        let position = all.len();
+        all.push(SentRequest {
+            entry,
+            at: *at,
+            call: call.clone(),
+            committed_by: None,
+            is_in_explicit_transaction: false,
+        });
         if call.server == REDIS {
             continue;
         }
-        let places = open.entry((*copy, call.connection)).or_default();
+        let transaction = transactions.entry((*copy, call.connection)).or_default();
         if call.access.ends_transaction {
-            places.push(place);
-            widen(&mut all, places);
+            transaction.push(position);
+            apply_transaction(&mut all, transaction);
+            transaction.clear();
         }
-        if call.access.ends_transaction || call.access.opens_transaction {
-            places.clear();
-        }
-        if call.access.opens_transaction || !call.access.ends_transaction {
-            places.push(place);
+        // One request may both end a transaction and open the next.
+        if call.access.opens_transaction {
+            *transaction = vec![position];
+        } else if !call.access.ends_transaction {
+            transaction.push(position);
         }
     }
-    for places in open.values() {
-        if places.first().is_some_and(|first| all[*first].call.access.opens_transaction) {
-            widen(&mut all, places);
+    for unfinished in transactions.values() {
+        if unfinished.first().is_some_and(|first| all[*first].call.access.opens_transaction) {
+            apply_transaction(&mut all, unfinished);
         }
     }
     all
 }
 
-/// `places` are those of one transaction.
-fn widen(all: &mut [Sent], places: &[usize]) {
-    let Some((&last, earlier)) = places.split_last() else { return };
+/// Adds the effects of the transaction at these `positions` to the requests at which they happen. In `BEGIN; SELECT a;
+/// SELECT b; UPDATE c; COMMIT`, the first `SELECT` may take a snapshot, so it also reads `b` and `c`. Others see the
+/// update only at the `COMMIT`, so that writes `c`.
+fn apply_transaction(all: &mut [SentRequest], positions: &[usize]) {
+    let Some((&last, earlier)) = positions.split_last() else { return };
     let mut whole = Access::nothing();
-    places.iter().for_each(|place| whole.join(&all[*place].call.access));
-    let is_ended = all[last].call.access.ends_transaction;
-    let has_begun = all[places[0]].call.access.opens_transaction;
-    let mut may_take_snapshot = true;
-    for &place in earlier {
-        all[place].committed_by = is_ended.then_some(last);
-        all[place].is_pinned = has_begun && is_ended;
-        let access = &mut all[place].call.access;
-        if may_take_snapshot && !(access.opens_transaction && access.is_nothing()) {
-            may_take_snapshot = access.subjects.is_empty() || access.may_write();
-            whole.subjects.keys().for_each(|subject| access.add(subject, false));
-        }
+    positions.iter().for_each(|position| whole.join(&all[*position].call.access));
+    let has_begin = all[positions[0]].call.access.opens_transaction;
+    let has_commit = all[last].call.access.ends_transaction;
+    for &position in earlier {
+        all[position].committed_by = has_commit.then_some(last);
+        all[position].is_in_explicit_transaction = has_begin && has_commit;
     }
-    if is_ended {
+    add_snapshot_reads(all, earlier, &whole);
+    if has_commit {
         whole.subjects.retain(|_, is_write| *is_write);
         let commit = &mut all[last].call.access;
         commit.is_known = whole.is_known;
@@ -75,8 +85,26 @@ fn widen(all: &mut [Sent], places: &[usize]) {
     }
 }
 
-/// What some requests do at Redis, and at the servers of `--via`. Several of those may have the same data, as a
-/// database and its replica do, so they count as one.
+/// Lets each of the `statements` that may take the snapshot of a transaction read all that the `whole` transaction
+/// uses. We do not know which statement takes it, except that it is not a bare `BEGIN`, and at the latest the first
+/// that only reads tables.
+fn add_snapshot_reads(all: &mut [SentRequest], statements: &[usize], whole: &Access) {
+    for &position in statements {
+        let access = &mut all[position].call.access;
+        let is_bare_begin = access.opens_transaction && access.is_nothing();
+        if is_bare_begin {
+            continue;
+        }
+        let only_reads_tables = !access.subjects.is_empty() && !access.may_write();
+        whole.subjects.keys().for_each(|subject| access.add(subject, false));
+        if only_reads_tables {
+            break;
+        }
+    }
+}
+
+/// What some requests read and write: first at Redis, then at the servers of `--via`. Several of those may have the
+/// same data, as a database and its replica do, so they count as one.
 #[derive(Clone)]
 pub(crate) struct Footprint([Access; 2]);
 
@@ -95,6 +123,7 @@ impl Footprint {
         self.0.iter_mut().zip(&other.0).for_each(|(own, other)| own.join(other));
     }
 
+    /// Whether `call` may write what these requests use, or uses what they may write.
     pub(crate) fn conflicts_with(&self, call: &Call) -> bool {
         self.0[usize::from(call.server != REDIS)].conflicts_with(&call.access)
     }
@@ -112,8 +141,9 @@ impl<'a> FromIterator<&'a Call> for Footprint {
 mod tests {
     use crate::log::{Access, Call, Event, Log};
 
-    /// A table with `!` is written.
-    fn sent(statements: &str) -> Vec<super::Sent> {
+    /// The requests for a list of statements, each of which is `begin`, `commit` or a table. A table with `!` is
+    /// written.
+    fn sent(statements: &str) -> Vec<super::SentRequest> {
         let log = Log::of(statements.split(", ").map(|word| {
             let access = match word {
                 "begin" => Access { opens_transaction: true, ..Access::nothing() },
@@ -122,10 +152,11 @@ mod tests {
             };
             (0, Event::Call(Box::new(Call { access, ..Call::default() })))
         }));
-        super::sent(&log.entries)
+        super::sent_requests(&log.entries)
     }
 
-    fn widened(statements: &str) -> String {
+    /// The tables that each statement uses once its transaction is taken into account, in the notation of `sent`.
+    fn accesses(statements: &str) -> String {
         let words = sent(statements).into_iter().map(|sent| {
             let subjects = sent.call.access.subjects.into_iter();
             String::from_iter(subjects.map(|(it, is_write)| it + ["", "!"][usize::from(is_write)]))
@@ -135,15 +166,16 @@ mod tests {
 
     #[test]
     fn the_first_read_takes_the_snapshot_and_the_commit_writes() {
-        assert_eq!(widened("x, begin, a, b, c!, commit, y"), "x, , abc, b, c!, c!, y");
-        assert_eq!(widened("c!, a, b, commit, x, y"), "abc!, abc, b, c!, x, y");
-        assert_eq!(widened("begin, a, b"), ", ab, b");
+        assert_eq!(accesses("x, begin, a, b, c!, commit, y"), "x, , abc, b, c!, c!, y");
+        assert_eq!(accesses("c!, a, b, commit, x, y"), "abc!, abc, b, c!, x, y");
+        assert_eq!(accesses("begin, a, b"), ", ab, b");
     }
 
     #[test]
     fn a_commit_without_a_begin_may_follow_a_write_that_has_committed_itself() {
-        let pinned = |text| Vec::from_iter(sent(text).iter().map(|sent| sent.is_pinned));
-        assert_eq!(pinned("a!, commit, begin, a!, commit"), [false, false, true, true, false]);
+        let explicit =
+            |text| Vec::from_iter(sent(text).iter().map(|it| it.is_in_explicit_transaction));
+        assert_eq!(explicit("a!, commit, begin, a!, commit"), [false, false, true, true, false]);
     }
 
     #[test]

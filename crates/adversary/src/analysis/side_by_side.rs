@@ -1,10 +1,12 @@
-//! The story of a schedule, with a column for each copy. It has the locks, and the requests that conflict.
+//! The timeline of a schedule, with a column for each copy. It shows the locks, and the requests that conflict.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use leasehold_world::counted;
 
-use super::conflicts::{Turn, conflicts};
+use super::Run;
+use super::conflicts::{AnnotatedRequest, annotated_requests};
+use super::footprint::SentRequest;
 use super::interleaving::Interleaving;
 use super::timeline::{Moment, MomentKind, Timeline, describe};
 use crate::Role;
@@ -14,54 +16,24 @@ use crate::work::{Recogniser, shortened};
 
 /// Of a longer stretch without a hold, only the ends and the stale reads are shown.
 const LONGEST_STRETCH: usize = 40;
-/// A moment repeats the last of its copy, if that is among so many of the latest.
+/// A moment can repeat the previous one of its copy only if that is among this many latest moments.
 const RECENT: usize = 2;
 /// A statement that is longer than a column keeps only its verb and its tables.
 const LONGEST_STATEMENT: usize = 36;
 const STALE: &str = " <- STALE";
 const CHANGE: &str = " <- makes it STALE";
 
-/// What has led to the finding `text`. Lines of output may have any data, so only those that the user has named or
-/// that are work appear.
-pub(super) fn side_by_side(turns: &Interleaving<'_>, until: Micros, text: &str) -> Timeline {
-    let profile = turns.run.profile;
-    let once = profile.harness.once.as_deref().and_then(|text| regex::Regex::new(text).ok());
-    let recogniser = Recogniser::new(&profile.work);
-    let mut requests = conflicts(turns);
-    requests.retain(|turn| turn.sent.at <= until);
-    let (mut shown, hidden) = chosen(turns, &requests);
-    let mut moments: Vec<(Moment, usize)> = Vec::new();
-    let entries =
-        turns.run.log.entries.iter().enumerate().take_while(|(_, entry)| entry.at <= until);
-    for (index, Entry { at, event, .. }) in entries {
-        let text = match event.line() {
-            Some(_) if recogniser.step(event).is_some() => Some("works".to_owned()),
-            Some(line) => once.as_ref().and_then(|once| {
-                Some(format!("prints \"{}\"", shortened(once.find(line)?.as_str())))
-            }),
-            None => shown.remove(&index).or_else(|| words(event)),
-        };
-        let Some(text) = text else { continue };
-        let copy = turns.actor(index);
-        let kind =
-            if matches!(event, Event::Scheduled(_)) { MomentKind::Fault } else { kind(copy) };
-        let stretch =
-            moments.iter_mut().rev().take_while(|(known, _)| known.kind != MomentKind::Fault);
-        let mut recent = stretch.take(RECENT).filter(|(known, _)| known.copy == copy);
-        match recent.next().filter(|(known, _)| known.text == text) {
-            Some((_, count)) => *count += 1,
-            None => moments.push((Moment { at: *at, kind, text, copy }, 1)),
-        }
-    }
-    let unit = if profile.servers > 1 { "times, over all servers" } else { "times" };
-    let repeated = moments.into_iter().map(|(moment, count)| match count {
-        1 => moment,
-        _ => Moment { text: format!("{} ({count} {unit})", moment.text), ..moment },
-    });
-    let mut moments = folded(&repeated.collect::<Vec<_>>());
+/// The timeline of a schedule up to the finding `text`, with a column for each copy. An application may send hundreds
+/// of requests, so it shows only those that can explain a race, and counts the others at its end.
+pub(super) fn side_by_side(interleaving: &Interleaving<'_>, until: Micros, text: &str) -> Timeline {
+    let mut requests = annotated_requests(interleaving);
+    requests.retain(|request| request.sent.at <= until);
+    let (shown, hidden) = choose_requests(interleaving, &requests);
+    let moments = moments(interleaving, until, shown);
+    let mut moments = folded(&count_repetitions(moments, interleaving.run.profile.servers));
     moments.extend(hidden.into_iter().map(|(copy, count)| {
         let text = format!("(not shown: {})", counted(count, "other request"));
-        Moment { at: until, kind: kind(copy), text, copy }
+        Moment { at: until, kind: kind_of_copy(copy), text, copy }
     }));
     moments.push(Moment {
         at: until,
@@ -74,64 +46,128 @@ pub(super) fn side_by_side(turns: &Interleaving<'_>, until: Micros, text: &str) 
     Timeline { moments, ..Timeline::default() }
 }
 
+/// A moment for each entry of the log that is worth showing. `shown` has the texts of the chosen requests, by their
+/// entries. Lines of output may have any data, so only steps of work and the matches of `--once` appear.
+fn moments(
+    interleaving: &Interleaving<'_>,
+    until: Micros,
+    mut shown: BTreeMap<usize, String>,
+) -> Vec<Moment> {
+    let Run { profile, log, .. } = interleaving.run;
+    let once = profile.harness.once.as_deref().and_then(|text| regex::Regex::new(text).ok());
+    let recogniser = Recogniser::new(&profile.work);
+    let entries = log.entries.iter().enumerate().take_while(|(_, entry)| entry.at <= until);
+    let moments = entries.filter_map(|(index, Entry { at, event, .. })| {
+        let text = match event.line() {
+            Some(_) if recogniser.step(event).is_some() => "works".to_owned(),
+            Some(line) => format!("prints \"{}\"", shortened(once.as_ref()?.find(line)?.as_str())),
+            None => shown.remove(&index).or_else(|| describe_event(event))?,
+        };
+        let copy = interleaving.copy_of(index);
+        let is_ours = matches!(event, Event::Scheduled(_));
+        let kind = if is_ours { MomentKind::Fault } else { kind_of_copy(copy) };
+        Some(Moment { at: *at, kind, text, copy })
+    });
+    moments.collect()
+}
+
+/// Merges a moment into the previous one of its copy if the two are equal, as the tries of a waiter are. Nothing is
+/// merged across a step of the scheduler, such as the start or end of a hold, since the order matters there.
+fn count_repetitions(moments: Vec<Moment>, servers: usize) -> Vec<Moment> {
+    let mut counts: Vec<(Moment, usize)> = Vec::new();
+    for moment in moments {
+        let stretch = counts.iter_mut().rev().take_while(|(it, _)| it.kind != MomentKind::Fault);
+        let previous = stretch.take(RECENT).find(|(known, _)| known.copy == moment.copy);
+        match previous.filter(|(known, _)| known.text == moment.text) {
+            Some((_, count)) => *count += 1,
+            None => counts.push((moment, 1)),
+        }
+    }
+    let unit = if servers > 1 { "times, over all servers" } else { "times" };
+    let moments = counts.into_iter().map(|(moment, count)| match count {
+        1 => moment,
+        _ => Moment { text: format!("{} ({count} {unit})", moment.text), ..moment },
+    });
+    moments.collect()
+}
+
 impl Moment {
-    /// Whether it is a read that another copy has outdated, or the write that has done so.
+    /// Whether this moment is a read that another copy has outdated, or the write that has done so.
     pub fn is_about_stale_value(&self) -> bool {
         self.text.contains(STALE) || self.text.contains(CHANGE)
     }
 }
 
-fn kind(copy: Option<usize>) -> MomentKind {
+/// The first copy is shown as the program, and so is an unknown one. All others are shown as rivals.
+fn kind_of_copy(copy: Option<usize>) -> MomentKind {
     if copy > Some(0) { MomentKind::Rival } else { MomentKind::Program }
 }
 
-/// The texts of the requests to show, by their entries, and how many others each copy has sent.
-fn chosen(
-    turns: &Interleaving<'_>,
-    requests: &[Turn],
+/// Chooses the requests on data that can explain a race: those that conflict with another copy, and the `BEGIN` of a
+/// transaction whose commit does. Repeated reads, and the mere preparation of a statement, are left out. Returns their
+/// texts by their entries, and how many other requests each copy has sent.
+fn choose_requests(
+    interleaving: &Interleaving<'_>,
+    requests: &[AnnotatedRequest],
 ) -> (BTreeMap<usize, String>, BTreeMap<Option<usize>, usize>) {
-    let (mut shown, mut hidden) = (BTreeMap::new(), BTreeMap::new());
-    let hold = [turns.held.map(|(entry, _)| entry), turns.hold_end.map(|(entry, _)| entry)];
-    // What each copy has read since a lock was used, a hold began or ended, or that data was written.
-    let mut read: BTreeSet<(usize, &str)> = BTreeSet::new();
+    let mut shown = BTreeMap::new();
+    let mut hidden = BTreeMap::new();
+    let hold_edges = [interleaving.held.map(|it| it.0), interleaving.hold_end.map(|it| it.0)];
+    let mut reads = BTreeSet::new();
     let mut last = None;
-    for turn in requests {
-        let (entry, call) = (turn.sent.entry, &turn.sent.call);
-        let before = last.replace(entry);
-        if call.role.is_some() || hold.iter().any(|edge| (before..last).contains(edge)) {
-            read.clear();
+    for request in requests {
+        let SentRequest { entry, call, committed_by, .. } = &request.sent;
+        let previous = last.replace(*entry);
+        // After a request on a lock, or the start or end of the hold, a read is worth showing again.
+        if call.role.is_some() || hold_edges.iter().any(|edge| (previous..last).contains(edge)) {
+            reads.clear();
         }
         if call.role.is_some() || call.answer == Answer::Unwanted {
             continue;
         }
-        let subjects = call.access.subjects.keys();
-        let mut is_new = true;
-        if call.access.may_write() {
-            read.retain(|(_, subject)| !call.access.subjects.contains_key(*subject));
-        } else if let Some(copy) = turn.copy.filter(|_| turn.conflicts && !call.is_preparation()) {
-            is_new = subjects.filter(|subject| read.insert((copy, subject))).count() > 0;
-        }
-        let commit = turn.sent.committed_by.and_then(|place| requests.get(place));
-        let begins = call.access.opens_transaction && commit.is_some_and(|it| it.conflicts);
-        if !call.is_preparation() && (turn.conflicts && is_new || begins) {
-            let mark = turn.is_stale.then_some(STALE).or(turn.makes_stale.then_some(CHANGE));
-            let own = turns.run.log.entries[entry].event.call().unwrap_or(call);
-            shown.insert(entry, name(own) + mark.unwrap_or_default());
+        let is_repeated = is_repeated_read(request, &mut reads);
+        let commit = committed_by.and_then(|position| requests.get(position));
+        let begins_conflict =
+            call.access.opens_transaction && commit.is_some_and(|it| it.conflicts);
+        let explains_race = request.conflicts && !is_repeated || begins_conflict;
+        if explains_race && !call.is_preparation() {
+            let mark = request.is_stale.then_some(STALE).or(request.makes_stale.then_some(CHANGE));
+            let logged = interleaving.run.log.entries[*entry].event.call().unwrap_or(call);
+            shown.insert(*entry, describe_call(logged) + mark.unwrap_or_default());
         } else {
-            *hidden.entry(turn.copy).or_default() += 1;
+            *hidden.entry(request.copy).or_default() += 1;
         }
     }
     (shown, hidden)
 }
 
-fn words(event: &Event) -> Option<String> {
+/// Whether a conflicting read shows nothing new, because its copy has already read all its keys or tables, and nobody
+/// has written them since. `reads` has what each copy has read, and is updated with this request.
+fn is_repeated_read<'a>(
+    request: &'a AnnotatedRequest,
+    reads: &mut BTreeSet<(usize, &'a str)>,
+) -> bool {
+    let call = &request.sent.call;
+    if call.access.may_write() {
+        reads.retain(|(_, subject)| !call.access.subjects.contains_key(*subject));
+        false
+    } else if let Some(copy) = request.copy.filter(|_| request.conflicts && !call.is_preparation())
+    {
+        call.access.subjects.keys().filter(|subject| reads.insert((copy, subject))).count() == 0
+    } else {
+        false
+    }
+}
+
+/// The text for a step of the scheduler, a request on a lock, or a failed exit. A lock's script may have further keys,
+/// such as signals or queues. Those are shown only if the request acquires or releases them, or is denied.
+fn describe_event(event: &Event) -> Option<String> {
     if let Event::Scheduled(what) = event {
-        scheduling(what)
+        describe_scheduling(what)
     } else if let Event::Request(request) = event {
-        // The further keys of a lock's script may be signals or queues.
-        let is_lease = matches!(request.role(), Some(Role::Acquire | Role::Release))
+        let concerns_lease = matches!(request.role(), Some(Role::Acquire | Role::Release))
             && (request.is_denied() || request.effect() != Effect::None);
-        if request.position > 0 && !is_lease {
+        if request.position > 0 && !concerns_lease {
             return None;
         }
         let text = describe(request).replacen("the lock", &shortened(&request.key), 1);
@@ -145,12 +181,13 @@ fn words(event: &Event) -> Option<String> {
     }
 }
 
-fn scheduling(what: &Scheduling) -> Option<String> {
+/// The text for a step of the scheduler, unless that is only its bookkeeping.
+fn describe_scheduling(what: &Scheduling) -> Option<String> {
     match what {
         Scheduling::Held(held) => {
             let what = if held.is_reply { "the reply to " } else { "" };
             let how = held.disturbance.map_or("HELD", |by| by.words().moment);
-            Some(format!("{how}: {what}{}", name(&held.call)))
+            Some(format!("{how}: {what}{}", describe_call(&held.call)))
         }
         Scheduling::HoldEnded(_) => Some("THE HOLD ENDS".to_owned()),
         Scheduling::Disturbed { key, .. } => Some(format!("LOST KEY: {}", shortened(key))),
@@ -162,7 +199,10 @@ fn scheduling(what: &Scheduling) -> Option<String> {
     }
 }
 
-fn name(call: &Call) -> String {
+/// A short text for a request, such as `its release`, `GET order:7` or an SQL statement. The label of a commit names
+/// the statement before it, as in `COMMIT after update …`, of which only the verb is shown. An unreadable request is
+/// shown with its server.
+fn describe_call(call: &Call) -> String {
     match (call.role, &call.uses[..]) {
         (Some(role), _) => format!("its {}", role.text()),
         (None, [only]) if call.verb() != "EXEC" => {
@@ -172,21 +212,23 @@ fn name(call: &Call) -> String {
         _ if call.label.split(' ').nth(1) == Some("after") && call.access.ends_transaction => {
             call.verb().to_owned()
         }
-        // Alone, that would look like a command of Redis.
+        // Without its server, SQL's `SET` would look like a command of Redis.
         _ if call.is_readable() && call.label != "SET" => statement(call),
         _ => format!("{} to {}", call.label, call.server),
     }
 }
 
-/// A long UPDATE keeps its columns too, since one of them may be the stale value.
+/// A statement that fits a column of the timeline. One that is long, or does not name all its tables, is cut down to
+/// its verb and tables, as in `select from account`. An `UPDATE` keeps its columns too, since one of them may be the
+/// stale value. A request of HTTP, whose subject begins with `/`, is only shortened.
 fn statement(call: &Call) -> String {
     let text = masked(&call.label);
     let lower = text.to_lowercase();
     let mut tables = Vec::from_iter(call.access.subjects.keys().map(String::as_str));
     tables.sort_by_key(|table| lower.find(&format!(" {table}")).unwrap_or(usize::MAX));
-    let is_plain = text.chars().count() <= LONGEST_STATEMENT
+    let fits = text.chars().count() <= LONGEST_STATEMENT
         && tables.iter().all(|table| lower.contains(table));
-    if is_plain || tables.first().is_none_or(|table| table.starts_with('/')) {
+    if fits || tables.first().is_none_or(|table| table.starts_with('/')) {
         return shortened(&text);
     }
     let verb = call.verb();
@@ -203,6 +245,8 @@ fn statement(call: &Call) -> String {
     shortened(&format!("{verb} {word} {}", tables.join(", ")))
 }
 
+/// Replaces the middle of each long stretch of ordinary moments with their number. The steps of the scheduler and the
+/// moments about a stale value explain the race, so they always stay.
 fn folded(moments: &[Moment]) -> Vec<Moment> {
     let mut shown = Vec::new();
     let is_plain = |it: &Moment| it.kind != MomentKind::Fault && !it.is_about_stale_value();

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::Role;
-use crate::analysis::conflicts::{Turn, conflicts};
+use crate::analysis::conflicts::{AnnotatedRequest, annotated_requests};
 use crate::analysis::interleaving::Interleaving;
 use crate::inference::baseline::calls;
 use crate::log::{Admission, Call, HoldEnd, Until};
@@ -28,7 +28,7 @@ const READ_AGAIN: &str = "Read again under the lock, in a new transaction: what 
 const COMMIT_FIRST: &str = "Commit before the release: take the lock outside the transaction, and await all \
     work under it.";
 
-/// For a lock that is taken in two requests.
+/// The remedy for a lock that is taken in two requests, such as `GET` and then `SET`.
 pub(super) fn one_request(key: &str) -> String {
     format!(
         "Both copies checked {}, and then both set it. Take a lock in one request, SET with NX and PX, and work \
@@ -37,36 +37,40 @@ pub(super) fn one_request(key: &str) -> String {
     )
 }
 
-pub(super) fn race_remedy(turns: &Interleaving<'_>) -> Option<String> {
-    let remedy = if let Some((_, disturbance)) = turns.disturbed {
+/// The advice for a failed check, by the first cause that the run shows: a disturbance, no overlap at all, no lock, a
+/// waiter that does not respect the lock or gives up, different keys, or work outside the lease. Returns `None` if the
+/// run shows none, since the hazard's general advice is better than a wrong one.
+pub(super) fn race_remedy(interleaving: &Interleaving<'_>) -> Option<String> {
+    let was_denied = interleaving.after_denials().next().is_some();
+    let remedy = if let Some((_, disturbance)) = interleaving.disturbed {
         disturbance.words().remedy
-    } else if turns.admission == Admission::Serial {
+    } else if interleaving.admission == Admission::Serial {
         SERIAL
-    } else if turns.leases().next().is_none() {
-        return turns.checked_then_set().map(|key| unguarded(turns, key));
-    } else if turns.has_broken_lock() && turns.after_denials().next().is_some() {
+    } else if interleaving.leases().next().is_none() {
+        return interleaving.checked_then_set().map(|key| without_lock(interleaving, key));
+    } else if was_denied && interleaving.has_broken_lock() {
         BROKEN
-    } else if turns.is_held_until(Until::WaitersGiveUp) || turns.has_ignored_denial() {
-        ONLY_GRANTED
-    } else if turns.after_denials().next().is_some() && turns.leases().count() == 1 {
-        GAVE_UP
-    } else if has_own_keys(turns) {
-        SAME_KEY
-    } else if turns.holds_owner()
-        && (turns.overtaking_release.is_some() || turns.has_overtaken_itself())
+    } else if interleaving.is_held_until(Until::WaitersGiveUp) || interleaving.has_ignored_denial()
     {
-        OWN_THREADS
-    } else if turns.held.is_none() || turns.holds_owner() {
-        return None;
+        ONLY_GRANTED
+    } else if was_denied && interleaving.leases().count() == 1 {
+        GAVE_UP
+    } else if have_locked_different_keys(interleaving) {
+        SAME_KEY
+    } else if interleaving.is_held_under_lease() {
+        let has_run_ahead =
+            interleaving.overtaking_release.is_some() || interleaving.has_leader_run_ahead();
+        has_run_ahead.then_some(OWN_THREADS)?
     } else {
-        outside_lease(turns)?
+        outside_lease(interleaving)?
     };
     Some(remedy.to_owned())
 }
 
-/// A key that its writer deletes again is a lock. Any other may as well be data.
-fn unguarded(turns: &Interleaving<'_>, key: &str) -> String {
-    let mut calls = calls(&turns.run.log.entries);
+/// The remedy if no lease was seen, and both copies have read a key and then written it. If the program also deletes
+/// that key, it is a home-made lock. Any other key may as well be data.
+fn without_lock(interleaving: &Interleaving<'_>, key: &str) -> String {
+    let mut calls = calls(&interleaving.run.log.entries);
     let deletes = |call: &Call| ["DEL", "UNLINK"].contains(&call.verb());
     if calls.any(|call| deletes(call) && call.uses.iter().any(|used| used.key == key)) {
         return one_request(key);
@@ -77,43 +81,65 @@ fn unguarded(turns: &Interleaving<'_>, key: &str) -> String {
     )
 }
 
-/// For a hold while the leader had no lease. If that was right at the lock, the cause may be work that sends no request.
-fn outside_lease(turns: &Interleaving<'_>) -> Option<&'static str> {
-    let ((from, held), (until, _)) = turns.held.zip(turns.hold_end)?;
-    let mut own = conflicts(turns);
-    own.retain(|turn| turn.copy == Some(turns.leader));
-    let (before, after) = own.split_at(own.partition_point(|turn| turn.sent.entry < from));
-    let is_write = |turn: &Turn| turn.conflicts && turn.sent.call.access.may_write();
-    let is_seen = |turn: &Turn| turn.conflicts && turn.sent.call.access.is_known;
-    let is_at = |role| held.call.role == Some(role);
-    let next_lease = after.iter().position(|turn| turn.has_role(Role::Acquire));
-    let unlocked = &after[..next_lease.unwrap_or(after.len())];
-    let had_lease = turns.early_leases().next().is_some();
-    // A server may still be at work for a client that has ended.
-    let was_alone = turns.has_hold_ended(HoldEnd::Ended) && !turns.run.profile.harness.has_server;
-    let takes_lease = is_at(Role::Acquire) || next_lease.is_some();
-    if is_at(Role::Acquire) && after.iter().any(|turn| is_write(turn) && turn.sent.entry < until) {
-        Some(AWAIT_LOCK)
-    } else if !is_at(Role::Acquire) && unlocked.iter().any(is_write) {
+/// The advice for a race that showed while the leader was held without a lease. If it writes while its attempt on the
+/// lock is held, it has not awaited the lock. If it writes after its lease, it must commit first. If it goes on to take
+/// the lock with a stale read, it must read again.
+fn outside_lease(interleaving: &Interleaving<'_>) -> Option<&'static str> {
+    let ((from, held), (until, _)) = interleaving.held.zip(interleaving.hold_end)?;
+    let mut own = annotated_requests(interleaving);
+    own.retain(|request| request.copy == Some(interleaving.leader));
+    let (before, after) = own.split_at(own.partition_point(|request| request.sent.entry < from));
+    let next_attempt = after.iter().position(|request| request.has_role(Role::Acquire));
+    if held.call.role == Some(Role::Acquire) {
+        let writes_in_hold =
+            after.iter().any(|it| is_conflicting_write(it) && it.sent.entry < until);
+        if writes_in_hold {
+            return Some(AWAIT_LOCK);
+        }
+        return may_have_read_too_early(interleaving, before).then_some(READ_AGAIN);
+    }
+    let unlocked = &after[..next_attempt.unwrap_or(after.len())];
+    if unlocked.iter().any(is_conflicting_write) {
+        let had_lease = interleaving.leases_before_followers().next().is_some();
         had_lease.then_some(COMMIT_FIRST)
-    } else if takes_lease && before.iter().any(|turn| turn.is_stale)
-        || is_at(Role::Acquire)
-            && was_alone
-            && !before.iter().any(|turn| is_seen(turn) && is_write(turn))
-    {
-        Some(READ_AGAIN)
+    } else if next_attempt.is_some() {
+        before.iter().any(|request| request.is_stale).then_some(READ_AGAIN)
     } else {
-        (is_at(Role::Release) && !takes_lease && !after.iter().any(is_seen)).then_some(COMMIT_FIRST)
+        // If no later request explains a race right after the release, work that sends none must, as on a file.
+        let is_at_release = held.call.role == Some(Role::Release);
+        (is_at_release && !after.iter().any(is_readable_conflict)).then_some(COMMIT_FIRST)
     }
 }
 
-/// Whether each copy has used keys, and none that was locked is among those of both.
-fn has_own_keys(turns: &Interleaving<'_>) -> bool {
+/// Whether a race at the leader's held attempt on the lock comes from a read among its requests `before` that. A stale
+/// read shows it. The read may also send no request, as with a file. We assume that if the followers have finished
+/// during the hold, unless the leader has already written shared data: reading again would not help then.
+fn may_have_read_too_early(interleaving: &Interleaving<'_>, before: &[AnnotatedRequest]) -> bool {
+    // A web server may still be at work for a client that has ended.
+    let have_followers_finished =
+        interleaving.has_hold_ended(HoldEnd::Ended) && !interleaving.run.profile.harness.has_server;
+    let has_written = before.iter().any(|it| is_readable_conflict(it) && is_conflicting_write(it));
+    before.iter().any(|request| request.is_stale) || have_followers_finished && !has_written
+}
+
+fn is_conflicting_write(request: &AnnotatedRequest) -> bool {
+    request.conflicts && request.sent.call.access.may_write()
+}
+
+/// Whether a request is seen to conflict. An unreadable one, as over TLS, is only assumed to.
+fn is_readable_conflict(request: &AnnotatedRequest) -> bool {
+    request.conflicts && request.sent.call.access.is_known
+}
+
+/// Whether the first two copies have locked different keys, so that neither could keep the other out. Each must have
+/// used a key that the other has not, and each locked key must have been used by exactly one of them.
+fn have_locked_different_keys(interleaving: &Interleaving<'_>) -> bool {
     let [one, other] = [0, 1].map(|copy| {
-        let own = turns.key_uses().filter(|(index, _)| turns.actor(*index) == Some(copy));
+        let uses = interleaving.key_uses();
+        let own = uses.filter(|(index, _)| interleaving.copy_of(*index) == Some(copy));
         own.map(|(_, used)| &used.key).collect::<BTreeSet<_>>()
     });
     !one.is_subset(&other)
         && !other.is_subset(&one)
-        && turns.leases().all(|lease| one.contains(&lease.key) != other.contains(&lease.key))
+        && interleaving.leases().all(|it| one.contains(&it.key) != other.contains(&it.key))
 }

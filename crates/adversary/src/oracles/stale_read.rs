@@ -23,6 +23,8 @@ impl Oracle for StaleRead {
         &[Hazard::ReadBeforeLock]
     }
 
+    /// Whether a run is needed. It is not if the undisturbed runs never overwrite, under the lock, a key that they read
+    /// before it. It is impossible if the lock's leases are unknown, or if two copies cannot meet.
     fn requires(&self, _: Hazard, Program { lock, .. }: Program<'_>) -> Aim {
         match lock.exclusion {
             _ if lock.is_opaque => Err(Outcome::out_of_reach(ONLY_COPIES)),
@@ -32,33 +34,23 @@ impl Oracle for StaleRead {
         }
     }
 
-    fn race(&self, turns: &Interleaving<'_>) -> Option<Violation> {
-        let (held, _) = turns.held.filter(|_| turns.is_held_until(Until::OthersHadLock))?;
-        let lease = turns.run.first().leases(turns.run.play.lock).next()?;
-        let is_own = |index| turns.actor(index) == Some(0);
-        let mut by_key: BTreeMap<&Key, Vec<(usize, &KeyUse)>> = BTreeMap::new();
-        for (index, used) in turns.key_uses().filter(|(_, used)| used.key != lease.key) {
+    /// Reports a lost update in Redis, in a run that holds the first copy's attempt on the lock until the other copy
+    /// has had it. The first copy must then overwrite, under its lease, a value that it read before the hold and that
+    /// the other has changed. An update such as `INCR` is no overwrite, and loses nothing.
+    fn race(&self, interleaving: &Interleaving<'_>) -> Option<Violation> {
+        let is_attempt_held = interleaving.is_held_until(Until::OthersHadLock);
+        let (held, _) = interleaving.held.filter(|_| is_attempt_held)?;
+        let lease = interleaving.run.first().leases(interleaving.run.play.lock).next()?;
+        let mut by_key: BTreeMap<&Key, Vec<Use<'_>>> = BTreeMap::new();
+        for (index, used) in interleaving.key_uses().filter(|(_, used)| used.key != lease.key) {
             let earlier = by_key.entry(&used.key).or_default();
-            let is_stale = |field: Option<&u64>| {
-                let concerns = |other: &KeyUse| {
-                    other.fields.is_empty()
-                        || field.is_none_or(|field| other.fields.contains(field))
-                };
-                let mut history = earlier.iter().rev().filter(|(_, other)| concerns(other));
-                let mut since_own = history.clone().take_while(|(place, _)| !is_own(*place));
-                since_own.any(|(_, other)| other.operation != Operation::Read)
-                    && history.find(|(place, _)| is_own(*place)).is_some_and(|(place, own)| {
-                        *place < held && own.operation == Operation::Read
-                    })
-            };
+            let at = interleaving.time(index);
+            let is_own = interleaving.copy_of(index) == Some(0);
+            let is_locked_overwrite =
+                is_own && used.operation == Operation::Overwrite && lease.covers(at);
             let mut fields =
                 used.fields.iter().map(Some).chain(used.fields.is_empty().then_some(None));
-            let at = turns.time(index);
-            if is_own(index)
-                && used.operation == Operation::Overwrite
-                && lease.covers(at)
-                && fields.any(is_stale)
-            {
+            if is_locked_overwrite && fields.any(|field| is_stale(earlier, field)) {
                 let text = format!(
                     "copy 1 read {} before the lock, copy 2 changed it, and copy 1 overwrote it",
                     shortened(&used.key)
@@ -68,10 +60,31 @@ impl Oracle for StaleRead {
                         .on(Basis::Requests),
                 );
             }
-            earlier.push((index, used));
+            earlier.push(Use { used, is_own, is_before_hold: index < held });
         }
         None
     }
+}
+
+/// A use of a key by the held copy, if `is_own`, or else by another.
+struct Use<'a> {
+    used: &'a KeyUse,
+    is_own: bool,
+    is_before_hold: bool,
+}
+
+/// Whether the held copy's knowledge of a value is out of date after these `uses` of its key: its own last use was a
+/// read before the hold, and another copy has written the value since. The value is one `field` of a hash, or with
+/// `None` the whole key. A use without fields concerns them all.
+fn is_stale(uses: &[Use<'_>], field: Option<&u64>) -> bool {
+    let concerns_field = |it: &&Use<'_>| {
+        it.used.fields.is_empty() || field.is_none_or(|field| it.used.fields.contains(field))
+    };
+    let is_read = |it: &Use<'_>| it.used.operation == Operation::Read;
+    let mut latest_first = uses.iter().rev().filter(concerns_field);
+    let has_changed = latest_first.clone().take_while(|it| !it.is_own).any(|it| !is_read(it));
+    let last_own = latest_first.find(|it| it.is_own);
+    has_changed && last_own.is_some_and(|own| own.is_before_hold && is_read(own))
 }
 
 #[cfg(test)]

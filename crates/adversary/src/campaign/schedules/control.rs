@@ -1,79 +1,91 @@
-//! The control, which shows that the user's checks can fail. In it, the lock lets every copy in.
+//! The control: runs in which the lock lets every copy in. A check that passes even then proves nothing by passing.
 
 use super::reduction::Holds;
 use super::search::Search;
 use crate::campaign::runner::{Player, Progress};
 use crate::log::Admission;
-use crate::{Hazard, Schedule};
+use crate::{Disturbance, Hazard, Schedule};
 
-/// Sections without any request overlap only by chance.
+/// Lockstep is repeated this often at the end, because critical sections without any request overlap only by chance.
 const MORE_LOCKSTEPS: usize = 3;
 
 impl<P: Player> Search<'_, P> {
-    /// Plays lockstep, and then the holds under the lock, until each check that is clean has failed.
+    /// Whether a pass needs a control. It does not once `--lose-lock` has removed a key, since that too lets two copies
+    /// into the critical section.
+    pub(super) fn needs_control(&self) -> bool {
+        self.coverage.disturbed[&Disturbance::LoseLock] == 0
+    }
+
+    /// Shows that each of the `checks` that has passed so far is able to fail, by playing schedules in which the lock
+    /// lets every copy in. A check that never fails may be too weak, so its result is only "Partly checked".
     pub(super) fn control(&mut self, holds: &Holds, mut checks: Vec<Hazard>) {
         checks.retain(|check| self.is_clean(*check));
-        let open_locks = self.recognised_locks();
+        let open_locks = self.locks_to_open();
         if checks.is_empty() {
             return;
         } else if open_locks.is_empty() {
             let reason = "no lock was recognised, so no control could show that the check can fail";
-            let doubt = (
-                reason.to_owned(),
-                "if the program has a lock, name it with --key and add --lose-lock",
-            );
-            self.doubts.insert(0, (None, doubt));
+            let hint = "if the program has a lock, name it with --key and add --lose-lock";
+            self.partly_checked.insert(0, (None, (reason.to_owned(), hint)));
             return;
         }
+        let schedules = self.control_schedules(holds);
+        self.show(Progress::Phase("control runs", schedules.len()));
+        let mut has_counted = false;
+        let mut first_void = None;
+        for schedule in schedules {
+            if checks.is_empty() || self.is_over() {
+                break;
+            }
+            let execution = self.execute(Schedule { open_locks: open_locks.clone(), ..schedule });
+            self.show(Progress::Done);
+            first_void = first_void.or(execution.void);
+            if execution.void.is_none() {
+                has_counted = true;
+                checks.retain(|check| execution.failures.iter().all(|(failed, _)| failed != check));
+            }
+            self.coverage.control = checks.is_empty().then(|| execution.schedule.to_string());
+        }
+        for check in checks {
+            let why = if let Some(void) = first_void.filter(|_| !has_counted) {
+                let reason = format!("no control run counted, the first because {}", void.reason());
+                (reason, void.hint())
+            } else {
+                let option = check.option().unwrap_or_default();
+                let hint = "make the check stricter, or reset all data with --setup; if the program has a second \
+                            guard, add --lose-lock";
+                (format!("{option} also passed when the lock let every copy in"), hint)
+            };
+            self.partly_checked.insert(0, (Some(check), why));
+        }
+    }
+
+    /// The schedules of the control: lockstep, the holds under the lock, and lockstep again. The control ends when the
+    /// checks have failed, so the likeliest holds come first. A lost update shows right before its write, so those are
+    /// the holds of conflicting writes to data that the leader has read.
+    fn control_schedules(&self, holds: &Holds) -> Vec<Schedule> {
         let mut locked = Vec::from_iter(holds.points.iter().filter(|point| point.is_locked));
         locked.retain(|point| !self.profile.is_idle(holds.call(point)));
-        // A lost update shows right before its write.
         let updates = [0, 1].map(|leader| holds.writes_after_reads(leader));
         locked.sort_by_key(|point| {
             let call = holds.call(point);
             let conflicts = holds.conflicts(point.schedule.leader, call, &self.profile);
             let is_write = call.role.is_none() && call.access.may_write() && !point.is_reply();
-            let is_update = is_write && updates[point.schedule.leader].contains(&point.place);
+            let is_update = is_write && updates[point.schedule.leader].contains(&point.position);
             (!conflicts, !is_update, !is_write)
         });
         let holds = locked.into_iter().take(self.most_holds());
-        let holds = holds.map(|point| self.ways(&point.schedule)[0].clone());
+        let holds = holds.map(|point| self.admissions(&point.schedule)[0].clone());
         let lockstep = |count| std::iter::repeat_n(Schedule::new(Admission::Lockstep, 0), count);
-        let schedules = lockstep(1).chain(holds).chain(lockstep(MORE_LOCKSTEPS));
-        let schedules = Vec::from_iter(schedules);
-        self.show(Progress::Phase("control runs", schedules.len()));
-        let (mut has_counted, mut first_void) = (false, None);
-        for schedule in schedules {
-            if checks.is_empty() || self.is_over() {
-                break;
-            }
-            let trial = self.run(Schedule { open_locks: open_locks.clone(), ..schedule });
-            self.show(Progress::Done);
-            first_void = first_void.or(trial.void);
-            if trial.void.is_none() {
-                has_counted = true;
-                checks.retain(|check| trial.failures.iter().all(|(failed, _)| failed != check));
-            }
-            self.coverage.control = checks.is_empty().then(|| trial.schedule.to_string());
-        }
-        for check in checks {
-            if let Some(void) = first_void.filter(|_| !has_counted) {
-                let reason = format!("no control run counted, the first because {}", void.reason());
-                self.doubts.insert(0, (Some(check), (reason, void.hint())));
-                continue;
-            }
-            let option = check.option().unwrap_or_default();
-            let reason = format!("{option} also passed when the lock let every copy in");
-            let hint = "make the check stricter, or reset all data with --setup; if the program has a second guard, \
-                        add --lose-lock";
-            self.doubts.insert(0, (Some(check), (reason, hint)));
-        }
+        lockstep(1).chain(holds).chain(lockstep(MORE_LOCKSTEPS)).collect()
     }
 
-    /// By their indices in the profile. Another key may be a second guard, so it counts only if it is all that has turned a copy away.
-    fn recognised_locks(&self) -> Vec<usize> {
+    /// The locks that let every copy in during the control, by their indices in the profile. A key that is not
+    /// recognised as a lock may be a second guard, such as an idempotency key. So keys that have merely denied a copy
+    /// are opened only if no lock is recognised.
+    fn locks_to_open(&self) -> Vec<usize> {
         let locks = &self.profile.locks;
-        let sure = Vec::from_iter((0..locks.len()).filter(|index| locks[*index].is_recognised()));
-        if sure.is_empty() { Vec::from_iter(self.contended.iter().copied()) } else { sure }
+        let known = Vec::from_iter((0..locks.len()).filter(|index| locks[*index].is_recognised()));
+        if known.is_empty() { Vec::from_iter(self.contended.iter().copied()) } else { known }
     }
 }

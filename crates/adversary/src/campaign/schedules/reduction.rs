@@ -1,33 +1,36 @@
-//! Which holds need no run, because another one has the same outcome. It is a partial-order reduction.
+//! The partial-order reduction: which holds need no run, because another hold has the same outcome.
 //!
-//! A hold cuts the leader's requests in two, and the other copy runs in the cut. Two cuts are equivalent if no request
-//! between them conflicts with what the other copy does there. Of such holds the last is played, since it comes right
-//! before a conflict. That also shows most races whose read was not recognised.
+//! A hold divides the leader's requests into those before the followers' and those after them. Two holds are equivalent
+//! if each request between them commutes with what the followers do. The last of such holds is their representative,
+//! since it comes right before a conflict. That choice also shows most races whose read was not recognised.
 //!
-//! - Usually the other copy may do all that it was ever seen to do. A hold after the last conflict is like the serial run.
-//! - Under a lease it may have been only denied, and then just the requests that it has sent until then count. But a
-//!   request that the leader does not wait for can outlast the lease, so a survey must show that it waits for each.
-//! - Work that sends no request may lie anywhere. So the requests on a lock and their replies are always held.
+//! - In general, we assume that a follower does all that it was ever seen to do. A hold after the leader's last
+//!   conflict is equivalent to the serial run.
+//! - If the leader's lease keeps the followers out, only the requests that they send until then count. But a request
+//!   that the leader does not wait for can outlast the lease, so `awaits` must show that it waits for each.
+//! - Work that sends no request, such as a write to a file, may lie anywhere. So the requests on a lock and their
+//!   replies are always held.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
-use super::points::HoldPoint;
-use super::trial::Trial;
-use crate::analysis::footprint::{Footprint, Sent};
-use crate::log::{Call, HoldEnd, REDIS};
-use crate::schedule::{CallId, Delay};
+use super::execution::Execution;
+use super::points::{HoldPoint, Rank, hold_points};
+use crate::analysis::footprint::{Footprint, SentRequest, sent_requests};
+use crate::inference::baseline::calls;
+use crate::log::{Call, Entry, HoldEnd, REDIS};
+use crate::schedule::CallId;
 use crate::{Profile, Role};
 
-/// What becomes of a hold.
+/// Whether a hold still needs a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fate {
-    /// It is still to be played.
-    Due(Priority),
+pub(super) enum Status {
+    Pending(Priority),
     Played,
-    /// A server also sends its request while idle.
+    /// The hold is skipped, because the user's web server or worker also sends its request while idle.
     Idle,
-    /// It is equivalent to the hold with this index, or else to the serial run.
-    Like(Option<usize>),
+    /// The hold is skipped in favour of the hold with this index, or with `None` in favour of a serial run.
+    EquivalentTo(Option<usize>),
 }
 
 /// The order in which holds are played.
@@ -40,15 +43,17 @@ pub(super) enum Priority {
     OnLock,
     UnlockedWrite,
     Other,
-    /// It is equivalent to another, but only as far as requests show, and those show no lock, or none of the data at stake.
+    /// The hold looks equivalent to another, but the program may use data that no request shows, such as a file.
     IfThereIsRoom,
 }
 
 impl Priority {
+    /// How early to play a hold. The holds likeliest to show a race come first, because their number is limited and the
+    /// search ends once every check has failed. `follows_read` says that `call` changes what the leader has read.
     fn of(point: &HoldPoint, call: &Call, follows_read: bool) -> Priority {
         let is_unlocked_write = !point.is_locked && call.access.may_write();
         match call.role {
-            _ if point.rank < 2 => Priority::AroundLease,
+            _ if point.rank <= Rank::ReplyToLastRelease => Priority::AroundLease,
             None if is_unlocked_write && follows_read => Priority::UnlockedUpdate,
             Some(Role::Acquire | Role::Release) => Priority::OnLock,
             None if is_unlocked_write => Priority::UnlockedWrite,
@@ -57,259 +62,300 @@ impl Priority {
     }
 }
 
-/// The holds of a test, and what is known about their requests.
+/// The holds of a test, and what the runs so far have shown about their requests.
 #[derive(Default)]
 pub(super) struct Holds {
     pub(super) points: Vec<HoldPoint>,
-    /// For the command and that of `--other`: its requests when it runs alone, and all that it was seen to use.
-    alone: [Vec<Sent>; 2],
-    used: [Footprint; 2],
-    /// The leaders that were surveyed, with the places of the requests that they wait for.
-    awaited: BTreeMap<usize, BTreeSet<usize>>,
-    /// By the index of a point. `None` if its run was void.
-    played: BTreeMap<usize, Option<Cover>>,
+    /// For the main command and that of `--other`: its requests when it runs alone.
+    pub(super) requests: [Vec<SentRequest>; 2],
+    /// For each of the two commands: all that it was seen to use in any run.
+    footprints: [Footprint; 2],
+    /// For each leader that `awaits` has tested: the positions of the requests that it is known to wait for.
+    pub(super) awaited: BTreeMap<usize, BTreeSet<usize>>,
+    /// The holds that were played, by their indices in `points`. One whose run was void represents no other.
+    pub(super) played: BTreeMap<usize, Option<Representative>>,
 }
 
-/// A run that may stand for the holds before its own.
+/// A run that may stand for the holds before its own. The default is the serial run.
 #[derive(Clone, Default)]
-struct Cover {
+pub(super) struct Representative {
+    /// The index of its hold in [`Holds::points`].
     index: Option<usize>,
-    /// See [`Trial::until_denied`].
-    until_denied: Option<Footprint>,
-    /// The server of its hold, if the other copy has waited for no visible reason. It may need the held connection,
-    /// and would get further during a hold elsewhere.
+    /// See [`Execution::footprint_while_denied`].
+    pub(super) footprint_while_denied: Option<Footprint>,
+    /// The server of its hold, if the followers waited for no visible reason.
     stuck_at: Option<String>,
 }
 
 impl Holds {
-    /// `points` and `alone` come from the same run, and `earlier` from the one before it.
+    /// Adds the holds of a command, from the entries of two runs in which it was alone. A request to Redis that the
+    /// `earlier` run lacks may have a random key. That could be any key of another copy, so it conflicts with all.
     pub(super) fn add(
         &mut self,
         leader: usize,
-        points: Vec<HoldPoint>,
-        mut alone: Vec<Sent>,
-        earlier: &BTreeSet<String>,
+        earlier: &[Entry],
+        latest: &[Entry],
+        is_service: bool,
     ) {
-        for Sent { call, .. } in alone.iter_mut().filter(|sent| sent.call.server == REDIS) {
-            // A key with a random name may be any of the other copy's.
-            call.access.is_known &= earlier.contains(&call.kind());
+        let earlier_kinds = BTreeSet::from_iter(calls(earlier).map(Call::kind));
+        let mut requests = sent_requests(latest);
+        for SentRequest { call, .. } in requests.iter_mut().filter(|it| it.call.server == REDIS) {
+            call.access.is_known &= earlier_kinds.contains(&call.kind());
         }
-        self.alone[leader] = alone;
-        self.points.extend(points);
+        self.requests[leader] = requests;
+        self.points.extend(hold_points(leader, earlier, latest, is_service));
         self.points.sort_by_key(|point| (point.rank, point.schedule.leader));
     }
 
-    pub(super) fn learn(&mut self, trial: &Trial) {
-        self.used.iter_mut().zip(&trial.used).for_each(|(known, used)| known.join(used));
+    /// Adds what the copies have used in a run. In another order they may take other branches, with new conflicts.
+    pub(super) fn add_footprints(&mut self, execution: &Execution) {
+        self.footprints.iter_mut().zip(&execution.footprints).for_each(|(all, new)| all.join(new));
     }
 
-    /// The same for the run of one of the points.
-    pub(super) fn learn_from(&mut self, index: usize, trial: &Trial) {
-        self.learn(trial);
+    /// Records the run of the hold with this index. If the run counts, it can represent other holds from now on.
+    pub(super) fn mark_played(&mut self, index: usize, execution: &Execution) {
+        self.add_footprints(execution);
         let server = &self.call(&self.points[index]).server;
-        let cover = Cover {
+        let representative = Representative {
             index: Some(index),
-            until_denied: trial.until_denied.clone(),
-            stuck_at: (trial.hold_end == Some(HoldEnd::Waits)).then(|| server.clone()),
+            footprint_while_denied: execution.footprint_while_denied.clone(),
+            stuck_at: (execution.hold_end == Some(HoldEnd::Waits)).then(|| server.clone()),
         };
-        self.played.insert(index, trial.void.is_none().then_some(cover));
-    }
-
-    /// For the next search through the same points.
-    pub(super) fn forget_runs(&mut self) {
-        self.played.clear();
+        self.played.insert(index, execution.void.is_none().then_some(representative));
     }
 
     /// Whether the leader sends this request when it runs alone.
-    pub(super) fn has(&self, leader: usize, id: &CallId) -> bool {
-        self.alone[leader].iter().filter(|sent| id.matches(&sent.call)).count() >= id.number
+    pub(super) fn is_sent(&self, leader: usize, id: &CallId) -> bool {
+        self.requests[leader].iter().filter(|sent| id.matches(&sent.call)).count() >= id.number
     }
 
+    /// The request that a point holds, or whose reply it holds.
     pub(super) fn call(&self, point: &HoldPoint) -> &Call {
-        &self.alone[point.schedule.leader][point.place].call
+        &self.requests[point.schedule.leader][point.position].call
     }
 
-    /// Whether a request of this leader may conflict with one of the copies that follow it.
+    /// Whether a request of this leader conflicts with anything that a follower was ever seen to use. The leader's own
+    /// command is among the followers unless `--other` is given, and even then for the third and fourth copy.
     pub(super) fn conflicts(&self, leader: usize, call: &Call, profile: &Profile) -> bool {
-        let has_twin = !profile.harness.has_other || leader == 0 && profile.harness.copies() > 2;
-        self.used[1 - leader].conflicts_with(call)
-            || has_twin && self.used[leader].conflicts_with(call)
+        let follows_itself =
+            !profile.harness.has_other || leader == 0 && profile.harness.copies() > 2;
+        self.footprints[1 - leader].conflicts_with(call)
+            || follows_itself && self.footprints[leader].conflicts_with(call)
     }
 
-    /// One for each point. A hold that is due is expected to stand for as many as it can, so each run changes this.
-    pub(super) fn fates(&self, profile: &Profile, reduces: bool) -> Vec<Fate> {
-        let mut fates = vec![Fate::Played; self.points.len()];
-        for leader in 0..self.alone.len() {
-            self.decide(leader, profile, reduces, &mut fates);
+    /// Whether a request of this leader is on data that a follower may race for. Requests on the lock are not, nor are
+    /// those that a web server also sends while idle, such as a heartbeat.
+    fn is_on_shared_data(&self, leader: usize, call: &Call, profile: &Profile) -> bool {
+        call.role.is_none() && !profile.is_idle(call) && self.conflicts(leader, call, profile)
+    }
+
+    /// The status of each of the points. A pending hold is assumed to represent as many others as it can, so ask again
+    /// after each run. Unless `reduces`, no hold is skipped.
+    pub(super) fn statuses(&self, profile: &Profile, reduces: bool) -> Vec<Status> {
+        let mut statuses = vec![Status::Played; self.points.len()];
+        for leader in 0..self.requests.len() {
+            Reduction::new(self, leader, profile, reduces).decide(&mut statuses);
         }
-        fates
+        statuses
     }
 
-    fn decide(&self, leader: usize, profile: &Profile, reduces: bool, fates: &mut [Fate]) {
-        let alone = &self.alone[leader];
-        let mut own = Vec::from_iter(self.points.iter().enumerate());
-        own.retain(|(_, point)| point.schedule.leader == leader);
-        own.sort_by_key(|(_, point)| (point.place, point.is_reply()));
-        let is_at_stake = |point: &HoldPoint| {
-            let call = self.call(point);
-            call.role.is_none() && !profile.is_idle(call) && self.conflicts(leader, call, profile)
-        };
-        let shows_data = own.iter().any(|(_, point)| is_at_stake(point));
-        let shows_locked_data = own.iter().any(|(_, point)| point.is_locked && is_at_stake(point));
-        // Before its first conflict, the leader may as well not have begun. That is the other serial run.
-        let first = own.iter().find(|(_, it)| is_at_stake(it) || self.call(it).role.is_some());
-        let first = first.filter(|(_, it)| is_at_stake(it) && !self.call(it).access.may_write());
-        let has_lock = own.iter().any(|(_, it)| self.call(it).role == Some(Role::Acquire));
-        let first = first.filter(|_| reduces && has_lock).map(|(index, _)| *index);
-        let last_writes = self.last_writes(leader, profile);
-        let updates = self.writes_after_reads(leader);
-        // A service has further rounds after its last point.
-        let mut cover = Some(Cover::default()).filter(|_| !profile.is_service());
-        let mut end = alone.len();
-        for (index, point) in own.into_iter().rev() {
-            let start = point.place + usize::from(point.is_reply());
-            let mut between = start..std::mem::replace(&mut end, start);
-            cover =
-                cover.filter(|it| between.all(|place| self.commutes(leader, place, it, profile)));
-            let call = self.call(point);
-            cover.take_if(|it| it.stuck_at.as_ref().is_some_and(|server| *server != call.server));
-            let is_last_write = !point.is_reply() && last_writes.contains(&point.place);
-            let is_seen = if point.is_locked { shows_locked_data } else { shows_data };
-            let (fate, new) = match (self.played.get(&index), &cover) {
-                (Some(cover), _) => (Fate::Played, cover.clone()),
-                (None, _) if reduces && call.role.is_none() && profile.is_idle(call) => {
-                    (Fate::Idle, None)
-                }
-                (None, Some(cover)) if reduces && call.role.is_none() && !is_last_write => {
-                    let is_sure =
-                        has_lock && (is_seen || point.is_reply() || cover.until_denied.is_some());
-                    let fallback = Fate::Due(Priority::IfThereIsRoom);
-                    (if is_sure { Fate::Like(cover.index) } else { fallback }, None)
-                }
-                (None, None) if Some(index) == first => (Fate::Like(None), Some(Cover::default())),
-                (None, _) => {
-                    let priority = Priority::of(point, call, updates.contains(&point.place));
-                    let until_denied = point.is_locked.then(Footprint::default);
-                    let expected = Cover { index: Some(index), until_denied, stuck_at: None };
-                    (Fate::Due(priority), Some(expected))
-                }
-            };
-            fates[index] = fate;
-            // The hold of a renewal may stop only a thread in the background.
-            let new = new.filter(|_| call.role != Some(Role::Renew));
-            if new.as_ref().is_some_and(|it| it.until_denied.is_some() || cover.is_none()) {
-                cover = new;
-            }
-        }
-    }
-
-    /// Whether the other copy may as well run before this request of the leader as after it.
-    fn commutes(&self, leader: usize, place: usize, cover: &Cover, profile: &Profile) -> bool {
-        let Sent { call, is_pinned, .. } = &self.alone[leader][place];
-        match (call.role, &cover.until_denied) {
-            (Some(Role::Acquire | Role::Release), _) => false,
-            (Some(_), Some(_)) => true,
-            _ if !self.conflicts(leader, call, profile) => true,
-            (_, None) => false,
-            (None, Some(until_denied)) => {
-                let is_awaited = *is_pinned
-                    || self.awaited.get(&leader).is_some_and(|places| places.contains(&place));
-                !until_denied.conflicts_with(call) && (is_awaited || profile.is_idle(call))
-            }
-        }
-    }
-
-    /// The places of the last conflicting write at each server before each release. Those are always held, since
-    /// the leader most often goes on without them.
-    fn last_writes(&self, leader: usize, profile: &Profile) -> BTreeSet<usize> {
-        let (mut places, mut latest) = (BTreeSet::new(), BTreeMap::new());
-        for (place, Sent { call, .. }) in self.alone[leader].iter().enumerate() {
+    /// The positions of the leader's last write to shared data at each server before each release. These writes are
+    /// always held, since they are the ones that a program most often forgets to wait for.
+    pub(super) fn last_writes(&self, leader: usize, profile: &Profile) -> BTreeSet<usize> {
+        let mut positions = BTreeSet::new();
+        let mut latest_by_server = BTreeMap::new();
+        for (position, SentRequest { call, .. }) in self.requests[leader].iter().enumerate() {
             if call.role == Some(Role::Release) {
-                places.extend(std::mem::take(&mut latest).into_values());
-            } else if call.role.is_none()
-                && call.access.may_write()
-                && !profile.is_idle(call)
-                && self.conflicts(leader, call, profile)
-            {
-                latest.insert(&call.server, place);
+                positions.extend(std::mem::take(&mut latest_by_server).into_values());
+            } else if call.access.may_write() && self.is_on_shared_data(leader, call, profile) {
+                latest_by_server.insert(&call.server, position);
             }
         }
-        places
+        positions
     }
 
-    /// Whether a survey could save the run of this point, and of another.
-    pub(super) fn is_survey_due(&self, point: &HoldPoint, profile: &Profile) -> bool {
-        let leader = point.schedule.leader;
-        let is_own = |index: &usize| self.points[*index].schedule.leader == leader;
-        let covers = self.played.iter().filter(|(index, _)| is_own(index));
-        let denials =
-            Vec::from_iter(covers.filter_map(|(_, it)| it.as_ref()?.until_denied.as_ref()));
-        let mut saved = Vec::from_iter(self.loose_requests(leader, profile));
-        let last_writes = self.last_writes(leader, profile);
-        saved.retain(|point| {
-            let call = self.call(point);
-            !last_writes.contains(&point.place)
-                && self.conflicts(leader, call, profile)
-                && denials.iter().any(|until_denied| !until_denied.conflicts_with(call))
-        });
-        !self.awaited.contains_key(&leader)
-            && saved.len() > 1
-            && saved.iter().any(|it| it.place == point.place)
-    }
-
-    /// The holds of the requests under a lease that are not [pinned](Sent::is_pinned).
-    fn loose_requests(&self, leader: usize, profile: &Profile) -> impl Iterator<Item = &HoldPoint> {
-        self.points.iter().filter(move |point| {
-            point.schedule.leader == leader && point.is_locked && point.is_regular && {
-                let Sent { call, is_pinned, .. } = &self.alone[leader][point.place];
-                !point.is_reply() && call.role.is_none() && !is_pinned && !profile.is_idle(call)
-            }
-        })
-    }
-
-    /// It delays them all, since a task that nobody waits for shows only at its last request. The leader may also wait
-    /// with a timeout, so the first and the last write of each kind are delayed for as long as a hold would last.
-    pub(super) fn survey(&self, leader: usize, profile: &Profile) -> Vec<(CallId, Delay)> {
-        let mut writes: BTreeMap<_, [usize; 2]> = BTreeMap::new();
-        for point in self.loose_requests(leader, profile) {
-            let call = self.call(point);
-            if call.access.may_write() && self.conflicts(leader, call, profile) {
-                let kind = (call.kind(), call.connection, &call.access.subjects);
-                let [first, last] = writes.entry(kind).or_insert([point.place; 2]);
-                (*first, *last) = (point.place.min(*first), point.place.max(*last));
-            }
-        }
-        let long = BTreeSet::from_iter(writes.into_values().flatten());
-        let is_next =
-            |next: &&Sent| next.call.role != Some(Role::Renew) && !profile.is_idle(&next.call);
-        let mut requests =
-            Vec::from_iter(self.loose_requests(leader, profile).filter_map(|point| {
-                let [own, later @ ..] = &self.alone[leader][point.place..] else { return None };
-                let pause = later.iter().find(is_next).map_or(0, |next| next.at - own.at);
-                let delay = Delay { pause, is_like_hold: long.contains(&point.place) };
-                Some((point.schedule.call()?.clone(), delay))
-            }));
-        requests.sort();
-        requests
-    }
-
-    /// Notes whether the leader has waited for each of those.
-    pub(super) fn set_awaited(&mut self, leader: usize, is_so: bool, profile: &Profile) {
-        let places = self.loose_requests(leader, profile).filter(|_| is_so).map(|it| it.place);
-        self.awaited.insert(leader, places.collect());
-    }
-
-    /// The places of the leader's requests that change what an earlier one has read.
+    /// The positions of the leader's writes to data that it has read before, such as the `UPDATE` after a `SELECT`. A
+    /// hold there shows a lost update. Unreadable requests are left out, since each of them would qualify.
     pub(super) fn writes_after_reads(&self, leader: usize) -> BTreeSet<usize> {
         let mut reads = Footprint::default();
-        let mut places = BTreeSet::new();
-        for (place, Sent { call, .. }) in self.alone[leader].iter().enumerate() {
+        let mut positions = BTreeSet::new();
+        for (position, SentRequest { call, .. }) in self.requests[leader].iter().enumerate() {
             if !call.access.may_write() {
                 reads.add(call);
             } else if call.access.is_known && reads.conflicts_with(call) {
-                places.insert(place);
+                positions.insert(position);
             }
         }
-        places
+        positions
+    }
+}
+
+/// One pass of the reduction over the holds of one leader.
+struct Reduction<'a> {
+    holds: &'a Holds,
+    profile: &'a Profile,
+    leader: usize,
+    reduces: bool,
+    /// The leader's holds in the order of their messages, each with its index in [`Holds::points`].
+    points: Vec<(usize, &'a HoldPoint)>,
+    /// Whether the leader acquires a known lock.
+    has_lock: bool,
+    /// Whether any of its holds is at a request on shared data, and whether one under the lock is.
+    shows_data: bool,
+    shows_locked_data: bool,
+    /// The index of its first hold at shared data or at a lock, if that holds a read of data.
+    first_read: Option<usize>,
+    last_writes: BTreeSet<usize>,
+    writes_after_reads: BTreeSet<usize>,
+}
+
+impl<'a> Reduction<'a> {
+    /// Collects the facts about a leader that are the same for all its holds.
+    fn new(holds: &'a Holds, leader: usize, profile: &'a Profile, reduces: bool) -> Self {
+        let mut points = Vec::from_iter(holds.points.iter().enumerate());
+        points.retain(|(_, point)| point.schedule.leader == leader);
+        points.sort_by_key(|(_, point)| (point.position, point.is_reply()));
+        let is_shared = |it: &HoldPoint| holds.is_on_shared_data(leader, holds.call(it), profile);
+        let first_read = points
+            .iter()
+            .find(|(_, point)| is_shared(point) || holds.call(point).role.is_some())
+            .filter(|(_, point)| is_shared(point) && !holds.call(point).access.may_write());
+        Reduction {
+            holds,
+            profile,
+            leader,
+            reduces,
+            has_lock: points.iter().any(|(_, it)| holds.call(it).role == Some(Role::Acquire)),
+            shows_data: points.iter().any(|(_, point)| is_shared(point)),
+            shows_locked_data: points.iter().any(|(_, point)| point.is_locked && is_shared(point)),
+            first_read: first_read.map(|(index, _)| *index),
+            last_writes: holds.last_writes(leader, profile),
+            writes_after_reads: holds.writes_after_reads(leader),
+            points,
+        }
+    }
+
+    /// Decides for each hold of the leader whether it needs a run. The holds are visited from the last to the first,
+    /// with a representative: a later hold that is played, and that is equivalent to the present one. At a conflict the
+    /// representative is dropped, so the hold right before the conflict is played, and represents the earlier ones.
+    fn decide(&self, statuses: &mut [Status]) {
+        // The serial run is like a hold after the last request. But a service has further rounds after its last hold.
+        let mut representative = (!self.profile.is_service()).then(Representative::default);
+        let mut end = self.holds.requests[self.leader].len();
+        for &(index, point) in self.points.iter().rev() {
+            // If a reply is held, its request has already run.
+            let start = point.position + usize::from(point.is_reply());
+            representative =
+                representative.filter(|it| self.still_represents(it, point, start..end));
+            end = start;
+            statuses[index] = self.status(index, point, representative.as_ref());
+            // A run whose followers were kept out is the better representative, since less conflicts with it.
+            if let Some(candidate) = self.as_representative(index, point, statuses[index])
+                && (representative.is_none() || candidate.footprint_while_denied.is_some())
+            {
+                representative = Some(candidate);
+            }
+        }
+    }
+
+    /// Whether the representative of the leader's next hold also stands for the hold at `point`. Each request `between`
+    /// the two must commute with the followers. Besides, followers that waited for no visible reason may have needed
+    /// the held connection, as the threads of a web server do. They would get further during a hold at another server.
+    fn still_represents(
+        &self,
+        representative: &Representative,
+        point: &HoldPoint,
+        mut between: Range<usize>,
+    ) -> bool {
+        let server = &self.holds.call(point).server;
+        between.all(|position| self.commutes(position, representative))
+            && representative.stuck_at.as_ref().is_none_or(|stuck_at| stuck_at == server)
+    }
+
+    /// Whether the followers may as well run before the leader's request at `position` as after it, given what they did
+    /// in the representative's run. If the lease kept them out there, even a write to shared data commutes, provided
+    /// that they did not use that data while they were denied, and that the write cannot outlast the lease.
+    fn commutes(&self, position: usize, representative: &Representative) -> bool {
+        let SentRequest { call, is_in_explicit_transaction, .. } =
+            &self.holds.requests[self.leader][position];
+        match (call.role, &representative.footprint_while_denied) {
+            (Some(Role::Acquire | Role::Release), _) => false,
+            // The followers are denied both before and after a renewal or a check of the lock.
+            (Some(_), Some(_)) => true,
+            _ if !self.holds.conflicts(self.leader, call, self.profile) => true,
+            (_, None) => false,
+            (None, Some(while_denied)) => {
+                let awaited = self.holds.awaited.get(&self.leader);
+                let is_awaited = *is_in_explicit_transaction
+                    || awaited.is_some_and(|positions| positions.contains(&position));
+                !while_denied.conflicts_with(call) && (is_awaited || self.profile.is_idle(call))
+            }
+        }
+    }
+
+    /// Whether one hold needs a run, given the later hold that is equivalent to it, if there is one. Two kinds are
+    /// played even then: messages on a lock, since work that sends no request may lie next to them, and the last write
+    /// before a release, since a program most often forgets to wait for that one.
+    fn status(
+        &self,
+        index: usize,
+        point: &HoldPoint,
+        representative: Option<&Representative>,
+    ) -> Status {
+        let call = self.holds.call(point);
+        let may_be_skipped = self.reduces && call.role.is_none();
+        let is_last_write = !point.is_reply() && self.last_writes.contains(&point.position);
+        // Until its first conflict the leader may as well not have begun, as in the serial run that a follower leads.
+        let is_before_all_conflicts =
+            self.reduces && self.has_lock && self.first_read == Some(index);
+        match representative {
+            _ if self.holds.played.contains_key(&index) => Status::Played,
+            _ if may_be_skipped && self.profile.is_idle(call) => Status::Idle,
+            Some(representative) if may_be_skipped && !is_last_write => {
+                if self.trusts_equivalence(point, representative) {
+                    Status::EquivalentTo(representative.index)
+                } else {
+                    Status::Pending(Priority::IfThereIsRoom)
+                }
+            }
+            None if is_before_all_conflicts => Status::EquivalentTo(None),
+            Some(_) | None => {
+                let follows_read = self.writes_after_reads.contains(&point.position);
+                Status::Pending(Priority::of(point, call, follows_read))
+            }
+        }
+    }
+
+    /// Whether a hold may be skipped because the requests say that it is equivalent to another. They say too little if
+    /// the data is in a file: in "read the file, query the settings, write the file", only the hold of the harmless
+    /// query shows the race. So there must be a known lock, which marks where such work lies. Besides, requests must
+    /// show shared data, or the followers were kept out, or this is a reply, whose request has a hold of its own.
+    fn trusts_equivalence(&self, point: &HoldPoint, representative: &Representative) -> bool {
+        let shows_data = if point.is_locked { self.shows_locked_data } else { self.shows_data };
+        let were_kept_out = representative.footprint_while_denied.is_some();
+        self.has_lock && (shows_data || were_kept_out || point.is_reply())
+    }
+
+    /// The run with which a hold could represent earlier ones. For a pending hold we expect the best case: under the
+    /// lock, the followers are denied and use nothing. Its real run corrects that. The hold of a renewal represents
+    /// none, since it may stop only a thread in the background while the work goes on.
+    fn as_representative(
+        &self,
+        index: usize,
+        point: &HoldPoint,
+        status: Status,
+    ) -> Option<Representative> {
+        match status {
+            _ if self.holds.call(point).role == Some(Role::Renew) => None,
+            Status::Played => self.holds.played.get(&index)?.clone(),
+            Status::EquivalentTo(None) => Some(Representative::default()),
+            Status::EquivalentTo(Some(_)) | Status::Idle => None,
+            Status::Pending(Priority::IfThereIsRoom) => None,
+            Status::Pending(_) => Some(Representative {
+                index: Some(index),
+                footprint_while_denied: point.is_locked.then(Footprint::default),
+                stuck_at: None,
+            }),
+        }
     }
 }

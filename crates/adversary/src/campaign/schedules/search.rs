@@ -1,55 +1,49 @@
-//! Plays one schedule until it counts, and keeps account of what has been seen and what has been left out.
+//! The state of the search: what it has seen and what it has left out, and the verdict that follows from that.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use leasehold_world::counted;
 
-use super::trial::Trial;
+use super::execution::Execution;
 use crate::campaign::Campaign;
 use crate::campaign::runner::{Player, Progress};
 use crate::campaign::tally::interrupted;
-use crate::log::{Admission, Entry, Events, HoldEnd, Log, Until};
+use crate::log::Entry;
 use crate::oracles::void::Void;
-use crate::play::Play;
 use crate::profile::Profile;
 use crate::verdict::{Coverage, Outcome, Refusal, Verdict};
-use crate::{Disturbance, Hazard, Plan, Schedule};
+use crate::{Disturbance, Hazard, Schedule};
 
 /// What has happened, and what the user can do about it.
-pub(super) type Remark = (String, &'static str);
+pub(super) type ReasonAndHint = (String, &'static str);
 
-const RESTLESS: (&str, &str) = (
-    "a copy never came to rest during a hold",
-    "in the test, turn off threads that are always busy",
-);
-
-/// Further holds are left out, and the result says so. Each run of a service takes all of `--for`.
+/// Further holds are left out, and the result says so. A service gets fewer, since each run takes all of `--for`.
 const MOST_HOLDS: usize = 200;
 const MOST_HOLDS_OF_SERVICE: usize = 40;
 
 pub(super) struct Search<'a, P: Player> {
-    campaign: &'a Campaign<'a, P>,
+    pub(super) campaign: &'a Campaign<'a, P>,
     pub(super) profile: Profile,
-    /// The hazards that were seen, also only once.
+    /// The hazards that were seen, even if only once.
     pub(super) seen: BTreeMap<Hazard, Outcome>,
     pub(super) coverage: Coverage,
-    /// The schedules that were left out. With any, the checks are "not checked".
-    pub(super) left_out: Vec<Remark>,
-    /// What else makes them so.
-    pub(super) gaps: Vec<Remark>,
-    /// Why a check that is clean has not simply passed. One without a hazard concerns each.
-    pub(super) doubts: Vec<(Option<Hazard>, Remark)>,
-    /// The locks that have turned a copy away.
+    /// Why each schedule was left out. If any was, a check that has not failed is "not checked".
+    pub(super) left_out: Vec<ReasonAndHint>,
+    /// Other reasons why such a check is "not checked".
+    pub(super) not_checked: Vec<ReasonAndHint>,
+    /// Why a check that is clean is only "Partly checked". A reason without a hazard concerns every check.
+    pub(super) partly_checked: Vec<(Option<Hazard>, ReasonAndHint)>,
+    /// The indices of the locks that have denied a copy.
     pub(super) contended: BTreeSet<usize>,
-    /// Whether a late start has rescued a hold, so that the next ones begin with it.
-    starts_late: bool,
+    /// Whether a hold has counted only with followers that start during the hold. The next holds then try that first.
+    pub(super) prefers_late_start: bool,
     /// Whether a hold has been too long for the program.
     pub(super) has_shortened: bool,
-    /// Whether each would be, so that none is tried.
-    is_restless: bool,
+    /// Whether a copy has a thread that is always busy. No hold can then last until all copies wait.
+    pub(super) never_rests: bool,
     /// For each baseline, the runs that it comes from.
     pub(super) solo_runs: [Vec<Vec<Entry>>; 2],
-    /// The kinds of requests that an idle server has sent in a long time, once that was asked.
+    /// The kinds of requests that the idle server has sent in a long time, once it has been watched for that long.
     pub(super) rare_idle: Option<BTreeSet<String>>,
 }
 
@@ -62,12 +56,12 @@ impl<'a, P: Player> Search<'a, P> {
             seen: BTreeMap::new(),
             coverage: Coverage { disturbed, ..Coverage::default() },
             left_out: Vec::new(),
-            gaps: Vec::new(),
-            doubts: Vec::new(),
+            not_checked: Vec::new(),
+            partly_checked: Vec::new(),
             contended: BTreeSet::new(),
-            starts_late: false,
+            prefers_late_start: false,
             has_shortened: false,
-            is_restless: false,
+            never_rests: false,
             solo_runs: Default::default(),
             rare_idle: None,
         }
@@ -77,156 +71,41 @@ impl<'a, P: Player> Search<'a, P> {
         self.campaign.runner.player.show(progress);
     }
 
+    /// Whether equivalent holds are skipped. They are, except when the reduction itself is tested.
     pub(super) fn reduces(&self) -> bool {
         !self.campaign.options.plays_all_holds
     }
 
+    /// The most holds in one stage of the search. A service gets fewer, since each run takes all of `--for`.
     pub(super) fn most_holds(&self) -> usize {
         if self.profile.is_service() { MOST_HOLDS_OF_SERVICE } else { MOST_HOLDS }
     }
 
-    /// For one that comes after so many.
+    /// Records that a schedule is not played because there are too many. The checks can then no longer be clean.
     pub(super) fn leave_out(&mut self, schedule: &Schedule) {
         let reason = format!("there are more than {} holds ({schedule})", self.most_holds());
         self.left_out.push((reason, "test a smaller part of the program"));
     }
 
-    fn is_found(&self, hazard: Hazard) -> bool {
+    /// Whether a hazard is confirmed: it was seen twice with the same schedule.
+    pub(super) fn is_found(&self, hazard: Hazard) -> bool {
         self.seen.get(&hazard).is_some_and(|outcome| outcome.verdict == Verdict::Found)
     }
 
-    /// After a deadlock, each further schedule might take all of the patience.
+    /// Whether to play no more schedules: the test was stopped, or each of the user's checks has a confirmed failure. A
+    /// deadlock ends the search too, since each further schedule might hang for all of `--patience`.
     pub(super) fn is_over(&self) -> bool {
         self.campaign.runner.is_stopped()
             || self.is_found(Hazard::LockOrderDeadlock)
             || self.profile.harness.hazards().into_iter().all(|hazard| self.is_found(hazard))
     }
 
-    /// Runs it once, with as many copies as the user's checks expect.
-    pub(super) fn log_of(&self, schedule: Schedule) -> (Play, Log) {
-        let schedule = Schedule { copies: self.profile.harness.copies(), ..schedule };
-        let wanted = self.profile.harness.hazards();
-        let play = Play { wanted, ..Play::new(&self.profile, 0, Plan::scheduled(schedule)) };
-        let log = self.campaign.runner.run(Some(&play));
-        (play, log)
-    }
-
-    /// The same, and judges it.
-    pub(super) fn run(&mut self, schedule: Schedule) -> Trial {
-        let schedule = Schedule { copies: self.profile.harness.copies(), ..schedule };
-        let (play, log) = self.log_of(schedule.clone());
-        let denials = log.requests().filter(|(_, request)| request.is_denied());
-        self.contended.extend(denials.filter_map(|(_, request)| Some(request.part?.0)));
-        Trial::new(&play, schedule, log)
-    }
-
-    /// The two ways to let the followers in, the more promising first.
-    pub(super) fn ways(&self, schedule: &Schedule) -> [Schedule; 2] {
-        let ways = match schedule.admission {
-            Admission::Gated if !self.starts_late => [Admission::Gated, Admission::Late],
-            Admission::Gated | Admission::Late => [Admission::Late, Admission::Gated],
-            Admission::Serial | Admission::Lockstep | Admission::Free => [schedule.admission; 2],
-        };
-        ways.map(|admission| Schedule { admission, ..schedule.clone() })
-    }
-
-    /// Plays it until it counts. If the hold is too long for a lease or a timeout, or a copy never comes to rest, a
-    /// shorter one is better than none.
-    pub(super) fn play(&mut self, schedule: &Schedule) -> Trial {
-        let is_long = schedule.awaits_all();
-        let short = schedule.with(|rule| rule.until = Until::OthersWait);
-        let mut trial =
-            self.play_both_ways(if is_long && self.is_restless { &short } else { schedule });
-        let is_restless =
-            trial.void == Some(Void::Unfinished) && trial.hold_end == Some(HoldEnd::TimeUp);
-        if let Some(void) = trial.void.filter(|_| is_long && !self.is_restless)
-            && (is_restless || matches!(void, Void::Lease | Void::Timeout))
-            && trial.tally.seen.is_empty()
-        {
-            trial = self.play_both_ways(&short);
-            self.is_restless = is_restless && trial.void.is_none();
-            self.has_shortened = true;
-            let (cause, hint) = if is_restless { RESTLESS } else { (void.reason(), void.hint()) };
-            self.doubts
-                .push((None, (format!("{cause}, so a shorter hold was tried ({schedule})"), hint)));
-        }
-        if trial.void.is_none() {
-            self.coverage.played += 1;
-            self.coverage.servers.extend(schedule.call().map(|id| id.server.clone()));
-        }
-        trial
-    }
-
-    fn play_both_ways(&mut self, schedule: &Schedule) -> Trial {
-        let [first, second] = self.ways(schedule);
-        let differ = first != second;
-        let trial = self.play_once(first);
-        let has_taken_long = trial.void == Some(Void::Unfinished)
-            || schedule.outlasts_waiters() && trial.hold_end == Some(HoldEnd::TimeUp);
-        if trial.void.is_none() || has_taken_long || !trial.tally.seen.is_empty() {
-            return trial;
-        }
-        let trial = self.play_once(second);
-        if differ && trial.void.is_none() {
-            self.starts_late = trial.schedule.admission == Admission::Late;
-        }
-        trial
-    }
-
-    /// A failed check that is no finding is never forgotten.
-    pub(super) fn play_once(&mut self, schedule: Schedule) -> Trial {
-        let mut trial = self.run(schedule);
-        if trial.tally.seen.keys().any(|hazard| !self.is_found(*hazard))
-            && self.is_due_to_delay(&trial)
-        {
-            trial.tally.seen.clear();
-            trial.void = Some(Void::Timeout);
-        }
-        for (hazard, said) in
-            trial.failures.iter().filter(|(it, _)| !trial.tally.seen.contains_key(it))
-        {
-            let (cause, hint) = trial.void.map_or(
-                (
-                    "a waiter had given up",
-                    "if it may, let the check accept that; $LEASEHOLD_EXITS has the exit codes",
-                ),
-                |void| (void.reason(), void.hint()),
-            );
-            let reason =
-                format!("the check failed in a run in which {cause} ({}): {said}", trial.schedule);
-            self.doubts.push((Some(*hazard), (reason, hint)));
-        }
-        trial
-    }
-
-    /// A timeout need not show on the wire. If the same hold upsets the leader and fails the check although no other
-    /// copy runs meanwhile, then it has shown no race. Unless the leader has not waited for that message at all.
-    /// The timeout of a waiter shows in that it gives up.
-    fn is_due_to_delay(&mut self, trial: &Trial) -> bool {
-        if trial.schedule.awaits_all()
-            && trial.has_waiter_given_up
-            && trial.tally.seen.keys().eq([&Hazard::VerifyFailed])
-        {
-            return true;
-        }
-        let [rule] = &trial.schedule.rules[..] else { return false };
-        if !matches!(rule.until, Until::AllWait | Until::OthersWait) || trial.is_leader_as_usual {
-            return false;
-        }
-        let held = trial.schedule.with(|rule| {
-            (rule.until, rule.disturbance) = (Until::Elapsed(trial.hold), None);
-        });
-        let alone = self.run(Schedule { admission: Admission::Serial, keys: Vec::new(), ..held });
-        let fails = !alone.failures.is_empty() || alone.void == Some(Void::Unfinished);
-        let is_own_race = alone.void.is_none() && alone.has_overtaken_itself;
-        fails && !alone.is_leader_as_usual && !is_own_race
-    }
-
-    /// See [`Campaign::confirm`].
-    pub(super) fn confirm(&mut self, trial: &mut Trial, rounds: usize) {
+    /// Repeats the schedule of an execution with a new finding, for up to so many `rounds`, since a failure is reported
+    /// only if it recurs. Records the result, and tells the user at once if the finding is confirmed.
+    pub(super) fn confirm(&mut self, execution: &mut Execution, rounds: usize) {
         let is_open = |hazard| !self.is_found(hazard);
-        self.campaign.confirm(&self.profile, &mut trial.tally, rounds, is_open);
-        for (hazard, outcome) in trial.tally.findings() {
+        self.campaign.confirm(&self.profile, &mut execution.tally, rounds, is_open);
+        for (hazard, outcome) in execution.tally.findings() {
             if !self.is_found(hazard) {
                 if let (Verdict::Found, Some(finding)) = (outcome.verdict, &outcome.finding) {
                     self.campaign.announce(hazard, finding);
@@ -236,30 +115,31 @@ impl<'a, P: Player> Search<'a, P> {
         }
     }
 
-    /// Accounts for a task of the phase, and repeats it once if it has a finding. It then has no entries.
-    pub(super) fn settle(&mut self, mut trial: Trial) -> Trial {
-        self.account_for(&trial);
-        self.confirm(&mut trial, 2);
+    /// Completes one schedule of a stage: accounts for it if it is void, repeats it once if it has a finding, and shows
+    /// the progress. The entries of its log are dropped, since a stage keeps up to 200 executions.
+    pub(super) fn finish_task(&mut self, mut execution: Execution) -> Execution {
+        self.account_for_void(&execution);
+        self.confirm(&mut execution, 2);
         self.show(Progress::Done);
-        trial.log.entries = Vec::new();
-        trial
+        execution.log.entries = Vec::new();
+        execution
     }
 
-    /// Notes it as left out if it is void.
-    pub(super) fn account_for(&mut self, trial: &Trial) {
-        match trial.void {
-            Some(Void::NotReached | Void::FollowerFailed) if !trial.is_regular => {
+    /// Decides whether a run that does not count keeps the checks from being clean. It does, unless it is merely
+    /// unreached: its message comes only in some runs, as the later ticks of a timer do, or its follower has failed at
+    /// the start although an earlier hold has shown that it can run. That follower may just have found the work done.
+    pub(super) fn account_for_void(&mut self, execution: &Execution) {
+        let has_played_hold = !self.coverage.servers.is_empty();
+        match execution.void {
+            Some(Void::NotReached | Void::FollowerFailed) if !execution.is_in_every_run => {
                 self.coverage.unreached += 1
             }
-            // Once an earlier hold has let it run, it may just have found the work done.
-            Some(Void::FollowerFailed) if !self.coverage.servers.is_empty() => {
-                self.coverage.unreached += 1
-            }
+            Some(Void::FollowerFailed) if has_played_hold => self.coverage.unreached += 1,
             Some(void) => {
-                let said = trial.failures.iter().map(|(_, said)| format!("; in that run, {said}"));
-                let said: String = said.collect();
-                self.left_out
-                    .push((format!("{} ({}){said}", void.reason(), trial.schedule), void.hint()));
+                let failures = execution.failures.iter();
+                let said: String = failures.map(|(_, it)| format!("; in that run, {it}")).collect();
+                let reason = format!("{} ({}){said}", void.reason(), execution.schedule);
+                self.left_out.push((reason, void.hint()));
             }
             None => {}
         }
@@ -270,6 +150,9 @@ impl<'a, P: Player> Search<'a, P> {
         self.outcome(hazard).is_ok_and(|outcome| outcome.verdict == Verdict::Clean)
     }
 
+    /// The verdict on one of the user's checks. A failure that was seen always stands. A pass needs evidence: the test
+    /// is refused if no hold has counted and nothing was seen, and the check is "not checked" if a part of the search
+    /// is missing. Lesser reservations, such as a shortened hold, leave it clean but "Partly checked".
     pub(super) fn outcome(&self, hazard: Hazard) -> Result<Outcome, Refusal> {
         if let Some(outcome) = self.seen.get(&hazard) {
             return Ok(outcome.clone());
@@ -280,17 +163,16 @@ impl<'a, P: Player> Search<'a, P> {
             let (reason, hint) = self.left_out.first().cloned().unwrap_or(none);
             return Err(Refusal::NoSchedule(reason, hint));
         }
-        let mut doubts = self.doubts.iter().filter(|(of, _)| of.is_none_or(|of| of == hazard));
-        Ok(match (self.gaps.first(), &self.left_out[..], doubts.next()) {
-            (Some((reason, hint)), ..) => Outcome::not_checked(reason, hint),
-            (None, all @ [(first, hint), ..], _) => {
-                let count = counted(all.len(), "schedule");
-                Outcome::not_checked(format!("{count} left out, the first because {first}"), hint)
-            }
-            (None, [], Some((_, (reason, hint)))) => {
-                Outcome { verdict: Verdict::Clean, ..Outcome::doubt(reason, hint) }
-            }
-            (None, [], None) => Outcome::clean(),
+        let partly = self.partly_checked.iter().find(|(of, _)| of.is_none_or(|of| of == hazard));
+        Ok(if let Some((reason, hint)) = self.not_checked.first() {
+            Outcome::not_checked(reason, hint)
+        } else if let Some((first, hint)) = self.left_out.first() {
+            let count = counted(self.left_out.len(), "schedule");
+            Outcome::not_checked(format!("{count} left out, the first because {first}"), hint)
+        } else if let Some((_, (reason, hint))) = partly {
+            Outcome { verdict: Verdict::Clean, ..Outcome::doubt(reason, hint) }
+        } else {
+            Outcome::clean()
         })
     }
 }

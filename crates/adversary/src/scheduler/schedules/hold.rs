@@ -283,7 +283,7 @@ impl Hold {
             return Some(HoldEnd::GoesOn);
         }
         let rest_of_job = SLOWDOWN * profile.baseline(self.rule.copy).length + QUIET;
-        let leases = interleaving.early_leases().filter(|lease| lease.covers(admitted));
+        let leases = interleaving.leases_before_followers().filter(|lease| lease.covers(admitted));
         let latest_ends = leases.map(|lease| lease.until - rest_of_job);
         let deadline = latest_ends.fold(admitted + profile.patience + QUIET, Ord::min);
         (run.now() > deadline).then_some(HoldEnd::TimeUp)

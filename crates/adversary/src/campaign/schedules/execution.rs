@@ -1,0 +1,109 @@
+//! One run of a schedule, and what the search needs to know about it.
+
+use crate::analysis::Run;
+use crate::analysis::footprint::{Footprint, SentRequest, sent_requests};
+use crate::analysis::interleaving::Interleaving;
+use crate::campaign::tally::Tally;
+use crate::log::{HoldEnd, Log, Micros};
+use crate::oracles::judgement::judge;
+use crate::oracles::once::printed_twice;
+use crate::oracles::verify;
+use crate::oracles::void::Void;
+use crate::play::Play;
+use crate::{Disturbance, Hazard, Schedule};
+
+pub(super) struct Execution {
+    pub(super) schedule: Schedule,
+    pub(super) log: Log,
+    /// Why the run does not count, if it does not.
+    pub(super) void: Option<Void>,
+    /// The findings of this run, and of the runs that have repeated it.
+    pub(super) tally: Tally,
+    /// The message of each of the user's checks that has failed, even if that is no finding.
+    pub(super) failures: Vec<(Hazard, String)>,
+    /// See [`HoldPoint::is_in_every_run`](super::points::HoldPoint::is_in_every_run).
+    pub(super) is_in_every_run: bool,
+    pub(super) hold_end: Option<HoldEnd>,
+    pub(super) hold_length: Micros,
+    /// [`Interleaving`] explains this field and the next six.
+    pub(super) disturbance: Option<Disturbance>,
+    pub(super) has_follower_acted: bool,
+    pub(super) have_copies_overlapped: bool,
+    pub(super) has_leader_run_ahead: bool,
+    pub(super) has_waiter_given_up: bool,
+    pub(super) is_held_under_lease: bool,
+    pub(super) is_leader_as_usual: bool,
+    /// Whether a denied follower has done any part of its critical section, or has broken the lock.
+    pub(super) may_have_ignored_denial: bool,
+    /// What the main command has used, and what the command of `--other` has.
+    pub(super) footprints: [Footprint; 2],
+    /// If the leader's lease kept the followers out for the whole hold: what was used during the hold.
+    pub(super) footprint_while_denied: Option<Footprint>,
+}
+
+impl Execution {
+    /// Judges a run, and keeps the facts that the search needs after it has dropped the entries of the log. A run in
+    /// which an oracle cannot decide, because nothing has matched `--once`, does not count.
+    pub(super) fn new(play: &Play, schedule: Schedule, log: Log) -> Execution {
+        let run = Run::new(play, &log);
+        let interleaving = Interleaving::new(&run);
+        let judgement = judge(play, &log);
+        let is_unknown = judgement.findings.is_empty() && !judgement.reservations.is_empty();
+        let void = judgement.void.or(is_unknown.then_some(Void::NoMatch));
+        let mut tally = Tally::default();
+        tally.add(&play.plan, judgement);
+        let may_have_ignored_denial =
+            interleaving.after_denials().any(|(done, section)| !done.common(section).is_empty())
+                || interleaving.has_ignored_denial()
+                || interleaving.has_broken_lock();
+        let failures = [
+            verify::failure(&log).map(|text| (Hazard::VerifyFailed, text)),
+            printed_twice(&play.profile.harness, &log.entries).map(|text| (Hazard::RanTwice, text)),
+        ];
+        let sent = sent_requests(&log.entries);
+        let were_kept_out = interleaving.were_only_denied() && !may_have_ignored_denial;
+        let while_denied = interleaving.hold().filter(|_| were_kept_out).map(|(from, until)| {
+            sent.iter().filter(|it| (from..until).contains(&it.at)).map(|it| &it.call).collect()
+        });
+        Execution {
+            footprints: footprints(&interleaving, &sent),
+            footprint_while_denied: while_denied,
+            void,
+            tally,
+            failures: failures.into_iter().flatten().collect(),
+            is_in_every_run: false,
+            has_waiter_given_up: interleaving.has_waiter_given_up(),
+            have_copies_overlapped: interleaving.have_copies_overlapped(),
+            has_leader_run_ahead: interleaving.has_leader_run_ahead(),
+            hold_end: interleaving.hold_end.map(|(_, why)| why),
+            hold_length: interleaving.hold().map_or(0, |(from, until)| until - from),
+            disturbance: interleaving.disturbed.map(|(_, disturbance)| disturbance),
+            has_follower_acted: interleaving.has_follower_acted(),
+            is_held_under_lease: interleaving.is_held_under_lease(),
+            is_leader_as_usual: interleaving.is_leader_as_usual(),
+            may_have_ignored_denial,
+            schedule,
+            log,
+        }
+    }
+
+    pub(super) fn has_finding(&self) -> bool {
+        !self.tally.seen.is_empty()
+    }
+}
+
+/// What the main command has used in a run, and what the command of `--other`, which is copy 1, has. A web server's
+/// request cannot always be traced to a copy. It then counts for both commands, so that no conflict is missed, unless
+/// only one of them sends that kind of request when it runs alone.
+fn footprints(interleaving: &Interleaving<'_>, sent: &[SentRequest]) -> [Footprint; 2] {
+    let is_usual = |command: usize, sent: &SentRequest| {
+        interleaving.run.profile.baselines[command].counts.contains_key(&sent.call.kind())
+    };
+    [0, 1].map(|command| {
+        let own = sent.iter().filter(|sent| match interleaving.copy_of(sent.entry) {
+            Some(copy) => usize::from(copy == 1) == command,
+            None => is_usual(command, sent) || !is_usual(1 - command, sent),
+        });
+        own.map(|sent| &sent.call).collect()
+    })
+}

@@ -1,0 +1,63 @@
+//! Finds the requests that the user's web server or worker sends without any job, such as heartbeats. They are not
+//! held.
+
+use std::collections::BTreeSet;
+
+use super::execution::Execution;
+use super::search::Search;
+use crate::campaign::runner::Player;
+use crate::inference::baseline::calls;
+use crate::log::{Call, MS, Micros, SECOND, is_readable};
+use crate::oracles::void::Void;
+use crate::schedule::Survey;
+
+/// An idle server is watched for at least this long.
+const SHORTEST_WATCH: Micros = 200 * MS;
+
+impl<P: Player> Search<'_, P> {
+    /// Learns which kinds of requests the user's server sends while idle, so that they are not taken for those of a
+    /// job. The server is watched twice, since the first time may still see the end of the last job. Each time lasts as
+    /// long as a job, so it sees every timer that fires during all jobs.
+    pub(super) fn find_idle_requests(&mut self) {
+        if !self.profile.harness.has_server {
+            return;
+        }
+        let jobs = self.profile.baselines.iter().map(|usual| usual.lead + usual.length);
+        let time = jobs.fold(SHORTEST_WATCH, Ord::max).min(self.profile.patience);
+        let first = self.kinds_while_idle(time);
+        if !first.is_empty() {
+            self.profile.idle = &first & &self.kinds_while_idle(time);
+        }
+        for (usual, runs) in self.profile.baselines.iter_mut().zip(&self.solo_runs) {
+            usual.ignore_in_gap(&self.profile.idle, runs);
+        }
+        let is_unreadable =
+            |kind: &String| !kind.split_once(' ').is_some_and(|(_, label)| is_readable(label));
+        if self.profile.idle.iter().any(is_unreadable) {
+            let server = self.profile.harness.server_name();
+            let reason = format!(
+                "the idle {server} sends requests that cannot be read, so a hold may have met one of those"
+            );
+            let hint = "in the test, turn off TLS, or the timer that sends them";
+            self.partly_checked.push((None, (reason, hint)));
+        }
+    }
+
+    /// Whether the hold of `call` was not reached because a slow timer of the user's server sends that request. Such a
+    /// timer can fire during the first jobs by chance, and then looks like a part of every job. To tell, the idle
+    /// server is watched once more, for longer than `--patience`.
+    pub(super) fn comes_from_timer(&mut self, execution: &Execution, call: &Call) -> bool {
+        let is_missing = execution.is_in_every_run && execution.void == Some(Void::NotReached);
+        if !(self.profile.harness.has_server && is_missing) {
+            return false;
+        }
+        let kinds = self.rare_idle.take();
+        let kinds = kinds.unwrap_or_else(|| self.kinds_while_idle(self.profile.patience + SECOND));
+        self.rare_idle.insert(kinds).contains(&call.kind())
+    }
+
+    /// The kinds of requests that the user's server sends in this time while no copy runs.
+    fn kinds_while_idle(&self, time: Micros) -> BTreeSet<String> {
+        calls(&self.survey(0, Survey::Idle(time)).entries).map(Call::kind).collect()
+    }
+}
