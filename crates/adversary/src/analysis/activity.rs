@@ -10,46 +10,49 @@ use crate::log::{CopyLog, Entry, Event, Events, Key, Micros, NEVER, Request};
 use crate::profile::Profile;
 use crate::work::{Recogniser, WorkStep};
 
-/// One copy in a run.
+/// What one copy of the program has done in a run.
 pub(crate) struct Activity<'a> {
     pub(crate) log: CopyLog<'a>,
     pub(crate) ledger: Ledger,
     pub(crate) requests: Vec<LockRequest<'a>>,
-    /// Without those after the shutdown of a service. Work that drains is no effect of a fault.
+    /// Steps after the shutdown of a service are left out, because work that drains is no effect of a fault.
     pub(crate) steps: Vec<WorkDone<'a>>,
-    /// The first of each kind.
+    /// The first work without a lease, for each kind of [`Lapse`].
     pub(crate) unprotected: Vec<Unprotected>,
-    /// The first line of a job without a lease, of which it is not known whether that job needs one. It is no step.
+    /// The first line of a job that has begun without a lease, but may not need one. That line is not among the steps.
     pub(crate) unclear_job: Option<&'a str>,
 }
 
-/// A request on a lock, and the state that it has met.
+/// A request on a lock that a server has run, and the state in which it has found the key.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LockRequest<'a> {
     pub(crate) at: Micros,
-    /// Its index in the log.
+    /// The index in the log.
     pub(crate) entry: usize,
     pub(crate) request: &'a Request,
-    /// The index of its lock in the profile.
+    /// The index of the lock in the profile.
     pub(crate) lock: usize,
     pub(crate) role: Role,
     pub(crate) anomaly: Option<Anomaly>,
-    /// Whether a rival had taken the key at its server.
+    /// Whether a rival had taken the key at this server.
     pub(crate) follows_rival: bool,
 }
 
 /// A step of work.
 pub(crate) struct WorkDone<'a> {
     pub(crate) at: Micros,
-    /// Its index in the log.
+    /// The index in the log.
     pub(crate) entry: usize,
     pub(crate) event: &'a Event,
     pub(crate) work: WorkStep<'a>,
-    /// The index of the lease that covers it.
+    /// The index of the lease that covers the step.
     pub(crate) lease: Option<usize>,
 }
 
 impl<'a> Activity<'a> {
+    /// Reads the events of one copy in order, so that each request and each step of work is judged against the leases
+    /// that the copy had at that moment. Steps after a service's shutdown are ignored: work that drains is no effect of
+    /// a fault.
     pub(crate) fn new(profile: &Profile, log: CopyLog<'a>) -> Self {
         let recogniser = Recogniser::new(&profile.work);
         let shutdown = log.time_of(|event| matches!(event, Event::Shutdown)).unwrap_or(NEVER);
@@ -65,31 +68,17 @@ impl<'a> Activity<'a> {
         };
         for (entry, &Entry { at, ref event, .. }) in log.entries() {
             if let Some(work) = recogniser.step(event).filter(|_| at <= shutdown) {
-                let closest = copy.closest_lease(profile, at, &work);
-                let lease =
-                    closest.filter(|index| at <= copy.ledger.leases[*index].until + OUTPUT_LAG);
-                let new_words = profile.work.new_words(&work.kind, event);
-                if lease.is_some() || !profile.knows_all_leases() {
-                    words_under_lock.extend(new_words);
-                } else if new_words.iter().any(|word| !words_under_lock.contains(word)) {
-                    continue;
-                } else if tracker.is_new_job(closest.map(|index| &copy.ledger.leases[index]))
-                    && !profile.work.needs_lock(event)
-                {
-                    copy.unclear_job = copy.unclear_job.or(event.line());
-                    continue;
-                }
-                let step = WorkDone { at, entry, event, work, lease };
-                tracker.step(&copy, &step, closest);
-                copy.steps.push(step);
+                let step = WorkDone { at, entry, event, work, lease: None };
+                copy.add_step(profile, step, &mut tracker, &mut words_under_lock);
             } else if let Some(request @ &Request { part: Some((lock, role)), .. }) =
                 event.request()
             {
                 let follows_rival = copy.ledger.has_rival(request.node, &request.key);
                 let anomaly = copy.ledger.apply(&profile.locks, at, request);
-                let ran = LockRequest { at, entry, request, lock, role, anomaly, follows_rival };
-                tracker.request(ran);
-                copy.requests.push(ran);
+                let executed =
+                    LockRequest { at, entry, request, lock, role, anomaly, follows_rival };
+                tracker.request(executed);
+                copy.requests.push(executed);
             } else {
                 copy.ledger.follow(&profile.locks, at, event);
             }
@@ -97,7 +86,39 @@ impl<'a> Activity<'a> {
         Activity { unprotected: tracker.found, ..copy }
     }
 
-    /// The index of the lease that covers a step, or else of the one that has ended last.
+    /// Records a step of work with the lease that covers it. Output is read late, so a lease also covers the steps just
+    /// after its end. A step without a lease would accuse the program, so it is dropped if it may not be work that
+    /// needs the lock.
+    fn add_step(
+        &mut self,
+        profile: &Profile,
+        mut step: WorkDone<'a>,
+        tracker: &mut Tracker<'_>,
+        words_under_lock: &mut BTreeSet<String>,
+    ) {
+        let closest = self.closest_lease(profile, step.at, &step.work);
+        step.lease =
+            closest.filter(|index| step.at <= self.ledger.leases[*index].until + OUTPUT_LAG);
+        let new_words = profile.work.new_words(&step.work.kind, step.event);
+        let may_be_covered = step.lease.is_some() || !profile.knows_all_leases();
+        if may_be_covered {
+            words_under_lock.extend(new_words);
+        } else if new_words.iter().any(|word| !words_under_lock.contains(word)) {
+            // The pattern `billing: *` also matches "billing: still waiting", which no holder has printed.
+            return;
+        } else if tracker.is_new_job(closest.map(|index| &self.ledger.leases[index]))
+            && !profile.work.needs_lock(step.event)
+        {
+            // Even undisturbed runs print such lines without the lock, as when only one of two jobs takes it.
+            self.unclear_job = self.unclear_job.or(step.event.line());
+            return;
+        }
+        tracker.step(self, &step, closest);
+        self.steps.push(step);
+    }
+
+    /// The index of the lease that covers a step, or else of the one that has ended last, which the step may have
+    /// outlasted. If steps name their keys, only the leases of the named key count.
     fn closest_lease(&self, profile: &Profile, at: Micros, step: &WorkStep<'_>) -> Option<usize> {
         let recent = self.ledger.leases.iter().enumerate().rev().take(RECENT_LEASES);
         let own = recent.filter(|(_, lease)| profile.work.may_belong_to(step, &lease.key));
@@ -109,50 +130,56 @@ impl<'a> Activity<'a> {
         self.ledger.leases_of(lock)
     }
 
-    /// Its requests to acquire any lock.
+    /// The copy's requests to acquire any lock.
     pub(crate) fn attempts(&self) -> impl Iterator<Item = &LockRequest<'a>> {
-        self.requests.iter().filter(|ran| ran.role == Role::Acquire)
+        self.requests.iter().filter(|executed| executed.role == Role::Acquire)
     }
 
     /// The key of each attempt on this lock.
     pub(crate) fn tried_keys(&self, lock: usize) -> impl Iterator<Item = &'a Key> {
-        self.attempts().filter(move |ran| ran.lock == lock).map(|ran| &ran.request.key)
+        self.attempts()
+            .filter(move |attempt| attempt.lock == lock)
+            .map(|attempt| &attempt.request.key)
     }
 
-    /// The renewals that have run after their release.
+    /// The stray renewals: those that a server has run after the release of their own lease.
     pub(crate) fn strays(&self) -> impl Iterator<Item = &LockRequest<'a>> {
-        self.requests.iter().filter(|ran| ran.anomaly == Some(Anomaly::Stray))
+        self.requests.iter().filter(|executed| executed.anomaly == Some(Anomaly::Stray))
     }
 
+    /// The first work of this kind that the copy has done without a lease.
     pub(crate) fn unprotected(&self, kind: Lapse) -> Option<&Unprotected> {
         self.unprotected.iter().find(|work| work.kind == kind)
     }
 
-    /// The times of the steps that a lease covers.
+    /// The times of the steps that belong to the lease with this index.
     pub(crate) fn steps_of(&self, index: usize) -> impl Iterator<Item = Micros> + Clone {
         self.steps_during(index).filter(move |step| step.lease == Some(index)).map(|step| step.at)
     }
 
-    /// All steps in the time of a lease, also those of other workers.
+    /// All steps in the time of the lease with this index, also those that other workers have done under other keys.
+    /// Output is read late, so the steps just after its end are included.
     pub(crate) fn steps_during(&self, index: usize) -> impl Iterator<Item = &WorkDone<'a>> + Clone {
         let lease = &self.ledger.leases[index];
         let first = self.steps.partition_point(|step| step.at < lease.from);
         self.steps[first..].iter().take_while(|step| step.at <= lease.until + OUTPUT_LAG)
     }
 
-    /// When it came to the lock under test, and was let go on.
+    /// When the scheduler let the copy go on from its first attempt. Copies wait there for each other, so that a slow
+    /// start does not decide which gets the lock.
     pub(crate) fn admission(&self) -> Option<Micros> {
         self.log.time_of(|event| matches!(event, Event::Admitted))
     }
 
-    /// When its command first ended after that.
+    /// When the copy's command first ended after its admission. An earlier exit does not count, because a copy that
+    /// gives up before it reaches the lock under test is started again.
     pub(crate) fn exit(&self) -> Option<Micros> {
         let since = self.admission().unwrap_or(0);
         let mut later = self.log.events().filter(|(at, _)| *at >= since);
         later.find(|(_, event)| matches!(event, Event::Exited(_))).map(|(at, _)| at)
     }
 
-    /// When its first pause or blackout ended.
+    /// When the copy's first pause or blackout ended.
     pub(crate) fn resumption(&self) -> Option<Micros> {
         self.log.time_of(|event| matches!(event, Event::Resumed))
     }

@@ -1,10 +1,11 @@
-//! Who holds which lock: what each server has promised to the program, and the leases that follow.
+//! Who holds which lock: the leases that follow from what each server has promised to the program.
 //!
-//! A promise lasts until the TTL ends or the program releases it. It does not end when a rival takes
-//! the key, because no program can know that.
+//! A promise lasts until the TTL ends or the program releases the key. It does not end when a rival takes the key,
+//! because no program can know that.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::promises::{Holder, KeyState, Promise};
 use crate::inference::thresholds::RENEWAL_ROUND;
 use crate::log::{Effect, Event, Hint, Key, Micros, NEVER, Request, Scheduling, Token, tokens};
 use crate::profile::{Lock, Usage};
@@ -17,13 +18,13 @@ pub(crate) struct Lease {
     pub(crate) key: Key,
     pub(crate) token: Token,
     pub(crate) from: Micros,
-    /// Its release, or the end of the promises so far.
+    /// The time of the release, or else the end of the promises so far.
     pub(crate) until: Micros,
     /// The first TTL.
     pub(crate) ttl: Option<Micros>,
-    /// Whether the program has ended it before it expired.
+    /// Whether the program has ended the lease before it expired.
     pub(crate) is_released: bool,
-    /// When the program released it, in time or not.
+    /// When the program's release ran, even if the lease had expired by then.
     pub(crate) let_go: Option<Micros>,
     /// When renewals moved `until`.
     pub(crate) renewals: Vec<Micros>,
@@ -34,83 +35,59 @@ impl Lease {
         (self.from..=self.until).contains(&at)
     }
 
+    /// Whether the lease has run out by `now` without a release in time.
     pub(crate) fn has_expired(&self, now: Micros) -> bool {
         !self.is_released && self.until < now
     }
 
-    /// The start or the last renewal.
+    /// When the lease was last renewed, or else when it began.
     pub(crate) fn last_grant(&self) -> Micros {
         self.renewals.last().copied().unwrap_or(self.from)
     }
 }
 
-/// One token at one server.
-#[derive(Clone, Copy, Debug, Default)]
-struct Promise {
-    until: Micros,
-    /// When the request that got it reached the proxy.
-    asked: Micros,
-    /// Whether the program has received the grant.
-    is_told: bool,
-    /// Whether a lease awaits its release here.
-    is_owed: bool,
-    /// Whether that release has run, and no attempt since.
-    is_released: bool,
-    /// Whether a late clean-up has deleted the key.
-    is_undone: bool,
-}
-
-#[derive(Clone, Debug, Default)]
-struct Holder {
-    promises: [Promise; MAX_NODES],
-    /// The index of its latest lease.
-    lease: Option<usize>,
-}
-
-#[derive(Clone, Debug, Default)]
-struct KeyState {
-    database: u32,
-    holders: BTreeMap<Token, Holder>,
-    /// The servers at which a rival has it.
-    rivals: BTreeSet<usize>,
-    /// The index of its latest lease.
-    lease: Option<usize>,
-}
-
-/// What is wrong with a request, by the state that it has met.
+/// What is wrong with a request, given the state in which it has found the key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Anomaly {
     DeletedRival,
     ChangedRival,
     /// A renewal has run after the release.
     Stray,
-    /// An earlier request has deleted the last key that gave a later attempt its majority.
+    /// The late clean-up of an earlier attempt has deleted a key that a later attempt needed for its majority.
     UndidLease,
 }
 
 /// The promises and leases of one copy. Pass it the requests in the order in which they ran.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Ledger {
-    /// By their start.
+    /// In the order in which they began.
     pub(crate) leases: Vec<Lease>,
     keys: BTreeMap<Key, KeyState>,
 }
 
 impl Ledger {
-    /// The role of a request that is about to run. Some libraries use one script for two roles.
+    /// The role of a request that is about to run. What such requests did in the undisturbed runs decides, or for a new
+    /// kind of request, the commands in it. Some libraries use one script for two roles, which the state of the
+    /// sender's token at this server tells apart.
     pub(crate) fn role(&self, lock: &Lock, request: &Request) -> Role {
         let learned = lock.usages.get(&request.signature).copied();
         let usage = learned.unwrap_or_else(|| Usage::guessed(request.hint));
         let holder = self.holder(request, usage.has_token);
         let promise = holder.map(|holder| holder.promises[request.node]).unwrap_or_default();
-        if usage.acquires && !(usage.renews && promise.is_told) {
+        // A script that both acquires and renews is an attempt until the program has heard of a grant.
+        let renews_own_key = usage.renews && promise.is_known_to_program;
+        // An `EXPIRE` that also renews sets the first TTL only if the key has none, as after `SETNX`.
+        let sets_first_ttl = usage.arms && (promise.until == NEVER || !usage.renews);
+        // A deletion without a lease cleans up after a failed attempt.
+        let ends_lease = promise.awaits_release || usage.stores_result;
+        if usage.acquires && !renews_own_key {
             Role::Acquire
-        } else if usage.arms && (promise.until == NEVER || !usage.renews) {
+        } else if sets_first_ttl {
             Role::Arm
         } else if usage.renews {
             Role::Renew
         } else if usage.releases {
-            if promise.is_owed || usage.stores_result { Role::Release } else { Role::Cleanup }
+            if ends_lease { Role::Release } else { Role::Cleanup }
         } else if usage.is_fixture {
             Role::Fixture
         } else if learned.is_some() && request.hint == Hint::None {
@@ -120,12 +97,14 @@ impl Ledger {
         }
     }
 
-    /// A request without a token stands for the latest lease of its key.
+    /// The token for which a request acts. A kind of request that never has a token, such as a plain `DEL`, is taken to
+    /// act for the latest lease of its key. If its kind `has_token`, but this one is unknown, it acts for no lease.
     fn token(&self, request: &Request, has_token: bool) -> Option<Token> {
         let latest = || Some(self.latest(&request.key)?.token).filter(|_| !has_token);
         request.token.or_else(latest)
     }
 
+    /// The promises to the token for which a request acts.
     fn holder(&self, request: &Request, has_token: bool) -> Option<&Holder> {
         self.keys.get(&request.key)?.holders.get(&self.token(request, has_token)?)
     }
@@ -134,6 +113,7 @@ impl Ledger {
         self.leases.iter().filter(move |lease| lease.lock == lock)
     }
 
+    /// The latest lease of a key, whether or not it has ended.
     pub(crate) fn latest(&self, key: &str) -> Option<&Lease> {
         self.keys.get(key)?.lease.map(|index| &self.leases[index])
     }
@@ -143,10 +123,10 @@ impl Ledger {
         self.keys.get(key)?.holders.get(&token)?.lease
     }
 
-    /// Whether the release of this renewal's lease has run at its server.
+    /// Whether the lease for which a request acts has already been released at the request's server. A renewal that
+    /// runs then is a stray.
     pub(crate) fn is_released(&self, lock: &Lock, request: &Request) -> bool {
-        let has_token = lock.usages.get(&request.signature).is_some_and(|usage| usage.has_token);
-        self.holder(request, has_token)
+        self.holder(request, usually_has_token(lock, request))
             .is_some_and(|holder| holder.promises[request.node].is_released)
     }
 
@@ -158,17 +138,13 @@ impl Ledger {
         state_of(&mut self.keys, key, database).rivals.insert(node);
     }
 
-    /// A key that some server keeps for ever.
+    /// A key that some server keeps for the program without a TTL, so that a crash would leave it locked for ever.
     pub(crate) fn key_without_ttl(&self) -> Option<&Key> {
-        let is_endless = |state: &KeyState| {
-            let mut promises =
-                state.holders.values().flat_map(|holder| holder.promises.iter().enumerate());
-            promises.any(|(node, promise)| promise.until == NEVER && !state.rivals.contains(&node))
-        };
-        self.keys.iter().find(|(_, state)| is_endless(state)).map(|(key, _)| key)
+        self.keys.iter().find(|(_, state)| state.lacks_ttl()).map(|(key, _)| key)
     }
 
-    /// Takes any event into account.
+    /// Updates the ledger for any event of its copy. Besides requests, a rival can take a key, the program can flush a
+    /// server, and the scheduler can delete a key at all servers, as for `--lose-lock`.
     pub(crate) fn follow(&mut self, locks: &[Lock], at: Micros, event: &Event) {
         if let Event::Request(request) = event {
             self.apply(locks, at, request);
@@ -181,7 +157,9 @@ impl Ledger {
         }
     }
 
-    /// A request on a lock has run.
+    /// Updates the ledger for a request that a server has run, and returns what is wrong with the request. Requests
+    /// that have failed or concern no lock are ignored. What the fixture of a test does to a key is no mistake of the
+    /// program, and neither is storing a result in the key.
     pub(crate) fn apply(
         &mut self,
         locks: &[Lock],
@@ -192,60 +170,88 @@ impl Ledger {
         // A request of a web server may be left from a run that knew other locks.
         let lock = locks.get(index)?;
         let effect = request.effect();
-        if (request.error.is_some() && effect == Effect::None) || request.is_on_other_field() {
+        let has_failed = request.error.is_some() && effect == Effect::None;
+        if has_failed || request.is_on_other_field() {
             return None;
         }
-        if role == Role::Fixture
-            || role == Role::Other && effect == Effect::Added && !request.is_conditional
-        {
+        let plants_key = role == Role::Other && effect == Effect::Added && !request.is_conditional;
+        if role == Role::Fixture || plants_key {
             self.apply_fixture(locks, at, request);
             return None;
         }
-        if request.after.is_some()
+        let has_stored_result = request.after.is_some()
             && effect != Effect::None
-            && lock.usages.get(&request.signature).is_some_and(|usage| usage.stores_result)
-        {
-            // It ends the lease as a deletion would. But it lets nobody in, even in place of a rival's marker.
+            && lock.usages.get(&request.signature).is_some_and(|usage| usage.stores_result);
+        if has_stored_result {
+            // A cache may replace its marker with the computed page, which ends the lease as a deletion would. But the
+            // key stays and lets nobody in, so replacing a rival's marker is no anomaly.
             self.apply(locks, at, &Request { after: None, token: None, ..request.clone() });
             return None;
         }
+        self.apply_to_promises((index, lock), role, at, request)
+    }
+
+    /// Updates the promises and leases for a request of the program on its lock. Returns the first anomaly that
+    /// applies: the request has harmed a rival's key, is a renewal after its own release, or is a late clean-up that
+    /// has cost a later lease its majority.
+    fn apply_to_promises(
+        &mut self,
+        (index, lock): (usize, &Lock),
+        role: Role,
+        at: Micros,
+        request: &Request,
+    ) -> Option<Anomaly> {
         let is_stray = role == Role::Renew && self.is_released(lock, request);
-        let has_token = lock.usages.get(&request.signature).is_some_and(|usage| usage.has_token);
-        let token = self.token(request, has_token);
+        let sender = self.token(request, usually_has_token(lock, request));
         let state = state_of(&mut self.keys, &request.key, request.database);
-        let anomaly = state.meet_rival(request);
-        let is_ours = anomaly.is_none() && !state.rivals.contains(&request.node);
-        let undone = if is_ours { state.store(request, at) } else { None };
-        if let Some(holder) = token.and_then(|token| state.holders.get_mut(&token)) {
-            let promise = &mut holder.promises[request.node];
-            if role == Role::Acquire {
-                promise.is_released = false;
-            } else if role == Role::Release && effect != Effect::Counted {
-                *promise =
-                    Promise { until: promise.until, is_released: true, ..Promise::default() };
-                if let Some(lease) = holder.lease {
-                    self.leases[lease].let_go.get_or_insert(at);
-                }
-            }
+        let harm_to_rival = state.meet_rival(request);
+        // A rival's key promises nothing to the program, even if the program has renewed it.
+        let is_own_key = harm_to_rival.is_none() && !state.rivals.contains(&request.node);
+        let undone = if is_own_key { state.apply(request, at) } else { None };
+        if let Some(token) = sender {
+            self.track_release(token, role, at, request);
         }
         let concerned = tokens(&request.before).iter().chain(tokens(&request.after));
         for token in concerned.copied().collect::<BTreeSet<Token>>() {
-            self.settle((index, lock), request, token, at);
+            self.update_lease((index, lock), request, token, at);
         }
-        let has_lost_majority =
-            undone.and_then(|token| self.keys[&request.key].holders.get(&token));
-        let has_lost_majority = has_lost_majority.is_some_and(|holder| {
-            let kept =
-                holder.promises.iter().filter(|promise| promise.until > at && !promise.is_undone);
-            holder.lease.is_some_and(|lease| self.leases[lease].covers(at))
-                && kept.count() < lock.quorum()
-        });
-        anomaly
+        let has_undone_lease =
+            undone.is_some_and(|token| self.has_lost_majority(lock, &request.key, token, at));
+        harm_to_rival
             .or(is_stray.then_some(Anomaly::Stray))
-            .or(has_lost_majority.then_some(Anomaly::UndidLease))
+            .or(has_undone_lease.then_some(Anomaly::UndidLease))
     }
 
-    /// A test plants the key of another holder, or removes what the test before has left.
+    /// Notes that the program has released a token at one server, whether or not the key still had it. Later renewals
+    /// are then strays, until a new attempt uses the token again. The inner release of a re-entrant lock only lowers a
+    /// counter, and releases nothing.
+    fn track_release(&mut self, token: Token, role: Role, at: Micros, request: &Request) {
+        let Some(state) = self.keys.get_mut(&request.key) else { return };
+        let Some(holder) = state.holders.get_mut(&token) else { return };
+        let promise = &mut holder.promises[request.node];
+        if role == Role::Acquire {
+            promise.is_released = false;
+        } else if role == Role::Release && request.effect() != Effect::Counted {
+            *promise = Promise { until: promise.until, is_released: true, ..Promise::default() };
+            if let Some(lease) = holder.lease {
+                self.leases[lease].let_go.get_or_insert(at);
+            }
+        }
+    }
+
+    /// Whether late clean-ups have left a current lease with its key at fewer than a majority of the servers. With
+    /// three servers, the first key that a lease loses may do no harm, but after the second, another client can get the
+    /// lock.
+    fn has_lost_majority(&self, lock: &Lock, key: &str, token: Token, at: Micros) -> bool {
+        let Some(holder) = self.keys[key].holders.get(&token) else { return false };
+        let kept =
+            holder.promises.iter().filter(|promise| promise.until > at && !promise.is_undone);
+        holder.lease.is_some_and(|lease| self.leases[lease].covers(at))
+            && kept.count() < lock.quorum()
+    }
+
+    /// Follows a request of a test's fixture. A deletion removes what the previous test has left, and so ends its
+    /// promises. A write plants the key of another holder, which is then treated as a rival.
     fn apply_fixture(&mut self, locks: &[Lock], at: Micros, request: &Request) {
         if request.after.is_none() {
             self.forget(locks, at, request.node, &request.key);
@@ -254,7 +260,8 @@ impl Ledger {
         }
     }
 
-    /// A server was emptied.
+    /// Ends the promises of a server that the program has emptied, as tests do between their cases: those in one
+    /// database after `FLUSHDB`, and all after `FLUSHALL`.
     pub(crate) fn flush(&mut self, locks: &[Lock], at: Micros, node: usize, database: Option<u32>) {
         let emptied = self
             .keys
@@ -265,7 +272,9 @@ impl Ledger {
         }
     }
 
-    /// Ends all promises of a key at a server, so that a lease that a test has left covers no later work.
+    /// Ends all promises of a key at one server, because a fixture or the scheduler has removed the key. A lease that
+    /// loses its majority by that counts as released, so that a lease which one test has left covers no work of the
+    /// next.
     fn forget(&mut self, locks: &[Lock], at: Micros, node: usize, key: &str) {
         let Some(state) = self.keys.get_mut(key) else { return };
         state.rivals.remove(&node);
@@ -280,8 +289,10 @@ impl Ledger {
         }
     }
 
-    /// Begins, extends or ends the lease of a token whose promises may have changed.
-    fn settle(
+    /// Begins, extends or ends the lease of a token after a request may have changed its promises. A lease lasts for as
+    /// long as a majority of the servers keeps the token. One that has ended is never revived: a new majority begins a
+    /// new lease.
+    fn update_lease(
         &mut self,
         (index, lock): (usize, &Lock),
         request: &Request,
@@ -290,24 +301,26 @@ impl Ledger {
     ) {
         let Some(state) = self.keys.get_mut(&request.key) else { return };
         let Some(holder) = state.holders.get_mut(&token) else { return };
-        let mut ends = holder.promises.map(|promise| promise.until);
-        ends.sort_unstable_by(|one, other| other.cmp(one));
-        let until = ends[lock.quorum() - 1];
+        let mut latest_first = holder.promises.map(|promise| promise.until);
+        latest_first.sort_unstable_by(|one, other| other.cmp(one));
+        let until = latest_first[lock.quorum() - 1];
         let ttl = (until < NEVER).then_some(until - at);
         let current = holder.lease.map(|lease| &mut self.leases[lease]);
         if let Some(lease) = current.filter(|lease| !lease.is_released && lease.covers(at)) {
+            // A renewal reaches the servers one after the other, but counts only once.
             let is_new_round = at - lease.last_grant() > RENEWAL_ROUND || lease.renewals.is_empty();
             if request.role() == Some(Role::Renew) && until != lease.until && is_new_round {
                 lease.renewals.push(at);
             }
             lease.token = token;
+            // After `SETNX`, the first TTL comes only with a later request.
             lease.ttl = lease.ttl.or(ttl.filter(|ttl| *ttl > 0));
             lease.is_released = until <= at;
             lease.until = until.max(at);
         } else if until > at {
             holder.lease = Some(self.leases.len());
             state.lease = holder.lease;
-            holder.promises.iter_mut().for_each(|promise| promise.is_owed = true);
+            holder.promises.iter_mut().for_each(|promise| promise.awaits_release = true);
             self.leases.push(Lease {
                 lock: index,
                 key: request.key.clone(),
@@ -323,83 +336,17 @@ impl Ledger {
     }
 }
 
+/// Whether requests of this kind had a token among their arguments in the undisturbed runs.
+fn usually_has_token(lock: &Lock, request: &Request) -> bool {
+    lock.usages.get(&request.signature).is_some_and(|usage| usage.has_token)
+}
+
 fn state_of<'a>(
     keys: &'a mut BTreeMap<Key, KeyState>,
     key: &str,
     database: u32,
 ) -> &'a mut KeyState {
     keys.entry(key.to_owned()).or_insert_with(|| KeyState { database, ..KeyState::default() })
-}
-
-impl KeyState {
-    /// Notes whether the rival still has the key, and returns what the request has done to it.
-    fn meet_rival(&mut self, request: &Request) -> Option<Anomaly> {
-        if !self.rivals.contains(&request.node) {
-            return None;
-        }
-        let (stays, anomaly) = match request.effect() {
-            Effect::None => (request.before.is_some(), None),
-            // The rival has left, or the lock is shared.
-            Effect::Added => (false, None),
-
-            Effect::Removed => (false, Some(Anomaly::DeletedRival)),
-            Effect::Replaced => (false, Some(Anomaly::ChangedRival)),
-            Effect::Counted | Effect::Armed | Effect::Renewed => {
-                (true, Some(Anomaly::ChangedRival))
-            }
-        };
-        if !stays {
-            self.rivals.remove(&request.node);
-        }
-        anomaly
-    }
-
-    /// Changes the promises of a server. Returns a token whose key an earlier request has deleted.
-    fn store(&mut self, request: &Request, at: Micros) -> Option<Token> {
-        let effect = request.effect();
-        let own = request.token.filter(|own| request.added().any(|token| token == *own));
-        if let Some(token) = own.or_else(|| request.added().next()) {
-            let replaced = request.removed().find_map(|old| self.holders.get(&old).cloned());
-            if let Some(holder) = replaced.filter(|_| effect == Effect::Replaced) {
-                // Some locks store a new value with each renewal.
-                self.holders.entry(token).or_insert(holder);
-            }
-            if effect != Effect::Removed {
-                let promise = &mut self.holders.entry(token).or_default().promises[request.node];
-                promise.asked = request.arrived;
-                promise.is_undone = false;
-            }
-        }
-        let mut undone = None;
-        for token in request.removed().filter(|_| effect == Effect::Removed) {
-            let Some(holder) = self.holders.get_mut(&token) else { continue };
-            let promise = &mut holder.promises[request.node];
-            if promise.asked > request.arrived {
-                promise.is_undone = true;
-                undone = Some(token);
-            } else {
-                promise.until = at;
-                promise.is_told = false;
-            }
-        }
-        for token in request.removed().filter(|_| effect == Effect::Replaced) {
-            if let Some(holder) = self.holders.get_mut(&token) {
-                holder.promises[request.node] = Promise::default();
-                holder.lease = None;
-            }
-        }
-        let stored = request.after.as_ref().filter(|_| effect != Effect::None);
-        for (stored, token) in
-            stored.iter().flat_map(|stored| stored.tokens.iter().map(move |token| (stored, token)))
-        {
-            if let Some(holder) = self.holders.get_mut(token) {
-                let promise = &mut holder.promises[request.node];
-                promise.until = stored.expires;
-                promise.is_told |= !request.is_abandoned;
-            }
-        }
-        undone
-    }
 }
 
 #[cfg(test)]

@@ -10,9 +10,10 @@ use crate::log::{Answer, Entry};
 /// The kinds of lines and requests in a part of a log, without those on locks.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Marks {
-    /// The digests of their templates.
+    /// The digests of the lines' templates.
     pub(crate) lines: BTreeSet<u64>,
-    /// A readable kind counts once. Of the others, only their number tells anything.
+    /// How often each kind of request has come. A readable kind counts only once. Unreadable requests, such as
+    /// encrypted ones, all look alike, so only their number tells what the copy has done.
     pub(crate) calls: BTreeMap<String, usize>,
     /// The servers and [subjects](crate::log::Access::subjects) of the requests, and whether one may change each.
     #[serde(default)]
@@ -20,25 +21,29 @@ pub(crate) struct Marks {
 }
 
 impl Marks {
+    /// Sums up these entries, so that they can be compared with those of another run. Requests on locks are left out,
+    /// and so is the unanswered goodbye with which a client ends an encrypted connection.
     pub(crate) fn of<'a>(entries: impl IntoIterator<Item = &'a Entry>) -> Marks {
         let mut marks = Marks::default();
         for Entry { event, .. } in entries {
             marks.lines.extend(event.line().map(digest));
-            if let Some(call) =
-                event.call().filter(|call| call.role.is_none() && call.answer != Answer::Unwanted)
-            {
-                let count = marks.calls.entry(call.kind()).or_default();
-                *count = if call.is_readable() { 1 } else { *count + 1 };
-                for (subject, is_write) in &call.access.subjects {
-                    let subject = format!("{} {subject}", call.server);
-                    *marks.subjects.entry(subject).or_default() |= is_write;
-                }
+            let Some(call) = event.call() else { continue };
+            if call.role.is_some() || call.answer == Answer::Unwanted {
+                continue;
+            }
+            // Unreadable requests all look alike, so only their number tells what the copy has done.
+            let count = marks.calls.entry(call.kind()).or_default();
+            *count = if call.is_readable() { 1 } else { *count + 1 };
+            for (subject, is_write) in &call.access.subjects {
+                let subject = format!("{} {subject}", call.server);
+                *marks.subjects.entry(subject).or_default() |= is_write;
             }
         }
         marks
     }
 
-    /// What both have.
+    /// The lines, requests and subjects that both have. A kind of request keeps the lower of its counts, and a subject
+    /// counts as written if `self` writes it.
     pub(crate) fn common(&self, other: &Marks) -> Marks {
         let calls = self
             .calls
@@ -53,12 +58,14 @@ impl Marks {
         self.lines.is_empty() && self.calls.is_empty()
     }
 
-    /// Whether it changes anything that the other uses.
+    /// Whether these requests may change a key, table or path that `other` uses. A denied copy that writes to the data
+    /// of the locked section has not been kept out by the lock.
     pub(crate) fn writes_to(&self, other: &Marks) -> bool {
         self.common(other).subjects.into_values().any(|is_write| is_write)
     }
 
-    /// Whether it has all requests of a locked section, or one of its lines if that has no requests.
+    /// Whether a copy with these marks seems to have run the locked `section`: it has sent all of the section's
+    /// requests. If the section has no requests, one of its lines suffices.
     pub(crate) fn shows(&self, section: &Marks) -> bool {
         let common = self.common(section);
         !common.is_empty() && common.calls == section.calls

@@ -8,6 +8,7 @@ pub(crate) mod interleaving;
 pub(crate) mod ledger;
 pub(crate) mod marks;
 pub(crate) mod overlap;
+mod promises;
 mod side_by_side;
 pub(crate) mod timeline;
 pub(crate) mod unprotected;
@@ -24,18 +25,18 @@ use overlap::Overlaps;
 /// A run and what follows from its log. The run may still go on.
 pub(crate) struct Run<'a> {
     pub(crate) play: &'a Play,
-    /// That of `play`.
     pub(crate) profile: &'a Profile,
     /// The lock under test.
     pub(crate) lock: &'a Lock,
     pub(crate) log: &'a Log,
-    /// At least one. The first gets the lock before the others are let in.
+    /// There is at least one copy. The first gets the lock before the others are admitted.
     pub(crate) copies: Vec<Activity<'a>>,
     pub(crate) contention: Contention<'a>,
     pub(crate) overlaps: Overlaps<'a>,
 }
 
 impl<'a> Run<'a> {
+    /// Analyses a log: first each copy by itself, and then what the copies have done to each other.
     pub(crate) fn new(play: &'a Play, log: &'a Log) -> Self {
         let profile = &play.profile;
         let copies = (0..=play.plan.others).map(|copy| Activity::new(profile, log.of_copy(copy)));
@@ -45,20 +46,24 @@ impl<'a> Run<'a> {
         Run { play, profile, lock: play.target(), log, copies, contention, overlaps }
     }
 
+    /// The copy that gets the lock first.
     pub(crate) fn first(&self) -> &Activity<'a> {
         &self.copies[0]
     }
 
+    /// The copies that may ask for the lock only once the first has it.
     pub(crate) fn others(&self) -> &[Activity<'a>] {
         &self.copies[1..]
     }
 
-    /// The only copy, unless there are several. Many rules need to know that nobody else has changed a key.
+    /// The only copy of the run, or `None` if there are several. Many rules apply only to a single copy, because they
+    /// need to know that no other copy has changed a key.
     pub(crate) fn alone(&self) -> Option<&Activity<'a>> {
         self.others().is_empty().then(|| self.first())
     }
 
-    /// The latest step of the plan that had happened to a copy by this time.
+    /// The latest fault of the plan that had happened to a copy `by` this time. Oracles name a failure after that
+    /// fault.
     pub(crate) fn last_fault(&self, copy: &Activity<'_>, by: Micros) -> Option<Step> {
         let mut steps = self.play.plan.steps.iter().enumerate();
         let (_, step) =
@@ -66,7 +71,9 @@ impl<'a> Run<'a> {
         Some(*step)
     }
 
-    /// When another copy first tried to get the lock.
+    /// When a copy other than the first one first tried to get the lock under test. The attempts on an opaque lock,
+    /// whose leases cannot be followed, look like any other request. The moment at which the copy was admitted stands
+    /// in for them.
     pub(crate) fn attempt(&self) -> Option<Micros> {
         let is_attempt = |event: &Event| {
             if let Event::Request(request) = event {
@@ -78,7 +85,8 @@ impl<'a> Run<'a> {
         self.others().iter().filter_map(|other| other.log.time_of(is_attempt)).min()
     }
 
-    /// When another copy first worked after its admission.
+    /// When a copy other than the first one did its first step of work. Steps before its admission do not count, since
+    /// it had not yet asked for the lock under test.
     pub(crate) fn takeover(&self) -> Option<Micros> {
         let first_step = |other: &Activity<'_>| {
             let since = other.admission()?;
@@ -87,16 +95,21 @@ impl<'a> Run<'a> {
         self.others().iter().filter_map(first_step).min()
     }
 
-    /// The keys of the first two copies, if each has got one that no other copy and no other run has used.
+    /// The key of the first copy and the lease of the second, if each instance of the program seems to lock a key of
+    /// its own, as when the key contains a random ID. The two copies must have tried no key in common, and no two
+    /// undisturbed runs may have used the same key.
     pub(crate) fn own_keys(&self) -> Option<(&Key, &Lease)> {
-        let (first, second, lock) = (self.first(), self.others().first()?, self.play.lock);
-        let is_apart =
+        let first = self.first();
+        let second = self.others().first()?;
+        let lock = self.play.lock;
+        let have_no_common_key =
             second.tried_keys(lock).all(|key| first.tried_keys(lock).all(|own| own != key));
         let keys = first.tried_keys(lock).next().zip(second.leases(lock).next());
-        keys.filter(|_| self.lock.has_fresh_keys && is_apart)
+        keys.filter(|_| self.lock.has_fresh_keys && have_no_common_key)
     }
 
-    /// Whether a copy's leases tell when it may work.
+    /// Whether a copy's own leases tell when it may work. They do not if the lock is opaque, as a sorted set is, or if
+    /// one copy takes the lock for a job that another does, as with celery-singleton.
     pub(crate) fn knows_leases(&self) -> bool {
         !self.lock.is_opaque && !self.contention.has_handed_over
     }
