@@ -6,11 +6,11 @@ use crate::log::{Call, Micros, Request};
 /// Where a request is on its way to the server and back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Point {
-    /// It is the next of its connection. Every request passes this point.
+    /// The request is the next of its connection. Every request passes this point.
     Arrival,
-    /// It was intercepted, and all earlier requests of its connection are answered.
+    /// The request was intercepted, and all earlier requests of its connection are answered.
     Sending,
-    /// It was intercepted and has run. The program has not seen its reply.
+    /// The request was intercepted and has run. The program has not seen its reply.
     Reply,
 }
 
@@ -19,9 +19,9 @@ pub(crate) struct Message<'a> {
     pub(crate) point: Point,
     pub(crate) copy: usize,
     pub(crate) node: usize,
-    /// Differs between the connections of a copy. Each has one message at a time.
+    /// Identifies a connection within its copy. Each connection has one message at a time.
     pub(crate) connection: u32,
-    /// One for each key, without what the request does to that. The log has it once it has run.
+    /// The request, once for each of its keys. Its effect on them is only in the log, once it has run.
     pub(crate) requests: &'a [Request],
     /// In a run that logs calls: the request, if it concerns data.
     pub(crate) call: Option<&'a Call>,
@@ -31,37 +31,36 @@ pub(crate) struct Message<'a> {
     pub(crate) entries: &'a [usize],
     /// Whether the client has closed the connection.
     pub(crate) has_hung_up: bool,
-    /// Once it has been held at [`Point::Sending`]: the signatures of the requests that wait behind it.
+    /// For a request that has been held at [`Point::Sending`]: the signatures of the requests that wait behind it.
     pub(crate) behind: Vec<&'a str>,
 }
 
 /// What becomes of a message.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Decision {
-    /// It goes on.
     Deliver,
-    /// It waits, and the scheduler is asked again at this time.
+    /// The message waits, and the scheduler is asked again at this time.
     Hold(Micros),
-    /// It is lost with its connection.
+    /// The message is lost with its connection.
     Reset,
-    /// It is lost, and the connection stays silent until the client gives up.
+    /// The message is lost, and the connection stays silent until the client gives up.
     Ignore,
-    /// Only at [`Point::Arrival`]: it goes on, and passes the other two points. This stalls a pipeline.
+    /// Only at [`Point::Arrival`]: the scheduler is also asked at the other two points. This stalls a pipeline.
     Intercept,
-    /// Only at [`Point::Sending`]: it does not run, and gets an error.
+    /// Only at [`Point::Sending`]: the request does not run, and gets an error.
     Refuse,
-    /// Only at [`Point::Sending`]: it runs after a change at the server.
+    /// Only at [`Point::Sending`]: the request runs after a change at the server.
     Tamper(Tampering),
 }
 
 /// What happens at a server just before a request.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Tampering {
-    /// Which key of the request it concerns.
+    /// The position of the affected key among those of the request.
     pub(crate) position: usize,
     pub(crate) deletes_key: bool,
     pub(crate) forgets_scripts: bool,
-    /// Takes the key, if that is free.
+    /// A rival that takes the key if the key is free.
     pub(crate) rival: Option<Rival>,
     /// For the log: the fault that the request has met.
     pub(crate) fault: Option<Fault>,
@@ -72,8 +71,8 @@ pub(crate) struct Tampering {
 /// An imitation of another holder.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Rival {
-    /// Its key, for `RESTORE`.
+    /// The rival's key, for `RESTORE`.
     pub(crate) dump: Vec<u8>,
-    /// Whether it leaves right after the request.
+    /// Whether the rival leaves right after the request.
     pub(crate) is_brief: bool,
 }

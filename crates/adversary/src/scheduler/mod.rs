@@ -21,12 +21,12 @@ pub(crate) use state::{Action, CopyState, Exit, Outage, RunState};
 /// A stopped copy goes on this long after its request, so that it finds the reply before it reads its clock.
 const HEAD_START: Micros = 15 * MS;
 
-/// The runtime calls these, and then carries out what they have asked of `run`.
+/// Steers one run. The runtime calls these methods, and then carries out the actions that they have added to `run`.
 pub(crate) trait Scheduler {
     /// The copies are about to start.
     fn start(&mut self, _run: &mut RunState) {}
 
-    /// What becomes of a request or its reply. While one is held, other connections go on.
+    /// Decides what becomes of a request or its reply. While one message is held, other connections go on.
     fn decide(&mut self, _message: &Message<'_>, _run: &mut RunState) -> Decision {
         Decision::Deliver
     }
@@ -37,7 +37,7 @@ pub(crate) trait Scheduler {
     /// A connection has ended, so nothing more is asked about its messages.
     fn disconnected(&mut self, _copy: usize, _connection: u32) {}
 
-    /// A time of [`RunState::wake_at`] has come.
+    /// Is called at a time that was asked for with [`RunState::wake_at`].
     fn wake(&mut self, _run: &mut RunState) {}
 
     /// Is called many times a second. Returns how the run ends, once it does. No message passes meanwhile, so read
@@ -57,7 +57,7 @@ impl Scheduler for Idle {
 /// What one run is to do.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Order {
-    /// `None`: only watch, to learn the program.
+    /// The faults or the schedule. `None` for an undisturbed run, from which the program is learned.
     pub play: Option<Play>,
     /// How long after its first connection an undisturbed run gets SIGTERM.
     pub length: Option<Micros>,
@@ -69,51 +69,57 @@ pub struct Order {
     pub harness: Harness,
     /// Whether nothing is known about the program yet. Such a run has no other beside it.
     pub is_first: bool,
-    /// `None`: the servers are plain ones.
+    /// The cluster or Sentinel that the servers pretend to be. With `None`, they are plain servers.
     pub pose: Option<crate::Pose>,
 }
 
 impl Order {
-    /// How many copies of the program it runs.
+    /// How many copies of the program take part in the run.
     pub fn copies(&self) -> usize {
         self.play.as_ref().map_or(1, |play| play.plan.others + 1)
     }
 
-    /// Its schedule, if it has one.
     pub fn schedule(&self) -> Option<&Schedule> {
         self.play.as_ref()?.plan.schedule.as_ref()
     }
 
-    /// Whether a copy is started only by [`Control::Restart`].
+    /// Whether a copy is left out at the start of the run, because its schedule starts it later with
+    /// [`Control::Restart`].
     pub fn defers(&self, copy: usize) -> bool {
         self.schedule().is_some_and(|schedule| schedule.defers(copy, &self.harness))
     }
 
-    /// Whether the user's checks judge the run.
+    /// Whether the user's checks, `--verify` and `--once`, judge the run.
     pub fn is_checked(&self) -> bool {
         self.play.as_ref().is_some_and(Play::is_checked)
     }
 
-    /// Whether `--verify` is to run before the copy. Without `--setup`, that shows if an earlier run has done the work.
+    /// Whether `--verify` is also to run before the program, which it does in undisturbed runs without `--setup`.
+    /// Nothing resets the data then, so a check that already passes shows that an earlier run has done the work.
     pub fn verifies_first(&self) -> bool {
         self.play.is_none() && !self.harness.has_setup
     }
 
-    /// Whether it is repeated with a pose, if the client turns out to need one.
+    /// Whether this is the first run and has plain servers. If the client turns out to need a cluster or a Sentinel,
+    /// the run is repeated with servers that pose as one.
     pub fn may_need_pose(&self) -> bool {
         self.is_first && self.pose.is_none()
     }
 
-    /// Whether it is repeated with a pose or with another one, if the client has got no further than in `log`.
+    /// Whether this first run may be repeated with other servers, given its `log` so far. Either its servers are plain
+    /// ones, or they pose as a Sentinel that does not list the primary which the client has asked for.
     pub fn may_need_other_pose(&self, log: &crate::Log) -> bool {
         self.may_need_pose()
             || self.is_first && self.pose.as_ref().is_some_and(|pose| pose.lacks_a_name_in(log))
     }
 
+    /// Whether the log also gets each request for data as it is sent on, to Redis or another server. Schedules need
+    /// that, and so do the undisturbed runs from which the schedules for the user's checks are chosen.
     pub(crate) fn logs_calls(&self) -> bool {
         self.schedule().is_some() || self.play.is_none() && self.harness.has_check()
     }
 
+    /// The scheduler for this kind of run: an undisturbed run, a survey, a schedule, or a plan of faults.
     pub(crate) fn scheduler(&self) -> Box<dyn Scheduler> {
         match (&self.play, self.schedule()) {
             (None, _) => Box::new(undisturbed::Undisturbed {

@@ -23,14 +23,14 @@ pub enum Control {
     Term,
     /// Kill what is left, and start the command again, or for the first time.
     Restart,
-    /// Stop attending to them. After all copies, call [`finish`](crate::Runtime::finish) and end them.
+    /// Stop attending to the processes. After all copies, call [`finish`](crate::Runtime::finish) and end them.
     End,
 }
 
 /// How a server fails for a copy from now on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Outage {
-    /// Requests on locks get no answer. Unless it `publishes`, subscribers hear nothing either.
+    /// Requests on locks get no answer. Unless the server `publishes`, its subscribers hear nothing either.
     Silent { publishes: bool },
     /// Nothing passes in either direction.
     Isolated,
@@ -38,7 +38,7 @@ pub(crate) enum Outage {
     Resets,
     /// Every connection is ended.
     Down,
-    /// Besides, nothing listens on its port.
+    /// Every connection is ended, and nothing listens on the server's port.
     Refuses,
 }
 
@@ -57,25 +57,24 @@ pub(crate) struct Exit {
     pub(crate) at: Micros,
     /// `None` after a signal.
     pub(crate) code: Option<i32>,
-    /// Those may still work.
+    /// Whether processes that the command has started are still there, and so may still work.
     pub(crate) has_left_processes: bool,
 }
 
 /// One copy, as far as the log reaches.
 #[derive(Default)]
 pub(crate) struct CopyState {
-    /// Its place in the order of starts. Unlike its number, this never changes.
+    /// The copy's place in the order of starts. Unlike its number in the log, this never changes.
     pub(crate) id: usize,
     pub(crate) ledger: Ledger,
-    /// How many entries of the log are its own.
+    /// How many entries of the log belong to this copy.
     pub(crate) entries: usize,
-    /// When it first connected.
     pub(crate) connected: Option<Micros>,
-    /// Whether it has sent a request of interest.
+    /// Whether the copy's start-up is over. See [`RunState::note_start`].
     pub(crate) has_started: bool,
-    /// When it got SIGTERM as a service.
+    /// When the copy got SIGTERM because its time as a service was up.
     pub(crate) shutdown: Option<Micros>,
-    /// Until it is started again.
+    /// How the command has ended. A restart clears this.
     pub(crate) exit: Option<Exit>,
     /// For how long one of its threads has been running or ready to run, if the system tells.
     pub(crate) busy: Micros,
@@ -83,7 +82,8 @@ pub(crate) struct CopyState {
 }
 
 impl CopyState {
-    /// How its command has ended, if it has.
+    /// How the copy's command has ended, if it has. A service that we have shut down may end in any way, so its exit
+    /// code is ignored.
     pub(crate) fn end(&self) -> Option<End> {
         let Exit { code, .. } = self.exit?;
         Some(if self.shutdown.is_some() { End::Stopped } else { End::Exited(code) })
@@ -91,13 +91,13 @@ impl CopyState {
 }
 
 pub(crate) struct RunState {
-    /// It reaches until now.
+    /// The log up to the present moment.
     pub(crate) log: Log,
-    /// By their numbers in the log.
+    /// Indexed by their numbers in the log.
     pub(crate) copies: Vec<CopyState>,
     /// If the run goes on only to keep its traffic: when and how it would have ended.
     pub(crate) overtime: Option<(Micros, End)>,
-    /// Those that the runtime has not carried out yet.
+    /// The actions that the runtime has not carried out yet.
     pub(crate) actions: Vec<Action>,
     pub(crate) locks: Vec<Lock>,
 }
@@ -112,19 +112,21 @@ impl RunState {
         self.log.until
     }
 
-    /// When to look again at something that has no fixed time.
+    /// The time at which to check again for something that has no fixed time, such as another copy's next request.
     pub(crate) fn soon(&self) -> Micros {
         self.now() + POLL
     }
 
-    /// The number of the copy with this [`CopyState::id`].
+    /// The number that the copy with this [`CopyState::id`] has in the log. The two differ once copies have swapped
+    /// their numbers.
     pub(crate) fn number_of(&self, id: usize) -> usize {
         self.copies.iter().position(|copy| copy.id == id).unwrap_or(id)
     }
 
-    /// Adds an entry to the log, and returns its index.
+    /// Adds an event to the log at the present time, keeps the leases of its copy up to date, and returns its index.
     pub(crate) fn record(&mut self, copy: usize, event: Event) -> usize {
-        let (at, state) = (self.now(), &mut self.copies[copy]);
+        let at = self.now();
+        let state = &mut self.copies[copy];
         state.ledger.follow(&self.locks, at, &event);
         state.entries += 1;
         if matches!(event, Event::Connected) {
@@ -139,12 +141,13 @@ impl RunState {
         self.record(copy, Event::Scheduled(what));
     }
 
-    /// Those of all copies.
+    /// The leases of all copies.
     pub(crate) fn leases(&self) -> impl Iterator<Item = &Lease> {
         self.copies.iter().flat_map(|copy| &copy.ledger.leases)
     }
 
-    /// Changes the requests that were recorded at these indices.
+    /// Changes the requests that were logged at these indices. A request is logged when it runs, but what becomes of
+    /// its reply is known only later.
     pub(crate) fn amend(&mut self, entries: &[usize], change: impl Fn(&mut Request)) {
         for index in entries {
             if let Some(Entry { event: Event::Request(request), .. }) =
@@ -155,7 +158,8 @@ impl RunState {
         }
     }
 
-    /// Lets two copies swap their numbers, also in the log so far.
+    /// Lets two copies swap their numbers, also in the log so far. A plan names its copies by the order in which they
+    /// reach the lock, which is not known when they start.
     pub(crate) fn swap_numbers(&mut self, one: usize, other: usize) {
         self.copies.swap(one, other);
         for entry in &mut self.log.entries {
@@ -171,13 +175,15 @@ impl RunState {
         self.actions.push(Action::Control { id: self.copies[copy].id, control });
     }
 
-    /// The start-up of a copy no longer needs a core.
+    /// Reports, once for each copy, that its start-up is over. Start-ups cost most of the CPU time, so only a few run
+    /// at once, and the next can now begin.
     pub(crate) fn note_start(&mut self, copy: usize) {
         if !std::mem::replace(&mut self.copies[copy].has_started, true) {
             self.control(copy, Control::Started);
         }
     }
 
+    /// Has a copy's command started, again or for the first time.
     pub(crate) fn restart(&mut self, copy: usize) {
         self.copies[copy].exit = None;
         self.control(copy, Control::Restart);
@@ -190,13 +196,13 @@ impl RunState {
         self.control(copy, Control::Term);
     }
 
-    /// `None` ends an outage.
+    /// Lets a server fail for one copy from now on, or with `None` work again.
     pub(crate) fn set_outage(&mut self, copy: usize, node: usize, outage: Option<Outage>) {
         self.copies[copy].outages[node] = outage;
         self.actions.push(Action::Outage { id: self.copies[copy].id, node, outage });
     }
 
-    /// Deletes the key of a logged call at all servers, which ends the lease that this copy has on it.
+    /// Has a key deleted at all servers, and logs that for this copy, which ends the copy's lease on it.
     pub(crate) fn remove_key(&mut self, copy: usize, by: Disturbance, key: Key) {
         self.note(copy, Scheduling::Disturbed { by, key: key.clone() });
         self.actions.push(Action::RemoveKey(key));
@@ -207,7 +213,8 @@ impl RunState {
         self.actions.push(Action::Wake(at));
     }
 
-    /// Ends the run of all copies. The first reason stands.
+    /// Ends the run of all copies, unless it has already ended. A run that went on after its verdict, only to record
+    /// its traffic, keeps the reason for which it would have ended. An interruption by the user overrides that.
     pub(crate) fn end(&mut self, reason: End) {
         if self.log.end == End::Running {
             self.log.end =

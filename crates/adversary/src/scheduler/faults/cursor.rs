@@ -9,31 +9,32 @@ use crate::{MAX_NODES, Role, Step};
 
 #[derive(Debug, Default)]
 pub(super) struct Cursor {
-    /// It follows only the steps of this copy.
+    /// The number of the copy. The cursor skips the plan's steps for other copies.
     pub(super) copy: usize,
-    /// The key that the first fault has met. All others happen to it.
+    /// The key that the first fault has met. All later faults happen to the same key.
     pub(super) target: Option<Key>,
-    /// With leases to skip, the keys that are acquired after them.
+    /// If the plan skips leases: the keys that were asked for after those, and so may be disturbed.
     eligible: BTreeSet<Key>,
-    /// The keys that were asked for before. Their grants may still be on the way.
+    /// The keys that were asked for while leases were still to be skipped. Their grants may still be on the way.
     skipped: BTreeSet<Key>,
     nodes: [Position; MAX_NODES],
     /// The steps of work since the last fault, by the key and the start of their lease.
     work: BTreeMap<(Key, Micros), u32>,
-    /// The index of the latest step that has happened, and when it first did.
+    /// The index of the latest step of the plan that has happened, and when it first did.
     pub(super) latest: Option<(usize, Micros)>,
 }
 
 /// How far the plan has come at one server.
 #[derive(Debug, Default)]
 struct Position {
+    /// The index of the first step of the plan that this server has not passed.
     next: usize,
-    /// Renewals are counted for each lease, which its start stands for.
+    /// The requests since the last step, by key and role. Renewals are counted for each lease, identified by its start.
     counts: BTreeMap<(Key, Role, Option<Micros>), u32>,
 }
 
 impl Cursor {
-    /// The first of its steps from this index on.
+    /// The first step of the plan for this copy, from this index on.
     fn next(&self, play: &Play, index: usize) -> Option<(usize, Step)> {
         play.plan
             .steps
@@ -44,20 +45,22 @@ impl Cursor {
             .find(|(_, step)| step.copy == self.copy)
     }
 
-    /// The first of its steps that has not happened.
+    /// The first step of the plan for this copy that has not happened yet, with its index.
     pub(super) fn upcoming(&self, play: &Play) -> Option<(usize, Step)> {
         self.next(play, self.latest.map_or(0, |(index, _)| index + 1))
     }
 
-    /// The index of the step that is due at the start.
+    /// If this copy's first fault is due at its start, moves past that step of the plan and returns its index.
     pub(super) fn at_start(&mut self, play: &Play, now: Micros) -> Option<usize> {
         let (index, _) = self.next(play, 0).filter(|(_, step)| step.role == Role::Start)?;
         self.advance(index, |_| true);
-        self.note(index, now);
+        self.note_latest(index, now);
         Some(index)
     }
 
-    /// The step that is due at a request, with its index.
+    /// Counts a request on the lock under test, and returns the step of the plan that is due at it, with its index.
+    /// `steal renew#2`, for example, is due at the second renewal of a lease. Each server has its own count, so that
+    /// the fault meets the same round of requests at all of them.
     pub(super) fn at_request(
         &mut self,
         play: &Play,
@@ -65,16 +68,9 @@ impl Cursor {
         request: &Request,
     ) -> Option<(usize, Step)> {
         let (_, role) = request.part.filter(|(lock, _)| *lock == play.lock)?;
-        let (key, now) = (&request.key, request.arrived);
-        if role == Role::Acquire
-            && play.plan.skip > 0
-            && ledger.latest(key).is_none_or(|lease| !lease.covers(now))
-        {
-            let is_later_key = play.target().is_concurrent
-                && self.skipped.len() >= play.plan.skip
-                && !self.skipped.contains(key);
-            let is_due = is_later_key || ledger.leases_of(play.lock).count() >= play.plan.skip;
-            if is_due { &mut self.eligible } else { &mut self.skipped }.insert(key.clone());
+        let key = &request.key;
+        if role == Role::Acquire && play.plan.skip > 0 {
+            self.skip_or_select(play, ledger, request);
         }
         self.may_disturb(play, key).then_some(())?;
         let (index, step) = self.next(play, self.nodes[request.node].next)?;
@@ -82,22 +78,43 @@ impl Cursor {
         let lease = ledger.latest(key).filter(|_| role == Role::Renew).map(|lease| lease.from);
         let count = position.counts.entry((key.clone(), role, lease)).or_default();
         *count += 1;
-        if step.role != role
-            || step.number.is_some_and(|number| number != *count)
-            || !step.is_at(request.node)
-        {
+        let is_due = step.role == role
+            && step.number.is_none_or(|number| number == *count)
+            && step.is_at(request.node);
+        if !is_due {
             return None;
         }
+        // A step without a number, as in `hold renew#each`, stays due for all further requests.
         if step.number.is_some() {
             self.target = Some(key.clone());
             self.advance(index, |node| node == request.node || !step.is_at(node));
         }
-        self.note(index, now);
+        self.note_latest(index, request.arrived);
         Some((index, step))
     }
 
-    /// The index of the step that is due at a step of work, and its key. The work is under one of these leases,
-    /// which are a key and a start.
+    /// For a plan that leaves some leases alone first: decides whether the key of an attempt may be disturbed from now
+    /// on. It may once that many leases have begun. A job that takes several keys together may ask for the next before
+    /// the earlier ones are granted, so there the keys that it has asked for count too.
+    fn skip_or_select(&mut self, play: &Play, ledger: &Ledger, attempt: &Request) {
+        let key = &attempt.key;
+        // This attempt belongs to a lease that has already begun, as at the last of three servers.
+        if ledger.latest(key).is_some_and(|lease| lease.covers(attempt.arrived)) {
+            return;
+        }
+        let is_later_key = play.target().is_concurrent
+            && self.skipped.len() >= play.plan.skip
+            && !self.skipped.contains(key);
+        if is_later_key || ledger.leases_of(play.lock).count() >= play.plan.skip {
+            self.eligible.insert(key.clone());
+        } else {
+            self.skipped.insert(key.clone());
+        }
+    }
+
+    /// Counts a step of work, and returns the index and the key of the plan's fault that is due at it. `leases` has the
+    /// key and the start of each lease that may cover the work. The count starts again with each lease, so `pause
+    /// work#3` waits for a job that has three steps.
     pub(super) fn at_work<'a>(
         &mut self,
         play: &Play,
@@ -114,16 +131,19 @@ impl Cursor {
         }
         self.target = Some(key.clone());
         self.advance(index, |_| true);
-        self.note(index, now);
+        self.note_latest(index, now);
         Some((index, key))
     }
 
+    /// Whether a fault may happen to this key. All faults of a plan happen to the key that the first one has met, and
+    /// none to the leases that the plan skips.
     fn may_disturb(&self, play: &Play, key: &Key) -> bool {
         self.target.as_ref().is_none_or(|target| target == key)
             && (play.plan.skip == 0 || self.eligible.contains(key))
     }
 
-    /// Goes past a step at the servers that are done with it.
+    /// Moves past the plan's step with this index at the servers that are done with it. The number of the next fault
+    /// counts from here, so their counts of requests and those of the work start again.
     fn advance(&mut self, index: usize, is_done: impl Fn(usize) -> bool) {
         for (node, position) in self.nodes.iter_mut().enumerate() {
             if is_done(node) && position.next <= index {
@@ -133,7 +153,9 @@ impl Cursor {
         self.work.clear();
     }
 
-    fn note(&mut self, index: usize, now: Micros) {
+    /// Records that a step of the plan has happened. A step happens once for each server, and only its first time is
+    /// kept.
+    fn note_latest(&mut self, index: usize, now: Micros) {
         if self.latest.is_none_or(|(latest, _)| latest < index) {
             self.latest = Some((index, now));
         }

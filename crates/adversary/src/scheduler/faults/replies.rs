@@ -12,45 +12,31 @@ use crate::{Fault, Role};
 const LISTEN: Micros = 300 * MS;
 /// After so many denials, replies are slowed, so that a program that spins leaves the cores to others.
 const DENIALS: usize = 500;
-/// By this much.
+/// How much each of those replies is delayed.
 const THROTTLE: Micros = 5 * MS;
 /// A client that gives up may say so this long before it closes its connection.
 const BEFORE_HANGING_UP: Micros = 20 * MS;
 
 impl Faults {
+    /// Decides about the reply to a request on a lock: it is held for as long as its fault demands, and then delivered
+    /// or lost. The reply to a release that has overtaken a held renewal waits until that renewal has run, and a little
+    /// longer. The job is blocked meanwhile, so any new line must be the renewer's complaint.
     pub(super) fn at_reply(
         &mut self,
         pending: &mut Pending,
         message: &Message<'_>,
         run: &mut RunState,
     ) -> Decision {
-        let now = run.now();
-        let is_running = run.copies[message.copy].exit.is_none();
         if pending.phase == Phase::Sent {
             pending.phase = self.after_running(pending, message, run);
         }
-        if pending.phase == Phase::Overtaking {
-            let mut others = self.copies[message.copy].pending.values();
-            if !others.any(|other| {
-                other.is_overtaken && other.is_held_renewal() && other.place == pending.place
-            }) {
-                let time = if self.play.profile.listens_briefly { LISTEN / 2 } else { LISTEN };
-                pending.phase = Phase::Listening(now + time);
-            }
+        if pending.phase == Phase::Overtaking
+            && !self.copies[message.copy].awaits_overtaken_renewal(pending)
+        {
+            let time = if self.play.profile.listens_briefly { LISTEN / 2 } else { LISTEN };
+            pending.phase = Phase::Listening(run.now() + time);
         }
-        let is_held = match (pending.phase, message.has_hung_up) {
-            (Phase::Overtaking, _) if is_running => true,
-            (Phase::Overtaking | Phase::Listening(_), true) => {
-                // What a client prints when it gives up on its release is not about the renewal.
-                run.amend(message.entries, |release| {
-                    release.replied = Some(now - BEFORE_HANGING_UP)
-                });
-                false
-            }
-            (Phase::ReplyDue(at) | Phase::Listening(at), _) => is_running && now < at,
-            _ => false,
-        };
-        if is_held {
+        if keeps_holding(pending.phase, message, run) {
             Decision::Hold(run.soon())
         } else if pending.loses_reply() {
             Decision::Reset
@@ -59,7 +45,9 @@ impl Faults {
         }
     }
 
-    /// What the reply to a request waits for.
+    /// Decides what the reply to a request that has just run must wait for. A fault sets its delay, or kills the
+    /// program before the reply. The reply to a release waits for the held renewals that the release has overtaken. A
+    /// program that has been denied very often is slowed down, so that it leaves the cores to other runs.
     fn after_running(
         &mut self,
         pending: &Pending,
@@ -69,7 +57,8 @@ impl Faults {
         let request = &message.requests[pending.position];
         self.has_other_tried |=
             message.copy > 0 && request.part == Some((self.play.lock, Role::Acquire));
-        let (ttl, now) = (self.play.target().ttl.unwrap_or(0), run.now());
+        let ttl = self.play.target().ttl.unwrap_or(0);
+        let now = run.now();
         let delay = match (pending.fault(), request.part) {
             (Some(Fault::Kill), _) => {
                 run.control(message.copy, Control::Kill);
@@ -78,7 +67,7 @@ impl Faults {
             (Some(Fault::ReplyLoss), _) => 0,
             (Some(Fault::ReplyDelay), _) => ttl + PAST_EXPIRY,
             (Some(Fault::SlowReply), _) => {
-                // The reply to a renewal is in time while the lease from before lasts.
+                // A slow reply must still be in time. For a renewal, that is before the unrenewed lease would end.
                 let left =
                     pending.lease_end.map(|end| end - now).filter(|left| (0..=ttl).contains(left));
                 left.unwrap_or(ttl) * SLOW_PERCENT / 100
@@ -99,8 +88,33 @@ impl Faults {
     }
 }
 
+/// Whether a reply in this phase stays held. Nothing is held for a command that has ended. If a client hangs up while
+/// we wait for its complaint about a late renewal, it has given up on its release. What it prints about that is no such
+/// complaint, so the log dates the end of its wait a little earlier.
+fn keeps_holding(phase: Phase, message: &Message<'_>, run: &mut RunState) -> bool {
+    let now = run.now();
+    let is_running = run.copies[message.copy].exit.is_none();
+    match (phase, message.has_hung_up) {
+        (Phase::Overtaking, _) if is_running => true,
+        (Phase::Overtaking | Phase::Listening(_), true) => {
+            run.amend(message.entries, |release| release.replied = Some(now - BEFORE_HANGING_UP));
+            false
+        }
+        (Phase::ReplyDue(at) | Phase::Listening(at), _) => is_running && now < at,
+        _ => false,
+    }
+}
+
 impl CopyFaults {
-    /// Lets the renewals run that a release has overtaken. Returns whether there are any.
+    /// Whether a renewal that this release has overtaken is still to run.
+    fn awaits_overtaken_renewal(&self, release: &Pending) -> bool {
+        self.pending.values().any(|other| {
+            other.is_overtaken && other.is_held_renewal() && other.place == release.place
+        })
+    }
+
+    /// Lets the held renewals of a key run, now that its release has run at their server. That is the race which
+    /// [`Fault::Hold`] provokes. Returns whether there are any.
     fn overtake(&mut self, release: &Pending) -> bool {
         let mut has_overtaken = false;
         for other in self.pending.values_mut() {

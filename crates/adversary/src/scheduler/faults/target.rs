@@ -1,4 +1,4 @@
-//! How the lock under test shows in messages and steps. If it is opaque, all of them stand for it.
+//! How the lock under test shows in messages and steps. If the lock is opaque, any message or step may concern it.
 
 use super::Faults;
 use super::admission::Admission;
@@ -10,8 +10,9 @@ use crate::{Fault, Role};
 const OPEN_LEASES: usize = 100;
 
 impl Faults {
-    /// Whether the copies wait for each other at this request. Where locks are held together, any attempt will do,
-    /// so that a stopped copy holds none. If attempts cannot be told from other requests, any request will.
+    /// Whether a request is an attempt at which the copies wait for each other. If the lock is held together with
+    /// others, an attempt on any lock counts, so that a stopped copy holds none of them. The attempts on an opaque lock
+    /// cannot be told from other requests, so there any request counts.
     pub(super) fn is_attempt(&self, message: &Message<'_>) -> bool {
         let target = self.play.target();
         let mut parts = message.requests.iter().filter_map(|request| request.part);
@@ -21,6 +22,8 @@ impl Faults {
             })
     }
 
+    /// Whether the first copy has got the lease that the plan is about, which comes after those that it skips. The
+    /// leases of an opaque lock cannot be seen, so the copy's first step of work stands in.
     pub(super) fn has_first_got_lock(&self, run: &RunState) -> bool {
         if self.play.target().is_opaque {
             self.copies[0].steps > 0
@@ -29,7 +32,9 @@ impl Faults {
         }
     }
 
-    /// If an event is a step of work at which a fault is due: the index of that in the plan, and its key.
+    /// Counts an event if it is a step of work. If a fault is due at that step, returns the fault's index in the plan
+    /// and the key to disturb. Only the steps of an admitted copy under a current lease of the lock under test can
+    /// trigger one. For an opaque lock, any step can, and the key is empty.
     pub(super) fn due_at_work(
         &mut self,
         number: usize,
@@ -37,7 +42,9 @@ impl Faults {
         run: &RunState,
     ) -> Option<(usize, Key)> {
         let step = self.recogniser.step(event)?;
-        let (play, copy, now) = (&self.play, &mut self.copies[number], run.now());
+        let play = &self.play;
+        let copy = &mut self.copies[number];
+        let now = run.now();
         copy.last_work = now;
         copy.steps += usize::from(copy.admission != Admission::Starting);
         if copy.admission != Admission::Admitted {
@@ -55,11 +62,12 @@ impl Faults {
         copy.cursor.at_work(play, held.map(|lease| (&lease.key, lease.from)), now)
     }
 
-    /// How a server fails under a fault. Requests on other keys pass where they can, so that work stays visible.
+    /// How a server fails under this fault, or `None` if the fault is no outage. If the program also keeps data at the
+    /// server, a partition or a downtime spares the requests on other keys, so that work in Redis stays visible.
     pub(super) fn outage(&self, fault: Fault, node: usize) -> Option<Outage> {
         let has_data = self.play.profile.data_nodes.contains(&node);
         match (fault, has_data) {
-            // Any message may be about the lock.
+            // Any message may be about an opaque lock, so none can be spared.
             (Fault::Partition, _) if self.play.target().is_opaque => Some(Outage::Isolated),
             (Fault::Partition, _) => Some(Outage::Silent { publishes: has_data }),
             (Fault::Outage | Fault::Blackout, _) => Some(Outage::Refuses),

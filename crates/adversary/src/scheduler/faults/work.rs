@@ -14,7 +14,7 @@ use crate::{Fault, Step};
 /// A pause, a stall or a blackout that has not ended.
 pub(super) struct Interruption {
     step: Step,
-    /// It ends at this time at the latest.
+    /// The time at which the interruption ends at the latest.
     limit: Micros,
     awaits: Option<Awaited>,
 }
@@ -27,16 +27,19 @@ enum Awaited {
 }
 
 impl Faults {
-    /// A copy starts alone, or is admitted.
+    /// Lets a copy's part of the plan begin, when it starts alone or is admitted. A fault at `start` happens now.
     pub(super) fn begin(&mut self, number: usize, run: &mut RunState) {
         let copy = &mut self.copies[number];
         copy.admission = Admission::Admitted;
         if let Some(index) = copy.cursor.at_start(&self.play, run.now()) {
-            self.inflict(number, index, Key::new(), run);
+            self.inject(number, index, Key::new(), run);
         }
     }
 
-    pub(super) fn inflict(&mut self, copy: usize, index: usize, key: Key, run: &mut RunState) {
+    /// Logs and carries out a fault that meets no request, but the start of a copy or a step of its work: a signal, a
+    /// lag or an outage. A pause or a blackout is temporary, so its end is planned too. If it outlasts the lease, a
+    /// rival takes the expired key, since another worker of the program could otherwise get it and hide the late work.
+    pub(super) fn inject(&mut self, copy: usize, index: usize, key: Key, run: &mut RunState) {
         let step @ Step { fault, role, .. } = self.play.plan.steps[index];
         let lock = self.play.lock;
         run.record(
@@ -64,18 +67,24 @@ impl Faults {
         }
     }
 
+    /// Plans when a pause, a stall or a blackout of the holder of `lease` ends. Pauses and blackouts are to cost the
+    /// lease, so they last until another copy works, or for a single copy until the lease has expired. Stalls are only
+    /// to make a renewal due, so they end while the lease is still valid.
     fn interruption(&self, step: Step, lease: Option<&Lease>, now: Micros) -> Interruption {
         let lock = self.play.target();
+        let is_to_cost_lease = step.fault.cuts_off();
         let (limit, awaits) = match lease {
-            _ if step.fault.cuts_off() && !self.is_alone() => (
+            _ if is_to_cost_lease && !self.is_alone() => (
                 now + takeover(&self.play),
                 Some(Awaited::Takeover(self.other_steps() + STEPS - 1)),
             ),
-            Some(lease) if step.fault.cuts_off() => (
+            // A renewal that is on its way may still add a TTL.
+            Some(lease) if is_to_cost_lease => (
                 lease.until + lock.ttl.unwrap_or(0) + PAST_EXPIRY,
                 Some(Awaited::Expiry(lease.key.clone())),
             ),
             Some(lease) => {
+                // A short stall ends as soon as the next renewal is due, and any other just before the lease does.
                 let interval = lock.interval.filter(|_| step.fault == Fault::ShortStall);
                 let due = interval
                     .map_or(NEVER, |interval| lease.last_grant() + interval + RENEWAL_ROUND);
@@ -86,9 +95,12 @@ impl Faults {
         Interruption { step, limit, awaits }
     }
 
-    /// Ends the interruptions of a copy that have had their time.
+    /// Ends the pauses, stalls and blackouts of a copy that are over: what they wait for has happened, their time is
+    /// up, or the command has exited. The copy then gets SIGCONT, or its servers back.
     pub(super) fn resume(&mut self, copy: usize, run: &mut RunState) {
-        let (state, now, other_steps) = (&run.copies[copy], run.now(), self.other_steps());
+        let state = &run.copies[copy];
+        let now = run.now();
+        let other_steps = self.other_steps();
         let has_happened = |awaited: &Awaited| match awaited {
             Awaited::Takeover(steps) => other_steps >= *steps,
             Awaited::Expiry(key) => {
@@ -109,10 +121,12 @@ impl Faults {
         }
     }
 
+    /// The steps of work that all copies but the first have done.
     fn other_steps(&self) -> usize {
         self.copies[1..].iter().map(|copy| copy.steps).sum()
     }
 
+    /// The servers at which a step of the plan happens.
     fn nodes_of(&self, step: Step) -> impl Iterator<Item = usize> {
         (0..self.play.profile.servers).filter(move |node| step.is_at(*node))
     }
