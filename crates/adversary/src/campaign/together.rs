@@ -7,7 +7,7 @@ use super::scenarios::{Planner, Scenario};
 use super::tally::Tally;
 use crate::log::Admission;
 use crate::oracles::failed_waiter::{can_show_failed_waiter, have_all_succeeded};
-use crate::oracles::requirements::{Aim, ONLY_COPIES, open};
+use crate::oracles::requirements::{Aim, ONLY_COPIES, checkable};
 use crate::play::Play;
 use crate::profile::{Exclusion, Sample};
 use crate::schedule::Target;
@@ -53,7 +53,7 @@ impl Planner<'_> {
         if self.lock.is_opaque && overlap.is_ok() {
             self.aim_at(
                 Hazard::NoTtl,
-                open(),
+                checkable(),
                 Plan::together(&[Step::first(Fault::Kill, Role::Work)]),
             );
         }

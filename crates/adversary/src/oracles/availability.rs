@@ -6,7 +6,7 @@
 
 use leasehold_history::words::duration;
 
-use super::requirements::{Aim, Program, open};
+use super::requirements::{Aim, Program, checkable};
 use super::{Oracle, Violation};
 use crate::analysis::Run;
 use crate::analysis::ledger::Lease;
@@ -24,15 +24,18 @@ impl Oracle for Availability {
         &[Hazard::NeedsAllNodes, Hazard::WaitsForAllNodes]
     }
 
+    /// Only a lock on three or more servers can do without one. And a job must be distinguishable from an attempt that
+    /// was granted and at once given up: by its steps of work, or else by the length of its lease.
     fn requires(&self, _: Hazard, program: Program<'_>) -> Aim {
         let lock = program.lock;
-        let is_visible = program.profile.shows_work_of(lock)
-            || lock.leases().all(|lease| lease.length >= SHORTEST_SILENT_LEASE)
-            || !lock.is_steady() && lock.longest(|lease| lease.length) >= SHORTEST_RANDOM_LEASE;
+        let are_all_long = lock.leases().all(|lease| lease.length >= SHORTEST_SILENT_LEASE);
+        let are_some_long =
+            !lock.is_steady() && lock.longest(|lease| lease.length) >= SHORTEST_RANDOM_LEASE;
+        let shows_jobs = program.profile.shows_work_of(lock) || are_all_long || are_some_long;
         match lock.nodes.len() {
             ..3 => Err(Outcome::not_applicable("the lock has fewer than three servers")),
-            _ if !is_visible => Err(program.no_work()),
-            _ => open(),
+            _ if !shows_jobs => Err(program.no_work()),
+            _ => checkable(),
         }
     }
 
@@ -40,12 +43,15 @@ impl Oracle for Availability {
         Vec::from_iter(violation(run))
     }
 
+    /// The run can end once a job was done although a server has failed. If the lock is renewed, that job must have had
+    /// a renewal: a short job could hide that a silent server costs long ones their lease.
     fn has_held(&self, run: &Run<'_>) -> bool {
-        served(run).any(|lease| run.lock.interval.is_none() || !lease.renewals.is_empty())
+        served_leases(run).any(|lease| run.lock.interval.is_none() || !lease.renewals.is_empty())
     }
 }
 
-/// What it is called if the lock fails after this fault, and that has hit only one server.
+/// The name for a lock's failure after a fault at a single server, which a majority should have survived. A client that
+/// fails if the server is down needs all servers. One that fails if the server is silent waits for all of them.
 pub(super) fn hazard_of_one_node(step: Step) -> Option<Hazard> {
     match (step.fault, step.is_at_one_node()) {
         (Fault::Down, true) => Some(Hazard::NeedsAllNodes),
@@ -54,54 +60,62 @@ pub(super) fn hazard_of_one_node(step: Step) -> Option<Hazard> {
     }
 }
 
+/// Reports a lock that has failed after a fault at one server: a lease has expired, or the run has had all its time and
+/// no job was done. An expiry counts only if all leases of the undisturbed runs were released in time, since otherwise
+/// the fault is not to blame.
 fn violation(run: &Run<'_>) -> Option<Violation> {
-    let (copy, log) = (run.alone()?, run.log);
+    let copy = run.alone()?;
+    let log = run.log;
     let (since, key) = log.fired(0)?;
     let usually_lasts = run.lock.leases().all(|usual| usual.is_released && !usual.has_expired);
-    let lost = disturbed(run).find(|(_, lease)| lease.has_expired(log.until));
+    let lost = leases_since_fault(run).find(|(_, lease)| lease.has_expired(log.until));
     let (at, key, text) = if let Some((_, lease)) = lost.filter(|_| usually_lasts) {
         (lease.until, &lease.key, "a lease expired before its release".to_owned())
-    } else if log.end.is_complete() && served(run).next().is_none() {
-        (
-            log.until,
-            key,
-            format!("no job was done under the lock in {}", duration(log.until - since)),
-        )
+    } else if log.end.is_complete() && served_leases(run).next().is_none() {
+        let text = format!("no job was done under the lock in {}", duration(log.until - since));
+        (log.until, key, text)
     } else {
         return None;
     };
     Some(Violation::new(hazard_of_one_node(run.last_fault(copy, at)?)?, at, key, text))
 }
 
-/// The leases of the lock under test since the first fault, with their indices.
-fn disturbed<'a>(run: &'a Run<'_>) -> impl Iterator<Item = (usize, &'a Lease)> {
+/// The leases of the lock under test that had not ended before the first fault, with their indices.
+fn leases_since_fault<'a>(run: &'a Run<'_>) -> impl Iterator<Item = (usize, &'a Lease)> {
     let since = run.log.fired(0).map_or(Micros::MAX, |(at, _)| at);
     let leases = run.first().ledger.leases.iter().enumerate();
     leases.filter(move |(_, lease)| lease.until >= since && lease.lock == run.play.lock)
 }
 
-/// Those of them that have run their usual course.
-fn served<'a>(run: &'a Run<'_>) -> impl Iterator<Item = &'a Lease> {
-    let usual = disturbed(run)
-        .filter(|(index, lease)| is_usual(run, lease, run.first().steps_of(*index).count()));
-    usual.map(|(_, lease)| lease)
+/// The leases since the first fault under which a job was done. Each shows that the lock works despite the fault.
+fn served_leases<'a>(run: &'a Run<'_>) -> impl Iterator<Item = &'a Lease> {
+    let served = leases_since_fault(run)
+        .filter(|(index, lease)| has_served_job(run, lease, run.first().steps_of(*index).count()));
+    served.map(|(_, lease)| lease)
 }
 
-/// Whether a lease with so many steps of work is like one of an undisturbed run.
-fn is_usual(Run { profile, lock, log, .. }: &Run<'_>, lease: &Lease, steps: usize) -> bool {
+/// Whether a job was done under a lease that has covered so many `steps`. A grant alone does not show that: a client
+/// that needs all servers gets a majority too, and gives it back at once. So the lease must have nearly the steps or
+/// the length of one in an undisturbed run, or still be in use when we end the run.
+fn has_served_job(Run { profile, lock, log, .. }: &Run<'_>, lease: &Lease, steps: usize) -> bool {
     let sees_work = profile.shows_work_of(lock);
     let mut usual = lock.leases().filter(|usual| !sees_work || usual.steps > 0);
     let Percent(percent) = if lock.is_steady() { WHOLE_STEADY_JOB } else { WHOLE_RANDOM_JOB };
-    let has_steps = usual.clone().any(|usual| steps * 100 >= usual.steps * percent as usize);
+    let has_usual_steps = usual.clone().any(|usual| steps * 100 >= usual.steps * percent as usize);
     let length = lease.until.min(log.until) - lease.from;
-    let has_length = usual.clone().any(|usual| length * 100 >= usual.length * percent);
+    let has_usual_length = usual.clone().any(|usual| length * 100 >= usual.length * percent);
     if lease.is_released {
-        return if sees_work { steps > 0 && (has_steps || has_length) } else { has_length };
+        return if sees_work {
+            steps > 0 && (has_usual_steps || has_usual_length)
+        } else {
+            has_usual_length
+        };
     }
-    let is_active = if sees_work { steps > 0 } else { !lease.renewals.is_empty() };
-    let is_left = usual.any(|usual| !usual.is_released) && (!sees_work || has_steps);
-    log.end.is_complete()
-        && (is_left || log.end == End::CutOff && lease.covers(log.until) && is_active)
+    // Some programs let their keys expire on purpose.
+    let is_left_as_usual = usual.any(|usual| !usual.is_released) && (!sees_work || has_usual_steps);
+    let is_in_use = if sees_work { steps > 0 } else { !lease.renewals.is_empty() };
+    let is_cut_off_in_use = log.end == End::CutOff && lease.covers(log.until) && is_in_use;
+    log.end.is_complete() && (is_left_as_usual || is_cut_off_in_use)
 }
 
 #[cfg(test)]

@@ -20,10 +20,14 @@ impl Oracle for CrashRecovery {
         &[Hazard::CrashBlocksLock]
     }
 
+    /// A lock without a TTL blocks for ever after a crash, which is reported as `no_ttl` instead.
     fn requires(&self, _: Hazard, program: Program<'_>) -> Aim {
         program.has_ttl()
     }
 
+    /// Reports a killed holder whose key blocks the lock for too long. Either the TTL has grown to a multiple of the
+    /// first, as when each renewal adds to it, or it is out of all proportion to the job, such as an hour for a job of
+    /// a second.
     fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
         let Some((lease, killed)) = orphaned_lease(run) else { return Vec::new() };
         let rest = lease.until - killed;
@@ -41,6 +45,7 @@ impl Oracle for CrashRecovery {
         vec![Violation::new(Hazard::CrashBlocksLock, killed, &lease.key, text)]
     }
 
+    /// Tells the user for how long a crash has blocked the lock, even if that is not long enough for a finding.
     fn remark(&self, _: Hazard, run: &Run<'_>) -> Option<String> {
         let (lease, killed) = orphaned_lease(run)?;
         let rest = duration(rounded(lease.until - killed));
@@ -48,10 +53,12 @@ impl Oracle for CrashRecovery {
     }
 }
 
-/// The lease of a holder that was killed, and when that happened.
+/// The lease that a killed holder has left behind, and the time of the kill. Returns `None` if that lease had already
+/// ended or has no TTL.
 fn orphaned_lease<'a>(run: &'a Run<'_>) -> Option<(&'a Lease, Micros)> {
     let (killed, ..) = run.log.faults().find(|(_, fault, _)| *fault == Fault::Kill)?;
     let lease = run.alone()?.ledger.latest(run.log.fired(0)?.1)?;
+    // The fault is logged when its request arrives, but that request still runs, and may grant or renew the lease.
     let killed = killed.max(lease.last_grant());
     (killed..NEVER).contains(&lease.until).then_some((lease, killed))
 }

@@ -23,10 +23,13 @@ impl Oracle for EndlessRenewer {
         &[Hazard::RenewerNeverStops]
     }
 
+    /// Only a lock that is both renewed and released has a renewer that should stop.
     fn requires(&self, _: Hazard, program: Program<'_>) -> Aim {
         program.renews().and(program.releases())
     }
 
+    /// Looks for renewals after the end of a job or after its release. In runs of several copies, it looks only for
+    /// renewals after SIGTERM, because the scenario with that fault has two copies.
     fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
         Vec::from_iter(match run.alone() {
             Some(copy) => after_work(run, copy).or_else(|| after_release(run.profile, copy)),
@@ -35,6 +38,8 @@ impl Oracle for EndlessRenewer {
     }
 }
 
+/// Reports a lease that the program has forgotten to release, and has renewed until it ended. Only a command that has
+/// come to its end is judged, since the release could otherwise still come.
 fn after_work(run: &Run<'_>, copy: &Activity<'_>) -> Option<Violation> {
     run.log.end.has_command_ended().then_some(())?;
     let mut leases = copy.ledger.leases.iter().enumerate();
@@ -47,34 +52,41 @@ fn after_work(run: &Run<'_>, copy: &Activity<'_>) -> Option<Violation> {
     Some(Violation::new(Hazard::RenewerNeverStops, lease.last_grant(), &lease.key, text))
 }
 
-/// Whether a lease is still renewed at the end, without work and for far longer than the others last.
+/// Whether the renewer of a lease has outlived its job. The lease was never released although others of its lock were,
+/// and was renewed until about the end of the run, for more than a TTL after its last step. If no work shows, it may
+/// just be a long job, so it must also last far longer than any released lease.
 fn is_leaked(lock: &Lock, log: &Log, copy: &Activity<'_>, index: usize) -> bool {
     let leases = &copy.ledger.leases;
     let lease = &leases[index];
     if lease.let_go.is_some() || lease.renewals.len() < ENDLESS_RENEWALS {
         return false;
     }
-    let others = leases.iter().filter(|other| other.lock == lease.lock && other.is_released);
-    let Some(longest) = others.map(|other| other.until - other.from).max() else { return false };
-    let busy_until = copy.steps_of(index).last().unwrap_or(lease.from);
-    let is_last = leases[index + 1..].iter().all(|later| later.key != lease.key);
+    let released = leases.iter().filter(|other| other.lock == lease.lock && other.is_released);
+    let Some(longest) = released.map(|other| other.until - other.from).max() else { return false };
+    let ttl = lease.ttl.unwrap_or(0);
+    let is_last_of_key = leases[index + 1..].iter().all(|later| later.key != lease.key);
+    let lasts_until_end = lease.until + ttl > log.until;
+    let last_step = copy.steps_of(index).last().unwrap_or(lease.from);
     let hidden_work = if lock.has_work() { 0 } else { HIDDEN_WORK.of(longest) };
-    is_last
-        && lease.until + lease.ttl.unwrap_or(0) > log.until
-        && lease.last_grant() - busy_until > hidden_work.max(lease.ttl.unwrap_or(0))
+    is_last_of_key && lasts_until_end && lease.last_grant() - last_step > hidden_work.max(ttl)
 }
 
+/// Reports a renewer that still sends renewals more than a TTL after the release of its lease. One or two late renewals
+/// may have been on their way at the release, so several rounds are needed.
 fn after_release(profile: &Profile, copy: &Activity<'_>) -> Option<Violation> {
     copy.strays().find_map(|stray| {
         let Request { key, token, .. } = stray.request;
         let lease = &copy.ledger.leases[copy.ledger.lease_of(key, (*token)?)?];
         let lock = &profile.locks[lease.lock];
         let release = lease.let_go?;
-        (stray.at - release > lock.ttl?).then_some(())?;
-        let same = copy
+        if stray.at - release <= lock.ttl? {
+            return None;
+        }
+        let of_lease = copy
             .strays()
             .filter(|other| (&other.request.key, &other.request.token) == (key, token));
-        let rounds = same.filter(|other| other.at > release).count() / lock.nodes.len();
+        // Each round of renewals sends one request to each server.
+        let rounds = of_lease.filter(|other| other.at > release).count() / lock.nodes.len();
         let text =
             format!("renewals still came {} after the release", duration(stray.at - release));
         (rounds >= ENDLESS_RENEWALS)
@@ -82,14 +94,17 @@ fn after_release(profile: &Profile, copy: &Activity<'_>) -> Option<Violation> {
     })
 }
 
-/// SIGTERM has ended the work, but the renewals keep the lock for a TTL longer than any job.
+/// Reports a holder whose work has stopped at SIGTERM, but whose renewer keeps the lock from its successor. A shutdown
+/// may finish the job first, so a renewal counts only a whole TTL after both the last step and the usual end of the
+/// longest job.
 fn after_sigterm(run: &Run<'_>) -> Option<Violation> {
     let first = run.first();
     let (signal, ..) = first.log.faults().find(|(_, fault, _)| *fault == Fault::Term)?;
     let lease = first.leases(run.play.lock).find(|lease| lease.covers(signal))?;
-    let (renewed, last_step) = (lease.last_grant(), first.steps.last()?.at);
-    let due = last_step.max(lease.from + run.lock.longest(|usual| usual.length));
-    (renewed > due + lease.ttl?).then(|| {
+    let renewed = lease.last_grant();
+    let last_step = first.steps.last()?.at;
+    let end_of_job = last_step.max(lease.from + run.lock.longest(|usual| usual.length));
+    (renewed > end_of_job + lease.ttl?).then(|| {
         let idle = duration(renewed - last_step);
         let text = format!("after SIGTERM, it still renewed the lock {idle} after its last step");
         Violation::new(Hazard::RenewerNeverStops, renewed, &lease.key, text).on(Basis::Copies)

@@ -21,6 +21,8 @@ impl Oracle for ExpiredLease {
         &[Hazard::Logged(Cause::TakenAfterExpiry), Hazard::Logged(Cause::ExpiredNobodyHolds)]
     }
 
+    /// Reports leases that have expired before their holders were done. Only undisturbed runs count, since many faults
+    /// make a lease expire on purpose. If the renewals were to blame, `expires_despite_renewals` is reported instead.
     fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
         if !run.play.plan.is_plain() {
             return Vec::new();
@@ -31,7 +33,9 @@ impl Oracle for ExpiredLease {
     }
 }
 
-/// The first such lease that another holder has taken meanwhile, and the first that nobody has.
+/// Finds the leases that have expired although their holder later came back to renew or release them. Returns the first
+/// whose key another holder has taken meanwhile, and the first whose key nobody has. An expiry despite timely renewals
+/// is left out, because it has a name of its own.
 pub(crate) fn expired_leases(log: &Log, ledger: &Ledger) -> Vec<Violation> {
     let mut violations: Vec<Violation> = Vec::new();
     for (index, lease) in ledger.leases.iter().enumerate() {
@@ -45,7 +49,8 @@ pub(crate) fn expired_leases(log: &Log, ledger: &Ledger) -> Vec<Violation> {
         });
         if why_futile(log, lease).is_none() && violations.iter().all(|known| known.hazard != hazard)
         {
-            let (age, late) = (duration(lease.until - lease.from), duration(back - lease.until));
+            let age = duration(lease.until - lease.from);
+            let late = duration(back - lease.until);
             let text =
                 format!("a lease expired after {age}, and its holder came back {late} later");
             violations.push(Violation::new(hazard, back, &lease.key, text));
@@ -54,12 +59,14 @@ pub(crate) fn expired_leases(log: &Log, ledger: &Ledger) -> Vec<Violation> {
     violations
 }
 
-/// Whether `futile_renewal` has a better name for the expiry of this key.
+/// Whether this key is reported as `expires_despite_renewals`. That names the cause of its expiry, so a second finding
+/// would add nothing.
 pub(super) fn is_expiry_explained(run: &Run<'_>, key: &str) -> bool {
     FutileRenewal.violations(run).iter().any(|violation| violation.key == key)
 }
 
-/// When the holder of an expired lease first renews or releases it.
+/// When the holder of an expired lease first renewed or released it, which shows that it still relied on the lease.
+/// Returns `None` if the holder had sent its release in time, even one that did not free the key.
 pub(super) fn return_after_expiry(log: &Log, lease: &Lease) -> Option<Micros> {
     if !lease.has_expired(log.until) || lease.let_go.is_some_and(|end| end < lease.until) {
         return None;

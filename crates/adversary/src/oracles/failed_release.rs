@@ -17,10 +17,12 @@ impl Oracle for FailedRelease {
         &[Hazard::ReleaseFailsJob]
     }
 
+    /// The hazard needs a release whose reply can be lost, and an exit code that shows whether the job has failed.
     fn requires(&self, _: Hazard, program: Program<'_>) -> Aim {
         program.releases().and(program.exits())
     }
 
+    /// The release runs, but its reply is lost. The lock is then free, although the client sees an error.
     fn fault(&self, _: Hazard) -> Option<Step> {
         Some(Step::first(Fault::ReplyLoss, Role::Release))
     }
@@ -30,6 +32,8 @@ impl Oracle for FailedRelease {
     }
 }
 
+/// Reports a command that has exited with an error code, although its first fault was only the lost reply to its
+/// release. The work was done and the lock is free, so the job should count as a success.
 fn violation(log: &Log) -> Option<Violation> {
     let (_, Fault::ReplyLoss, Role::Release) = log.faults().next()? else { return None };
     let End::Exited(Some(code @ 1..)) = log.end else { return None };

@@ -13,6 +13,7 @@ use leasehold_history::{Cause, Severity};
 use super::{Oracle, Violation};
 use crate::analysis::Run;
 use crate::analysis::activity::LockRequest;
+use crate::analysis::ledger::Lease;
 use crate::inference::thresholds::OUTPUT_LAG;
 use crate::log::{Effect, Events, Logged};
 use crate::{Hazard, Role};
@@ -24,68 +25,75 @@ impl Oracle for FutileRelease {
         &[Hazard::Logged(Cause::ReleaseRefused)]
     }
 
+    /// Reports a release that leaves its key locked. Only an undisturbed run that has come to its end is judged: after
+    /// a fault, a release may rightly be refused.
     fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
         if !run.play.plan.is_plain() || !run.log.end.has_command_ended() {
             return Vec::new();
         }
-        let effective = run.log.requests().filter(|(_, request)| request.effect() != Effect::None);
-        let effective: BTreeSet<&str> = effective.map(|(_, request)| &*request.signature).collect();
-        let mut releases = run.first().requests.iter().filter(|ran| ran.role == Role::Release);
-        let futile =
-            releases.find(|ran| !effective.contains(&*ran.request.signature) && ends_job(run, ran));
-        let futile = futile.map(|ran| {
-            let hazard = Hazard::Logged(Cause::ReleaseRefused);
-            let text = format!(
-                "its release left {} locked, and no release had any effect",
-                ran.request.key
-            );
-            let logged = run.log.logged.iter().find(|logged| logged.hazard == hazard);
-            Violation {
-                // The history has compared the tokens.
-                remedy: logged.map_or_else(|| hazard.remedy(), |logged| logged.remedy.clone()),
-                // A single refused release is only a warning.
-                severity: Severity::Error,
-                ..Violation::at_request(hazard, ran, text)
-            }
-        });
-        Vec::from_iter(
-            futile.or_else(|| run.log.logged.iter().find_map(|logged| misdirected(run, logged))),
-        )
+        let refused = || run.log.logged.iter().find_map(|logged| refused_release(run, logged));
+        Vec::from_iter(release_that_never_works(run).or_else(refused))
     }
 }
 
-fn misdirected(
+/// Reports a job whose last release has left its key locked, if no request of that kind has had an effect in the whole
+/// run, as when the release sends a wrong token. A test that releases another's lock on purpose has releases that work,
+/// too.
+fn release_that_never_works(run: &Run<'_>) -> Option<Violation> {
+    let effective = run.log.requests().filter(|(_, request)| request.effect() != Effect::None);
+    let effective: BTreeSet<&str> = effective.map(|(_, request)| &*request.signature).collect();
+    let mut releases =
+        run.first().requests.iter().filter(|executed| executed.role == Role::Release);
+    let release = releases.find(|release| {
+        !effective.contains(&*release.request.signature) && ends_job(run, release)
+    })?;
+    let hazard = Hazard::Logged(Cause::ReleaseRefused);
+    let text =
+        format!("its release left {} locked, and no release had any effect", release.request.key);
+    let logged = run.log.logged.iter().find(|logged| logged.hazard == hazard);
+    Some(Violation {
+        // The rules of `diagnose` have compared the tokens, so their remedy is more exact.
+        remedy: logged.map_or_else(|| hazard.remedy(), |logged| logged.remedy.clone()),
+        // The hazard's usual severity is a warning, which is meant for a single refused release.
+        severity: Severity::Error,
+        ..Violation::at_request(hazard, release, text)
+    })
+}
+
+/// Turns a refused release that the rules of `diagnose` have seen, such as one of the wrong key, into an error if its
+/// lease was neither renewed nor released afterwards. A test suite in which other leases of the lock are released may
+/// have provoked the refusal on purpose.
+fn refused_release(
     run: &Run<'_>,
     Logged { hazard, key, at, remedy, .. }: &Logged,
 ) -> Option<Violation> {
     let leases = &run.first().ledger.leases;
     let lease =
         leases.iter().find(|lease| lease.key == *key && lease.covers(*at) && !lease.is_released)?;
-    let may_be_meant =
+    let is_refusal = *hazard == Hazard::Logged(Cause::ReleaseRefused);
+    let may_be_on_purpose =
         run.profile.is_suite && run.first().leases(lease.lock).any(|other| other.is_released);
-    (*hazard == Hazard::Logged(Cause::ReleaseRefused) && lease.last_grant() < *at && !may_be_meant)
-        .then(|| Violation {
+    (is_refusal && lease.last_grant() < *at && !may_be_on_purpose).then(|| {
+        let text = format!("its release was refused, and left {key} locked");
+        Violation {
             remedy: remedy.clone(),
             severity: Severity::Error,
-            ..Violation::new(
-                *hazard,
-                *at,
-                key,
-                format!("its release was refused, and left {key} locked"),
-            )
-        })
+            ..Violation::new(*hazard, *at, key, text)
+        }
+    })
 }
 
-/// Whether a lease has outlived this release, without a further renewal or step.
+/// Whether a release was meant to end a job, but has left its lease in place: no renewal, step or successful release
+/// has followed it. A key under which no step was seen may be ordinary data, so it counts only if it is confirmed as a
+/// lock.
 fn ends_job(run: &Run<'_>, release: &LockRequest<'_>) -> bool {
-    let (copy, at) = (run.first(), release.at);
-    let leases = copy.ledger.leases.iter().enumerate();
-    let mut left = leases.filter(|(_, lease)| {
-        lease.key == release.request.key
-            && lease.covers(at)
-            && !lease.is_released
-            && lease.last_grant() < at
-    });
+    let copy = run.first();
+    let at = release.at;
+    let is_left = |lease: &Lease| {
+        let was_held = lease.key == release.request.key && lease.covers(at);
+        was_held && !lease.is_released && lease.last_grant() < at
+    };
+    let mut left = copy.ledger.leases.iter().enumerate().filter(|(_, lease)| is_left(lease));
     left.any(|(index, lease)| match copy.steps_of(index).last() {
         Some(step) => step < at + OUTPUT_LAG,
         None => run.profile.locks[lease.lock].is_confirmed(),

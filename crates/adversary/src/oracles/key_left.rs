@@ -8,7 +8,7 @@
 
 use leasehold_history::words::duration;
 
-use super::requirements::{Aim, Program, open};
+use super::requirements::{Aim, Program, checkable};
 use super::{Basis, Oracle, Violation};
 use crate::analysis::Run;
 use crate::analysis::ledger::Lease;
@@ -23,89 +23,102 @@ impl Oracle for KeyLeft {
         &[Hazard::KeyLeft]
     }
 
+    /// A program that never releases its keys leaves them on purpose. One that holds several keys at once may leave one
+    /// when another is denied, which shows only once its command has exited.
     fn requires(&self, _: Hazard, program: Program<'_>) -> Aim {
         program.releases()?;
-        if program.lock.is_concurrent { program.exits() } else { open() }
+        if program.lock.is_concurrent { program.exits() } else { checkable() }
     }
 
+    /// Reports a key that a single copy has left locked at its exit. The run may have had no fault but a rival that
+    /// holds the lock: after any other, such as an outage, the program may have been unable to release.
     fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
         let Some(copy) = run.alone() else { return Vec::new() };
-        let log = run.log;
-        // After other faults, it may have been unable to release.
-        let is_reachable =
-            log.faults().all(|(_, fault, role)| (fault, role) == (Fault::Steal, Role::Acquire));
-        if !is_reachable || !matches!(log.end, End::Exited(_)) {
+        let could_release =
+            run.log.faults().all(|(_, fault, role)| (fault, role) == (Fault::Steal, Role::Acquire));
+        if !could_release || !matches!(run.log.end, End::Exited(_)) {
             return Vec::new();
         }
-        let stays = |lease: &Lease| {
-            !lease.is_released
-                && lease.let_go.is_none()
-                && (log.until..NEVER).contains(&lease.until)
-        };
-        if let Some(found) = copy.ledger.leases.iter().find_map(|lease| never_freed(run, lease)) {
-            return vec![found];
-        }
-        let mut leases = copy.ledger.leases.iter().enumerate();
-        let left = leases.find(|(index, lease)| stays(lease) && is_release_owed(run, *index));
-        Vec::from_iter(left.map(|(_, Lease { key, until, .. })| {
-            let rest = duration(until - log.until);
-            let text = format!("it ended without releasing {key}, which stays locked for {rest}");
-            Violation {
-                remedy: RELEASE_ALL.to_owned(),
-                basis: if log.fired(0).is_some() { Basis::Requests } else { Basis::Plan },
-                ..Violation::new(Hazard::KeyLeft, log.until, key, text)
-            }
-        }))
+        let unreleased = copy.ledger.leases.iter().find_map(|lease| never_freed(run, lease));
+        Vec::from_iter(unreleased.or_else(|| forgotten_key(run)))
     }
 }
 
 const RELEASE_ALL: &str =
     "Release each key on every path, also after an exception or when the next key is denied.";
+const ONE_ENCODING: &str = "If the release compares the value with its token, they differ: \
+                            store and compare it in one encoding.";
 
-/// A program that compares the token itself sends no release if the two never match.
+/// Whether the program has sent no release for a lease, not even a late one.
+fn lacks_release(lease: &Lease) -> bool {
+    !lease.is_released && lease.let_go.is_none()
+}
+
+/// Reports a lease that is still valid at the end of an undisturbed run, although the program cannot have meant to let
+/// it expire. Either its key has no TTL, or the job's last act was to `GET` the key: a program that compares the token
+/// itself sends no release if the two never match. A test suite may leave keys on purpose, and an unconfirmed key may
+/// be data, so neither is accused.
 fn never_freed(run: &Run<'_>, lease: &Lease) -> Option<Violation> {
-    let Run { log, play, .. } = run;
-    let is_left = !lease.is_released && lease.let_go.is_none() && lease.until > log.until;
-    let own = || {
-        run.first()
-            .requests
-            .iter()
-            .filter(|ran| ran.request.key == lease.key && ran.at >= lease.from)
-    };
-    let last = own().next_back()?;
-    // A job that lets its key expire on purpose may read it before each step.
+    let Run { log, play, profile, .. } = run;
+    let is_left = lacks_release(lease) && lease.until > log.until;
+    let may_accuse =
+        play.plan.is_plain() && !profile.is_suite && profile.locks[lease.lock].is_confirmed();
+    let requests = run.first().requests.iter();
+    let on_key =
+        requests.filter(|executed| executed.request.key == lease.key && executed.at >= lease.from);
+    let last = on_key.clone().next_back()?;
+    // A job that lets its key expire on purpose may read it before each step, so only a single read counts.
     let has_compared = last.request.signature == "GET"
-        && own().filter(|ran| ran.request.signature == "GET").count() == 1
+        && on_key.filter(|executed| executed.request.signature == "GET").count() == 1
         && run.first().steps.last().is_none_or(|step| step.at < last.at + OUTPUT_LAG);
-    let is_sure = play.plan.is_plain()
-        && !run.profile.is_suite
-        && run.profile.locks[lease.lock].is_confirmed();
-    (is_left && is_sure && (has_compared || lease.until >= NEVER)).then(|| {
-        let (how, remedy) = if has_compared {
-            ("read", "If the release compares the value with its token, they differ: store and compare it in one encoding.")
-        } else {
-            ("took", RELEASE_ALL)
-        };
+    let needs_release = has_compared || lease.until >= NEVER;
+    (is_left && may_accuse && needs_release).then(|| {
+        let (how, remedy) =
+            if has_compared { ("read", ONE_ENCODING) } else { ("took", RELEASE_ALL) };
         let text = format!("it {how} {}, and ended without releasing it", lease.key);
-        Violation { remedy: remedy.to_owned(), ..Violation::new(Hazard::KeyLeft, log.until, &lease.key, text) }
+        Violation {
+            remedy: remedy.to_owned(),
+            ..Violation::new(Hazard::KeyLeft, log.until, &lease.key, text)
+        }
     })
 }
 
-/// Some programs let their keys expire on purpose. So other leases of the lock must have been released.
+/// Reports a key that stays locked until its TTL ends, because the program has exited without a release that it owed.
+/// For example, a job takes two keys, is denied the second, and forgets the first.
+fn forgotten_key(run: &Run<'_>) -> Option<Violation> {
+    let log = run.log;
+    let stays = |lease: &Lease| lacks_release(lease) && (log.until..NEVER).contains(&lease.until);
+    let mut leases = run.first().ledger.leases.iter().enumerate();
+    let (_, Lease { key, until, .. }) =
+        leases.find(|(index, lease)| stays(lease) && is_release_owed(run, *index))?;
+    let rest = duration(until - log.until);
+    let text = format!("it ended without releasing {key}, which stays locked for {rest}");
+    Some(Violation {
+        remedy: RELEASE_ALL.to_owned(),
+        // After a denial, the finding counts even in an optional scenario, which does not aim at this hazard.
+        basis: if log.fired(0).is_some() { Basis::Requests } else { Basis::Plan },
+        ..Violation::new(Hazard::KeyLeft, log.until, key, text)
+    })
+}
+
+/// Whether the program should have released the lease with this index. Some programs let their keys expire on purpose,
+/// so a release is owed only if the program releases in comparable cases:
+///
+/// - Without a fault, it has released a later lease of the same lock, or the lock inside which it took this one.
+/// - After it was denied another key, it has done no more work, and its undisturbed runs always release this lock.
 fn is_release_owed(run: &Run<'_>, index: usize) -> bool {
     let leases = &run.first().ledger.leases;
     let lease = &leases[index];
-    let Some((denied, key)) = run.log.fired(0) else {
+    let lock = &run.profile.locks[lease.lock];
+    let Some((denied_at, denied_key)) = run.log.fired(0) else {
         let is_outer = |outer: &Lease| outer.is_released && outer.covers(lease.from);
-        return run.profile.locks[lease.lock].is_confirmed()
-            && leases[..index].iter().any(is_outer)
-            || leases[index + 1..]
-                .iter()
-                .any(|later| later.lock == lease.lock && later.is_released);
+        let is_later = |later: &Lease| later.lock == lease.lock && later.is_released;
+        let is_inner_lock = lock.is_confirmed() && leases[..index].iter().any(is_outer);
+        return is_inner_lock || leases[index + 1..].iter().any(is_later);
     };
-    lease.key != *key
-        && run.profile.locks[lease.lock].leases().all(|usual| usual.is_released)
-        && run.first().steps.iter().all(|step| step.at < denied)
+    lease.key != *denied_key
+        && lock.leases().all(|usual| usual.is_released)
+        && run.first().steps.iter().all(|step| step.at < denied_at)
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@
 
 use leasehold_history::words::list;
 
-use super::requirements::{Aim, Program, open};
+use super::requirements::{Aim, Program, checkable};
 use super::{Basis, Oracle, Violation};
 use crate::Hazard;
 use crate::analysis::Run;
@@ -20,9 +20,12 @@ impl Oracle for KeyPerInstance {
         &[Hazard::KeyPerInstance]
     }
 
+    /// Decides whether two copies must be run to see if they lock the same key. The hazard is clean without that run if
+    /// one copy has kept the other out, or if a key has recurred between undisturbed runs. If each run had other keys,
+    /// and copies cannot run together, it is not checked.
     fn requires(&self, _: Hazard, program: Program<'_>) -> Aim {
         match program.lock.exclusion {
-            Exclusion::OwnKeys | Exclusion::Untried => open(),
+            Exclusion::OwnKeys | Exclusion::Untried => checkable(),
             Exclusion::Apart(reason) if program.lock.has_fresh_keys => {
                 Err(Outcome::without_copies(reason))
             }
@@ -30,6 +33,8 @@ impl Oracle for KeyPerInstance {
         }
     }
 
+    /// Reports two copies that have locked different keys, if the keys also differ from run to run. Such a key, for
+    /// example one with a random ID, keeps no other instance out.
     fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
         Vec::from_iter(run.own_keys().map(|(first, second)| {
             let keys = list([first.clone(), second.key.clone()], 2);

@@ -17,13 +17,16 @@ impl Oracle for LateCleanup {
         &[Hazard::DeletedByLateCleanup]
     }
 
+    /// Reports the clean-up of a failed try that has run so late that it has deleted the key of the next try, as it
+    /// does if both tries use the same token. The program then believes in a lease that a majority no longer keeps.
     fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
         let Some(copy) = run.alone() else { return Vec::new() };
-        let cleanup = copy.requests.iter().find(|ran| ran.anomaly == Some(Anomaly::UndidLease));
-        Vec::from_iter(cleanup.map(|ran| {
-            let late = duration(ran.at - ran.request.arrived);
+        let cleanup =
+            copy.requests.iter().find(|executed| executed.anomaly == Some(Anomaly::UndidLease));
+        Vec::from_iter(cleanup.map(|cleanup| {
+            let late = duration(cleanup.at - cleanup.request.arrived);
             let text = format!("a clean-up that was {late} late deleted the key of the next try");
-            Violation::at_request(Hazard::DeletedByLateCleanup, ran, text).on(Basis::Requests)
+            Violation::at_request(Hazard::DeletedByLateCleanup, cleanup, text).on(Basis::Requests)
         }))
     }
 }

@@ -48,7 +48,7 @@ use crate::analysis::interleaving::Interleaving;
 use crate::log::{Key, Micros};
 use crate::verdict::Outcome;
 use crate::{Hazard, Step};
-use requirements::{Aim, Program, open};
+use requirements::{Aim, Program, checkable};
 
 /// If two report the same hazard in a run, the earlier one is shown.
 pub(crate) const ORACLES: &[&dyn Oracle] = &[
@@ -86,7 +86,7 @@ pub(crate) trait Oracle {
 
     /// Whether a hazard can be looked for in a program.
     fn requires(&self, _: Hazard, _: Program<'_>) -> Aim {
-        open()
+        checkable()
     }
 
     /// The fault that provokes a hazard, if it is the same for all programs. Otherwise the campaign plans one.

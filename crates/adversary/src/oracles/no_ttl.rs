@@ -23,10 +23,15 @@ impl Oracle for NoTtl {
         &[Hazard::NoTtl]
     }
 
+    /// The TTL of an opaque lock cannot be read, so it is tested by killing the holder beside a second copy. Only a
+    /// takeover by that copy shows that the lock expires.
     fn unknown(&self, _: Hazard, run: &Run<'_>) -> Option<Outcome> {
         (run.alone().is_none() && run.takeover().is_none()).then(no_takeover)
     }
 
+    /// Reports a key that would block the lock for ever. For a single copy, a renewal has removed the TTL, or the
+    /// program has ended and left a key without one. While the program runs, it may still set the TTL, as after
+    /// `SETNX`. With several copies, the lock must have stayed taken after a crash.
     fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
         let Some(copy) = run.alone() else { return Vec::from_iter(blocked_for_ever(run)) };
         let found = removed_ttl(copy).or_else(|| {
@@ -38,29 +43,32 @@ impl Oracle for NoTtl {
     }
 }
 
+/// Reports an opaque lock, such as a member of a set, that stays taken after its holder was killed. We cannot read its
+/// TTL, so the evidence is indirect: the second copy has tried in vain until the run's time was up, and no key in Redis
+/// will expire. Each write and each exit of that copy counts as a try.
 fn blocked_for_ever(run: &Run<'_>) -> Option<Violation> {
     let (killed, ..) = run.log.faults().find(|(_, fault, _)| *fault == Fault::Kill)?;
     let later = run.others()[0].log.events().filter(|(at, _)| *at > killed);
     let tries = later.filter(|(_, event)| matches!(event, Event::Write { .. } | Event::Exited(_)));
-    let has_tried = tries.count() >= STEPS && run.log.end == End::CutOff;
-    (run.lock.is_opaque && run.log.are_keys_permanent && has_tried && run.takeover().is_none())
-        .then(|| Violation {
+    let has_kept_trying = tries.count() >= STEPS && run.log.end == End::CutOff;
+    let has_tried_in_vain = has_kept_trying && run.takeover().is_none();
+    (run.lock.is_opaque && run.log.are_keys_permanent && has_tried_in_vain).then(|| {
+        let text = "no other copy took over, and nothing in Redis is due to expire";
+        Violation {
             // A marker that stays after a finished job may be meant to let it run at most once.
             severity: if run.lock.is_given_back { Severity::Error } else { Severity::Warning },
-            ..Violation::new(
-                Hazard::NoTtl,
-                run.log.until,
-                "",
-                "no other copy took over, and nothing in Redis is due to expire",
-            )
-            .on(Basis::Requests)
-        })
+            ..Violation::new(Hazard::NoTtl, run.log.until, "", text).on(Basis::Requests)
+        }
+    })
 }
 
+/// Reports a renewal that has removed the TTL of its own key, as a plain `SET` does. A renewal of a rival's key, or
+/// after the release, is left to the oracles for those mistakes.
 fn removed_ttl(copy: &Activity<'_>) -> Option<Violation> {
-    let renewal = copy.requests.iter().find(|ran| {
-        (ran.role, ran.anomaly, ran.request.effect()) == (Role::Renew, None, Effect::Renewed)
-            && ran.request.after.as_ref().is_some_and(|after| after.expires == NEVER)
+    let renewal = copy.requests.iter().find(|executed| {
+        (executed.role, executed.anomaly, executed.request.effect())
+            == (Role::Renew, None, Effect::Renewed)
+            && executed.request.after.as_ref().is_some_and(|after| after.expires == NEVER)
     })?;
     Some(Violation::at_request(Hazard::NoTtl, renewal, "a renewal removed the TTL"))
 }

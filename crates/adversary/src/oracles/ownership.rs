@@ -21,31 +21,39 @@ impl Oracle for Ownership {
         &[Hazard::DeletedByAnothersRelease, Hazard::RenewsAnothersLock]
     }
 
+    /// Only a program that renews can renew another's lock, and only one that releases can delete it.
     fn requires(&self, hazard: Hazard, program: Program<'_>) -> Aim {
         if hazard == Hazard::RenewsAnothersLock { program.renews() } else { program.releases() }
     }
 
+    /// A rival takes the key just before the release, which shows whether the release compares the token. The same
+    /// fault at a renewal needs a job that is long enough, so the campaign plans that one.
     fn fault(&self, hazard: Hazard) -> Option<Step> {
         (hazard == Hazard::DeletedByAnothersRelease)
             .then(|| Step::first(Fault::Steal, Role::Release))
     }
 
+    /// Some locks release by replacing their marker with the result of the work, as a cache does. If a late holder has
+    /// overwritten a rival's marker that way, we cannot tell whether that does harm, so it is neither found nor clean.
     fn unknown(&self, _: Hazard, run: &Run<'_>) -> Option<Outcome> {
-        let mut releases = run
-            .first()
-            .requests
-            .iter()
-            .filter(|ran| ran.role == Role::Release && ran.follows_rival);
-        (run.lock.stores_result() && releases.any(|ran| ran.request.effect() != Effect::None))
-            .then(|| Outcome::out_of_reach("a late holder stores its result over the marker of the next, which may be harmless"))
+        let has_overwritten_rival = run.first().requests.iter().any(|executed| {
+            executed.role == Role::Release
+                && executed.follows_rival
+                && executed.request.effect() != Effect::None
+        });
+        let reason =
+            "a late holder stores its result over the marker of the next, which may be harmless";
+        (run.lock.stores_result() && has_overwritten_rival).then(|| Outcome::out_of_reach(reason))
     }
 
+    /// Reports requests that have deleted or changed the key of another holder: that of an imitated rival if one copy
+    /// runs, or else that of another copy. Only the first request of each kind is reported.
     fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
         let mut requests: Vec<&LockRequest<'_>> = Vec::new();
         let all = run.alone().into_iter().flat_map(|copy| &copy.requests);
-        for ran in all.filter(|ran| !clears_stale_key(run, ran)) {
-            if requests.iter().all(|known| kind(known) != kind(ran)) {
-                requests.push(ran);
+        for executed in all.filter(|executed| !clears_stale_key(run, executed)) {
+            if requests.iter().all(|known| kind(known) != kind(executed)) {
+                requests.push(executed);
             }
         }
         requests
@@ -56,20 +64,25 @@ impl Oracle for Ownership {
     }
 }
 
-/// Whether a waiter has removed a key whose deadline has passed, as that of a rival from an earlier run may have.
-fn clears_stale_key(run: &Run<'_>, ran: &LockRequest<'_>) -> bool {
-    ran.role == Role::Cleanup
-        && run.profile.locks[ran.lock].has_deadline
-        && ran.request.before.as_ref().is_some_and(|key| !key.is_deadline)
+/// Whether a waiter has rightly removed a key whose deadline has passed. Some locks store a deadline as their value.
+/// Our rival is a key restored from an earlier run, so its deadline may be over, and deleting it is then no mistake.
+fn clears_stale_key(run: &Run<'_>, executed: &LockRequest<'_>) -> bool {
+    executed.role == Role::Cleanup
+        && run.profile.locks[executed.lock].has_deadline
+        && executed.request.before.as_ref().is_some_and(|key| !key.is_deadline)
 }
 
-/// Only the first request of each kind is reported.
-fn kind(ran: &LockRequest<'_>) -> (Option<Anomaly>, Option<Role>) {
-    (ran.anomaly, (ran.anomaly == Some(Anomaly::ChangedRival)).then_some(ran.role))
+/// What makes two requests the same mistake, so that only the first is reported. A change of a rival's key also depends
+/// on the role, because a release and a renewal that change it are different hazards.
+fn kind(executed: &LockRequest<'_>) -> (Option<Anomaly>, Option<Role>) {
+    (executed.anomaly, (executed.anomaly == Some(Anomaly::ChangedRival)).then_some(executed.role))
 }
 
-fn of_rival(ran: &LockRequest<'_>) -> Option<Violation> {
-    let (hazard, verb) = match (ran.anomaly?, ran.role) {
+/// The violation if a request has harmed the key of a rival, our imitation of another holder. Any deletion counts as a
+/// release of another's lock, and so does a release that only changes the key, as by shortening its TTL. Any other
+/// change counts as a renewal.
+fn of_rival(executed: &LockRequest<'_>) -> Option<Violation> {
+    let (hazard, verb) = match (executed.anomaly?, executed.role) {
         (Anomaly::DeletedRival, _) => (Hazard::DeletedByAnothersRelease, "deleted"),
         (Anomaly::ChangedRival, Role::Release | Role::Cleanup) => {
             (Hazard::DeletedByAnothersRelease, "changed")
@@ -77,10 +90,12 @@ fn of_rival(ran: &LockRequest<'_>) -> Option<Violation> {
         (Anomaly::ChangedRival, _) => (Hazard::RenewsAnothersLock, "changed"),
         (Anomaly::Stray | Anomaly::UndidLease, _) => return None,
     };
-    let text = format!("its {} {verb} a rival's key", ran.role.text());
-    Some(Violation::at_request(hazard, ran, text).on(Basis::Requests))
+    let text = format!("its {} {verb} a rival's key", executed.role.text());
+    Some(Violation::at_request(hazard, executed, text).on(Basis::Requests))
 }
 
+/// The violation for a copy that has deleted or renewed the key of another copy. A deletion is wrong whatever the
+/// timing was. A renewal counts only if the machine has not stalled.
 pub(super) fn of_copy(Intrusion { at, copy, holder, request }: Intrusion<'_>) -> Violation {
     let (hazard, verb, basis) = if request.effect() == Effect::Removed {
         (Hazard::DeletedByAnothersRelease, "deleted", Basis::Requests)

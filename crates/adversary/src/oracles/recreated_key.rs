@@ -20,16 +20,19 @@ impl Oracle for RecreatedKey {
         program.renews()
     }
 
+    /// Reports a renewal that has found no key and has created one, as a plain `SET` does. Another client may have held
+    /// the lock in between, and the program would never notice. A renewal after its own release has an anomaly, and is
+    /// left to `stray_renewal`.
     fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
         let Some(copy) = run.alone() else { return Vec::new() };
-        // `stray_renewal` judges those after a release.
-        let mut renewals =
-            copy.requests.iter().filter(|ran| (ran.role, ran.anomaly) == (Role::Renew, None));
-        let renewal =
-            renewals.find(|ran| ran.request.before.is_none() && ran.request.after.is_some());
+        let renewal = copy.requests.iter().find(|executed| {
+            let has_created_key =
+                executed.request.before.is_none() && executed.request.after.is_some();
+            (executed.role, executed.anomaly) == (Role::Renew, None) && has_created_key
+        });
         let text = "a renewal created the missing key";
         Vec::from_iter(
-            renewal.map(|ran| Violation::at_request(Hazard::RenewalRecreatesKey, ran, text)),
+            renewal.map(|it| Violation::at_request(Hazard::RenewalRecreatesKey, it, text)),
         )
     }
 }

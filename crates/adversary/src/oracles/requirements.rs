@@ -11,7 +11,8 @@ use crate::{Disturbance, Hazard};
 
 pub(crate) const ONLY_COPIES: &str = "only copies can test this form of lock";
 
-/// `Ok` if runs can look for a hazard, with its outcome if they hit and do not show it. Otherwise, its outcome.
+/// Whether runs can look for a hazard. `Ok` has the outcome in case they hit and do not show it, which is usually
+/// clean. `Err` has the outcome of a hazard for which no run is played.
 pub(crate) type Aim = Result<Outcome, Outcome>;
 
 /// What is known about a program and one of its locks, before any fault.
@@ -24,29 +25,34 @@ pub(crate) struct Program<'a> {
 }
 
 impl Program<'_> {
-    /// Asks the oracle of a hazard.
+    /// Whether runs can look for a hazard in this program, according to the hazard's oracle.
     pub(crate) fn aim(self, hazard: Hazard) -> Aim {
-        oracle_of(hazard).map_or_else(open, |oracle| oracle.requires(hazard, self))
+        oracle_of(hazard).map_or_else(checkable, |oracle| oracle.requires(hazard, self))
     }
 
+    /// Requires a lock with a TTL. Hazards that concern an expiry do not apply to a lock without one.
     pub(super) fn has_ttl(&self) -> Aim {
-        self.lock.ttl.map_or(Err(Outcome::not_applicable("the lock has no TTL")), |_| open())
+        self.lock.ttl.map_or(Err(Outcome::not_applicable("the lock has no TTL")), |_| checkable())
     }
 
-    /// For hazards that show in how the command ends.
+    /// Requires a command that exits by itself, for hazards that show in how it ends. For a service, the runs are still
+    /// played and may find the hazard, but cannot make it clean.
     pub(super) fn exits(&self) -> Aim {
         match self.profile.service_time {
             Some(_) => {
                 Ok(Outcome::out_of_reach("it shows only in a command that ends with its job"))
             }
-            None => open(),
+            None => checkable(),
         }
     }
 
+    /// Requires a lock that the program releases, at the latest at its shutdown. A service that still held the lock
+    /// whenever we stopped it may release it later, so the hazard is then not checked. For any other program, it does
+    /// not apply.
     pub(super) fn releases(&self) -> Aim {
         let is_released = self.lock.leases().any(|lease| lease.is_released);
         if is_released || self.lock.is_released_at_shutdown() {
-            open()
+            checkable()
         } else if self.lock.is_kept() {
             let reason = "no release was seen, not even after SIGTERM";
             Err(Outcome::not_checked(reason, "if a job releases the lock later, raise --for"))
@@ -55,10 +61,13 @@ impl Program<'_> {
         }
     }
 
+    /// Requires a lock that is renewed. If no renewal was seen, the hazard does not apply, but only if a lease has come
+    /// so close to its end that any renewer would have acted: in a long job, or while we stalled the program. Otherwise
+    /// the jobs may just be too short, and the hazard is not checked.
     pub(super) fn renews(&self) -> Aim {
         let lock = self.lock;
         if lock.is_renewed() {
-            return open();
+            return checkable();
         }
         let Some(ttl) = lock.ttl else {
             return self.has_ttl();
@@ -70,17 +79,22 @@ impl Program<'_> {
         Err(Outcome::not_checked(reason, &format!("if the lock is renewed, {}", longer_job(ttl))))
     }
 
+    /// Requires steps of work that show when the program works without this lock. If the leases of any lock are
+    /// unknown, one of those may cover a step that seems to have none, so nothing can be judged.
     pub(crate) fn shows_work(&self) -> Aim {
         if let Some(other) = self.profile.locks.iter().find(|lock| lock.is_opaque) {
             let reason = format!("work may belong to {}, whose leases are unknown", other.name());
             Err(Outcome::not_checked(reason, "test each lock with a command of its own"))
         } else if self.lock.has_work() && self.profile.work.problem.is_none() {
-            open()
+            checkable()
         } else {
             Err(self.no_work())
         }
     }
 
+    /// The outcome for a hazard that needs steps of work, if none were seen. The hint names the likely cause: a
+    /// `--work` that matches none of the lines, a test runner or a buffer that holds output back, or a program that
+    /// prints no steps.
     pub(crate) fn no_work(&self) -> Outcome {
         let profile = self.profile;
         let problem = profile.work.problem.as_deref();
@@ -98,8 +112,9 @@ impl Program<'_> {
         Outcome { is_due_to_work_regex: problem.is_some(), ..outcome }
     }
 
-    /// Steps that come only with renewals, and not before the first of those is due, may be a renewer's lines beside
-    /// silent work. A loop that renews after each step looks the same, so `--require all` does not insist.
+    /// Asks the user about lines that we took for work, but that may be a renewer's log messages beside silent work:
+    /// they come only with renewals, and none comes at the start of a lease. A loop that renews after each step looks
+    /// the same, so `--require all` does not fail for this.
     pub(super) fn may_show_only_renewer(&self) -> Option<Outcome> {
         let work = &self.profile.work;
         let begins_late = self.lock.leases().all(|lease| 2 * lease.first_step > work.pace);
@@ -108,6 +123,8 @@ impl Program<'_> {
         Some(Outcome { is_out_of_reach: true, ..work.ask_about(line, "comes only with renewals") })
     }
 
+    /// The outcome for a program that holds several keys at once, and whose steps do not say which key they need. Work
+    /// without one key then looks like work under another. The hint says how to name the key with `--work`.
     pub(super) fn unattributed_work(&self) -> Outcome {
         let hint = match self.profile.work.regex {
             Some(_) => {
@@ -121,7 +138,9 @@ impl Program<'_> {
         Outcome::not_checked("several keys are held at once, and the work names none", hint)
     }
 
-    /// For a hazard that needs steps which go on for this long.
+    /// The outcome for a hazard that shows only if the steps of work go on for the time `needed`, which no job's do.
+    /// The hint asks for a longer job if that would help. It would not if a job has no loop of steps, or if the longer
+    /// job would outlast a lease that is not renewed. The hint then suggests the user's own checks.
     pub(crate) fn too_short(&self, needed: Micros) -> Outcome {
         let lock = self.lock;
         let needed = needed.max(lock.longest(|lease| lease.length));
@@ -132,15 +151,20 @@ impl Program<'_> {
             return ends_too_soon(needed);
         }
         let harness = &self.profile.harness;
-        let loses_lock = harness.disturbances.contains(&Disturbance::LoseLock);
-        let hint = match (harness.has_check(), loses_lock || self.profile.is_service()) {
-            (true, false) => "if your data must survive a lost lock, add --lose-lock",
-            _ => self.profile.more_evidence(),
+        let could_add_lose_lock = harness.has_check()
+            && !harness.disturbances.contains(&Disturbance::LoseLock)
+            && !self.profile.is_service();
+        let hint = if could_add_lose_lock {
+            "if your data must survive a lost lock, add --lose-lock"
+        } else {
+            self.profile.more_evidence()
         };
         Outcome::not_checked("a job has too few steps to show whether it stops", hint)
     }
 
-    /// For scenarios that wait until a lease has ended.
+    /// Requires a TTL that a run can wait out, for scenarios that go on until a lease has ended. If it is too long, the
+    /// hint asks for a shorter one. It also offers the `--timeout` that would do, if work shows and the TTL is below an
+    /// hour.
     pub(crate) fn expires_in_time(&self) -> Aim {
         match self.lock.ttl {
             None => self.has_ttl(),
@@ -155,18 +179,18 @@ impl Program<'_> {
                     &hint,
                 ))
             }
-            Some(_) => open(),
+            Some(_) => checkable(),
         }
     }
 }
 
-/// The hazard is clean if runs hit and do not show it.
-pub(crate) fn open() -> Aim {
+/// The answer that runs can look for a hazard, and that it is clean if they hit and do not show it.
+pub(crate) fn checkable() -> Aim {
     Ok(Outcome::clean())
 }
 
 impl Profile {
-    /// The options that would show more of a program, without those that the user has given.
+    /// A hint with the options that would show more of a program, without those that the user has already given.
     pub fn more_evidence(&self) -> &'static str {
         match (self.harness.has_check(), self.is_work_named) {
             (false, false) => {
@@ -182,18 +206,23 @@ impl Profile {
     }
 }
 
+/// The outcome if no second copy began to work after the holder was disturbed. Only a successor would have shown the
+/// hazard or ruled it out.
 pub(super) fn no_takeover() -> Outcome {
     Outcome::not_checked("no other copy took over", "if one does later, raise --patience")
 }
 
+/// The outcome for a hazard that shows only in a job which works for the time `needed`.
 pub(super) fn ends_too_soon(needed: Micros) -> Outcome {
     Outcome::not_checked("the work ends too soon", &longer_job(needed))
 }
 
+/// The next whole number of seconds above a time.
 fn whole_seconds(time: Micros) -> i64 {
     time / SECOND + 1
 }
 
+/// A hint on how to let a job last for the time `needed`. Beyond a minute, it only suggests a shorter TTL.
 fn longer_job(needed: Micros) -> String {
     if needed > 60 * SECOND {
         return "use a TTL of a few seconds in the test".to_owned();

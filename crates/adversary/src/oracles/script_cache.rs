@@ -3,7 +3,7 @@
 //! - **Violated** if a request on a lock has got `NOSCRIPT`, and has then run at no server.
 //! - **Held** if the server has forgotten its scripts, and the request has run all the same.
 
-use super::requirements::{Aim, Program, open};
+use super::requirements::{Aim, Program, checkable};
 use super::{Oracle, Violation};
 use crate::analysis::Run;
 use crate::log::Request;
@@ -17,9 +17,12 @@ impl Oracle for ScriptCache {
         &[Hazard::NeedsScriptCache]
     }
 
+    /// Only a script that is called by its digest, with `EVALSHA`, depends on the server's cache.
     fn requires(&self, _: Hazard, program: Program<'_>) -> Aim {
-        let role = program.lock.cached_role();
-        role.map_or(Err(Outcome::not_applicable("no script is called by its digest")), |_| open())
+        match program.lock.cached_role() {
+            Some(_) => checkable(),
+            None => Err(Outcome::not_applicable("no script is called by its digest")),
+        }
     }
 
     fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
@@ -27,17 +30,20 @@ impl Oracle for ScriptCache {
     }
 }
 
+/// Reports a request that got `NOSCRIPT` after we had flushed the server's scripts, and that never ran afterwards. A
+/// correct client sends the script again. The run must have had all its time, since the request could otherwise still
+/// come.
 fn violation(run: &Run<'_>) -> Option<Violation> {
     let copy = run.alone().filter(|_| run.log.end.is_complete())?;
     let refused =
-        copy.requests.iter().find(|ran| ran.request.error.as_deref() == Some("NOSCRIPT"))?;
+        copy.requests.iter().find(|it| it.request.error.as_deref() == Some("NOSCRIPT"))?;
     run.last_fault(copy, refused.at).filter(|step| step.fault == Fault::Scripts)?;
     let Request { key, signature, token, .. } = refused.request;
-    let mut later = copy.requests.iter().filter(|ran| ran.at > refused.at).map(|ran| ran.request);
+    let mut later = copy.requests.iter().filter(|it| it.at > refused.at).map(|it| it.request);
     let is_resent = later.any(|other| {
-        (&other.key, &other.signature) == (key, signature)
-            && (token.is_none() || other.token == *token)
-            && other.error.is_none()
+        let is_same_request = (&other.key, &other.signature) == (key, signature)
+            && (token.is_none() || other.token == *token);
+        is_same_request && other.error.is_none()
     });
     let text = format!("its {} got NOSCRIPT, and was not sent again", refused.role.text());
     (!is_resent).then(|| Violation::at_request(Hazard::NeedsScriptCache, refused, text))

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use super::requirements::{Aim, ONLY_COPIES, Program, open};
+use super::requirements::{Aim, ONLY_COPIES, Program, checkable};
 use super::{Basis, Oracle, Violation};
 use crate::Hazard;
 use crate::analysis::interleaving::Interleaving;
@@ -30,7 +30,7 @@ impl Oracle for StaleRead {
             _ if lock.is_opaque => Err(Outcome::out_of_reach(ONLY_COPIES)),
             _ if !lock.has_early_read => Err(Outcome::clean()),
             Exclusion::Apart(reason) => Err(Outcome::without_copies(reason)),
-            Exclusion::Untried | Exclusion::Excluded | Exclusion::OwnKeys => open(),
+            Exclusion::Untried | Exclusion::Excluded | Exclusion::OwnKeys => checkable(),
         }
     }
 

@@ -25,15 +25,21 @@ impl Oracle for StrayRenewal {
         &[Hazard::RenewalAfterOwnRelease]
     }
 
+    /// A renewal can race with a release only if the program sends both.
     fn requires(&self, _: Hazard, program: Program<'_>) -> Aim {
         program.renews().and(program.releases())
     }
 
+    /// Reports a renewal that has run after its own release and has done harm: it has stored the key again, or the
+    /// program has complained about its reply, at once or later.
     fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
         let Some(copy) = run.alone() else { return Vec::new() };
         Vec::from_iter(prompt_harm(run.profile, copy).or_else(|| late_complaint(run, copy)))
     }
 
+    /// Says why a run in which a renewal was delayed does not rule the hazard out. Either the program has exited
+    /// without a release, so the two never raced. Or the renewal has run after the release, and a complaint about it
+    /// may have been missed: a new line follows whose words we do not know, or a test runner may hide output.
     fn unknown(&self, _: Hazard, run: &Run<'_>) -> Option<Outcome> {
         let copy = run.alone()?;
         if has_left_without_release(run.log) {
@@ -63,6 +69,7 @@ impl Oracle for StrayRenewal {
         })
     }
 
+    /// Tells the user that a renewal can run after the release, even though it has done no harm in this run.
     fn remark(&self, _: Hazard, run: &Run<'_>) -> Option<String> {
         run.alone()?.strays().find(is_refused)?;
         let remark =
@@ -71,13 +78,15 @@ impl Oracle for StrayRenewal {
     }
 }
 
-/// Whether a stray has stored nothing, and the program has still waited to hear that.
+/// Whether a renewal after its release has stored nothing, and the program was still waiting for the reply. Only then
+/// can the program learn of the refusal, and complain about it.
 fn is_refused(stray: &&LockRequest<'_>) -> bool {
     stray.request.effect() != Effect::Added && !stray.request.is_abandoned
 }
 
-/// A key that is stored again, or an unusual line before the release is answered. While the program waits for that,
-/// only the renewer has news to print.
+/// Reports the first harm that a stray, a renewal after its own release, does at once: it stores the key again, or the
+/// program prints a complaint while we still hold back the reply to its release. The job is waiting for that reply, so
+/// a new line in that time comes from the renewer.
 fn prompt_harm(profile: &Profile, copy: &Activity<'_>) -> Option<Violation> {
     let found = |at, key: &str, text: &str| {
         Some(Violation::new(Hazard::RenewalAfterOwnRelease, at, key, text))
@@ -86,7 +95,7 @@ fn prompt_harm(profile: &Profile, copy: &Activity<'_>) -> Option<Violation> {
     let mut last_stray = strays.peek()?.at;
     let recogniser = Recogniser::new(&profile.work);
     // The key of a stray, and until when the program waits for the reply to its release.
-    let mut listening = None;
+    let mut awaited_release = None;
     for (index, &Entry { at, ref event, .. }) in copy.log.entries() {
         if let Some(stray) = strays.next_if(|stray| stray.entry == index) {
             last_stray = at;
@@ -98,30 +107,37 @@ fn prompt_harm(profile: &Profile, copy: &Activity<'_>) -> Option<Violation> {
                 });
             }
             if let Some(release) = release_before(copy, stray).filter(|_| is_refused(&stray)) {
-                listening = Some((&release.key, release.replied.unwrap_or(NEVER)));
+                awaited_release = Some((&release.key, release.replied.unwrap_or(NEVER)));
             }
         }
-        let Some((line, (key, until))) = event.line().zip(listening) else { continue };
+        let Some((line, (key, until))) = event.line().zip(awaited_release) else { continue };
         if at >= until || profile.is_usual(line) || recogniser.step(event).is_some() {
             continue;
         }
-        let delay = at - last_stray;
-        let says_so = COMPLAINTS.are_in(line) || is_about_lease(line);
-        if delay <= OUTPUT_LAG || says_so && !is_about_timeout(line, delay) {
+        if is_prompt_complaint(line, at - last_stray) {
             return found(at, key, &complaint("then", line));
         }
-        // Redisson gives up on its release without closing the connection.
-        listening = None;
+        // Any other new line may mean that the wait is over: Redisson gives up on its release without closing the
+        // connection.
+        awaited_release = None;
     }
     None
 }
 
-/// The last release at the server of a stray: with its token, or else with any.
+/// Whether a new line, printed `delay` after a stray renewal while the release is unanswered, complains about that
+/// renewal. A line that comes at once does, whatever its words. A later one must name a failure or the lock, and no
+/// timeout, which our delay of the release may have caused.
+fn is_prompt_complaint(line: &str, delay: Micros) -> bool {
+    let names_failure_or_lock = COMPLAINTS.are_in(line) || is_about_lease(line);
+    delay <= OUTPUT_LAG || names_failure_or_lock && !is_about_timeout(line, delay)
+}
+
+/// The release that has overtaken a stray renewal: the last earlier one of the same key at the same server. Several
+/// workers may have released that key, so a release with the renewal's token is preferred.
 fn release_before<'a>(copy: &Activity<'a>, stray: &LockRequest<'_>) -> Option<&'a Request> {
     let Request { node, key, token, .. } = stray.request;
-    let earlier = &copy.requests[..copy.requests.partition_point(|ran| ran.entry < stray.entry)];
-    let releases =
-        earlier.iter().rev().filter(|ran| ran.role == Role::Release).map(|ran| ran.request);
+    let earlier = &copy.requests[..copy.requests.partition_point(|it| it.entry < stray.entry)];
+    let releases = earlier.iter().rev().filter(|it| it.role == Role::Release).map(|it| it.request);
     let mut releases = releases.filter(|release| (&release.node, &release.key) == (node, key));
     releases
         .clone()
@@ -129,35 +145,33 @@ fn release_before<'a>(copy: &Activity<'a>, stray: &LockRequest<'_>) -> Option<&'
         .or_else(|| releases.next())
 }
 
-/// Test runners print what a thread has raised only at their end. Such a line is about a stray if it names a
-/// failure, of a lock or right after that renewal, and nothing else has gone wrong.
+/// Reports a complaint about a stray renewal that is printed only later, as test runners print at their end what a
+/// thread has raised. The line must be new and name a failure, and must either mention the lock or follow the renewal
+/// at once. If anything else has gone wrong in the run, the line may be about that, and does not count.
 fn late_complaint(Run { profile, log, .. }: &Run<'_>, copy: &Activity<'_>) -> Option<Violation> {
     let stray = copy.strays().find(is_refused)?;
     let has_failed = |request: &Request| {
         request.is_abandoned || request.error.as_ref().is_some_and(|code| code != "NOSCRIPT")
     };
-    if copy.ledger.leases.iter().any(|lease| lease.has_expired(log.until))
+    let has_other_failure = copy.ledger.leases.iter().any(|lease| lease.has_expired(log.until))
         || log.requests().any(|(_, request)| has_failed(request))
-        || has_given_up(profile, copy, stray)
-    {
+        || has_given_up(profile, copy, stray);
+    if has_other_failure {
         return None;
     }
     let (at, line) = log.lines().filter(|(at, _)| *at > stray.at).find(|(at, line)| {
-        (at - stray.at < PROMPT_COMPLAINT || is_about_lease(line))
-            && COMPLAINTS.are_in(line)
-            && !is_about_timeout(line, at - stray.at)
-            && !profile.is_usual(line)
+        let delay = at - stray.at;
+        let may_concern_stray = delay < PROMPT_COMPLAINT || is_about_lease(line);
+        let names_failure = || COMPLAINTS.are_in(line) && !is_about_timeout(line, delay);
+        may_concern_stray && names_failure() && !profile.is_usual(line)
     })?;
-    Some(Violation::new(
-        Hazard::RenewalAfterOwnRelease,
-        at,
-        &stray.request.key,
-        complaint("later", line),
-    ))
+    let text = complaint("later", line);
+    Some(Violation::new(Hazard::RenewalAfterOwnRelease, at, &stray.request.key, text))
 }
 
-/// Whether the job of a stray has left out steps that it always has. It has then failed before its release, as at a
-/// timeout of the delayed renewal, and may print that error afterwards.
+/// Whether the job of a stray renewal has done fewer steps than every undisturbed job does. It has then failed before
+/// its release, as at a timeout of the renewal that we delayed, and may print that error afterwards. If the number of
+/// steps varies between jobs, we cannot tell, and the answer is no.
 fn has_given_up(profile: &Profile, copy: &Activity<'_>, stray: &LockRequest<'_>) -> bool {
     let whole = profile.locks[stray.lock].leases().filter(|lease| !lease.is_cut_off);
     let mut counts = whole.map(|lease| lease.steps);
@@ -170,16 +184,19 @@ fn has_given_up(profile: &Profile, copy: &Activity<'_>, stray: &LockRequest<'_>)
     job.zip(usual).is_some_and(|(job, usual)| copy.steps_during(job).count() < usual)
 }
 
+/// The text of a finding that quotes the program's complaint, shortened and with its secrets masked.
 fn complaint(when: &str, line: &str) -> String {
     format!("a renewal ran after the release, and {when} it printed: {:.80}", masked(line).trim())
 }
 
-/// Whether a line that comes so long after a stray is about a request that the test has delayed. A complaint
-/// about the renewal's reply comes at once, whatever its words.
+/// Whether a line that comes `delay` after a stray renewal reports the timeout of a request that we have delayed, and
+/// so is no complaint about that renewal. A line that comes at once is about the renewal's reply, whatever its words.
 fn is_about_timeout(line: &str, delay: Micros) -> bool {
     delay > OUTPUT_LAG && TIMEOUTS.are_in(line)
 }
 
+/// Whether the program has ended without releasing its lock after we delayed a renewal. No release has then raced with
+/// that renewal, so the run cannot rule the hazard out.
 fn has_left_without_release(log: &Log) -> bool {
     let Some((since, key)) = log.fired(0) else { return false };
     let mut later = log.requests().filter(|(at, request)| *at >= since && request.key == *key);

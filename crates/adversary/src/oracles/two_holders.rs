@@ -21,13 +21,13 @@
 use leasehold_history::words::duration;
 
 use super::race_remedy::one_request;
-use super::requirements::{Aim, Program, no_takeover, open};
+use super::requirements::{Aim, Program, checkable, no_takeover};
 use super::{Basis, Oracle, Violation};
 use crate::analysis::Run;
 use crate::analysis::interleaving::Interleaving;
 use crate::analysis::overlap::{Overlap, Overlaps, Stretch};
 use crate::log::{Admission, Events, Micros};
-use crate::profile::{Apart, Exclusion, Sample};
+use crate::profile::{Apart, Exclusion, Profile, Sample};
 use crate::verdict::Outcome;
 use crate::work::quoted;
 use crate::{Fault, Hazard};
@@ -39,20 +39,14 @@ impl Oracle for TwoHolders {
         &[Hazard::TwoHolders]
     }
 
-    /// Each error makes the hazard "not checked" without a run. Otherwise, runs can find it.
+    /// Decides whether two copies can show an overlap. No run is played if the copies cannot compete for one key, or if
+    /// no steps show which key they work under. If an overlap is only likely to stay hidden, the runs are played and
+    /// may find one, but cannot make the hazard clean.
     fn requires(&self, _: Hazard, program: Program<'_>) -> Aim {
         let Program { profile, lock, .. } = program;
         let work = &profile.work;
-        // Lines after a job are normal in a suite or a service, so `--require all` does not insist there.
-        let after_release = work.after_release.as_ref().map(|line| {
-            let doubt = work.ask_about(line, "repeats after the release");
-            let hint = if profile.is_suite {
-                format!("run only the tests that take the lock; {}", doubt.hint)
-            } else {
-                doubt.hint
-            };
-            Outcome { hint, is_out_of_reach: profile.is_suite || profile.is_service(), ..doubt }
-        });
+        // Where such lines exist, the question about them helps the user more than the other reasons do.
+        let after_release = ask_about_lines_after_release(profile);
         match lock.exclusion {
             Exclusion::Apart(why @ Apart::Clears) => Err(Outcome::doubt(why.reason(), KEEP_KEY)),
             // Two copies never compete: for example, the lock is a shared one, or they flush each other's keys.
@@ -67,15 +61,17 @@ impl Oracle for TwoHolders {
             _ if !profile.can_attribute(lock) => {
                 Err(after_release.unwrap_or(program.unattributed_work()))
             }
+            // The user's `--work` does not fit the program, so no run can clear the hazard.
             _ if work.problem.is_some() => Ok(program.no_work()),
             Exclusion::Untried | Exclusion::Excluded => after_release
                 .or_else(|| hidden_overlap(program))
                 .or_else(|| program.may_show_only_renewer())
-                .map_or_else(open, Ok),
+                .map_or_else(checkable, Ok),
         }
     }
 
-    /// For the run in which a single copy is denied.
+    /// If jobs are too short to overlap, this hazard is tested by denying a single copy the lock. That run clears it
+    /// only if the copy neither works nor prints or writes anything of its locked section.
     fn unknown(&self, _: Hazard, run: &Run<'_>) -> Option<Outcome> {
         let copy = run.alone()?;
         let works = copy
@@ -85,25 +81,44 @@ impl Oracle for TwoHolders {
         works.or_else(|| super::left_out::begins(run, copy))
     }
 
+    /// Reports the earliest overlap of two copies, under the name of its cause.
     fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
         Vec::from_iter(run.overlaps.first.as_ref().map(|overlap| violation(run, overlap)))
     }
 
-    fn race(&self, turns: &Interleaving<'_>) -> Option<Violation> {
-        let run = turns.run;
-        let overlap = run
-            .overlaps
-            .first
-            .as_ref()
-            .filter(|_| turns.admission == Admission::Lockstep && !run.contention.has_wiped)?;
-        let remedy =
-            turns.checked_then_set().filter(|_| run.lock.is_opaque).map(|key| one_request(key));
+    /// Reports an overlap of two copies that ask for the lock in lockstep, which catches a lock that is checked with
+    /// `GET` and then taken with `SET`. The remedy then says to do both in one request. An overlap whose cause has a
+    /// name of its own is not reported here, nor is one after a copy has wiped the other's key.
+    fn race(&self, interleaving: &Interleaving<'_>) -> Option<Violation> {
+        let run = interleaving.run;
+        let overlap = run.overlaps.first.as_ref().filter(|_| {
+            interleaving.admission == Admission::Lockstep && !run.contention.has_wiped
+        })?;
+        let remedy = interleaving
+            .checked_then_set()
+            .filter(|_| run.lock.is_opaque)
+            .map(|key| one_request(key));
         Some(violation(run, overlap).advising(remedy))
             .filter(|found| found.hazard == Hazard::TwoHolders)
     }
 }
 
-/// Why two holders could work at once without showing an overlap.
+/// Asks the user whether lines that repeat after the release are work. If they are, the lock is released too early.
+/// Lines after a job are normal in a test suite or a service, so `--require all` does not fail for them there.
+fn ask_about_lines_after_release(profile: &Profile) -> Option<Outcome> {
+    let work = &profile.work;
+    let doubt = work.ask_about(work.after_release.as_ref()?, "repeats after the release");
+    let hint = if profile.is_suite {
+        format!("run only the tests that take the lock; {}", doubt.hint)
+    } else {
+        doubt.hint
+    };
+    Some(Outcome { hint, is_out_of_reach: profile.is_suite || profile.is_service(), ..doubt })
+}
+
+/// Says why two holders could work at once in this program without showing an overlap, so that a run without one proves
+/// nothing. A job may have too few steps to overlap, which matters if its leases are unknown or if it goes on after its
+/// release. Or two tasks may share one lease of a re-entrant lock.
 fn hidden_overlap(Program { profile, lock, .. }: Program<'_>) -> Option<Outcome> {
     let doubt = |reason| Outcome::doubt(reason, profile.more_evidence());
     let can_overlap = lock.can_overlap();
@@ -117,7 +132,7 @@ fn hidden_overlap(Program { profile, lock, .. }: Program<'_>) -> Option<Outcome>
             "it prints or writes after the release, and its steps are too few to overlap",
         ));
     }
-    // Most re-entries are nested calls, so `--require all` does not insist.
+    // Most re-entries are nested calls, so `--require all` does not fail for them.
     lock.is_reentered.then(|| Outcome {
         is_out_of_reach: true,
         ..doubt("the lock is re-entered, and Redis cannot tell whether by the same task")
@@ -131,12 +146,15 @@ const NAME_WORK: &str = " If these lines need no lock, name those that do with -
 
 /// Why a copy has worked beside another.
 enum Reason {
-    /// It had released the lock.
+    /// The copy had released the lock.
     Released,
-    /// It had no lease, which is a hazard with a name of its own.
+    /// The copy had no lease, which is a hazard with a name of its own.
     Other(Hazard),
 }
 
+/// Names an overlap of two copies after its cause, so that the user gets the remedy for that. A copy may have released
+/// too early, have worked without a lease, or have deleted or renewed the other's key. Only an early release and an
+/// overlap without a visible cause are called `two_holders`.
 fn violation(run: &Run<'_>, overlap: &Overlap<'_>) -> Violation {
     let key = &overlap.stretches[0].lock.1;
     let named =
@@ -167,16 +185,18 @@ fn violation(run: &Run<'_>, overlap: &Overlap<'_>) -> Violation {
     }
 }
 
-/// Why a copy should not have done these steps. `None` if it had a lease `until` the overlap ended, or may have had.
+/// Why a copy should not have done a stretch of steps that overlaps with another copy's. Returns `None` if the copy had
+/// a lease `until` the overlap ended, or may have had one. The last fault that has struck the copy names the cause.
+/// After a pause or an outage, it does so even if the copy's leases are unknown.
 fn cause(run: &Run<'_>, stretch: &Stretch<'_>, until: Micros) -> Option<Reason> {
     let copy = &run.copies[stretch.copy];
     let lease = stretch.lease.map(|index| &copy.ledger.leases[index]);
     let fault = copy.log.faults().rfind(|(at, ..)| *at <= until).map(|(_, fault, _)| fault);
     // Only a release in time counts. A holder whose lease has expired in a pause has not released it.
     let has_released = lease.is_some_and(|lease| lease.is_released);
-    // The first arm that fits names it. A copy that was cut off from its servers is named by that in any case.
     let hazard = match (lease, fault) {
         (Some(lease), _) if lease.until >= until => return None,
+        // The copy's attempt has met an error, and it has worked all the same.
         (None, Some(Fault::Reset | Fault::Refusal | Fault::Down | Fault::Outage))
             if run.knows_leases() =>
         {
@@ -184,6 +204,7 @@ fn cause(run: &Run<'_>, stretch: &Stretch<'_>, until: Micros) -> Option<Reason> 
         }
         (_, Some(Fault::Pause)) if !has_released => Hazard::WorksAfterPause,
         (_, Some(Fault::Partition | Fault::Outage | Fault::Blackout)) => Hazard::WorksAfterExpiry,
+        // No fault explains the overlap, so only the copy's lease can.
         _ if !run.knows_leases() => return None,
         _ if has_released => return Some(Reason::Released),
         (None, _) => Hazard::WorksAfterDenial,
@@ -192,16 +213,19 @@ fn cause(run: &Run<'_>, stretch: &Stretch<'_>, until: Micros) -> Option<Reason> 
     Some(Reason::Other(hazard))
 }
 
-/// Whether a run of several copies, in which all faults have happened, would have shown an overlap. If not, it is
-/// repeated. If that does not help, the hazards that it aims at are "not checked" after an error, and "inconclusive"
-/// after `Ok(false)`. Pauses and partitions of two copies aim at other hazards, and come here too.
+/// Whether a run of several copies, in which all faults have happened, would have shown an overlap. The second copy
+/// must have tried to get the lock. If the holder was paused or cut off, the second must also have taken over while the
+/// holder could still work.
+///
+/// A run that falls short is repeated. If that does not help, the hazards that it aims at get the outcome in `Err`,
+/// which says what in the program prevents the overlap. After `Ok(false)`, they are inconclusive.
 pub(super) fn reach(run: &Run<'_>) -> Result<bool, Outcome> {
     let is_paused = run.play.plan.has(Fault::Pause);
     let is_cut_off = run.play.plan.has(Fault::Partition);
     if run.attempt().is_none() {
         Err(Outcome::without_copies(Apart::NoAttempt))
     } else if let Overlaps { first: None, of_other_jobs: Some(overlap) } = &run.overlaps {
-        // Only if the key is unknown, so that nothing but the lines tells the job.
+        // This happens only if the key is unknown, so that nothing but the lines tells the job.
         let doubt = "their lines name different things, so those may be different jobs";
         let hint = "offer a single job, with the same ID in every instance";
         Err(Outcome::not_checked(format!("{}; {doubt}", describe(overlap)), hint))
@@ -217,12 +241,15 @@ pub(super) fn reach(run: &Run<'_>) -> Result<bool, Outcome> {
     }
 }
 
-/// Whether the first copy has done its whole job before a lease of unknown length has ended.
+/// Whether a holder that was cut off has done all steps of its job before any other copy overlapped with it. The length
+/// of an opaque lock's lease is unknown, so the job may simply have ended first, and the run does not show whether the
+/// holder would have stopped.
 fn has_finished_in_time(run: &Run<'_>) -> bool {
     let is_done = |usual: &Sample| run.first().steps.len() >= usual.steps && !usual.is_cut_off;
     run.lock.is_opaque && run.overlaps.first.is_none() && run.lock.leases().any(is_done)
 }
 
+/// Says for how long two copies have worked at once, and quotes the first step of each in that time.
 fn describe(Overlap { stretches, from, until }: &Overlap<'_>) -> String {
     let [one, other] = stretches.each_ref().map(|stretch| {
         let step = stretch.steps.iter().find(|(at, _)| at >= from);

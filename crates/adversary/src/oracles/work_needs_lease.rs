@@ -10,7 +10,7 @@ use leasehold_history::words::duration;
 
 use super::availability::hazard_of_one_node;
 use super::hit::escaped_pause;
-use super::requirements::{Aim, Program, open};
+use super::requirements::{Aim, Program, checkable};
 use super::{Basis, Oracle, Violation, left_out};
 use crate::analysis::Run;
 use crate::analysis::activity::Activity;
@@ -36,6 +36,9 @@ impl Oracle for WorkNeedsLease {
         ]
     }
 
+    /// Decides whether runs can show work without a lease. The fault must be possible, which needs a TTL that can be
+    /// waited out or a renewal that can fail, and the work must be visible. If it is doubtful which lines are work, or
+    /// which key they need, the runs may find the hazard but cannot make it clean.
     fn requires(&self, hazard: Hazard, program: Program<'_>) -> Aim {
         if matches!(hazard, Hazard::WorksAfterPause | Hazard::StartsAfterExpiry) {
             program.expires_in_time()?;
@@ -43,34 +46,29 @@ impl Oracle for WorkNeedsLease {
             program.renews()?;
         }
         let Program { profile, lock, .. } = program;
-        let work = &profile.work;
-        // Each instance of a service may rightly print them, so `--require all` does not insist.
-        let of_waiter =
-            work.of_waiters.first().filter(|_| hazard == Hazard::WorksAfterDenial).map(|line| {
-                Outcome {
-                    is_out_of_reach: lock.has_work(),
-                    ..work.ask_about(line, "is also printed by a denied copy")
-                }
-            });
-        let needs_steps = !is_about_waiting(hazard)
-            || lock.has_work()
-            || !lock.shows_section()
-            || !profile.knows_all_leases();
-        if needs_steps {
+        let of_waiter = ask_about_lines_of_waiter(hazard, program);
+        // A copy that never gets the lock can be judged without steps, by a single line such as "invoice sent".
+        let shows_only_section = !lock.has_work() && lock.shows_section();
+        let can_do_without_steps =
+            is_about_waiting(hazard) && shows_only_section && profile.knows_all_leases();
+        if !can_do_without_steps {
             program.shows_work().map_err(|lack| of_waiter.clone().unwrap_or(lack))?;
         }
         // An outage takes all keys. Otherwise, work without this one shows only while no other is held.
-        let loses_all = matches!(hazard, Hazard::WorksAfterExpiry | Hazard::FailsOpen);
-        if loses_all || profile.can_attribute(lock) {
-            of_waiter.or_else(|| program.may_show_only_renewer()).map_or_else(open, Ok)
+        let loses_all_keys = matches!(hazard, Hazard::WorksAfterExpiry | Hazard::FailsOpen);
+        if loses_all_keys || profile.can_attribute(lock) {
+            of_waiter.or_else(|| program.may_show_only_renewer()).map_or_else(checkable, Ok)
         } else {
             Ok(program.unattributed_work())
         }
     }
 
+    /// Reports work without a lease, named after the last fault before it. Such work counts in any run, unless the job
+    /// outlasts its lease even without a fault: that would otherwise be reported by every run. With several copies,
+    /// most such work is left to the oracle for overlaps.
     fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
         let violation = |copy, work: &Unprotected| {
-            let hazard = name(run, work, run.last_fault(copy, work.at))?;
+            let hazard = hazard_of(run, work, run.last_fault(copy, work.at))?;
             let basis = if work.kind == Lapse::Overruns { Basis::Plan } else { Basis::Work };
             Some(Violation::new(hazard, work.at, &work.key, &work.text).on(basis))
         };
@@ -80,28 +78,16 @@ impl Oracle for WorkNeedsLease {
         run.copies.iter().filter_map(|copy| violation(copy, beside_others(run, copy)?)).collect()
     }
 
+    /// Says why a run of one copy does not rule a hazard out, although no work without a lease was reported under its
+    /// name. Lines that may be work have come without a lease, the job was too short or outlasts its lease anyway, or a
+    /// test runner may have held the steps back.
     fn unknown(&self, hazard: Hazard, run: &Run<'_>) -> Option<Outcome> {
-        let (copy, work) = (run.alone()?, &run.profile.work);
-        // After a late grant, a program rightly says that it has the lock. Its loop shows whether it works.
-        let counts_each_line =
-            is_about_waiting(hazard) || hazard == Hazard::StartsAfterExpiry && work.pace == 0;
-        let is_about_start = is_about_waiting(hazard) || hazard == Hazard::StartsAfterExpiry;
-        if let Some(line) = copy.unclear_job.filter(|_| is_about_start) {
-            let reason = format!(
-                "lines like {} also come without the lock when all is well",
-                quoted_line(line)
-            );
-            return Some(Outcome::doubt(
-                reason,
-                "test with only the jobs that need the lock, and release after them",
-            ));
+        let copy = run.alone()?;
+        let work = &run.profile.work;
+        if let Some(doubt) = ask_about_possible_work(hazard, run, copy) {
+            return Some(doubt);
         }
-        let doubt = left_out::begins(run, copy)
-            .filter(|_| counts_each_line)
-            .or_else(|| left_out::goes_on(run, copy));
-        if doubt.is_some() {
-            return doubt;
-        }
+        // Late work without a further renewal was not blamed on the renewer, so that renewal was not yet due.
         if hazard == Hazard::RenewerDies
             && copy.unprotected(Lapse::GoesOn).is_some_and(|work| !renews_again(run, &work.key))
         {
@@ -115,29 +101,24 @@ impl Oracle for WorkNeedsLease {
             let reason = "the work outlasts its lease even without a fault";
             return Some(Outcome::not_checked(reason, "fix that first"));
         }
-        run.profile
-            .hidden_output
-            .clone()
-            .filter(|_| work.writes.is_empty() && !work.has_live_lines())
+        let may_be_buffered = work.writes.is_empty() && !work.has_live_lines();
+        run.profile.hidden_output.clone().filter(|_| may_be_buffered)
     }
 
+    /// Tells the user how far the evidence reaches that a copy without the lock does not work. If we have ended the
+    /// run, the copy might still have begun later. If the copy has ended by itself and has no steps, the verdict rests
+    /// only on a line or write that it has left out.
     fn remark(&self, hazard: Hazard, run: &Run<'_>) -> Option<String> {
         run.alone().filter(|_| is_about_waiting(hazard))?;
         if run.log.end != End::CutOff {
-            let mut section = run
-                .profile
-                .work
-                .left_out
-                .iter()
-                .filter(|(_, recurs)| **recurs && !run.lock.has_work());
-            return section.next().map(|(kind, _)| {
-                format!(
-                    "without the lock, it left out \"{}\"; silent work was not seen",
-                    shortened(kind)
-                )
-            });
+            let mut of_section = run.profile.work.left_out.iter();
+            let (kind, _) = of_section.find(|(_, recurs)| **recurs && !run.lock.has_work())?;
+            let line = shortened(kind);
+            return Some(format!(
+                "without the lock, it left out \"{line}\"; silent work was not seen"
+            ));
         }
-        // A service stays whether it has given up or not.
+        // A service keeps running whether it has given up or not.
         let what = if run.profile.is_service() { "worked without" } else { "given up on" };
         let patience = duration(run.profile.patience);
         Some(format!(
@@ -146,60 +127,114 @@ impl Oracle for WorkNeedsLease {
     }
 }
 
+/// Whether a hazard concerns a copy that never gets the lock, because it is denied or cannot reach the servers.
 fn is_about_waiting(hazard: Hazard) -> bool {
     matches!(hazard, Hazard::WorksAfterDenial | Hazard::FailsOpen)
 }
 
-/// The hazard that work without a lease is, after this fault.
-fn name(run: &Run<'_>, work: &Unprotected, last: Option<Step>) -> Option<Hazard> {
-    let lapse = work.kind;
-    let Some(step) = last else {
-        return (lapse != Lapse::Starts).then_some(Hazard::WorksAfterExpiry);
-    };
-    // With copies, the connection is reset. Redisson then waits for its timeout, so its renewer only seems dead.
-    let is_at_renewal = run.alone().is_some() && step.role == Role::Renew;
-    Some(match (lapse, step.fault) {
-        (Lapse::Overruns, _) => return None,
-        (_, Fault::Pause) => Hazard::WorksAfterPause,
-        (Lapse::GoesOn, Fault::Steal | Fault::Amnesia)
-            if renews_again(run, &work.key) || step.role == Role::Renew =>
-        {
-            Hazard::WorksAfterRefusedRenewal
-        }
-        (Lapse::GoesOn, Fault::Steal) if step.role == Role::Acquire => Hazard::WorksAfterDenial,
-        (Lapse::GoesOn, Fault::Refusal | Fault::Reset | Fault::ReplyLoss)
-            if is_at_renewal && !renews_again(run, &work.key) =>
-        {
-            let (failed, ..) = run.log.faults().next_back()?;
-            let due = failed + TIGHT_RENEWAL.of(run.lock.interval.unwrap_or(0));
-            let release = run.first().ledger.latest(&work.key).and_then(|lease| lease.let_go);
-            match run.log.end {
-                _ if release.unwrap_or(run.log.until) > due => Hazard::RenewerDies,
-                End::Running => return None,
-                End::Exited(_)
-                | End::Stopped
-                | End::Decided
-                | End::CutOff
-                | End::TimedOut
-                | End::TooLong
-                | End::Interrupted => Hazard::WorksAfterExpiry,
-            }
-        }
-        (Lapse::GoesOn, _) => hazard_of_one_node(step).unwrap_or(Hazard::WorksAfterExpiry),
-        (Lapse::Starts, Fault::Steal | Fault::Busy) => Hazard::WorksAfterDenial,
-        (Lapse::Starts, Fault::ReplyDelay | Fault::SlowReply) => Hazard::StartsAfterExpiry,
-        (Lapse::Starts, _) => Hazard::FailsOpen,
-    })
+/// For `works_after_denial`: asks the user about a line that would be work, had a denied copy not printed it too. It
+/// may be a status line, or the very work that the denial should have stopped. Each instance of a service may rightly
+/// print such lines, so `--require all` does not fail for them if other work shows.
+fn ask_about_lines_of_waiter(hazard: Hazard, program: Program<'_>) -> Option<Outcome> {
+    let work = &program.profile.work;
+    let line = work.of_waiters.first().filter(|_| hazard == Hazard::WorksAfterDenial)?;
+    let doubt = work.ask_about(line, "is also printed by a denied copy");
+    Some(Outcome { is_out_of_reach: program.lock.has_work(), ..doubt })
 }
 
-/// Whether a renewal of this key was sent after the last fault.
+/// Asks the user about lines or writes that have come without a lease, and that we have not counted as steps although
+/// they may be work. For a copy that never got the lock, a single one is enough. Otherwise they must go on, since one
+/// may have been in flight.
+fn ask_about_possible_work(hazard: Hazard, run: &Run<'_>, copy: &Activity<'_>) -> Option<Outcome> {
+    let is_about_late_grant = hazard == Hazard::StartsAfterExpiry;
+    let is_about_start = is_about_waiting(hazard) || is_about_late_grant;
+    if let Some(line) = copy.unclear_job.filter(|_| is_about_start) {
+        let reason =
+            format!("lines like {} also come without the lock when all is well", quoted_line(line));
+        let hint = "test with only the jobs that need the lock, and release after them";
+        return Some(Outcome::doubt(reason, hint));
+    }
+    // After a late grant, a program rightly says that it has the lock. If it has a loop of steps, only those count.
+    let counts_each_line =
+        is_about_waiting(hazard) || is_about_late_grant && run.profile.work.pace == 0;
+    left_out::begins(run, copy)
+        .filter(|_| counts_each_line)
+        .or_else(|| left_out::goes_on(run, copy))
+}
+
+/// Names work without a lease after the last fault before it, because the fault tells which remedy the program needs.
+/// Without any fault, only a job that outlasts its lease is reported. If a job does that anyway, a fault is not to
+/// blame, and gets no finding of its own.
+fn hazard_of(run: &Run<'_>, work: &Unprotected, last_fault: Option<Step>) -> Option<Hazard> {
+    let Some(step) = last_fault else {
+        return (work.kind != Lapse::Starts).then_some(Hazard::WorksAfterExpiry);
+    };
+    match work.kind {
+        Lapse::Overruns => None,
+        _ if step.fault == Fault::Pause => Some(Hazard::WorksAfterPause),
+        Lapse::GoesOn => hazard_of_late_work(run, &work.key, step),
+        Lapse::Starts => Some(hazard_of_start(step.fault)),
+    }
+}
+
+/// Names a job that has begun without a lease after this fault. If a rival had the lock, the program has ignored a
+/// denial. If the grant was slow, it has trusted a lease that was already over. Otherwise it has taken an error for a
+/// grant.
+fn hazard_of_start(fault: Fault) -> Hazard {
+    if matches!(fault, Fault::Steal | Fault::Busy) {
+        Hazard::WorksAfterDenial
+    } else if matches!(fault, Fault::ReplyDelay | Fault::SlowReply) {
+        Hazard::StartsAfterExpiry
+    } else {
+        Hazard::FailsOpen
+    }
+}
+
+/// Names a job that has gone on after its lease on `key`, by what the program could have known after the fault of this
+/// `step`. A refused renewal or attempt has told it that the key is lost. A renewal that has failed with an error may
+/// have ended the renewer. Otherwise the program has only overlooked the expiry, unless the fault was at a single
+/// server, which should not have cost the lease.
+fn hazard_of_late_work(run: &Run<'_>, key: &str, step: Step) -> Option<Hazard> {
+    let has_lost_key = matches!(step.fault, Fault::Steal | Fault::Amnesia);
+    let has_met_error = matches!(step.fault, Fault::Refusal | Fault::Reset | Fault::ReplyLoss);
+    // With copies, the fault is a reset. Redisson then waits for its timeout, so its renewer only seems dead.
+    let has_renewal_failed = has_met_error && step.role == Role::Renew && run.alone().is_some();
+    if has_lost_key && (renews_again(run, key) || step.role == Role::Renew) {
+        Some(Hazard::WorksAfterRefusedRenewal)
+    } else if (step.fault, step.role) == (Fault::Steal, Role::Acquire) {
+        Some(Hazard::WorksAfterDenial)
+    } else if has_renewal_failed && !renews_again(run, key) {
+        hazard_of_silent_renewer(run, key)
+    } else {
+        Some(hazard_of_one_node(step).unwrap_or(Hazard::WorksAfterExpiry))
+    }
+}
+
+/// Names late work after a failed renewal that no other renewal has followed. The renewer has died only if its next
+/// renewal was overdue before the job released the lock or the run ended. If it was not, a run that still goes on
+/// cannot tell yet, and one that has ended shows only work after the expiry.
+fn hazard_of_silent_renewer(run: &Run<'_>, key: &str) -> Option<Hazard> {
+    let (failed, ..) = run.log.faults().next_back()?;
+    let overdue = failed + TIGHT_RENEWAL.of(run.lock.interval.unwrap_or(0));
+    let release = run.first().ledger.latest(key).and_then(|lease| lease.let_go);
+    if release.unwrap_or(run.log.until) > overdue {
+        Some(Hazard::RenewerDies)
+    } else {
+        (run.log.end != End::Running).then_some(Hazard::WorksAfterExpiry)
+    }
+}
+
+/// Whether the program has sent a renewal of this key after the last fault, which shows that its renewer is alive.
 fn renews_again(run: &Run<'_>, key: &str) -> bool {
     let since = run.log.faults().next_back().map_or(0, |(at, ..)| at);
-    let mut renewals = run.first().requests.iter().filter(|ran| ran.role == Role::Renew);
-    renewals.any(|ran| ran.request.key == key && ran.request.arrived > since)
+    let mut renewals = run.first().requests.iter().filter(|executed| executed.role == Role::Renew);
+    renewals.any(|executed| executed.request.key == key && executed.request.arrived > since)
 }
 
-/// What counts in a run of several copies. An overlap says more, and is left to `two_holders`.
+/// The work without a lease that counts against one of several copies: work after an expiry, or a job that begins after
+/// a connection was reset, as when a waiter takes the error for a grant. Nothing counts if the copies have overlapped,
+/// which says more and is reported instead. Nor does it if one copy has taken the lock for another's job, or if a pause
+/// has failed to stop the program.
 fn beside_others<'a>(run: &Run<'_>, copy: &'a Activity<'_>) -> Option<&'a Unprotected> {
     if run.overlaps.first.is_some()
         || run.contention.has_handed_over
@@ -209,7 +244,6 @@ fn beside_others<'a>(run: &Run<'_>, copy: &'a Activity<'_>) -> Option<&'a Unprot
     }
     let has_expired =
         |work: &&Unprotected| copy.ledger.latest(&work.key).is_some_and(|lease| !lease.is_released);
-    // A waiter may take an error for a grant.
     let starts = copy.unprotected(Lapse::Starts).filter(|_| run.play.plan.has(Fault::Reset));
     copy.unprotected(Lapse::GoesOn).filter(has_expired).or(starts)
 }
