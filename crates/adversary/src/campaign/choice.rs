@@ -7,9 +7,9 @@ use crate::log::Micros;
 use crate::profile::{Lock, Sample};
 use crate::{Fault, Role, Step};
 
-/// With random work, so many runs at most make it likely that one disturbs a long job.
+/// If jobs vary in length, a scenario is played at most this often in order to disturb a long one.
 const MOST_HITS: usize = 8;
-/// The chance that none of them does.
+/// The accepted chance that none of those runs disturbs a long job.
 const ACCEPTED_MISS: f64 = 0.02;
 /// The latest renewal or step of a lease at which a fault may happen.
 const LATEST: u32 = 200;
@@ -21,39 +21,46 @@ pub(crate) struct Choice {
     pub(crate) skip: usize,
     /// The number of the renewal or step. Only long jobs reach a late one.
     pub(crate) number: u32,
+    /// How many runs must hit.
     pub(crate) hits: usize,
 }
 
 impl Choice {
+    /// The step of a plan that has this fault at the chosen renewal or step of work.
     pub(crate) fn step(self, fault: Fault, role: Role) -> Step {
         Step { number: Some(self.number), ..Step::first(fault, role) }
     }
 }
 
-/// The first lease with the lock's usual TTL.
+/// The lease for a fault that needs no particular job: the first one with the lock's usual TTL.
 pub(crate) fn first(lock: &Lock) -> Choice {
     choose(lock, |_| true, |_| true).unwrap_or(Choice { skip: 0, number: 1, hits: 1 })
 }
 
-/// A fault hits the first `eligible` lease after those that are skipped. It must be one that `suits`.
+/// Chooses how many leases a plan skips, and how often it is played, so that its fault meets a lease that `suits`, such
+/// as one with a long job. The fault strikes the first lease after those that is `eligible`, as by having the renewal
+/// that it waits for. Returns `None` if no lease suits, or too few do.
 pub(crate) fn choose(
     lock: &Lock,
     eligible: impl Fn(&Sample) -> bool,
     suits: impl Fn(&Sample) -> bool,
 ) -> Option<Choice> {
+    // A lease with a much longer TTL than the lock's usual one comes from other code.
     let has_usual_ttl = |lease: &Sample| {
         lease.ttl.zip(lock.ttl).is_none_or(|(own, usual)| own <= USUAL_TTL.of(usual))
     };
     let suits = |lease: &Sample| eligible(lease) && has_usual_ttl(lease) && suits(lease);
+    // If all runs have the same leases in the same order, one run finds a suitable lease by its position.
     if lock.is_steady() && !lock.is_concurrent {
-        let is_always = |index: &usize| lock.samples.iter().all(|run| suits(&run[*index]));
-        if let Some(skip) = (0..lock.lease_count()).find(is_always) {
+        let always_suits = |index: &usize| lock.samples.iter().all(|run| suits(&run[*index]));
+        if let Some(skip) = (0..lock.lease_count()).find(always_suits) {
             return Some(Choice { skip, number: 1, hits: 1 });
         }
     }
     let earliest = lock.samples.iter().filter_map(|run| run.iter().position(suits)).min()?;
     // Workers with keys of their own have no fixed order, so one that suits could be skipped.
     let skip = if lock.is_concurrent { 0 } else { earliest };
+    // Chance decides which lease is struck, so the plan is played until it is unlikely that all runs have missed.
     let pool =
         lock.samples.iter().flat_map(|run| run.iter().skip(skip)).filter(|lease| eligible(lease));
     let miss = pool.clone().filter(|lease| !suits(lease)).count() as f64 / pool.count() as f64;
@@ -61,7 +68,9 @@ pub(crate) fn choose(
     Some(Choice { skip, number: 1, hits })
 }
 
-/// Steps after which the work lasts for `rest`: one in each of its phases.
+/// Chooses steps of work for a fault, after which the job goes on for at least `rest`, so that there is time to see
+/// whether it stops. Each phase of the job, such as a download and then an upload, gets one. The time of a step is
+/// estimated from the job's average pace.
 pub(crate) fn at_work(lock: &Lock, rest: Micros) -> Vec<Choice> {
     per_phase(lock, |number, phase| {
         let lasts = |lease: &Sample| {
@@ -73,14 +82,16 @@ pub(crate) fn at_work(lock: &Lock, rest: Micros) -> Vec<Choice> {
     })
 }
 
-/// Renewals without which the lease would end `rest` before the work: one for each of its phases.
+/// Chooses renewals for a fault, without which the lease would end at least `rest` before the work does, so that there
+/// is time to see whether the work stops. Each phase of the job, such as a download and then an upload, gets one.
 pub(crate) fn at_renewal(lock: &Lock, rest: Micros) -> Vec<Choice> {
     per_phase(lock, |number, phase| {
-        let end = lock.interval.unwrap_or(0) * Micros::from(number - 1) + lock.ttl.unwrap_or(0);
-        // A phase that is under way when the renewal fails may stop the job before the next begins.
+        let expiry = lock.interval.unwrap_or(0) * Micros::from(number - 1) + lock.ttl.unwrap_or(0);
+        // The phase must have begun a quarter of an interval before the renewal. Otherwise the phase before it may
+        // notice the failure, and stop the job.
         let latest_start = lock.interval.unwrap_or(0) * (4 * Micros::from(number) - 1) / 4;
         let lasts = |lease: &Sample| {
-            phase(lease).is_some_and(|(first, last)| first <= latest_start && last >= end + rest)
+            phase(lease).is_some_and(|(first, last)| first <= latest_start && last >= expiry + rest)
         };
         choose(lock, |lease| lease.renewals >= number, lasts)
     })
@@ -89,8 +100,9 @@ pub(crate) fn at_renewal(lock: &Lock, rest: Micros) -> Vec<Choice> {
 /// When a lease's work, or one kind of its steps, begins and ends.
 type Phase<'a> = &'a dyn Fn(&Sample) -> Option<(Micros, Micros)>;
 
-/// Each kind of step may come from other code, which may treat the lock differently. For the whole work and for
-/// each kind: the earliest number that needs the fewest runs.
+/// Chooses one step or renewal for the work as a whole, and one for each phase, which is the time of one kind of step.
+/// Each phase may come from other code, and only one of them may fail to check the lease. Of the numbers that `choice`
+/// accepts for a phase, the earliest among those that need the fewest runs is taken. Duplicates are dropped.
 fn per_phase(lock: &Lock, choice: impl Fn(u32, Phase<'_>) -> Option<Choice>) -> Vec<Choice> {
     let best = |phase: Phase<'_>| {
         let choices =

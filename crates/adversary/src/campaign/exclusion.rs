@@ -6,7 +6,7 @@ use super::Campaign;
 use super::choice::first;
 use super::parallel::in_parallel;
 use super::runner::Player;
-use super::together::plan;
+use super::together::plan_for_copies;
 use crate::inference::exclusion::{clears_lock, exclusion, has_passed_on, wipes};
 use crate::inference::opaque::{learn_blindly, printed_by_waiter};
 use crate::inference::service::{does_more_beside_a_copy, while_waiting};
@@ -24,56 +24,82 @@ pub(super) struct ExclusionTest {
     pattern: String,
     pub(super) exclusion: Exclusion,
     pub(super) waiter: Waiter,
-    /// Whether a key without a TTL has passed to the second after the first was killed.
+    /// Whether a key without a TTL has passed to the second copy after the first was killed.
     ends_by_itself: bool,
 }
 
 impl ExclusionTest {
+    /// Records in the profile what two copies have shown about a lock. If its key has no TTL but has passed on after a
+    /// crash, the lock keeps a deadline in a place that we do not read. Its leases are then unknown, so it becomes
+    /// opaque.
     pub(super) fn tell(self, profile: &mut Profile) {
         let Some(lock) = profile.locks.iter_mut().find(|lock| lock.pattern == self.pattern) else {
             return;
         };
         lock.exclusion = self.exclusion;
         if self.ends_by_itself {
-            // Its deadline is in a place that the probe does not read.
             lock.make_opaque();
         }
     }
 }
 
-fn play(profile: &Profile, lock: usize, fault: Fault, role: Role) -> Play {
-    let plan = plan(first(&profile.locks[lock]), &[Step::first(fault, role)]);
+/// A run of two copies in which the first has this one fault, at the first lease of a lock.
+fn play_of_pair(profile: &Profile, lock: usize, fault: Fault, role: Role) -> Play {
+    let plan = plan_for_copies(first(&profile.locks[lock]), &[Step::first(fault, role)]);
     Play::new(profile, lock, plan)
 }
 
+/// A run of two copies in which the first copy's release is delayed until the second has asked for the lock.
+fn meeting(profile: &Profile, lock: usize) -> Play {
+    play_of_pair(profile, lock, Fault::Linger, Role::Release)
+}
+
+/// The refusal for an opaque lock whose job ends before a second copy could have begun its own. That copy then seems
+/// not to wait, whether or not there is a lock.
+fn short_work(profile: &Profile) -> Option<Refusal> {
+    let lock = &profile.locks[0];
+    let needed = SLOW_START * (lock.longest(|job| job.first_step) + profile.work.pace);
+    let longest_job = lock.longest(|job| job.last_step - job.first_step);
+    (longest_job < needed).then_some(Refusal::ShortWork(needed))
+}
+
 impl<P: Player> Campaign<'_, P> {
-    /// For each chosen lock under which work was seen, or else for the first.
+    /// Tests with two copies whether a lock keeps the second out. That is done for each lock under test that has work.
+    /// If none has, the first stands for all.
     pub(super) fn meet(&self, profile: &Profile, logs: &[Log]) -> Vec<ExclusionTest> {
         let chosen = (0..profile.locks.len()).filter(|lock| profile.locks[*lock].is_chosen);
         let mut locks: Vec<usize> =
             chosen.clone().filter(|lock| profile.locks[*lock].has_work()).collect();
-        locks.extend(chosen.take(usize::from(locks.is_empty())));
+        if locks.is_empty() {
+            locks.extend(chosen.take(1));
+        }
         let obstacle = self.obstacle(profile, logs);
         in_parallel(&locks, self.options.jobs, |&lock| {
             let (exclusion, waiter) = match obstacle {
                 Some(reason) => (Exclusion::Apart(reason), Waiter::default()),
                 None => self.exclusion(profile, lock),
             };
-            let is_excluded = exclusion == Exclusion::Excluded;
-            let ends_by_itself = is_excluded && profile.locks[lock].ttl.is_none() && {
-                let play = play(profile, lock, Fault::Kill, Role::Acquire);
-                has_passed_on(&play, &self.runner.run(Some(&play)))
-            };
-            ExclusionTest {
-                pattern: profile.locks[lock].pattern.clone(),
-                exclusion,
-                waiter,
-                ends_by_itself,
-            }
+            let ends_by_itself =
+                exclusion == Exclusion::Excluded && self.ends_without_ttl(profile, lock);
+            let pattern = profile.locks[lock].pattern.clone();
+            ExclusionTest { pattern, exclusion, waiter, ends_by_itself }
         })
     }
 
-    /// Why copies cannot meet, if the undisturbed runs show that.
+    /// Whether a lock whose key has no TTL still passes to a second copy after its holder is killed. It then has a
+    /// deadline elsewhere, as in a field of its hash, and must not be accused of blocking for ever.
+    fn ends_without_ttl(&self, profile: &Profile, lock: usize) -> bool {
+        if profile.locks[lock].ttl.is_some() {
+            return false;
+        }
+        let crash = play_of_pair(profile, lock, Fault::Kill, Role::Acquire);
+        has_passed_on(&crash, &self.runner.run(Some(&crash)))
+    }
+
+    /// Why two copies cannot compete for a lock, if that is known without running them. The program may delete its lock
+    /// at the start, or flush Redis as test fixtures do, and so remove the other's key. One web server or worker may
+    /// act for both. Or the runs must take turns, as with `--jobs 1`. In a test suite, a deletion at the start counts
+    /// as that of a fixture.
     pub(super) fn obstacle(&self, profile: &Profile, logs: &[Log]) -> Option<Apart> {
         if !profile.is_suite && logs.iter().any(|log| clears_lock(&with_roles(profile, log))) {
             return Some(Apart::Clears);
@@ -87,44 +113,47 @@ impl<P: Player> Campaign<'_, P> {
         logs.iter().any(|log| wipes(profile, log)).then_some(Apart::Wipes)
     }
 
+    /// Lets a second copy ask for a lock while the first holds it. Returns whether the second was kept out, and what it
+    /// did meanwhile. On a busy machine it may come too late, so a run in which the copies have not met is repeated
+    /// once.
     pub(super) fn exclusion(&self, profile: &Profile, lock: usize) -> (Exclusion, Waiter) {
-        let play = play(profile, lock, Fault::Linger, Role::Release);
+        let play = meeting(profile, lock);
         let meet = || exclusion(&play, &self.runner.run(Some(&play)));
-        // On a busy machine, the second copy may come too late.
-        Some(meet())
-            .filter(|(exclusion, _)| !matches!(exclusion, Exclusion::Apart(_)))
-            .unwrap_or_else(meet)
+        let result = meet();
+        if matches!(result.0, Exclusion::Apart(_)) { meet() } else { result }
     }
 
-    /// The profile of a program whose work has no known lock, if a second copy waits while the first prints it.
+    /// Learns a program in whose requests we have recognised no lock, such as one that uses a sorted set. We guess that
+    /// its repeated lines are work under an opaque lock, and run two copies. The guess stands if the second copy does
+    /// not print those lines while the first does. Otherwise the refusal says what was seen.
     pub(super) fn meet_blindly(&self, logs: &[Log], hints: Hints<'_>) -> Result<Profile, Refusal> {
         let guess = learn_blindly(logs, hints, &BTreeSet::new()).ok_or(Refusal::NoLock)?;
         if let Some(reason) = self.obstacle(&guess, logs) {
             return Err(Refusal::NoMeeting(reason.reason()));
         }
-        let whole = self.runner.run(Some(&play(&guess, 0, Fault::Linger, Role::Release)));
+        let whole = self.runner.run(Some(&meeting(&guess, 0)));
         let log = while_waiting(&guess, &whole);
         let lines = guess.work.regex.iter().chain(&guess.work.lines).next();
         let no_waiting = || Refusal::NoWaiting(lines.cloned().unwrap_or_default());
+        // Lines that the waiting copy prints too are no work.
         let mut profile =
             learn_blindly(logs, hints, &printed_by_waiter(&guess, &log)).ok_or_else(no_waiting)?;
-        let (exclusion, _) = exclusion(&play(&profile, 0, Fault::Linger, Role::Release), &log);
+        let (exclusion, _) = exclusion(&meeting(&profile, 0), &log);
+        // The second copy may have been idle only because the first has taken its job from a queue.
         if does_more_beside_a_copy(&profile, logs, &whole) {
             return Err(Refusal::SharedQueue);
         }
-        let lock = &mut profile.locks[0];
-        let needed = SLOW_START * (lock.longest(|job| job.first_step) + profile.work.pace);
-        let is_short = lock.longest(|job| job.last_step - job.first_step) < needed;
         match exclusion {
-            Exclusion::Excluded => lock.exclusion = exclusion,
-            Exclusion::Apart(reason) if reason != Apart::NoWaiting => {
-                return Err(Refusal::NoMeeting(reason.reason()));
+            Exclusion::Excluded => {
+                profile.locks[0].exclusion = exclusion;
+                Ok(profile)
             }
-            _ if is_short => return Err(Refusal::ShortWork(needed)),
+            Exclusion::Apart(reason) if reason != Apart::NoWaiting => {
+                Err(Refusal::NoMeeting(reason.reason()))
+            }
             Exclusion::Apart(_) | Exclusion::OwnKeys | Exclusion::Untried => {
-                return Err(no_waiting());
+                Err(short_work(&profile).unwrap_or_else(no_waiting))
             }
         }
-        Ok(profile)
     }
 }

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use super::Campaign;
 use super::parallel::in_parallel;
+use super::renewals::stalls_to_find_renewals;
 use super::runner::{Player, Progress};
-use super::scenarios::provocations;
 use super::tally::{ROUNDS, Tally};
 use crate::log::{Events, Log};
 use crate::oracles::judgement::{Judgement, judge};
@@ -16,6 +16,13 @@ use crate::{Fault, Hazard, Lock, Plan, Profile, Role, Step};
 
 /// How often a plan is played if the machine stalls.
 const TRIES: usize = 3;
+/// The hazards that cost only time. The scenarios have judged them, so they do not keep a plan from being extended.
+const LEFT_TO_SCENARIOS: [Hazard; 4] = [
+    Hazard::BlockedByOwnKey,
+    Hazard::RetriesWithoutPause,
+    Hazard::CrashBlocksLock,
+    Hazard::ReleaseFailsJob,
+];
 
 /// A plan, and the roles of the requests that follow its last fault.
 struct Branch {
@@ -24,6 +31,9 @@ struct Branch {
     roles: BTreeSet<Role>,
 }
 
+/// Plays all plans of up to `depth` faults, breadth first, so that each failure is found with its shortest plan. A plan
+/// is extended by a fault at each kind of request that has followed its last fault, which reaches the program's error
+/// paths. It is not extended if it has already shown a failure, or has a fault that lasts for good.
 pub(crate) fn explore<P: Player>(
     campaign: &Campaign<'_, P>,
     profile: &Profile,
@@ -33,16 +43,14 @@ pub(crate) fn explore<P: Player>(
     let chosen = profile.locks.iter().enumerate().filter(|(_, lock)| lock.is_chosen);
     let mut frontier: Vec<Branch> = chosen.flat_map(|(index, lock)| roots(index, lock)).collect();
     let mut explored = Explored { depth, ..Explored::default() };
+    let show = |progress: Progress<'_>| campaign.runner.player.show(progress);
     for level in 1..=depth {
         let plays: Vec<Play> =
             frontier.iter().flat_map(|branch| extensions(profile, branch)).collect();
-        campaign
-            .runner
-            .player
-            .show(Progress::Phase(&format!("plans of depth {level}"), plays.len()));
+        show(Progress::Phase(&format!("plans of depth {level}"), plays.len()));
         let played = in_parallel(&plays, campaign.options.jobs, |play| {
-            let played = calmly(campaign, play);
-            campaign.runner.player.show(Progress::Done);
+            let played = play_with_retries(campaign, play);
+            show(Progress::Done);
             played
         });
         if campaign.runner.is_stopped() {
@@ -53,74 +61,72 @@ pub(crate) fn explore<P: Player>(
         for (play, (mut judgement, roles)) in plays.into_iter().zip(played) {
             explored.missed += usize::from(roles.is_none());
             explored.stalled += usize::from(judgement.is_spoilt());
-            // The scenarios have judged what costs only time.
-            judgement.findings.retain(|(hazard, _)| {
-                use Hazard::{
-                    BlockedByOwnKey, CrashBlocksLock, ReleaseFailsJob, RetriesWithoutPause,
-                };
-                !matches!(
-                    hazard,
-                    BlockedByOwnKey | RetriesWithoutPause | CrashBlocksLock | ReleaseFailsJob
-                )
-            });
-            let is_final = |step: &Step| {
+            judgement.findings.retain(|(hazard, _)| !LEFT_TO_SCENARIOS.contains(hazard));
+            let lasts_for_good = |step: &Step| {
                 matches!(step.fault, Fault::Kill | Fault::Partition | Fault::Down | Fault::Outage)
             };
-            if judgement.findings.is_empty() && !play.plan.steps.iter().any(is_final) {
-                frontier.extend(roles.map(|roles| Branch {
-                    lock: play.lock,
-                    plan: play.plan,
-                    roles,
-                }));
-                continue;
+            if judgement.findings.is_empty() && !play.plan.steps.iter().any(lasts_for_good) {
+                let Play { lock, plan, .. } = play;
+                frontier.extend(roles.map(|roles| Branch { lock, plan, roles }));
+            } else {
+                add_findings(campaign, profile, &play, judgement, results);
             }
-            judgement.findings.retain(|(hazard, _)| {
-                let known = results
-                    .outcomes
-                    .get(&(*hazard, Scope::Program))
-                    .filter(|known| known.verdict == Verdict::Found);
-                let known = known.and_then(|known| known.finding.as_ref());
-                known.is_none_or(|known| known.plan.steps.len() > play.plan.steps.len())
-            });
-            let mut tally = Tally::default();
-            tally.add(&play.plan, judgement);
-            campaign.confirm(profile, &mut tally, ROUNDS, |_| true);
-            if results.profile.locks[play.lock].may_be_fenced {
-                campaign.overrule_rivals(profile, &mut tally);
-            }
-            results.add(tally.findings());
         }
     }
     results.explored = Some(explored);
 }
 
+/// Confirms the findings of an explored plan by playing it again, and adds them to the results. A hazard that was
+/// already found with at most as many faults is skipped. If a real successor may stop a late holder, as with fencing
+/// tokens, late work is also checked against one.
+fn add_findings<P: Player>(
+    campaign: &Campaign<'_, P>,
+    profile: &Profile,
+    play: &Play,
+    mut judgement: Judgement,
+    results: &mut Results,
+) {
+    judgement.findings.retain(|(hazard, _)| {
+        let known = results.outcomes.get(&(*hazard, Scope::Program));
+        let found = known.filter(|known| known.verdict == Verdict::Found);
+        let finding = found.and_then(|found| found.finding.as_ref());
+        finding.is_none_or(|known| known.plan.steps.len() > play.plan.steps.len())
+    });
+    let mut tally = Tally::default();
+    tally.add(&play.plan, judgement);
+    campaign.confirm(profile, &mut tally, ROUNDS, |_| true);
+    if results.profile.locks[play.lock].may_be_fenced {
+        campaign.overrule_rivals(profile, &mut tally);
+    }
+    results.add(tally.findings());
+}
+
+/// Where the exploration of a lock begins: the empty plan, with the roles of the requests in the undisturbed runs. If
+/// the jobs are too short for a renewal, the faults at a renewal get a root of their own, whose stall makes one due.
 fn roots(index: usize, lock: &Lock) -> Vec<Branch> {
     let mut roles = BTreeSet::new();
     for usage in lock.usages.values() {
+        let changes_lock = usage.acquires || usage.arms || usage.renews || usage.releases;
         let known = [
             (usage.acquires, Role::Acquire),
             (usage.arms, Role::Arm),
             (usage.renews && !lock.renews_after_stall, Role::Renew),
             (usage.releases, Role::Release),
-            (
-                !(usage.acquires
-                    || usage.arms
-                    || usage.renews
-                    || usage.releases
-                    || usage.is_fixture),
-                Role::Check,
-            ),
+            (!changes_lock && !usage.is_fixture, Role::Check),
         ];
         roles.extend(known.into_iter().filter(|(has, _)| *has).map(|(_, role)| role));
     }
+    // Stalls are only planned for a lock whose renewals are unknown, so we ask as if they still were.
     let unstalled = Lock { renews_after_stall: false, ..lock.clone() };
-    let stall =
-        provocations(&unstalled, i64::MAX).into_iter().next().filter(|_| lock.renews_after_stall);
+    let stalls = stalls_to_find_renewals(&unstalled, i64::MAX);
+    let stall = stalls.into_iter().next().filter(|_| lock.renews_after_stall);
     let stalled =
         stall.map(|plan| Branch { lock: index, plan, roles: BTreeSet::from([Role::Renew]) });
     stalled.into_iter().chain([Branch { lock: index, plan: Plan::default(), roles }]).collect()
 }
 
+/// The plans that add one fault to that of a branch: each fault that makes sense, at the first request of each role
+/// that has followed the branch's last fault.
 fn extensions(profile: &Profile, branch: &Branch) -> Vec<Play> {
     let lock = &profile.locks[branch.lock];
     let steps = branch
@@ -135,7 +141,9 @@ fn extensions(profile: &Profile, branch: &Branch) -> Vec<Play> {
     steps.filter(|step| can_happen(lock, step)).map(play).collect()
 }
 
-/// Leaves out faults that change nothing at this point, or that no server could have there.
+/// Whether a fault is worth exploring at a request with this role. It is not if it would change nothing there, as when
+/// a server loses a key before it is acquired, or if no real server could have it there. Pauses, signals and the faults
+/// that only steer a run are not explored, and nor are the requests of a test's fixtures.
 fn can_happen(lock: &Lock, step: &Step) -> bool {
     match step.fault {
         Fault::Pause | Fault::Stall | Fault::ShortStall | Fault::Delay => false,
@@ -159,8 +167,10 @@ fn can_happen(lock: &Lock, step: &Step) -> bool {
     }
 }
 
-/// Also returns the roles after the last fault, if that has happened.
-fn calmly<P: Player>(
+/// Plays a plan and judges the run. It is played again if the machine has stalled, up to [`TRIES`] runs in all, and
+/// once if its last fault has not happened. Also returns the roles of the requests after that fault, or `None` if it
+/// never happened.
+fn play_with_retries<P: Player>(
     campaign: &Campaign<'_, P>,
     play: &Play,
 ) -> (Judgement, Option<BTreeSet<Role>>) {
@@ -170,12 +180,15 @@ fn calmly<P: Player>(
         let judgement = judge(play, &log);
         let roles = roles_after(&log, play.plan.steps.len() - 1);
         tries += 1;
-        if !judgement.is_spoilt() && (roles.is_some() || tries > 1) || tries == TRIES {
+        let deserves_retry = judgement.is_spoilt() || roles.is_none() && tries == 1;
+        if !deserves_retry || tries == TRIES {
             return (judgement, roles);
         }
     }
 }
 
+/// The roles of the requests that the program has sent on the disturbed key after the fault with this index, such as a
+/// clean-up after an error. A further fault can aim at those. Returns `None` if the fault never happened.
 fn roles_after(log: &Log, step: usize) -> Option<BTreeSet<Role>> {
     let (since, key) = log.fired(step)?;
     let later = log.requests().map(|(_, request)| request).filter(|request| {

@@ -3,12 +3,13 @@
 mod choice;
 mod exclusion;
 mod explore;
-mod extras;
 mod first_run;
+mod optional;
 pub(crate) mod parallel;
 mod progress;
 mod proof;
 mod refusal;
+mod renewals;
 mod replay;
 mod rivals;
 mod runner;
@@ -226,7 +227,7 @@ impl<'a, P: Player> Campaign<'a, P> {
                 .map(|(hazard, _)| (hazard, Outcome::without_copies(Apart::TakeTurns)));
             results.add_for(dropped.lock, aims);
         }
-        scenarios.sort_by_key(|scenario| scenario.turn(profile));
+        scenarios.sort_by_key(|scenario| scenario.start_order(profile));
         let news = progress::News::new(self, profile);
         news.tell(None, &undisturbed);
         self.runner.player.show(Progress::Left(self.time_to_play(profile)));
@@ -326,7 +327,8 @@ impl<'a, P: Player> Campaign<'a, P> {
         tally.findings().chain(scenario.aims.iter().chain(&missed).map(unseen)).collect()
     }
 
-    /// Repeats the runs that have shown a hazard beside their aims, unless it is found anyway, after as likely an event.
+    /// Repeats the runs that have shown a hazard beside their aims, unless it is found anyway, after as likely an
+    /// event.
     fn confirm_the_rest(
         &self,
         profile: &Profile,

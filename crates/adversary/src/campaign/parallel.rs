@@ -11,6 +11,8 @@ thread_local! {
     pub(crate) static IS_SINGLE_THREADED: std::cell::Cell<bool> = const { std::cell::Cell::new(false) };
 }
 
+/// Whether all work must stay on this thread. Only the simulation asks for that, so that its seed decides the order of
+/// the runs.
 fn is_single_threaded() -> bool {
     #[cfg(test)]
     return IS_SINGLE_THREADED.get();
@@ -18,7 +20,8 @@ fn is_single_threaded() -> bool {
     false
 }
 
-/// Maps `items` on up to `threads` threads, and keeps their order.
+/// Maps `items` on up to `threads` threads, and returns the results in the order of the items. The items are also begun
+/// in that order, so the caller can put the longest first.
 pub(crate) fn in_parallel<T, R: Send>(
     items: impl IntoIterator<Item = T, IntoIter: ExactSizeIterator + Send>,
     threads: usize,
@@ -47,7 +50,7 @@ pub(crate) fn in_parallel<T, R: Send>(
     results.into_iter().map(|(_, result)| result).collect()
 }
 
-/// Calls two functions at the same time.
+/// Calls two functions at the same time, and returns both results. In the simulation, they are called in turn.
 pub(crate) fn both<A: Send, B>(
     one: impl FnOnce() -> A + Send,
     other: impl FnOnce() -> B,
@@ -56,7 +59,8 @@ pub(crate) fn both<A: Send, B>(
         return (one(), other());
     }
     thread::scope(|scope| {
-        let (one, other) = (scope.spawn(one), other());
+        let one = scope.spawn(one);
+        let other = other();
         (one.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)), other)
     })
 }

@@ -17,24 +17,30 @@ use crate::verdict::{Outcome, Results, Scope, Verdict};
 use crate::{Fault, Finding, Hazard, Profile};
 
 impl<P: Player> Campaign<'_, P> {
-    /// Tells the user of a finding that has recurred. With `--fail-fast`, an error ends the test.
+    /// Tells the user at once of a finding that has recurred. With `--fail-fast`, an error also ends the test. A race
+    /// that the user's checks have found is shown in full, unless the results are about to follow anyway.
     pub(super) fn announce(&self, hazard: Hazard, finding: &Finding) {
         let outcome = Outcome::seen(finding.clone(), 2, 2);
-        let ends = self.options.fails_fast && self.is_error((hazard, Scope::Program), &outcome);
-        let is_result_near = ends || matches!(self.options.task, Task::Replay(_));
-        let story = Some(finding).filter(|_| hazard.is_users_check() && !is_result_near);
-        self.runner.player.show(Progress::Found(hazard, story));
-        if ends {
+        let ends_test =
+            self.options.fails_fast && self.is_error((hazard, Scope::Program), &outcome);
+        let is_result_near = ends_test || matches!(self.options.task, Task::Replay(_));
+        let details = Some(finding).filter(|_| hazard.is_users_check() && !is_result_near);
+        self.runner.player.show(Progress::Found(hazard, details));
+        if ends_test {
             self.runner.stop();
         }
     }
 
+    /// Whether `--fail-fast` has stopped the test. The user's Ctrl-C stops the runner in the same way, so the results
+    /// must also have an error.
     pub(super) fn has_failed_fast(&self, results: &Results) -> bool {
         self.options.fails_fast
             && self.runner.is_stopped()
             && results.outcomes.iter().any(|(key, outcome)| self.is_error(*key, outcome))
     }
 
+    /// Whether an outcome fails the test: the hazard was found, it is an error and no warning, and the user has not
+    /// allowed it.
     fn is_error(&self, key: (Hazard, Scope), outcome: &Outcome) -> bool {
         let is_bad = |it: &Finding| it.severity == Severity::Error && !it.is_allowed;
         outcome.verdict == Verdict::Found
@@ -42,26 +48,31 @@ impl<P: Player> Campaign<'_, P> {
             && !is_allowed(&self.options.allowed, key, outcome)
     }
 
-    /// Roughly how long the faults will take: the longest run and its repetition, or all runs in their turns.
+    /// Estimates how long the faults will take, for the display of the time left. A run takes the program's start-up,
+    /// and then its job or a TTL. Runs that take turns add up. Parallel runs share the cores for their start-ups, and
+    /// then take as long as the slowest: the longest run with its repetition, a wait for `--patience`, or all runs
+    /// divided by `--jobs`.
     pub(super) fn time_to_play(&self, profile: &Profile) -> Micros {
         let longest_ttl = self.longest_ttl(profile);
-        let (mut longest, mut sum, mut starts) = (0, 0, 0);
+        let mut longest_run = 0;
+        let mut all_runs = 0;
+        let mut all_starts = 0;
         for (index, lock) in profile.locks.iter().enumerate().filter(|(_, lock)| lock.is_chosen) {
             let ttl = lock.ttl.filter(|ttl| *ttl <= longest_ttl).unwrap_or(0);
             let run = lock.lead + ttl.max(lock.longest(|lease| lease.length));
             let scenarios = agenda(profile, index, longest_ttl).scenarios;
-            let runs: Micros = scenarios.iter().map(|it| it.plans[0].others as Micros + 1).sum();
-            longest = longest.max(run);
-            sum += runs * run;
-            starts += runs * profile.lead;
+            let copies: Micros = scenarios.iter().map(|it| it.plans[0].others as Micros + 1).sum();
+            longest_run = longest_run.max(run);
+            all_runs += copies * run;
+            all_starts += copies * profile.lead;
         }
         let cores = std::thread::available_parallelism().map_or(1, usize::from) as Micros;
         match self.options.task {
-            Task::Replay(_) => longest,
-            _ if self.runner.is_serial() => sum + 3 * profile.patience,
+            Task::Replay(_) => longest_run,
+            _ if self.runner.is_serial() => all_runs + 3 * profile.patience,
             Task::Scenarios | Task::Explore(_) => {
-                starts / cores
-                    + (2 * longest).max(profile.patience).max(sum / self.options.jobs as Micros)
+                let per_job = all_runs / self.options.jobs as Micros;
+                all_starts / cores + (2 * longest_run).max(profile.patience).max(per_job)
             }
         }
     }
@@ -76,12 +87,13 @@ pub(super) struct News<'a, P: Player> {
 
 #[derive(Default)]
 struct State {
-    told: BTreeSet<Hazard>,
+    /// The hazards that have been announced.
+    announced: BTreeSet<Hazard>,
     /// The locks whose imitated rival is known to keep the program out.
     real_rivals: BTreeSet<usize>,
-    /// Whether a pause has shown that no successor will overrule findings of late work.
+    /// Whether a pause has shown that no real successor stops a late holder, as it would with fencing tokens.
     is_unfenced: bool,
-    /// Each with its lock, if it rests on a rival.
+    /// The findings that have recurred. One that rests on an imitated rival has the index of its lock in the key.
     found: BTreeMap<(Hazard, Option<usize>), Finding>,
 }
 
@@ -90,17 +102,18 @@ impl<'a, P: Player> News<'a, P> {
         News { campaign, profile, state: Mutex::default() }
     }
 
-    /// A scenario has ended, or the undisturbed runs have.
+    /// Takes in the runs of a scenario that has ended, or with `None` the undisturbed runs, and announces the findings
+    /// that no later run can take back. Work after a lost lease must wait until a pause has ruled out fencing. A
+    /// finding against an imitated rival must wait until that rival is known to keep the program out.
     pub(super) fn tell(&self, scenario: Option<&Scenario>, tally: &Tally) {
-        let State { told, real_rivals, is_unfenced, found } = &mut *locked(&self.state);
-        *is_unfenced |= scenario.filter(|it| it.plans[0].has(Fault::Pause)).is_some_and(|it| {
-            let is_seen = tally.seen.contains_key(&Hazard::WorksAfterPause);
-            is_seen == (it.plans[0].others > 0)
-                || self.profile.locks[it.lock].exclusion != Exclusion::Excluded
-        });
-        let denied = scenario
-            .filter(|it| it.aims_at(Hazard::RetriesWithoutPause) && !tally.has_passed_rival);
-        real_rivals.extend(denied.map(|scenario| scenario.lock));
+        let State { announced, real_rivals, is_unfenced, found } = &mut *locked(&self.state);
+        if let Some(scenario) = scenario {
+            *is_unfenced |= self.rules_out_fencing(scenario, tally);
+            // The scenario for this hazard is the one in which a rival has the lock from the start.
+            if scenario.aims_at(Hazard::RetriesWithoutPause) && !tally.has_passed_rival {
+                real_rivals.insert(scenario.lock);
+            }
+        }
         for (hazard, (finding, count)) in &tally.seen {
             if *count > 1 && self.profile.locks[finding.lock].is_confirmed() {
                 let rival = rests_on_rival(&finding.plan, *hazard).then_some(finding.lock);
@@ -108,13 +121,22 @@ impl<'a, P: Player> News<'a, P> {
             }
         }
         for ((hazard, rival), finding) in &*found {
-            let stands = *is_unfenced || !Hazard::WORK_AFTER_LOSS.contains(hazard);
-            if stands
-                && rival.is_none_or(|lock| real_rivals.contains(&lock))
-                && told.insert(*hazard)
-            {
+            let may_be_fenced = !*is_unfenced && Hazard::WORK_AFTER_LOSS.contains(hazard);
+            let may_be_poor_rival = rival.is_some_and(|lock| !real_rivals.contains(&lock));
+            if !may_be_fenced && !may_be_poor_rival && announced.insert(*hazard) {
                 self.campaign.announce(*hazard, finding);
             }
         }
+    }
+
+    /// Whether a scenario with a pause shows that findings of late work will stand. They are taken back only for a
+    /// fenced program, which works late when it is paused alone, but stops beside a real successor. So the opposite
+    /// result of either pause rules that out, and so does a lock that is not known to keep a second copy out.
+    fn rules_out_fencing(&self, scenario: &Scenario, tally: &Tally) -> bool {
+        let plan = &scenario.plans[0];
+        let has_worked_late = tally.seen.contains_key(&Hazard::WorksAfterPause);
+        let looks_fenced = if plan.others > 0 { !has_worked_late } else { has_worked_late };
+        let can_have_successor = self.profile.locks[scenario.lock].exclusion == Exclusion::Excluded;
+        plan.has(Fault::Pause) && !(looks_fenced && can_have_successor)
     }
 }

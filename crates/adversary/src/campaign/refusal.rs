@@ -9,25 +9,29 @@ const LAST_LINES: usize = 10;
 const FAILURE_WORDS: [&str; 9] =
     ["error", "exception", "fatal", "panic", "refused", "denied", "cannot", "failed", "caused by"];
 
-/// What keeps any lock from being looked for.
+/// Why the undisturbed runs are no basis for a test, whatever locks they have: a command does not wait for the job that
+/// it queues, the client needs another kind of server, a run has failed, or the program never connected. The more
+/// specific reason comes first.
 pub(super) fn of_runs(logs: &[Log]) -> Option<Refusal> {
     if let Some(copy) = logs.iter().find_map(|log| log.leaves_its_job) {
         return Some(Refusal::NoWaitForJob(copy > 0));
     }
     // Some clients only ask whether the server is a cluster, and then use it as it is.
     let has_requests = logs.iter().any(Log::has_requests);
-    let expected = logs.iter().find_map(Log::expects).filter(|_| !has_requests);
+    if let Some(deployment) = logs.iter().find_map(Log::expects).filter(|_| !has_requests) {
+        return Some(Refusal::Expects(deployment));
+    }
     let has_connected = logs.iter().any(Log::has_connected);
-    match (expected, logs.iter().find(|log| !log.has_succeeded()).map(|log| log.end)) {
-        (Some(deployment), _) => Some(Refusal::Expects(deployment)),
-        (None, Some(End::TimedOut)) if !has_connected => Some(Refusal::NeverConnects),
-        (None, Some(end)) => Some(Refusal::Failed(end)),
-        (None, None) => (!has_connected).then_some(Refusal::NoRequest),
+    match logs.iter().find(|log| !log.has_succeeded()).map(|log| log.end) {
+        Some(End::TimedOut) if !has_connected => Some(Refusal::NeverConnects),
+        Some(end) => Some(Refusal::Failed(end)),
+        None => (!has_connected).then_some(Refusal::NoRequest),
     }
 }
 
-/// The last lines of a run, after the first and the last two that name a failure. Stack traces and the messages of a
-/// shutdown would push those out.
+/// The output to show with a refusal, from the run that has failed or else from the last one. It has the last lines
+/// before any shutdown. A long stack trace would push the cause out of those, so the first and the last two earlier
+/// lines that name a failure are shown too. "…" marks what is left out after them.
 pub(super) fn telling_output(logs: &[Log]) -> Vec<String> {
     let log = logs.iter().find(|log| !log.has_succeeded()).or(logs.last());
     let lines = log.into_iter().flat_map(|log| {

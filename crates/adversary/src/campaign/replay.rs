@@ -16,32 +16,17 @@ use crate::verdict::{Outcome, Results, Scope, Verdict};
 use crate::{Fault, Hazard, Log, PlanFile, Profile, Role};
 
 impl<P: Player> Campaign<'_, P> {
+    /// Plays saved plans, and gives each an outcome of its own. If short jobs hide the lock's renewals, stalls must
+    /// first reveal them, which takes a TTL. So do the plans that need them, so their first runs are played meanwhile,
+    /// with a guess about which request renews. A run counts only if that guess was right.
     pub(super) fn replay(&self, files: &[PlanFile], undisturbed: &Tally, results: &mut Results) {
-        // Those of the user's checks have been played already.
-        let (places, files): (Vec<usize>, Vec<&PlanFile>) =
+        // The plans for the user's checks have been played already, with the schedules.
+        let (indices, files): (Vec<usize>, Vec<&PlanFile>) =
             files.iter().enumerate().filter(|(_, file)| !file.hazard.is_users_check()).unzip();
         if files.is_empty() {
             return;
         }
-        let early = &results.profile;
-        let plays: Vec<Option<Play>> = files.iter().map(|file| play_of(early, file).ok()).collect();
-        self.runner.player.show(Progress::Left(self.time_to_play(early)));
-        self.runner.player.show(Progress::Phase("plans", files.len()));
-        let mut stalls = self.stalls(early);
-        stalls.retain(|stall| {
-            plays.iter().flatten().any(|play| play.lock == stall.lock && self.needs_renewals(play))
-        });
-        // The stalls take a TTL, and so do the plans that need them. These guess meanwhile which request renews.
-        let (profile, first_runs) = both(
-            || self.with_hidden_renewals(early.clone(), &stalls, || ()),
-            || {
-                in_parallel(&plays, self.options.jobs, |play| {
-                    let runs = play.as_ref().map(|play| self.first_runs(play));
-                    self.runner.player.show(Progress::Done);
-                    runs.unwrap_or_default()
-                })
-            },
-        );
+        let (profile, first_runs) = self.play_beside_stalls(&results.profile, &files);
         let tasks: Vec<_> = files.iter().zip(first_runs).collect();
         let outcomes = in_parallel(&tasks, self.options.jobs, |(file, runs)| {
             let play = play_of(&profile, file)?;
@@ -50,22 +35,55 @@ impl<P: Player> Campaign<'_, P> {
             for run in runs.iter().filter(|run| has_known_renewals(&play, run)) {
                 tally.add(&play.plan, judge(&play, run));
             }
-            Ok(self.finish(&play, file.hazard, tally))
+            Ok(self.finish_replay(&play, file.hazard, tally))
         });
-        for (index, (file, outcome)) in places.into_iter().zip(files.iter().zip(outcomes)) {
+        for (index, (file, outcome)) in indices.into_iter().zip(files.iter().zip(outcomes)) {
             let outcome = outcome.unwrap_or_else(|obstacle| obstacle);
             results.outcomes.insert((file.hazard, Scope::Plan(index)), outcome);
         }
         results.profile = profile;
     }
 
-    /// Whether its verdict depends on renewals that short work hides.
-    fn needs_renewals(&self, play: &Play) -> bool {
-        let is_open = |hazard: &Hazard| self.when_unseen(play, *hazard).verdict != Verdict::Clean;
-        play.plan.steps.iter().any(|step| step.role == Role::Renew || step.fault.pauses())
-            || play.wanted.iter().any(is_open)
+    /// Plays the first runs of each saved plan, and at the same time the stalls that show whether a lock with short
+    /// jobs is renewed. A stall takes a whole TTL, so it is played only if some plan depends on its answer. Returns the
+    /// profile with the renewals that were found, and the runs of each plan.
+    fn play_beside_stalls(
+        &self,
+        profile: &Profile,
+        files: &[&PlanFile],
+    ) -> (Profile, Vec<Vec<Log>>) {
+        let plays: Vec<Option<Play>> =
+            files.iter().map(|file| play_of(profile, file).ok()).collect();
+        self.runner.player.show(Progress::Left(self.time_to_play(profile)));
+        self.runner.player.show(Progress::Phase("plans", files.len()));
+        let mut stalls = self.stalls(profile);
+        stalls.retain(|stall| {
+            plays.iter().flatten().any(|play| play.lock == stall.lock && self.needs_renewals(play))
+        });
+        both(
+            || self.with_hidden_renewals(profile.clone(), &stalls, || ()),
+            || {
+                in_parallel(&plays, self.options.jobs, |play| {
+                    let runs = play.as_ref().map(|play| self.first_runs(play));
+                    self.runner.player.show(Progress::Done);
+                    runs.unwrap_or_default()
+                })
+            },
+        )
     }
 
+    /// Whether the verdict of a saved plan may depend on renewals that short jobs hide. It may if the plan disturbs a
+    /// renewal or pauses the program, which makes one due, or if its hazard could not be called clean with what is
+    /// known so far.
+    fn needs_renewals(&self, play: &Play) -> bool {
+        let is_unchecked =
+            |hazard: &Hazard| self.when_unseen(play, *hazard).verdict != Verdict::Clean;
+        play.plan.steps.iter().any(|step| step.role == Role::Renew || step.fault.pauses())
+            || play.wanted.iter().any(is_unchecked)
+    }
+
+    /// Plays a saved plan as often as it must hit, all at once, or only once if runs take turns. A plan without faults
+    /// or copies needs no run yet, because the undisturbed runs count for it.
     fn first_runs(&self, play: &Play) -> Vec<Log> {
         let count = match self.runner.is_serial() {
             _ if play.plan.is_plain() => 0,
@@ -75,8 +93,9 @@ impl<P: Player> Campaign<'_, P> {
         in_parallel(&vec![(); count], count, |()| self.runner.run(Some(play)))
     }
 
-    /// Plays on until the hazard is seen, or the faults have hit.
-    fn finish(&self, play: &Play, hazard: Hazard, mut tally: Tally) -> Outcome {
+    /// Plays a saved plan on until its hazard is seen or enough runs have hit, and returns its outcome. Late work is
+    /// not held against a program whose real successor stops it, as with fencing tokens.
+    fn finish_replay(&self, play: &Play, hazard: Hazard, mut tally: Tally) -> Outcome {
         let needed = needed_hits(play);
         while tally.replayed(hazard).is_none()
             && tally.count(None) < needed
@@ -86,39 +105,56 @@ impl<P: Player> Campaign<'_, P> {
         }
         if hazard == Hazard::FailsAfterWaiting && tally.replayed(hazard).is_some() {
             self.rule_out_failure_without_waiting(&play.profile, play.lock, &mut tally);
-            return tally.replayed(hazard).unwrap_or_else(|| {
-                Outcome::not_checked(
-                    "a second copy also fails if it does not wait",
-                    "fix that first",
-                )
-            });
+            let reason = "a second copy also fails if it does not wait";
+            return tally
+                .replayed(hazard)
+                .unwrap_or_else(|| Outcome::not_checked(reason, "fix that first"));
         }
-        let mut overruled = tally.clone();
-        self.overrule_rivals(&play.profile, &mut overruled);
-        // After other faults, a holder may just happen to stop when its successor begins.
-        if overruled.seen.len() < tally.seen.len()
-            && (play.plan.has(Fault::Pause) || self.is_fenced_after_pause(play))
-        {
-            tally = overruled;
-        }
-        let is_renamed = Hazard::WORK_AFTER_LOSS.contains(&hazard)
-            && tally.seen.contains_key(&Hazard::WorksAfterExpiry)
-            && !self.options.allowed.iter().any(|it| it.hazard == Hazard::WorksAfterExpiry);
-        let is_stale = tally.has_passed_rival && play.target().exclusion == Exclusion::Excluded;
-        match tally.replayed(hazard) {
-            _ if is_stale && rests_on_rival(&play.plan, hazard) => stale_rival(),
-            Some(outcome) => outcome,
-            None if is_renamed => {
-                Outcome::doubt("the plan shows works_after_expiry in its place", "fix that first")
-            }
-            // A late holder may be undecided under another name than the saved one.
-            None => tally.undecided.values().next().cloned().unwrap_or_else(|| {
-                self.unseen(hazard, &self.when_unseen(play, hazard), &tally, needed)
-            }),
-        }
+        let tally = self.without_fenced_findings(play, tally);
+        self.outcome_of_replay(play, hazard, &tally)
     }
 
-    /// A replay is only clean if the hazard can be seen in the program as it is now.
+    /// Drops the findings of late work that a real successor prevents, as with fencing tokens. Only a pause shows that
+    /// reliably: after other faults, a holder may just happen to stop when its successor begins. So for a plan without
+    /// a pause, one is played too.
+    fn without_fenced_findings(&self, play: &Play, tally: Tally) -> Tally {
+        let mut overruled = tally.clone();
+        self.overrule_rivals(&play.profile, &mut overruled);
+        let is_fenced = overruled.seen.len() < tally.seen.len()
+            && (play.plan.has(Fault::Pause) || self.is_fenced_after_pause(play));
+        if is_fenced { overruled } else { tally }
+    }
+
+    /// What the runs of a saved plan say about its hazard. They say nothing if they rest on an imitated rival that,
+    /// unlike a real copy, has not kept the program out. And a hazard that was not seen is not clean if the same late
+    /// work now shows under another name.
+    fn outcome_of_replay(&self, play: &Play, hazard: Hazard, tally: &Tally) -> Outcome {
+        let is_rival_stale =
+            tally.has_passed_rival && play.target().exclusion == Exclusion::Excluded;
+        if is_rival_stale && rests_on_rival(&play.plan, hazard) {
+            return stale_rival();
+        }
+        if let Some(outcome) = tally.replayed(hazard) {
+            return outcome;
+        }
+        let has_other_name = Hazard::WORK_AFTER_LOSS.contains(&hazard)
+            && tally.seen.contains_key(&Hazard::WorksAfterExpiry)
+            && !self.options.allowed.iter().any(|it| it.hazard == Hazard::WorksAfterExpiry);
+        if has_other_name {
+            return Outcome::doubt(
+                "the plan shows works_after_expiry in its place",
+                "fix that first",
+            );
+        }
+        // Stalls may have left a late holder undecided, also under another name than the saved one.
+        tally.undecided.values().next().cloned().unwrap_or_else(|| {
+            self.unseen(hazard, &self.when_unseen(play, hazard), tally, needed_hits(play))
+        })
+    }
+
+    /// The outcome of a replay whose faults have hit without showing its hazard. That is clean only if a whole test
+    /// could still check the hazard. A program that has stopped printing its steps, for example, must not pass as
+    /// fixed.
     fn when_unseen(&self, play: &Play, hazard: Hazard) -> Outcome {
         let agenda = agenda(&play.profile, play.lock, self.longest_ttl(&play.profile));
         let aims = agenda.scenarios.into_iter().flat_map(|scenario| scenario.aims);
@@ -129,7 +165,9 @@ impl<P: Player> Campaign<'_, P> {
     }
 }
 
-/// The run for a plan, or else why there is none.
+/// The run for a saved plan, or else the outcome that says why it cannot be played. The plan's lock is found by its
+/// pattern, or else by a wider or narrower one, as `orders:*` and `orders:7`. An empty pattern, which stands for an
+/// unknown key, matches any. A plan for several copies also needs copies that can meet.
 fn play_of(profile: &Profile, file: &PlanFile) -> Result<Play, Outcome> {
     let covers = |wider: &str, narrower: &str| WildMatch::new(wider).matches(narrower);
     let same = profile.locks.iter().position(|lock| lock.pattern == file.lock);
@@ -150,12 +188,15 @@ fn play_of(profile: &Profile, file: &PlanFile) -> Result<Play, Outcome> {
     Ok(Play { profile: profile.clone(), lock, plan: file.plan(), wanted: vec![file.hazard] })
 }
 
-/// With random work, one run may disturb a job that is too short.
+/// How many runs of a saved plan must hit before its hazard is clean. If jobs vary in length, a single run may disturb
+/// one that is too short to show it.
 fn needed_hits(play: &Play) -> usize {
     if play.target().is_steady() { 1 } else { ROUNDS }
 }
 
-/// Whether a run has taken for renewals what the stalls have since shown to be.
+/// Whether a run has recognised all its renewals. If only a stall reveals a lock's renewals, the first runs of a replay
+/// had to guess which requests they are. A run that guessed wrong has missed them in its faults and leases, and must
+/// not count.
 fn has_known_renewals(play: &Play, run: &Log) -> bool {
     let lock = play.target();
     !lock.renews_after_stall

@@ -20,7 +20,9 @@ use crate::verdict::{Refusal, Results};
 use crate::{Hazard, Role};
 
 impl<P: Player> Campaign<'_, P> {
-    /// Call this after all faults, since it adds a lock to the profile that none can hit.
+    /// Reports a lock that the undisturbed runs have stored without a condition, as by `SET` without `NX`, so that it
+    /// keeps nobody out. If the test was refused for want of a lock, this becomes the reason. Call this after all
+    /// faults, since it adds a lock to the profile that no fault can hit.
     pub(super) fn add_unconditional_lock(&self, logs: &[Log], results: &mut Results) {
         let found = logs.iter().filter_map(|log| Some((log, self.unconditional_lock(log)?)));
         let found = Vec::from_iter(found);
@@ -33,6 +35,7 @@ impl<P: Player> Campaign<'_, P> {
             ..Lock::default()
         };
         lock.allowed = allowed_at(&self.options.allowed, &lock);
+        // A finding counts only at a chosen lock. In the results, the lock is not chosen, because it has got no faults.
         let mut play = Play::undisturbed(&results.profile);
         play.lock = play.profile.locks.len();
         play.profile.locks.push(lock.clone());
@@ -50,6 +53,10 @@ impl<P: Player> Campaign<'_, P> {
         }
     }
 
+    /// Finds a lock that a run has stored without a condition. The rules of `diagnose` must have reported its key as
+    /// overwritten, and the first request on it must be a plain write: a lock that is read first is checked and then
+    /// set, which two copies show. Ordinary data is written like that too, so the key must be named by `--key`, or
+    /// without that option be a sure lock to those rules.
     fn unconditional_lock(&self, log: &Log) -> Option<Logged> {
         let keys = &self.options.keys;
         let is_named = matches_any(keys);
@@ -62,33 +69,38 @@ impl<P: Player> Campaign<'_, P> {
                 if keys.is_empty() { log.sure_locks.contains(key) } else { is_named(key) };
             *hazard == Hazard::Logged(Cause::Overwritten) && is_lock && is_unchecked(key)
         });
-        // Without a token, only the user can tell such a lock from a flag.
+        // A lock without a token looks like a flag, so it is reported only if the user has named it.
         logged.cloned().or_else(|| set_and_deleted(log, is_named))
     }
 }
 
-/// A key that gets nothing but plain writes, and is deleted again.
+/// Finds a key that the user has named as a lock, and that is only ever overwritten and then deleted, as by `SET job 1`
+/// and `DEL job`. Any other request on the key, such as a read that may be the missing check, rules it out. Setting its
+/// TTL does not.
 fn set_and_deleted(log: &Log, is_named: impl Fn(&str) -> bool) -> Option<Logged> {
-    let mut plain: BTreeMap<&str, Option<Micros>> = BTreeMap::new();
-    let mut others = BTreeSet::new();
+    // For each overwritten key: when it was last deleted.
+    let mut overwritten: BTreeMap<&str, Option<Micros>> = BTreeMap::new();
+    let mut ruled_out = BTreeSet::new();
     for (at, request) in log.requests().filter(|(_, request)| is_named(&request.key)) {
         let key = request.key.as_str();
         let operation = Operation::of(&request.signature, request.is_write, request.is_conditional);
-        match (operation, plain.get_mut(key)) {
-            (Some(Operation::Overwrite), _) => _ = plain.entry(key).or_default(),
+        match (operation, overwritten.get_mut(key)) {
+            (Some(Operation::Overwrite), _) => _ = overwritten.entry(key).or_default(),
             (_, Some(deleted)) if request.hint == Hint::Deletes => *deleted = Some(at),
             (None, _) if request.is_write => {}
-            _ => _ = others.insert(key),
+            _ => _ = ruled_out.insert(key),
         }
     }
-    plain.retain(|key, _| !others.contains(key));
+    overwritten.retain(|key, _| !ruled_out.contains(key));
     let (key, at) =
-        plain.into_iter().find_map(|(key, deleted)| Some((key.to_owned(), deleted?)))?;
+        overwritten.into_iter().find_map(|(key, deleted)| Some((key.to_owned(), deleted?)))?;
     let hazard = Hazard::Logged(Cause::Overwritten);
     Some(Logged { hazard, key, at, count: 1, remedy: hazard.remedy() })
 }
 
-/// The requests on this key, with their roles and effects for the timeline. No probe shows those of a plain write.
+/// A log with only the writes to this key, for the timeline of a finding. The proxy does not read a key around a plain
+/// write, so the effects are filled in: each deletion is shown as a release of the lock with this index, and any other
+/// write as an acquisition.
 fn with_lock(log: &Log, key: &str, lock: usize) -> Log {
     let writes = log.requests().filter(|(_, request)| request.key == key && request.is_write);
     let events = writes.map(|(at, request)| {

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use super::parallel::{both, in_parallel};
 use super::proof::unreleased_guess;
 use super::refusal::{self, telling_output};
+use super::renewals::stalls_to_find_renewals;
 use super::runner::{Player, Progress};
-use super::scenarios::provocations;
 use super::tally::ROUNDS;
 use super::{Campaign, Task};
 use crate::analysis::activity::Activity;
@@ -240,7 +240,7 @@ impl<P: Player> Campaign<'_, P> {
     pub(super) fn stalls(&self, profile: &Profile) -> Vec<Play> {
         let chosen = profile.locks.iter().enumerate().filter(|(_, lock)| lock.is_chosen);
         let plays = chosen.flat_map(|(index, lock)| {
-            let plans = provocations(lock, self.longest_ttl(profile));
+            let plans = stalls_to_find_renewals(lock, self.longest_ttl(profile));
             plans.into_iter().map(move |plan| Play::new(profile, index, plan))
         });
         plays.collect()

@@ -9,8 +9,9 @@ use crate::verdict::{Outcome, Refusal, Verdict};
 use crate::{Fault, Harness, Hazard, Role, Step};
 
 impl<P: Player> Campaign<'_, P> {
-    /// Keeps the locks among the guesses in `profile`. One that is released, and is among those that have turned a copy
-    /// away in a schedule, needs no further proof.
+    /// Decides which of the guessed keys in `profile` are locks, if the user's checks take the place of steps of work.
+    /// The schedules have already run two copies, so no further run is needed: a key is a lock if it is confirmed, or
+    /// if it is released and is among the `contended` ones that have turned a copy away. If none is, all guesses stay.
     pub(super) fn settle_without_work(
         &self,
         profile: &mut Profile,
@@ -31,11 +32,11 @@ impl<P: Player> Campaign<'_, P> {
         held.find(|lock| lock.is_chosen).ok_or(Refusal::NoChosenLock)?;
         let obstacle = self.obstacle(profile, logs);
         for lock in &mut profile.locks {
+            // A key that differs in each run, and has never turned a copy away, is taken to differ in each copy too.
+            let has_own_keys = lock.has_fresh_keys && !contended.contains(&lock.pattern);
             lock.exclusion = match obstacle {
                 Some(reason) => Exclusion::Apart(reason),
-                None if lock.has_fresh_keys && !contended.contains(&lock.pattern) => {
-                    Exclusion::OwnKeys
-                }
+                None if has_own_keys => Exclusion::OwnKeys,
                 None => Exclusion::Excluded,
             };
         }
@@ -43,7 +44,9 @@ impl<P: Player> Campaign<'_, P> {
     }
 }
 
-/// Drops the scenarios that would wait for a TTL or upset a web server, and gives all that is left out one reason.
+/// Cuts down the agenda of a program whose work is left to the user's checks. The scenarios that cannot be played are
+/// dropped. Their hazards, and most others that are not checked, get one common reason, so that the user reads it only
+/// once.
 pub(super) fn restrict(agenda: &mut Agenda, harness: &Harness) {
     let left_out = if harness.has_server {
         let server = harness.server_name();
@@ -51,23 +54,29 @@ pub(super) fn restrict(agenda: &mut Agenda, harness: &Harness) {
     } else {
         Outcome::not_checked("they need steps of work, which --work names", "")
     };
-    // A request that a fault has kept from its lock would go on in the next run.
-    let is_possible = |step: &Step| match (step.fault, step.role) {
-        (Fault::Steal, Role::Release) | (Fault::Scripts | Fault::Kill, _) => true,
-        (fault, _) => !harness.has_server && fault != Fault::Partition,
-    };
-    let dropped = agenda
-        .scenarios
-        .extract_if(.., |scenario| !scenario.plans[0].steps.iter().all(is_possible));
+    let dropped = agenda.scenarios.extract_if(.., |scenario| {
+        !scenario.plans[0].steps.iter().all(|step| can_play(step, harness))
+    });
     agenda.outcomes.extend(
         dropped.flat_map(|scenario| scenario.aims).map(|(hazard, _)| (hazard, left_out.clone())),
     );
     for (hazard, outcome) in &mut agenda.outcomes {
-        if outcome.verdict == Verdict::NotChecked
-            && !outcome.is_in_doubt
-            && (!outcome.is_out_of_reach || harness.has_server || *hazard == Hazard::TwoHolders)
-        {
+        // A doubt keeps its own reason. So does a hazard that steps of work would not bring within reach.
+        let is_beyond_steps =
+            outcome.is_out_of_reach && !harness.has_server && *hazard != Hazard::TwoHolders;
+        if outcome.verdict == Verdict::NotChecked && !outcome.is_in_doubt && !is_beyond_steps {
             *outcome = Outcome { is_out_of_reach: outcome.is_out_of_reach, ..left_out.clone() };
         }
+    }
+}
+
+/// Whether a fault can be played if the user's checks take the place of steps of work. A partition cannot, since it
+/// shows its effect only after a TTL, and such a test waits for none. A web server or worker outlives the run, so a
+/// request that a fault has kept from its lock would go on in the next. It only gets a stolen release, a flush of the
+/// scripts, and a kill.
+fn can_play(step: &Step, harness: &Harness) -> bool {
+    match (step.fault, step.role) {
+        (Fault::Steal, Role::Release) | (Fault::Scripts | Fault::Kill, _) => true,
+        (fault, _) => !harness.has_server && fault != Fault::Partition,
     }
 }
