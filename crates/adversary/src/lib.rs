@@ -6,16 +6,20 @@
 //! of faults, or a [`Schedule`] for the messages of several copies. Most schedules are judged by the checks in the
 //! user's [`Harness`], and need neither a known lock nor steps.
 //!
-//! | module | job | uses |
-//! |---|---|---|
-//! | `log` | the events of a run, in one order, each with its copy | |
-//! | `inference` | makes the profile; has the guesses, with their `thresholds` and `words` | log, analysis |
-//! | `analysis` | finds leases, steps and overlaps in a log | log, profile, thresholds |
-//! | `oracles` | one file for each property: is it violated, held or unknown in this run? | analysis |
-//! | `scheduler` | one for each run: holds, changes or delivers each message, and ends the run | oracles, to end early |
-//! | `runtime` | servers and proxies: asks the scheduler and writes the log; the only I/O | scheduler |
-//! | `campaign` | chooses and repeats runs, and gives each [`Hazard`] a [`Verdict`] | all but the runtime |
-//! | `conclusion` | turns the verdicts and the user's policy into a [`Headline`] and an exit code | |
+//! `plan`, `schedule` and `disturbances` say what a run is to do, and `log` what has happened in it. The other modules
+//! are layers, and each uses only those above it in this table.
+//!
+//! | module | job |
+//! |---|---|
+//! | `guesses` | the thresholds, words and templates by which a log is read |
+//! | `profile` | what is known about the program: its locks and its work |
+//! | `analysis` | finds leases, steps and overlaps in a log |
+//! | `results` | a [`Verdict`] for each [`Hazard`]; with the user's policy, these give a [`Headline`] and an exit code |
+//! | `inference` | learns the profile from undisturbed runs |
+//! | `oracles` | one file for each property: is it violated, held or unknown in this run? |
+//! | `scheduler` | one for each run: holds, changes or delivers each message, and ends the run |
+//! | `campaign` | chooses and repeats runs, and sums them up |
+//! | `runtime` | servers and proxies: asks the scheduler and writes the log; the only I/O |
 //!
 //! A run *hits* if it has come to the situation that its plan aims at: its faults have happened, and a second copy, if
 //! it has one, has tried to get the lock. A violation that a stall of the machine may have caused does not count, and
@@ -36,64 +40,96 @@
 //! | leader, follower | in a schedule: the copy that begins and is held, and one that runs meanwhile |
 //! | conflict | two requests on the same key, table or server of HTTP, of which one may write |
 //! | survey | a run that no check judges, and that tells which holds need not be played |
+//! | scenario | the plans that look for some hazards; an *optional* one can find hazards, but makes none clean |
+//! | stall | a time in which the machine has not run `test`; see `oracles/stalls.rs`. Also a fault that stops the program |
 //! | rival | an imitation of another holder: the program's key from an undisturbed run, restored |
 //! | service | a command that runs until it gets SIGTERM; a *job* exits by itself |
 //!
 //! `oracles/mod.rs` and `disturbances/mod.rs` say how to add one, and `simulation` tests them without servers.
 //! `measure` stands apart: it turns runs into server logs with known answers, to measure `diagnose`.
 
-mod allowance;
 mod analysis;
 mod campaign;
-mod conclusion;
 mod disturbances;
-mod harness;
-mod hazard;
+mod guesses;
 mod inference;
 mod log;
 mod measure;
 mod oracles;
 mod plan;
-mod play;
-mod pose;
 mod profile;
+mod results;
 mod runtime;
 mod schedule;
 mod scheduler;
-mod secrets;
 #[cfg(test)]
 mod simulation;
-mod trigger;
-mod verdict;
-mod work;
 
-pub use allowance::Allowance;
 pub use analysis::timeline::{Moment, MomentKind, Row, Timeline};
 pub use campaign::{Options, Player, Progress, Task, test};
-pub use conclusion::{Assessment, Conclusion, Headline, Policy, Required};
 pub use disturbances::Disturbance;
-pub use harness::Harness;
-pub use hazard::Hazard;
-pub use inference::template::template;
+pub use guesses::template::template;
 pub use inference::test_runner::{CommandWords, TestRunner};
+pub use log::quoting::{hide_secrets_with, shortened};
 pub use log::{Deployment, End, Log, Micros, SECOND, Verified, rounded};
 pub use measure::traffic::Traffic;
 pub use measure::{KeptRun, RunLogs, Truth, logs};
+pub use plan::harness::Harness;
+pub use plan::hazard::Hazard;
+pub use plan::pose::Pose;
+pub use plan::trigger::Trigger;
 pub use plan::{Fault, Plan, PlanFile, Role, Step};
-pub use play::Play;
-pub use pose::Pose;
+pub use profile::play::Play;
+pub use profile::work::{Work, check_work_regex};
 pub use profile::{Lock, Profile};
+pub use results::allowance::Allowance;
+pub use results::conclusion::{Assessment, Conclusion, Headline, Policy, Required};
+pub use results::{Coverage, Explored, Finding, Outcome, Refusal, Results, Scope, Verdict};
 pub use runtime::{Backend, CopyHandle, Endpoints, MAX_EVENTS, Runtime, Servers};
 pub use schedule::Schedule;
 pub use scheduler::{Control, Order};
-pub use secrets::hide_secrets_with;
-pub use trigger::Trigger;
-pub use verdict::{Coverage, Explored, Finding, Outcome, Refusal, Results, Scope, Verdict};
-pub use work::{Work, check_work_regex, shortened};
 
 /// The most servers of a run.
 pub const MAX_NODES: usize = 9;
 /// The most copies of the program in a run with faults.
 pub const MAX_COPIES: usize = 3;
-/// The most in a run with a schedule.
+/// The most copies in a run with a schedule.
 pub const MAX_SCHEDULED_COPIES: usize = 4;
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::path::{Path, PathBuf};
+
+    const LAYERS: [&str; 10] = [
+        "log",
+        "guesses",
+        "profile",
+        "analysis",
+        "results",
+        "inference",
+        "oracles",
+        "scheduler",
+        "campaign",
+        "runtime",
+    ];
+
+    fn files_in(path: &Path) -> Vec<PathBuf> {
+        let Ok(folder) = fs::read_dir(path) else { return vec![path.to_owned()] };
+        folder.flat_map(|entry| files_in(&entry.unwrap().path())).collect()
+    }
+
+    #[test]
+    fn no_layer_uses_a_later_one_and_only_the_runtime_does_io() {
+        let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+        for (index, layer) in LAYERS.iter().enumerate().take(LAYERS.len() - 1) {
+            let later = LAYERS[index + 1..].iter().map(|later| format!("crate::{later}::"));
+            let forbidden = Vec::from_iter(later.chain(["tokio::".to_owned()]));
+            for path in files_in(&source.join(layer)) {
+                let text = fs::read_to_string(&path).unwrap();
+                let used = forbidden.iter().find(|module| text.contains(*module));
+                assert_eq!(used, None, "{}", path.display());
+            }
+        }
+    }
+}

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use super::ledger::{Anomaly, Lease, Ledger};
 use super::unprotected::{Lapse, Tracker, Unprotected};
 use crate::Role;
-use crate::inference::thresholds::{OUTPUT_LAG, RECENT_LEASES};
+use crate::guesses::thresholds::{OUTPUT_LAG, RECENT_LEASES};
 use crate::log::{CopyLog, Entry, Event, Events, Key, Micros, NEVER, Request};
 use crate::profile::Profile;
-use crate::work::{Recogniser, WorkStep};
+use crate::profile::work::{Recogniser, WorkStep};
 
 /// What one copy of the program has done in a run.
 pub(crate) struct Activity<'a> {

@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::activity::Activity;
+use super::ledger::Lease;
 use crate::Role;
-use crate::inference::service::hands_over;
-use crate::log::{Effect, Entry, Event, Key, Log, Micros, Request};
-use crate::play::Play;
+use crate::guesses::thresholds::{GRACE, PACES_BEFORE_HANDOVER, SLOW_START};
+use crate::log::{Effect, Entry, Event, Events, Key, Log, Micros, Request};
+use crate::profile::play::Play;
 
 /// A copy has deleted or renewed the key of another copy, although no fault had disturbed that holder.
 #[derive(Clone, Copy, Debug)]
@@ -184,4 +185,26 @@ impl<'a> Keys<'a> {
             self.wanted.remove(&(copy, key));
         }
     }
+}
+
+/// Whether a copy has done nothing under its lease, while another has begun to work without one. In a queue, the
+/// sender of a job may take the lock for whichever worker gets it.
+fn hands_over(play: &Play, copies: &[Activity<'_>]) -> bool {
+    let profile = &play.profile;
+    let time_to_work = SLOW_START * play.target().longest(|lease| lease.first_step) + GRACE;
+    let is_idle = |holder: &Activity<'_>, lease: &Lease| {
+        !holder.steps.iter().any(|step| (lease.from..lease.from + time_to_work).contains(&step.at))
+    };
+    let begins_job = |worker: &Activity<'_>, lease: &Lease| {
+        let mut jobs = worker
+            .steps
+            .chunk_by(|step, next| next.at - step.at <= PACES_BEFORE_HANDOVER * profile.work.pace);
+        let is_disturbed = worker.log.faults().any(|(_, fault, _)| fault.cuts_off());
+        !is_disturbed && jobs.any(|job| job[0].lease.is_none() && lease.covers(job[0].at))
+    };
+    profile.is_service()
+        && copies.iter().any(|holder| {
+            let mut idle = holder.leases(play.lock).filter(|lease| is_idle(holder, lease));
+            idle.any(|lease| copies.iter().any(|worker| begins_job(worker, lease)))
+        })
 }

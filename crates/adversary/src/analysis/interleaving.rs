@@ -7,14 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Run;
 use super::ledger::Lease;
-use super::marks::Marks;
 use crate::Disturbance;
-use crate::inference::baseline::calls;
-use crate::inference::template::digest;
+use crate::guesses::template::digest;
 use crate::log::{
     Admission, Effect, Entry, Event, Events, Held, HoldEnd, Key, KeyUse, Micros, NEVER, Operation,
-    REDIS, Scheduling, Until,
+    REDIS, Scheduling, Until, calls,
 };
+use crate::profile::marks::Marks;
 
 /// A run with a schedule. An *index* is that of an entry in its log.
 pub(crate) struct Interleaving<'a> {

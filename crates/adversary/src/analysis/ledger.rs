@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::promises::{Holder, KeyState, Promise};
-use crate::inference::thresholds::RENEWAL_ROUND;
+use crate::guesses::thresholds::RENEWAL_ROUND;
 use crate::log::{Effect, Event, Hint, Key, Micros, NEVER, Request, Scheduling, Token, tokens};
 use crate::profile::{Lock, Usage};
 use crate::{MAX_NODES, Role};

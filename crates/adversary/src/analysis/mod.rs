@@ -6,7 +6,6 @@ pub(crate) mod contention;
 pub(crate) mod footprint;
 pub(crate) mod interleaving;
 pub(crate) mod ledger;
-pub(crate) mod marks;
 pub(crate) mod overlap;
 mod promises;
 mod side_by_side;
@@ -14,7 +13,7 @@ pub(crate) mod timeline;
 pub(crate) mod unprotected;
 
 use crate::log::{Event, Events, Key, Log, Micros};
-use crate::play::Play;
+use crate::profile::play::Play;
 use crate::profile::{Lock, Profile};
 use crate::{Role, Step};
 use activity::Activity;

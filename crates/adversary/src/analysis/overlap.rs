@@ -6,15 +6,15 @@ use super::activity::{Activity, WorkDone};
 use super::contention::Contention;
 use super::ledger::Lease;
 use crate::Role;
-use crate::inference::template::{is_clock, words};
-use crate::inference::thresholds::{
+use crate::guesses::template::{is_clock, words};
+use crate::guesses::thresholds::{
     BATCHED_GAP, BEAT, BREAK_IN_WORK, GAP_SPREAD, OUTPUT_LAG, SHORTEST_OVERLAP, SLOWEST_OVERLAP,
     STEPS,
 };
 use crate::log::{Entry, Event, Key, Micros};
-use crate::play::Play;
 use crate::profile::Exclusion;
-use crate::work::{Work, beats};
+use crate::profile::play::Play;
+use crate::profile::work::{Work, beats};
 
 /// Steps of one kind that one copy has done without a break, after the same lease or attempt.
 #[derive(Clone, Debug)]

@@ -10,9 +10,9 @@ use super::footprint::SentRequest;
 use super::interleaving::Interleaving;
 use super::timeline::{Moment, MomentKind, Timeline, describe};
 use crate::Role;
+use crate::log::quoting::{masked, shortened};
 use crate::log::{Answer, Call, Effect, Entry, Event, Micros, REDIS, Scheduling};
-use crate::secrets::masked;
-use crate::work::{Recogniser, shortened};
+use crate::profile::work::Recogniser;
 
 /// Of a longer stretch without a hold, only the ends and the stale reads are shown.
 const LONGEST_STRETCH: usize = 40;

@@ -9,10 +9,10 @@ use super::Run;
 use super::activity::{Activity, WorkDone};
 use super::interleaving::Interleaving;
 use super::side_by_side::side_by_side;
+use crate::log::quoting::masked;
 use crate::log::{Effect, Event, Events, Log, MS, Micros, Request, Resource, tokens};
 use crate::profile::Profile;
-use crate::secrets::masked;
-use crate::work::Recogniser;
+use crate::profile::work::Recogniser;
 use crate::{Fault, Role};
 
 /// A timeline shows this many latest moments. Of the earlier ones, it keeps only the first, the first fault and the

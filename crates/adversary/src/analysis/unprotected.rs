@@ -8,10 +8,10 @@ use leasehold_world::counted;
 use super::activity::{Activity, LockRequest, WorkDone};
 use super::ledger::{Anomaly, Lease};
 use crate::Role;
-use crate::inference::thresholds::{GAP_SPREAD, OUTPUT_LAG};
+use crate::guesses::thresholds::{GAP_SPREAD, OUTPUT_LAG};
 use crate::log::{Key, Micros};
+use crate::profile::work::quoted;
 use crate::profile::{Lock, Profile};
-use crate::work::quoted;
 
 /// How work has come to be without a lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,8 +20,8 @@ pub(crate) enum Lapse {
     Starts,
     /// A job has gone on after its lease. That counts after [`STEPS`] steps and [`GRACE`].
     ///
-    /// [`STEPS`]: crate::inference::thresholds::STEPS
-    /// [`GRACE`]: crate::inference::thresholds::GRACE
+    /// [`STEPS`]: crate::guesses::thresholds::STEPS
+    /// [`GRACE`]: crate::guesses::thresholds::GRACE
     GoesOn,
     /// A job has gone on after its lease, but no sooner than it does in a run without faults.
     Overruns,

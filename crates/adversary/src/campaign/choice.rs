@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::inference::thresholds::USUAL_TTL;
+use crate::guesses::thresholds::USUAL_TTL;
 use crate::log::Micros;
 use crate::profile::{Lock, Sample};
 use crate::{Fault, Role, Step};

@@ -7,16 +7,16 @@ use super::choice::first;
 use super::parallel::in_parallel;
 use super::runner::Player;
 use super::together::plan_for_copies;
+use crate::guesses::thresholds::SLOW_START;
 use crate::inference::exclusion::{clears_lock, exclusion, has_passed_on, wipes};
 use crate::inference::opaque::{learn_blindly, printed_by_waiter};
 use crate::inference::service::{does_more_beside_a_copy, while_waiting};
-use crate::inference::thresholds::SLOW_START;
 use crate::inference::waiter::Waiter;
 use crate::inference::{Hints, with_roles};
 use crate::log::Log;
-use crate::play::Play;
+use crate::profile::play::Play;
 use crate::profile::{Apart, Exclusion};
-use crate::verdict::Refusal;
+use crate::results::Refusal;
 use crate::{Fault, Profile, Role, Step};
 
 /// What two copies have shown about one lock.

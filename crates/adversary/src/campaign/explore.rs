@@ -10,8 +10,8 @@ use super::runner::{Player, Progress};
 use super::tally::{ROUNDS, Tally};
 use crate::log::{Events, Log};
 use crate::oracles::judgement::{Judgement, judge};
-use crate::play::Play;
-use crate::verdict::{Explored, Results, Scope, Verdict};
+use crate::profile::play::Play;
+use crate::results::{Explored, Results, Scope, Verdict};
 use crate::{Fault, Hazard, Lock, Plan, Profile, Role, Step};
 
 /// How often a plan is played if the machine stalls.

@@ -10,10 +10,10 @@ use super::runner::{Player, Progress, locked};
 use super::scenarios::{Scenario, agenda};
 use super::tally::Tally;
 use super::{Campaign, Task};
-use crate::allowance::is_allowed;
 use crate::log::Micros;
 use crate::profile::Exclusion;
-use crate::verdict::{Outcome, Results, Scope, Verdict};
+use crate::results::allowance::is_allowed;
+use crate::results::{Outcome, Results, Scope, Verdict};
 use crate::{Fault, Finding, Hazard, Profile};
 
 impl<P: Player> Campaign<'_, P> {

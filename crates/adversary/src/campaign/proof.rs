@@ -10,14 +10,14 @@ use super::choice::first;
 use super::parallel::{both, in_parallel};
 use super::runner::Player;
 use super::together::plan_for_copies;
-use crate::allowance::is_allowed;
+use crate::guesses::thresholds::{GUESSES, TRIALS};
 use crate::inference::exclusion::works_once_free;
 use crate::inference::service::is_minor;
-use crate::inference::thresholds::{GUESSES, TRIALS};
 use crate::inference::{Hints, learn};
-use crate::play::Play;
 use crate::profile::Source;
-use crate::verdict::{Outcome, Refusal, Results};
+use crate::profile::play::Play;
+use crate::results::allowance::is_allowed;
+use crate::results::{Outcome, Refusal, Results};
 use crate::{Allowance, Fault, Hazard, Lock, Log, Profile, Role, Step};
 
 impl<P: Player> Campaign<'_, P> {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::log::{End, Events, Log};
-use crate::verdict::Refusal;
+use crate::results::Refusal;
 
 const LAST_LINES: usize = 10;
 const FAILURE_WORDS: [&str; 9] =

@@ -10,9 +10,9 @@ use super::scenarios::agenda;
 use super::tally::{ROUNDS, Tally};
 use crate::log::Events;
 use crate::oracles::judgement::judge;
-use crate::play::Play;
 use crate::profile::Exclusion;
-use crate::verdict::{Outcome, Results, Scope, Verdict};
+use crate::profile::play::Play;
+use crate::results::{Outcome, Results, Scope, Verdict};
 use crate::{Fault, Hazard, Log, PlanFile, Profile, Role};
 
 impl<P: Player> Campaign<'_, P> {

@@ -5,15 +5,15 @@ use super::runner::Player;
 use super::scenarios::Scenario;
 use super::tally::{ROUNDS, Tally};
 use crate::analysis::Run;
-use crate::inference::thresholds::{PACES_AT_WORK, STEPS};
+use crate::guesses::thresholds::{PACES_AT_WORK, STEPS};
 use crate::log::Log;
 use crate::oracles::judgement::{Judgement, judge};
 use crate::oracles::stalls::has_heavy_stalls;
 use crate::oracles::void::Void;
-use crate::play::Play;
+use crate::profile::play::Play;
+use crate::profile::work::beats;
 use crate::profile::{Exclusion, Profile};
-use crate::verdict::{Finding, Outcome, Verdict};
-use crate::work::beats;
+use crate::results::{Finding, Outcome, Verdict};
 use crate::{Fault, Hazard, Plan, Role, Step};
 
 /// In how many runs a successor must stop the holder before that is acquitted. A finding needs as many.

@@ -5,12 +5,11 @@ use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread;
 
 use super::tally::ROUNDS;
-use crate::Pose;
 use crate::log::{End, Log, Micros};
 use crate::oracles::stalls::has_upset_undisturbed_run;
-use crate::play::Play;
+use crate::profile::play::Play;
 use crate::scheduler::Order;
-use crate::{Finding, Harness, Hazard, Options};
+use crate::{Finding, Harness, Hazard, Options, Pose};
 
 /// How far a test has come.
 #[derive(Clone, Copy, Debug)]

@@ -9,7 +9,7 @@ use crate::log::{Micros, SECOND};
 use crate::oracles::ORACLES;
 use crate::oracles::requirements::{Aim, Program};
 use crate::profile::{Exclusion, Lock, Profile, Sample};
-use crate::verdict::Outcome;
+use crate::results::Outcome;
 use crate::{Fault, Hazard, Plan, Role, Step};
 
 /// Runs that aim at some hazards.

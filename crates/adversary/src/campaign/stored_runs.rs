@@ -26,8 +26,8 @@ use crate::inference::with_roles;
 use crate::oracles::judgement::{Judgement, judge};
 use crate::oracles::void::Void;
 use crate::profile::Exclusion;
+use crate::results::{Outcome, Results};
 use crate::scheduler::faults::goal::is_decided;
-use crate::verdict::{Outcome, Results};
 use crate::{
     Conclusion, End, Harness, Hazard, Headline, Lock, Log, Options, Order, Plan, Play, Player,
     Policy, Profile, Progress, SECOND, Task, Verdict,

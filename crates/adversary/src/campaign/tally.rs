@@ -9,8 +9,8 @@ use super::scenarios::Scenario;
 use crate::inference::with_roles;
 use crate::oracles::judgement::{Judgement, judge};
 use crate::oracles::void::Void;
-use crate::play::Play;
-use crate::verdict::{Finding, Outcome, Verdict};
+use crate::profile::play::Play;
+use crate::results::{Finding, Outcome, Verdict};
 use crate::{Hazard, Plan, Profile};
 
 /// How often a scenario is played until it hits, and how often a finding gets to recur.

@@ -8,10 +8,10 @@ use super::tally::Tally;
 use crate::log::Admission;
 use crate::oracles::failed_waiter::{can_show_failed_waiter, have_all_succeeded};
 use crate::oracles::requirements::{Aim, ONLY_COPIES, checkable};
-use crate::play::Play;
+use crate::profile::play::Play;
 use crate::profile::{Exclusion, Sample};
+use crate::results::Outcome;
 use crate::schedule::Target;
-use crate::verdict::Outcome;
 use crate::{Fault, Hazard, Plan, Profile, Role, Schedule, Step};
 
 /// A plan with these faults for two copies, or for as many as the faults name, at the lease of `choice`.

@@ -7,16 +7,16 @@ use leasehold_history::Cause;
 use super::Campaign;
 use super::runner::Player;
 use super::tally::Tally;
-use crate::allowance::allowed_at;
+use crate::guesses::template::mask;
 use crate::inference::locks::matches_any;
-use crate::inference::template::mask;
 use crate::log::{
     Effect, Event, Events, Hint, Log, Logged, Micros, NEVER, Operation, Request, Stored,
 };
 use crate::oracles::history::without_lease;
-use crate::play::Play;
+use crate::profile::play::Play;
 use crate::profile::{Lock, Source};
-use crate::verdict::{Refusal, Results};
+use crate::results::allowance::allowed_at;
+use crate::results::{Refusal, Results};
 use crate::{Hazard, Role};
 
 impl<P: Player> Campaign<'_, P> {

@@ -19,9 +19,9 @@ use crate::oracles::expired_lease::expired_leases;
 use crate::oracles::hit::escaped_pause;
 use crate::oracles::judgement::judge;
 use crate::oracles::stalls::{has_heavy_stalls, has_upset_undisturbed_run};
-use crate::play::Play;
 use crate::profile::Exclusion;
-use crate::verdict::{Refusal, Results};
+use crate::profile::play::Play;
+use crate::results::{Refusal, Results};
 use crate::{Fault, Lock, Plan, Profile, Role, Step};
 
 impl<P: Player> Campaign<'_, P> {

@@ -5,7 +5,7 @@ use super::runner::Player;
 use super::scenarios::Agenda;
 use crate::log::Log;
 use crate::profile::{Exclusion, Lock, Profile};
-use crate::verdict::{Outcome, Refusal, Verdict};
+use crate::results::{Outcome, Refusal, Verdict};
 use crate::{Fault, Harness, Hazard, Role, Step};
 
 impl<P: Player> Campaign<'_, P> {

@@ -3,9 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::{Behaviour, Disturbance, Obstacle, Words};
-use crate::inference::baseline::calls;
 use crate::inference::locks::matches_any;
-use crate::log::{Key, Operation};
+use crate::log::{Key, Operation, calls};
 use crate::schedule::Target;
 use crate::scheduler::RunState;
 use crate::{Profile, Schedule};

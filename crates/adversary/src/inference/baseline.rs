@@ -1,49 +1,18 @@
-//! What a command does while it has the servers to itself. Schedules are timed and judged by that.
+//! Measures a [`Baseline`] in two runs of one command.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 use crate::analysis::ledger::Ledger;
-use crate::analysis::marks::Marks;
-use crate::log::{Call, Entry, Event, Log, MS, Micros};
+use crate::log::{Entry, Event, Log, Micros, calls};
 use crate::profile::Lock;
-
-/// By how much a silence varies between runs, beside its share.
-const JITTER: Micros = 100 * MS;
-
-/// From two runs of one command.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Baseline {
-    /// From its start to its first request, or to its end if it sends none.
-    pub(crate) lead: Micros,
-    /// From then to its end.
-    pub(crate) length: Micros,
-    /// Its longest silence in that time.
-    pub(crate) gap: Micros,
-    /// How long a web server goes on after its client has ended.
-    pub(crate) tail: Micros,
-    /// How often it sends each kind of request.
-    pub(crate) counts: BTreeMap<String, usize>,
-    /// How many lines it prints.
-    #[serde(default)]
-    pub(crate) lines: usize,
-    /// What it has done in both runs.
-    pub(crate) marks: Marks,
-    /// The same for its first lease of each lock, by the index of that.
-    pub(crate) sections: BTreeMap<usize, Marks>,
-}
+use crate::profile::baseline::Baseline;
+use crate::profile::marks::Marks;
 
 /// An undisturbed run, or a serial run until its second copy starts.
 pub(crate) fn solo(log: &Log) -> &[Entry] {
     let mut admissions =
         (0..log.entries.len()).filter(|index| matches!(log.entries[*index].event, Event::Admitted));
     &log.entries[..admissions.nth(1).unwrap_or(log.entries.len())]
-}
-
-/// The requests among these entries.
-pub(crate) fn calls(entries: &[Entry]) -> impl Iterator<Item = &Call> + Clone {
-    entries.iter().filter_map(|entry| entry.event.call())
 }
 
 /// When a command has sent a request, printed a line or ended, from its first request on.
@@ -80,11 +49,6 @@ impl Baseline {
             baseline.sections.entry(lease.lock).or_insert_with(section);
         }
         baseline
-    }
-
-    /// A copy that has been silent for longer waits for something.
-    pub(crate) fn longest_silence(&self) -> Micros {
-        self.gap * 3 / 2 + JITTER
     }
 
     /// Measures the gap again without these kinds of requests, which are no progress of a job. It can only grow.

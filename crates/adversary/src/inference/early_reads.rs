@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use super::template::mask;
-use super::words::names_lock;
 use crate::analysis::ledger::Lease;
+use crate::guesses::template::mask;
+use crate::guesses::words::names_lock;
 use crate::log::{Events, Hint, Key, Log, Operation, Request};
 
 /// The patterns of all such keys.

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use super::service::first_job;
-use super::thresholds::LATE_START;
 use super::waiter::Waiter;
 use super::with_roles;
 use crate::Role;
 use crate::analysis::Run;
+use crate::guesses::thresholds::LATE_START;
 use crate::log::{Event, Events, Hint, Log, Micros};
-use crate::play::Play;
+use crate::profile::play::Play;
 use crate::profile::{Apart, Exclusion, Profile};
 
 /// Reads a run in which the first copy has kept the lock until the second had tried to get it.

@@ -6,9 +6,9 @@ use leasehold_history::Cause;
 use wildmatch::WildMatch;
 
 use super::by_request;
-use super::template::mask;
-use super::words::names_lock;
 use crate::Hazard;
+use crate::guesses::template::mask;
+use crate::guesses::words::names_lock;
 use crate::log::{Effect, End, Hint, Log, Logged, NEVER, Request, Token, tokens};
 use crate::profile::{Lock, Source, Usage};
 

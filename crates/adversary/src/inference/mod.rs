@@ -7,25 +7,22 @@ pub(crate) mod locks;
 pub(crate) mod opaque;
 mod samples;
 pub(crate) mod service;
-pub(crate) mod template;
 pub(crate) mod test_runner;
-pub(crate) mod thresholds;
 pub(crate) mod waiter;
-pub(crate) mod words;
 mod work;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::allowance::allowed_at;
 use crate::analysis::activity::Activity;
 use crate::analysis::ledger::{Lease, Ledger};
-use crate::inference::template::digest;
+use crate::guesses::template::digest;
+use crate::guesses::thresholds::PROMPT_COMPLAINT;
 use crate::log::{Effect, End, Event, Events, Log, Micros, Request};
+use crate::profile::work::Work;
 use crate::profile::{Lock, Profile, Source};
-use crate::work::Work;
+use crate::results::allowance::allowed_at;
 use crate::{Allowance, Harness, Role};
 use samples::measure;
-use thresholds::PROMPT_COMPLAINT;
 
 /// What is known about the program, apart from its undisturbed runs.
 #[derive(Clone, Copy, Debug, Default)]

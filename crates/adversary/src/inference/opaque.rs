@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::service::first_job;
-use super::template::counted_lines;
-use super::thresholds::{EXIT_LAG, GAP_SPREAD, PACES_AT_WORK};
 use super::work::repeated;
 use super::{Hints, connected, learn, with_roles};
+use crate::guesses::template::counted_lines;
+use crate::guesses::thresholds::{EXIT_LAG, GAP_SPREAD, PACES_AT_WORK};
 use crate::log::{End, Event, Events, Log, Micros};
+use crate::profile::work::{Recogniser, beats};
 use crate::profile::{Lock, Profile, Sample, Source};
-use crate::work::{Recogniser, beats};
 
 /// For a program whose work has no lock that was recognised. Its repeated lines are work, if a second copy waits for them.
 pub(crate) fn learn_blindly(

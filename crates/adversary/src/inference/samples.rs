@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::thresholds::{GRACE, OUTPUT_LAG, SHORTEST_OVERLAP, WAIT_IN_WORK};
 use super::{median, service};
 use crate::analysis::activity::Activity;
 use crate::analysis::ledger::Lease;
 use crate::analysis::unprotected::Lapse;
+use crate::guesses::thresholds::{GRACE, OUTPUT_LAG, SHORTEST_OVERLAP, WAIT_IN_WORK};
 use crate::log::{Effect, End, Events, Log, Micros, NEVER};
+use crate::profile::work::{Recogniser, Work, beats};
 use crate::profile::{Lock, Sample};
-use crate::work::{Recogniser, Work, beats};
 
 pub(super) fn measure(
     index: usize,

@@ -1,15 +1,12 @@
 //! What differs for a command that never exits: its undisturbed runs are cut off, in the middle of a job or not.
 
-use super::thresholds::{
-    GRACE, LENGTH_SPREAD, PACES_BEFORE_HANDOVER, PACES_BETWEEN_JOBS, SLOW_START, SLOWER_ALONE,
-    STEP_SPREAD, STEPS, TIME_BETWEEN_JOBS, TTL_ROUNDING, TTLS_IN_A_RUN,
+use crate::guesses::thresholds::{
+    LENGTH_SPREAD, PACES_BETWEEN_JOBS, SLOWER_ALONE, STEP_SPREAD, STEPS, TIME_BETWEEN_JOBS,
+    TTL_ROUNDING, TTLS_IN_A_RUN,
 };
-use crate::analysis::activity::Activity;
-use crate::analysis::ledger::Lease;
 use crate::log::{Event, Events, Log, Micros, SECOND};
-use crate::play::Play;
+use crate::profile::work::Recogniser;
 use crate::profile::{Lock, Profile, Source};
-use crate::work::Recogniser;
 
 /// Keeps the leases that the runs can be compared by. One that was cut off counts only if no whole one is as long.
 pub(super) fn keep_comparable_leases(lock: &mut Lock) {
@@ -56,28 +53,6 @@ pub(crate) fn time_to_watch(profile: &Profile, longest_ttl: Micros) -> Option<Mi
         Some(profile.service_time? + needed - lease.length + SECOND)
     });
     needed.max()
-}
-
-/// Whether a copy has done nothing under its lease, while another has begun to work without one. In a queue, the
-/// sender of a job may take the lock for whichever worker gets it.
-pub(crate) fn hands_over(play: &Play, copies: &[Activity<'_>]) -> bool {
-    let profile = &play.profile;
-    let time_to_work = SLOW_START * play.target().longest(|lease| lease.first_step) + GRACE;
-    let is_idle = |holder: &Activity<'_>, lease: &Lease| {
-        !holder.steps.iter().any(|step| (lease.from..lease.from + time_to_work).contains(&step.at))
-    };
-    let begins_job = |worker: &Activity<'_>, lease: &Lease| {
-        let mut jobs = worker
-            .steps
-            .chunk_by(|step, next| next.at - step.at <= PACES_BEFORE_HANDOVER * profile.work.pace);
-        let is_disturbed = worker.log.faults().any(|(_, fault, _)| fault.cuts_off());
-        !is_disturbed && jobs.any(|job| job[0].lease.is_none() && lease.covers(job[0].at))
-    };
-    profile.is_service()
-        && copies.iter().any(|holder| {
-            let mut idle = holder.leases(play.lock).filter(|lease| is_idle(holder, lease));
-            idle.any(|lease| copies.iter().any(|worker| begins_job(worker, lease)))
-        })
 }
 
 /// The steps of the first job. A service goes on to others after a break.

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use regex::Regex;
 
 use crate::log::Events;
-use crate::verdict::Outcome;
+use crate::profile::HiddenOutput;
 use crate::{Log, Profile};
 
 /// A program that runs test suites.
@@ -158,11 +158,16 @@ pub(super) fn is_suite(command: &str, logs: &[Log]) -> bool {
         || capturing_runner(&CommandWords::new(command), logs).is_some()
 }
 
-/// The outcome of the hazards that show only in the output, unless that is known to arrive as it is printed.
-pub(crate) fn hidden_output(command: &str, profile: &Profile, logs: &[Log]) -> Option<Outcome> {
+/// Why output may be missing. `None` if no test runner is used, or its output is known to arrive as it is printed.
+pub(crate) fn hidden_output(
+    command: &str,
+    profile: &Profile,
+    logs: &[Log],
+) -> Option<HiddenOutput> {
     let words = CommandWords::new(command);
-    let held_back = |runner: TestRunner, hint: &str| {
-        Outcome::not_checked(format!("{} may hold output back", runner.name()), hint)
+    let held_back = |runner: TestRunner, hint: &str| HiddenOutput {
+        reason: format!("{} may hold output back", runner.name()),
+        hint: hint.to_owned(),
     };
     if let Some((runner, advice)) = words.missing_flag() {
         return Some(held_back(runner, advice));

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::thresholds::STEPS;
 use crate::Profile;
 use crate::analysis::Run;
 use crate::analysis::activity::{Activity, WorkDone};
+use crate::guesses::thresholds::STEPS;
 use crate::log::Micros;
-use crate::play::Play;
+use crate::profile::play::Play;
 
 /// What the second copy has done from its first attempt until it got the lock.
 #[derive(Debug, Default)]

@@ -3,20 +3,22 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::thresholds::{
-    BEAT, EMPTY_LEASE, ESCAPED_WORK, LINES_OF_A_PATTERN, NEAR_DENIAL, NEAR_RENEWAL, OUTPUT_LAG,
-    PACES_AT_WORK, RARE, RARE_WITH_RENEWALS, STEPS, WRITES,
-};
-use super::words::is_about_lease;
 use super::{Hints, median};
 use crate::Role;
 use crate::analysis::activity::Activity;
 use crate::analysis::ledger::Lease;
-use crate::inference::template::{may_name_job, patterns};
+use crate::guesses::template::{may_name_job, patterns};
+use crate::guesses::thresholds::{
+    BEAT, EMPTY_LEASE, ESCAPED_WORK, LINES_OF_A_PATTERN, NEAR_DENIAL, NEAR_RENEWAL, OUTPUT_LAG,
+    PACES_AT_WORK, RARE, RARE_WITH_RENEWALS, STEPS, WRITES,
+};
+use crate::guesses::words::is_about_lease;
+use crate::log::quoting::masked;
 use crate::log::{End, Entry, Event, Events, Log, Micros};
 use crate::profile::Profile;
-use crate::secrets::masked;
-use crate::work::{Recogniser, Work, WorkStep, beats, constant_words, differences, quoted_line};
+use crate::profile::work::{
+    Recogniser, Work, WorkStep, beats, constant_words, differences, quoted_line,
+};
 
 /// All occurrences of one kind of line or write.
 #[derive(Default)]

@@ -5,6 +5,7 @@ pub(crate) mod by_copy;
 mod call;
 mod event;
 mod query;
+pub(crate) mod quoting;
 mod request;
 mod scheduling;
 
@@ -16,7 +17,7 @@ pub use call::Verified;
 pub(crate) use call::{Answer, Call, ENCRYPTED, KeyUse, Operation, REDIS, is_readable};
 pub use event::Deployment;
 pub(crate) use event::{Event, Resource};
-pub(crate) use query::{CopyLog, Events};
+pub(crate) use query::{CopyLog, Events, calls};
 pub(crate) use request::{Effect, Hint, Request, Stored, tokens};
 pub(crate) use scheduling::{Admission, Held, HoldEnd, Scheduling, Until};
 

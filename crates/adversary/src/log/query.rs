@@ -1,6 +1,6 @@
 //! Finds events in a whole log, or among those of one copy.
 
-use super::{Entry, Event, Key, Log, Micros, Request};
+use super::{Call, Entry, Event, Key, Log, Micros, Request};
 use crate::{Fault, Role};
 
 /// A view of a log that has only the events of one copy.
@@ -68,4 +68,9 @@ pub(crate) trait Events<'a>: Copy {
             (*step == index).then_some((at, key))
         })
     }
+}
+
+/// The requests among these entries.
+pub(crate) fn calls(entries: &[Entry]) -> impl Iterator<Item = &Call> + Clone {
+    entries.iter().filter_map(|entry| entry.event.call())
 }

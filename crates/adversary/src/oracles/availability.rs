@@ -10,11 +10,11 @@ use super::requirements::{Aim, Program, checkable};
 use super::{Oracle, Violation};
 use crate::analysis::Run;
 use crate::analysis::ledger::Lease;
-use crate::inference::thresholds::{
+use crate::guesses::thresholds::{
     Percent, SHORTEST_RANDOM_LEASE, SHORTEST_SILENT_LEASE, WHOLE_RANDOM_JOB, WHOLE_STEADY_JOB,
 };
 use crate::log::{End, Events, Micros};
-use crate::verdict::Outcome;
+use crate::results::Outcome;
 use crate::{Fault, Hazard, Step};
 
 pub(super) struct Availability;

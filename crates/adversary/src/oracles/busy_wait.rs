@@ -12,9 +12,9 @@ use super::{Oracle, Violation};
 use crate::Hazard;
 use crate::analysis::Run;
 use crate::analysis::activity::{Activity, LockRequest};
-use crate::inference::thresholds::{NO_PAUSE, SPINS};
+use crate::guesses::thresholds::{NO_PAUSE, SPINS};
 use crate::log::{Micros, Request};
-use crate::verdict::Outcome;
+use crate::results::Outcome;
 
 pub(super) struct BusyWait;
 

@@ -9,7 +9,7 @@ use super::requirements::{Aim, Program};
 use super::{Oracle, Violation};
 use crate::analysis::Run;
 use crate::analysis::ledger::Lease;
-use crate::inference::thresholds::{BLOCKED_JOBS, GROWN_TTL, LONGEST_BLOCK, TTL_ROUNDING};
+use crate::guesses::thresholds::{BLOCKED_JOBS, GROWN_TTL, LONGEST_BLOCK, TTL_ROUNDING};
 use crate::log::{Events, Micros, NEVER, rounded};
 use crate::{Fault, Hazard};
 

@@ -12,8 +12,8 @@ use super::{Basis, Oracle, Violation};
 use crate::analysis::Run;
 use crate::analysis::interleaving::Interleaving;
 use crate::analysis::ledger::Lease;
+use crate::log::quoting::shortened;
 use crate::log::{Call, Effect, End, Entry, Event, Key, Log, Micros, Scheduling};
-use crate::work::shortened;
 use crate::{Hazard, Profile, Role};
 
 pub(super) struct Deadlock;

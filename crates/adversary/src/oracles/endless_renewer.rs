@@ -11,7 +11,7 @@ use super::requirements::{Aim, Program};
 use super::{Basis, Oracle, Violation};
 use crate::analysis::Run;
 use crate::analysis::activity::Activity;
-use crate::inference::thresholds::{ENDLESS_RENEWALS, HIDDEN_WORK};
+use crate::guesses::thresholds::{ENDLESS_RENEWALS, HIDDEN_WORK};
 use crate::log::{Events, Log, Request};
 use crate::profile::{Lock, Profile};
 use crate::{Fault, Hazard};

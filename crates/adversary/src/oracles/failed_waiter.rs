@@ -15,7 +15,7 @@ use crate::analysis::activity::Activity;
 use crate::analysis::interleaving::Interleaving;
 use crate::log::{Admission, Event, Events, Log, Micros};
 use crate::profile::{Exclusion, Lock, Profile};
-use crate::verdict::Outcome;
+use crate::results::Outcome;
 
 pub(super) struct FailedWaiter;
 

@@ -14,7 +14,7 @@ use super::{Oracle, Violation};
 use crate::analysis::Run;
 use crate::analysis::activity::LockRequest;
 use crate::analysis::ledger::Lease;
-use crate::inference::thresholds::OUTPUT_LAG;
+use crate::guesses::thresholds::OUTPUT_LAG;
 use crate::log::{Effect, Events, Logged};
 use crate::{Hazard, Role};
 

@@ -12,7 +12,7 @@ use super::requirements::{Aim, Program, checkable, ends_too_soon};
 use super::{Oracle, Violation};
 use crate::analysis::Run;
 use crate::analysis::ledger::Lease;
-use crate::inference::thresholds::{RENEWAL_ROUND, SHORT_RENEWAL, TIGHT_RENEWAL};
+use crate::guesses::thresholds::{RENEWAL_ROUND, SHORT_RENEWAL, TIGHT_RENEWAL};
 use crate::log::{Effect, Entry, Log, Micros, Request, tokens};
 use crate::{Hazard, Role};
 

@@ -3,10 +3,10 @@
 
 use crate::analysis::Run;
 use crate::analysis::activity::Activity;
-use crate::inference::thresholds::{BEAT, JOIN, LONGEST_TAIL, OUTPUT_LAG};
+use crate::guesses::thresholds::{BEAT, JOIN, LONGEST_TAIL, OUTPUT_LAG};
 use crate::log::{End, Event, Events, Log, Micros, Request};
 use crate::profile::Lock;
-use crate::work::Work;
+use crate::profile::work::Work;
 use crate::{Fault, Role};
 
 /// Whether the hold, which is this step of the plan, has lasted until the program wanted to release.

@@ -12,9 +12,9 @@ use super::expired_lease::is_expiry_explained;
 use super::judgement::Judgement;
 use super::{Basis, Oracle, Violation};
 use crate::analysis::Run;
-use crate::inference::words::names_lock;
+use crate::guesses::words::names_lock;
 use crate::log::{Effect, End, Events, Log, Logged, Request};
-use crate::play::Play;
+use crate::profile::play::Play;
 use crate::{Hazard, Role};
 
 pub(super) struct History;

@@ -4,10 +4,10 @@ use super::void::Void;
 use super::{held_renewal, stalls};
 use crate::analysis::Run;
 use crate::analysis::activity::Activity;
-use crate::inference::thresholds::PAUSE_SETTLING;
+use crate::guesses::thresholds::PAUSE_SETTLING;
 use crate::log::{Effect, End, Event, Events, Log};
 use crate::profile::Apart;
-use crate::verdict::Outcome;
+use crate::results::Outcome;
 use crate::{Fault, Role};
 
 /// An error says what in the program has kept them from hitting.

@@ -1,16 +1,15 @@
 //! Asks all oracles about a run, and keeps the violations that count.
 
 use super::hit::escaped_pause;
-use super::stalls;
 use super::void::{Void, void};
-use super::{Basis, ORACLES, Violation, oracle_of};
+use super::{Basis, ORACLES, Violation, oracle_of, stalls};
 use crate::analysis::Run;
 use crate::analysis::activity::Activity;
 use crate::analysis::interleaving::Interleaving;
 use crate::analysis::timeline::timeline;
 use crate::log::{Effect, End, Events, Log};
-use crate::play::Play;
-use crate::verdict::{Finding, Outcome, Verdict};
+use crate::profile::play::Play;
+use crate::results::{Finding, Outcome, Verdict};
 use crate::{Fault, Hazard};
 
 /// What one run proves.

@@ -12,7 +12,7 @@ use super::requirements::{Aim, Program, checkable};
 use super::{Basis, Oracle, Violation};
 use crate::analysis::Run;
 use crate::analysis::ledger::Lease;
-use crate::inference::thresholds::OUTPUT_LAG;
+use crate::guesses::thresholds::OUTPUT_LAG;
 use crate::log::{End, Events, NEVER};
 use crate::{Fault, Hazard, Role};
 

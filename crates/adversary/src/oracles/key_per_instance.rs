@@ -11,7 +11,7 @@ use super::{Basis, Oracle, Violation};
 use crate::Hazard;
 use crate::analysis::Run;
 use crate::profile::Exclusion;
-use crate::verdict::Outcome;
+use crate::results::Outcome;
 
 pub(super) struct KeyPerInstance;
 

@@ -1,16 +1,17 @@
 //! Lines and writes that were not taken for work, but that would be a finding if they were work. `test` accuses no
 //! program on a guess, so they only leave a hazard unchecked, and the user is asked about them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::analysis::Run;
 use crate::analysis::activity::Activity;
-use crate::inference::template::resembles;
-use crate::inference::thresholds::{GRACE, OUTPUT_LAG};
+use crate::guesses::template::{expression, resembles};
+use crate::guesses::thresholds::{GRACE, OUTPUT_LAG};
+use crate::log::quoting::masked;
 use crate::log::{Event, Events, Micros, NEVER};
-use crate::profile::{Profile, Source};
-use crate::verdict::Outcome;
-use crate::work::quoted;
+use crate::profile::Profile;
+use crate::profile::work::{Work, quoted, quoted_line};
+use crate::results::Outcome;
 
 /// The lines and writes of a single copy that may be work and that no lease covers, from its first fault until its
 /// shutdown, each with its kind. There are none if the user has named the work with `--work`. If the work shows in
@@ -21,7 +22,7 @@ fn possible_work_without_lease<'a>(
 ) -> impl Iterator<Item = (Micros, &'a Event, String)> {
     let work = &run.profile.work;
     let time = run.log.fired(0).map_or(NEVER, |(at, _)| at)..=run.log.cut();
-    let is_work_guessed = work.source() == Source::Guessed;
+    let is_work_guessed = work.is_guessed();
     let events = run.log.events().filter(move |(at, _)| is_work_guessed && time.contains(at));
     let events = events.filter(|(_, event)| event.line().is_some() || work.lines.is_empty());
     events.filter_map(move |(at, event)| {
@@ -94,4 +95,26 @@ pub(super) fn goes_on(run: &Run<'_>, copy: &Activity<'_>) -> Option<Outcome> {
         is_new_job || work.is_noticed(*count, at - *first)
     })?;
     Some(ask(run, event, "goes on without a lease"))
+}
+
+impl Work {
+    /// Asks the user whether a line is work, and leaves the hazard unchecked until `--work` answers that. `what` says
+    /// what is suspicious about the line, such as "repeats after the release".
+    pub(super) fn ask_about(&self, line: &str, what: &str) -> Outcome {
+        let expression = |line: &str| expression(&self.kind_of(line), &masked(line));
+        let new = expression(line);
+        let known: BTreeSet<String> = self
+            .first_lines
+            .values()
+            .map(|line| expression(line))
+            .filter(|known| *known != new)
+            .collect();
+        let hint = match &*Vec::from_iter(known).join("|") {
+            "" => format!("if that needs the lock, add --work '{new}'"),
+            known => format!(
+                "if that needs the lock, add --work '{known}|{new}'; if not, --work '{known}'"
+            ),
+        };
+        Outcome::doubt(format!("{} {what}, and may be work", quoted_line(line)), &hint)
+    }
 }

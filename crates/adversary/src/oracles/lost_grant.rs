@@ -11,7 +11,7 @@ use super::requirements::{Aim, Program};
 use super::{Oracle, Violation};
 use crate::analysis::Run;
 use crate::analysis::activity::LockRequest;
-use crate::inference::thresholds::IDLE_KEY;
+use crate::guesses::thresholds::IDLE_KEY;
 use crate::log::{Effect, End, Micros, NEVER, Request, tokens};
 use crate::profile::Profile;
 use crate::{Fault, Hazard};

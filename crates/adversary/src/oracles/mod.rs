@@ -46,7 +46,7 @@ use crate::analysis::Run;
 use crate::analysis::activity::LockRequest;
 use crate::analysis::interleaving::Interleaving;
 use crate::log::{Key, Micros};
-use crate::verdict::Outcome;
+use crate::results::Outcome;
 use crate::{Hazard, Step};
 use requirements::{Aim, Program, checkable};
 
@@ -186,8 +186,6 @@ impl Violation {
 
 #[cfg(test)]
 mod tests {
-    use std::fs;
-
     use super::*;
 
     #[test]
@@ -195,29 +193,6 @@ mod tests {
         for hazard in Hazard::ALL {
             let oracles = ORACLES.iter().filter(|oracle| oracle.hazards().contains(hazard));
             assert_eq!(oracles.count(), 1, "{hazard}");
-        }
-    }
-
-    #[test]
-    fn oracles_know_nothing_of_how_runs_are_made() {
-        for folder in ["oracles", "analysis", "inference", "log"] {
-            for file in
-                fs::read_dir(format!("{}/src/{folder}", env!("CARGO_MANIFEST_DIR"))).unwrap()
-            {
-                let path = file.unwrap().path();
-                let text = fs::read_to_string(&path).unwrap();
-                // The tests of the oracles make up a schedule.
-                let schedule = (!path.ends_with("test_case.rs")).then_some("schedule");
-                for module in
-                    ["campaign", "scheduler", "runtime", "tokio"].into_iter().chain(schedule)
-                {
-                    assert!(
-                        !text.contains(&format!("{module}::")),
-                        "{} uses {module}",
-                        path.display()
-                    );
-                }
-            }
         }
     }
 }

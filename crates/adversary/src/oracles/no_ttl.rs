@@ -11,9 +11,9 @@ use super::requirements::no_takeover;
 use super::{Basis, Oracle, Violation};
 use crate::analysis::Run;
 use crate::analysis::activity::Activity;
-use crate::inference::thresholds::STEPS;
+use crate::guesses::thresholds::STEPS;
 use crate::log::{Effect, End, Event, Events, NEVER};
-use crate::verdict::Outcome;
+use crate::results::Outcome;
 use crate::{Fault, Hazard, Role};
 
 pub(super) struct NoTtl;

@@ -14,8 +14,8 @@ use super::{Basis, Oracle, Violation};
 use crate::analysis::Run;
 use crate::analysis::interleaving::Interleaving;
 use crate::log::Entry;
-use crate::verdict::Outcome;
-use crate::work::shortened;
+use crate::log::quoting::shortened;
+use crate::results::Outcome;
 use crate::{Harness, Hazard};
 
 pub(super) struct Once;

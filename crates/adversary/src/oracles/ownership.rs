@@ -11,7 +11,7 @@ use crate::analysis::activity::LockRequest;
 use crate::analysis::contention::Intrusion;
 use crate::analysis::ledger::Anomaly;
 use crate::log::Effect;
-use crate::verdict::Outcome;
+use crate::results::Outcome;
 use crate::{Fault, Hazard, Role, Step};
 
 pub(super) struct Ownership;

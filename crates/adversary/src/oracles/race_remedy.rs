@@ -5,9 +5,8 @@ use std::collections::BTreeSet;
 use crate::Role;
 use crate::analysis::conflicts::{AnnotatedRequest, annotated_requests};
 use crate::analysis::interleaving::Interleaving;
-use crate::inference::baseline::calls;
-use crate::log::{Admission, Call, HoldEnd, Until};
-use crate::work::shortened;
+use crate::log::quoting::shortened;
+use crate::log::{Admission, Call, HoldEnd, Until, calls};
 
 const SERIAL: &str = "The copies did not overlap. Correct the check, let --setup reset all data, or let the \
     program see that its work is already done: a lock alone does not make a job run once.";

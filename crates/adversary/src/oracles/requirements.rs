@@ -3,10 +3,10 @@
 use leasehold_history::words::duration;
 
 use super::oracle_of;
-use crate::inference::thresholds::{STEPS, TTLS_IN_A_RUN};
+use crate::guesses::thresholds::{STEPS, TTLS_IN_A_RUN};
 use crate::log::{Micros, SECOND};
 use crate::profile::{Lock, Profile};
-use crate::verdict::Outcome;
+use crate::results::Outcome;
 use crate::{Disturbance, Hazard};
 
 pub(crate) const ONLY_COPIES: &str = "only copies can test this form of lock";

@@ -7,7 +7,7 @@ use super::requirements::{Aim, Program, checkable};
 use super::{Oracle, Violation};
 use crate::analysis::Run;
 use crate::log::Request;
-use crate::verdict::Outcome;
+use crate::results::Outcome;
 use crate::{Fault, Hazard};
 
 pub(super) struct ScriptCache;

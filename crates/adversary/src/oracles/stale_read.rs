@@ -11,10 +11,10 @@ use super::requirements::{Aim, ONLY_COPIES, Program, checkable};
 use super::{Basis, Oracle, Violation};
 use crate::Hazard;
 use crate::analysis::interleaving::Interleaving;
+use crate::log::quoting::shortened;
 use crate::log::{Key, KeyUse, Operation, Until};
 use crate::profile::Exclusion;
-use crate::verdict::Outcome;
-use crate::work::shortened;
+use crate::results::Outcome;
 
 pub(super) struct StaleRead;
 

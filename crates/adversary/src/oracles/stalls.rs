@@ -15,7 +15,7 @@ use super::void::Void;
 use crate::Fault;
 use crate::analysis::Run;
 use crate::analysis::activity::WorkDone;
-use crate::inference::thresholds::{
+use crate::guesses::thresholds::{
     ASSUMED_TTL, GRACE, HARMFUL_STALL, HARMLESS_STALL, OUTPUT_LAG, SHORTEST_OVERLAP,
 };
 use crate::log::{Entry, Event, Events, Log, Micros, Request, SECOND};

@@ -9,13 +9,13 @@ use super::requirements::{Aim, Program};
 use super::{Oracle, Violation};
 use crate::analysis::Run;
 use crate::analysis::activity::{Activity, LockRequest};
-use crate::inference::thresholds::{OUTPUT_LAG, PROMPT_COMPLAINT};
-use crate::inference::words::{COMPLAINTS, TIMEOUTS, is_about_lease};
+use crate::guesses::thresholds::{OUTPUT_LAG, PROMPT_COMPLAINT};
+use crate::guesses::words::{COMPLAINTS, TIMEOUTS, is_about_lease};
+use crate::log::quoting::{masked, shortened};
 use crate::log::{Effect, Entry, Events, Log, Micros, NEVER, Request};
 use crate::profile::Profile;
-use crate::secrets::masked;
-use crate::verdict::Outcome;
-use crate::work::{Recogniser, shortened};
+use crate::profile::work::Recogniser;
+use crate::results::Outcome;
 use crate::{Fault, Hazard, Role};
 
 pub(super) struct StrayRenewal;
@@ -62,11 +62,9 @@ impl Oracle for StrayRenewal {
                 "if it is, wait for the renewer before the release",
             ));
         }
-        let hidden = run.profile.hidden_output.clone()?;
-        Some(Outcome {
-            reason: format!("a renewal ran after the release, but {}", hidden.reason),
-            ..hidden
-        })
+        let hidden = run.profile.hidden_output.as_ref()?;
+        let reason = format!("a renewal ran after the release, but {}", hidden.reason);
+        Some(Outcome::not_checked(reason, &hidden.hint))
     }
 
     /// Tells the user that a renewal can run after the release, even though it has done no harm in this run.
@@ -209,6 +207,7 @@ fn has_left_without_release(log: &Log) -> bool {
 mod tests {
     use super::*;
     use crate::oracles::test_case::Case;
+    use crate::profile::HiddenOutput;
 
     #[test]
     fn a_stray_must_neither_store_the_key_nor_cause_a_complaint() {
@@ -223,7 +222,8 @@ mod tests {
         {
             case.unknown(&format!("{refused}, {news}"), "may be a complaint");
         }
-        case.profile.hidden_output = Some(Outcome::not_checked("output is hidden", ""));
+        case.profile.hidden_output =
+            Some(HiddenOutput { reason: "output is hidden".to_owned(), hint: String::new() });
         case.unknown(&refused, "but output is hidden");
     }
 

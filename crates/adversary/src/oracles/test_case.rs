@@ -22,16 +22,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::judgement::judge;
 use super::requirements::{Aim, Program};
-use crate::inference::baseline::Baseline;
 use crate::inference::{Hints, learn};
 use crate::log::{
     Admission, Call, End, Entry, Event, Events, Held, HoldEnd, Key, KeyUse, Log, Logged, MS,
     Micros, NEVER, Operation, Request, SECOND, Scheduling, Stored, Token, Until, Verified, tokens,
 };
-use crate::play::Play;
+use crate::profile::baseline::Baseline;
+use crate::profile::play::Play;
 use crate::profile::{Exclusion, Profile};
+use crate::results::{Outcome, Verdict};
 use crate::schedule::Target;
-use crate::verdict::{Outcome, Verdict};
 use crate::{Fault, Hazard, Plan, Role, Schedule, Step};
 
 /// The undisturbed run of most tests.

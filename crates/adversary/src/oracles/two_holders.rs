@@ -27,9 +27,9 @@ use crate::analysis::Run;
 use crate::analysis::interleaving::Interleaving;
 use crate::analysis::overlap::{Overlap, Overlaps, Stretch};
 use crate::log::{Admission, Events, Micros};
+use crate::profile::work::quoted;
 use crate::profile::{Apart, Exclusion, Profile, Sample};
-use crate::verdict::Outcome;
-use crate::work::quoted;
+use crate::results::Outcome;
 use crate::{Fault, Hazard};
 
 pub(super) struct TwoHolders;

@@ -9,8 +9,8 @@ use super::race_remedy::race_remedy;
 use super::{Basis, Oracle, Violation};
 use crate::Hazard;
 use crate::analysis::interleaving::Interleaving;
+use crate::log::quoting::masked;
 use crate::log::{Log, Until, Verified};
-use crate::secrets::masked;
 
 pub(super) struct Verify;
 

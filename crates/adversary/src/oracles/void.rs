@@ -5,7 +5,7 @@ use crate::analysis::Run;
 use crate::analysis::interleaving::Interleaving;
 use crate::analysis::ledger::Lease;
 use crate::log::{Admission, End, Event, Events, HoldEnd, MS, Micros, Scheduling};
-use crate::verdict::Outcome;
+use crate::results::Outcome;
 
 /// A wait for its turn that is shorter than this upsets hardly any copy.
 const HARMLESS_WAIT: Micros = 200 * MS;

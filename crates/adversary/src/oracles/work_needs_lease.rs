@@ -15,10 +15,11 @@ use super::{Basis, Oracle, Violation, left_out};
 use crate::analysis::Run;
 use crate::analysis::activity::Activity;
 use crate::analysis::unprotected::{Lapse, Unprotected};
-use crate::inference::thresholds::TIGHT_RENEWAL;
+use crate::guesses::thresholds::TIGHT_RENEWAL;
+use crate::log::quoting::shortened;
 use crate::log::{End, Events};
-use crate::verdict::Outcome;
-use crate::work::{quoted_line, shortened};
+use crate::profile::work::quoted_line;
+use crate::results::Outcome;
 use crate::{Fault, Hazard, Role, Step};
 
 pub(super) struct WorkNeedsLease;
@@ -102,7 +103,8 @@ impl Oracle for WorkNeedsLease {
             return Some(Outcome::not_checked(reason, "fix that first"));
         }
         let may_be_buffered = work.writes.is_empty() && !work.has_live_lines();
-        run.profile.hidden_output.clone().filter(|_| may_be_buffered)
+        let hidden = run.profile.hidden_output.as_ref().filter(|_| may_be_buffered)?;
+        Some(Outcome::not_checked(&hidden.reason, &hidden.hint))
     }
 
     /// Tells the user how far the evidence reaches that a copy without the lock does not work. If we have ended the

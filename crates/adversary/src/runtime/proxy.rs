@@ -20,7 +20,7 @@ use super::tap::Tap;
 use super::tokens::Tokens;
 use super::{link, system};
 use crate::Order;
-use crate::inference::thresholds::DEADLINE_SECONDS;
+use crate::guesses::thresholds::DEADLINE_SECONDS;
 use crate::log::{Event, Key, MS, Micros, NEVER, Request, Stored};
 use crate::profile::Profile;
 use crate::scheduler::{CopyState, Outage, RunState, Scheduler};

@@ -10,8 +10,8 @@ use tokio::task::LocalSet;
 use super::handle::CopyHandle;
 use super::{KEPT_LINES, MAX_EVENTS, Runtime, Servers};
 use crate::log::{End, Event, Events, NEVER};
-use crate::play::Play;
 use crate::profile::Profile;
+use crate::profile::play::Play;
 use crate::scheduler::{Decision, Message, Order, Point, RunState, Scheduler};
 use crate::{Harness, Plan};
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::inference::thresholds::SHORTEST_TOKEN_PART;
+use crate::guesses::thresholds::SHORTEST_TOKEN_PART;
 use crate::log::{Key, Token};
 
 /// So many values of each key are searched for parts of arguments.

@@ -5,9 +5,9 @@ use std::fmt;
 use serde::Deserialize;
 
 use super::{CallId, Rule, Schedule, Target};
+use crate::log::quoting::masked;
 use crate::log::{Admission, Until};
 use crate::plan::quoted;
-use crate::secrets::masked;
 use crate::{Disturbance, Hazard};
 
 /// The action of a rule without a disturbance.

@@ -6,8 +6,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::log::quoting::shortened;
 use crate::log::{Admission, Call, Micros, REDIS, Until};
-use crate::work::shortened;
 use crate::{Disturbance, Harness, Trigger};
 
 /// How the copies take turns in one run.

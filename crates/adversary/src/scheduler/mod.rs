@@ -12,7 +12,7 @@ mod undisturbed;
 use serde::{Deserialize, Serialize};
 
 use crate::log::{End, MS, Micros};
-use crate::play::Play;
+use crate::profile::play::Play;
 use crate::{Harness, Schedule};
 pub(crate) use message::{Decision, Message, Point, Rival, Tampering};
 pub use state::Control;

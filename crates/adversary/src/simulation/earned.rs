@@ -3,7 +3,7 @@
 use super::Program;
 use super::tests::{CORRECT, EARLY_READ, Tested};
 use crate::log::{MS, SECOND};
-use crate::verdict::{Refusal, Verdict};
+use crate::results::{Refusal, Verdict};
 use crate::{Conclusion, Disturbance, Hazard, Headline, Policy, Results};
 
 impl Program {

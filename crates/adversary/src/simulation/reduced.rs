@@ -5,7 +5,7 @@ use proptest::test_runner::RngSeed;
 
 use super::Program;
 use super::tests::{EARLY_READ, LATE_WRITE};
-use crate::verdict::{Scope, Verdict};
+use crate::results::{Scope, Verdict};
 use crate::{Disturbance, Hazard};
 
 #[test]

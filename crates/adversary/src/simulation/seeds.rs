@@ -18,10 +18,10 @@ use super::job::{Job, Mistake};
 use super::machine::Load;
 use crate::campaign::parallel::{IS_SINGLE_THREADED, in_parallel};
 use crate::campaign::stored_runs::plan_text;
-use crate::inference::thresholds::OUTPUT_LAG;
+use crate::guesses::thresholds::OUTPUT_LAG;
 use crate::log::{Event, Log, MS, Micros, SECOND};
 use crate::oracles::judgement::judge;
-use crate::verdict::{Results, Scope, Verdict};
+use crate::results::{Results, Scope, Verdict};
 use crate::{Conclusion, Fault, Hazard, Headline, Order, Play, Player, Policy, Progress};
 
 /// No stall within the bounds is longer. Each stops `test` itself, and perhaps the program too.

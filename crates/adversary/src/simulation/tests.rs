@@ -10,8 +10,8 @@ use expect_test::{expect, expect_file};
 use super::Program;
 use crate::log::{Admission, Entry, Event, Log, MS, SECOND, Scheduling};
 use crate::oracles::judgement::judge;
+use crate::results::{Outcome, Refusal, Results, Scope, Verdict};
 use crate::schedule::{CallId, Target};
-use crate::verdict::{Outcome, Refusal, Results, Scope, Verdict};
 use crate::{Disturbance, Hazard, Order, Plan, PlanFile, Player, Schedule, Task};
 
 pub(super) const CORRECT: &str = "lock, load, store, unlock";

@@ -9,7 +9,7 @@ use crate::oracles::judgement::judge;
 use crate::oracles::once::printed_twice;
 use crate::oracles::verify;
 use crate::oracles::void::Void;
-use crate::play::Play;
+use crate::profile::play::Play;
 use crate::{Disturbance, Hazard, Schedule};
 
 pub(super) struct Execution {

@@ -6,8 +6,7 @@ use std::collections::BTreeSet;
 use super::execution::Execution;
 use super::search::Search;
 use crate::campaign::runner::Player;
-use crate::inference::baseline::calls;
-use crate::log::{Call, MS, Micros, SECOND, is_readable};
+use crate::log::{Call, MS, Micros, SECOND, calls, is_readable};
 use crate::oracles::void::Void;
 use crate::schedule::Survey;
 

@@ -36,7 +36,7 @@ use super::runner::{Player, Progress};
 use super::{Campaign, Task};
 use crate::log::Log;
 use crate::profile::Lock;
-use crate::verdict::{Refusal, Results, Verdict};
+use crate::results::{Refusal, Results, Verdict};
 use reduction::Holds;
 use search::Search;
 

@@ -6,7 +6,7 @@ use super::search::Search;
 use crate::campaign::runner::Player;
 use crate::log::{Admission, Events, HoldEnd, Log, Until};
 use crate::oracles::void::Void;
-use crate::play::Play;
+use crate::profile::play::Play;
 use crate::schedule::Survey;
 use crate::{Hazard, Plan, Schedule};
 

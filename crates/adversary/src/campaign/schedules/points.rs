@@ -3,9 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use crate::inference::baseline::calls;
-use crate::inference::template::mask;
-use crate::log::{Answer, Call, Entry, REDIS};
+use crate::guesses::template::mask;
+use crate::log::{Answer, Call, Entry, REDIS, calls};
 use crate::schedule::{CallId, Target};
 use crate::{Role, Schedule};
 

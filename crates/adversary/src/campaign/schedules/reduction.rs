@@ -17,8 +17,7 @@ use std::ops::Range;
 use super::execution::Execution;
 use super::points::{HoldPoint, Rank, hold_points};
 use crate::analysis::footprint::{Footprint, SentRequest, sent_requests};
-use crate::inference::baseline::calls;
-use crate::log::{Call, Entry, HoldEnd, REDIS};
+use crate::log::{Call, Entry, HoldEnd, REDIS, calls};
 use crate::schedule::CallId;
 use crate::{Profile, Role};
 

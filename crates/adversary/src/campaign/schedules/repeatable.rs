@@ -4,7 +4,7 @@ use crate::Harness;
 use crate::inference::baseline::solo;
 use crate::log::Log;
 use crate::oracles::once::{once_matches, printed_twice};
-use crate::verdict::Refusal;
+use crate::results::Refusal;
 
 /// Why the user's checks cannot tell anything, judging by the `first` and `last` undisturbed run and the `serial` run.
 /// If the data is not reset, the first run may do the work, and later copies find it done and pass any check. Where

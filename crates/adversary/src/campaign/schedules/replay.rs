@@ -6,7 +6,7 @@ use super::search::Search;
 use crate::campaign::runner::Player;
 use crate::campaign::tally::ROUNDS;
 use crate::log::{HoldEnd, is_readable};
-use crate::verdict::{Outcome, Refusal, Results, Scope};
+use crate::results::{Outcome, Refusal, Results, Scope};
 use crate::{PlanFile, Schedule};
 
 impl<P: Player> Search<'_, P> {

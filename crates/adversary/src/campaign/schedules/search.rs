@@ -11,7 +11,7 @@ use crate::campaign::tally::interrupted;
 use crate::log::Entry;
 use crate::oracles::void::Void;
 use crate::profile::Profile;
-use crate::verdict::{Coverage, Outcome, Refusal, Verdict};
+use crate::results::{Coverage, Outcome, Refusal, Verdict};
 use crate::{Disturbance, Hazard, Schedule};
 
 /// What has happened, and what the user can do about it.

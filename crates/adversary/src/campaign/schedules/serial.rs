@@ -9,10 +9,11 @@ use crate::Schedule;
 use crate::campaign::refusal::telling_output;
 use crate::campaign::runner::{Player, Progress};
 use crate::campaign::tally::ROUNDS;
-use crate::inference::baseline::{Baseline, calls, solo};
-use crate::log::{Admission, End, Event, Events, Log, REDIS};
+use crate::inference::baseline::solo;
+use crate::log::{Admission, End, Event, Events, Log, REDIS, calls};
 use crate::oracles::void::Void;
-use crate::verdict::Refusal;
+use crate::profile::baseline::Baseline;
+use crate::results::Refusal;
 
 impl<P: Player> Search<'_, P> {
     /// Plays a serial run with each command as the leader, and returns the holds at the messages that it has sent.

@@ -9,11 +9,11 @@ use super::holds::ExploredHold;
 use super::points::hold_points;
 use super::search::Search;
 use crate::Schedule;
-use crate::analysis::marks::Marks;
 use crate::campaign::runner::{Player, Progress};
 use crate::campaign::tally::ROUNDS;
 use crate::log::{Entry, Event, HoldEnd, REDIS, Scheduling, Until, rounded};
 use crate::oracles::void::Void;
+use crate::profile::marks::Marks;
 
 impl<P: Player> Search<'_, P> {
     /// Looks for waiters that go on together once the lock is free, which takes more than two copies. The leader is

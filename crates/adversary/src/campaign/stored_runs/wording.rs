@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
 use super::{StoredRun, StoredTest, TESTS, unpacked};
-use crate::inference::template::{is_in_id, mask, runs};
+use crate::guesses::template::{is_in_id, mask, runs};
 use crate::log::{Event, Log};
 use crate::{Hazard, Order, Player, Progress, Scope, Verdict};
 

@@ -2,7 +2,7 @@
 
 use super::label::Label;
 use super::tables::access;
-use crate::inference::template::runs;
+use crate::guesses::template::runs;
 
 /// Only so many bytes of a statement are read, and so many letters of its outline are kept.
 pub(super) const LONGEST_TEXT: usize = 8_000;

@@ -6,7 +6,7 @@ use leasehold_history::words::key_name;
 
 use super::subjects::MAX_KEYS;
 use super::{Link, Subjects};
-use crate::inference::template::mask;
+use crate::guesses::template::mask;
 use crate::log::{Access, Answer, Call, KeyUse, Operation, REDIS, Request};
 use crate::runtime::request::{Received, script_keys, signature, upper};
 

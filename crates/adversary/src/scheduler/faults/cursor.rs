@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::analysis::ledger::Ledger;
 use crate::log::{Key, Micros, Request};
-use crate::play::Play;
+use crate::profile::play::Play;
 use crate::{MAX_NODES, Role, Step};
 
 #[derive(Debug, Default)]

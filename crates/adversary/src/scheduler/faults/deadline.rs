@@ -4,9 +4,9 @@ use super::goal::is_decided;
 use super::requests::Pending;
 use super::{CopyFaults, Faults, PAST_EXPIRY};
 use crate::analysis::ledger::Ledger;
-use crate::inference::thresholds::{ASSUMED_TTL, GRACE, PACES_AT_WORK};
+use crate::guesses::thresholds::{ASSUMED_TTL, GRACE, PACES_AT_WORK};
 use crate::log::{End, MS, Micros, SECOND};
-use crate::play::Play;
+use crate::profile::play::Play;
 use crate::scheduler::RunState;
 use crate::{Fault, Hazard, Role};
 

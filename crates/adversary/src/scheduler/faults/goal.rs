@@ -1,12 +1,12 @@
 //! What a run waits for, and whether it has seen that. Then it ends before its deadline.
 
 use crate::analysis::Run;
-use crate::inference::thresholds::{OUTPUT_LAG, PACES_AT_WORK};
+use crate::guesses::thresholds::{OUTPUT_LAG, PACES_AT_WORK};
 use crate::inference::waiter::Waiter;
 use crate::log::{Events, Log, MS, Micros, SECOND};
 use crate::oracles::judgement::{are_aims_answered, violations};
 use crate::oracles::{Basis, Violation};
-use crate::play::Play;
+use crate::profile::play::Play;
 use crate::{Fault, Plan};
 
 /// How long a client gets to notice that its server is back.

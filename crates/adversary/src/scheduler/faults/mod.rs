@@ -17,8 +17,8 @@ use std::collections::BTreeMap;
 
 use super::{Control, Decision, Message, Outage, Point, RunState, Scheduler};
 use crate::log::{End, Entry, MS, Micros, Request};
-use crate::play::Play;
-use crate::work::Recogniser;
+use crate::profile::play::Play;
+use crate::profile::work::Recogniser;
 use admission::Admission;
 use cursor::Cursor;
 use requests::Pending;

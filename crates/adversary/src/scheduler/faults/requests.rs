@@ -2,7 +2,7 @@
 
 use super::Faults;
 use super::deadline::{LATE, delay, longest_lateness};
-use crate::inference::thresholds::{ASSUMED_TTL, Percent};
+use crate::guesses::thresholds::{ASSUMED_TTL, Percent};
 use crate::log::{Event, Key, MS, Micros, Request, SECOND};
 use crate::scheduler::{Decision, Message, Outage, Rival, RunState, Tampering};
 use crate::{Fault, Role, Step};

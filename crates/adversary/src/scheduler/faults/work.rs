@@ -6,7 +6,7 @@ use super::admission::Admission;
 use super::deadline::takeover;
 use super::{Faults, PAST_EXPIRY};
 use crate::analysis::ledger::Lease;
-use crate::inference::thresholds::{RENEWAL_ROUND, STEPS};
+use crate::guesses::thresholds::{RENEWAL_ROUND, STEPS};
 use crate::log::{Event, Key, Micros, NEVER};
 use crate::scheduler::{Control, RunState};
 use crate::{Fault, Step};

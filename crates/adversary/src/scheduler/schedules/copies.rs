@@ -5,9 +5,10 @@ use std::ops::Range;
 
 use super::SLOWDOWN;
 use crate::analysis::ledger::Lease;
-use crate::inference::baseline::calls;
-use crate::log::{Admission, Answer, Call, End, Event, MS, Micros, Request, SECOND, Scheduling};
-use crate::play::Play;
+use crate::log::{
+    Admission, Answer, Call, End, Event, MS, Micros, Request, SECOND, Scheduling, calls,
+};
+use crate::profile::play::Play;
 use crate::scheduler::undisturbed::SHUTDOWN;
 use crate::scheduler::{Control, RunState};
 use crate::{Disturbance, Harness, Role, Schedule};

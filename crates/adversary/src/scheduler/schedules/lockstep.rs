@@ -7,10 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::copies::Copies;
 use super::{QUIET, SETTLING, SLOWDOWN};
 use crate::analysis::Run;
-use crate::inference::template::mask;
+use crate::guesses::template::mask;
 use crate::log::{Call, End, Entry, Event, Micros, REDIS, Request, SECOND, Scheduling};
 use crate::oracles::failed_waiter::can_show_failed_waiter;
-use crate::play::Play;
+use crate::profile::play::Play;
 use crate::scheduler::{Decision, HEAD_START, Message, Point, RunState};
 use crate::{MAX_NODES, Role};
 

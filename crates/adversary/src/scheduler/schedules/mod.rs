@@ -14,7 +14,7 @@ mod waiting;
 use super::{Decision, HEAD_START, Message, RunState, Scheduler};
 use crate::Schedule;
 use crate::log::{Admission, End, Event, HoldEnd, MS, Micros, SECOND, Scheduling, Until};
-use crate::play::Play;
+use crate::profile::play::Play;
 use copies::Copies;
 use hold::Hold;
 use lockstep::Lockstep;

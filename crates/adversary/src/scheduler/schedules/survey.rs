@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use super::copies::Copies;
 use super::{QUIET, SETTLING, SLOWDOWN};
 use crate::log::{Call, End, Micros, Scheduling};
-use crate::play::Play;
+use crate::profile::play::Play;
 use crate::schedule::{CallId, Delay, Survey};
 use crate::scheduler::{Decision, Message, Point, RunState, Scheduler};
 use crate::{Role, Schedule};

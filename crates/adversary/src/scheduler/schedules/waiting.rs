@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 
 use super::copies::Copies;
 use super::{QUIET, SLOWDOWN};
-use crate::inference::baseline::{Baseline, calls};
-use crate::inference::template::digest;
-use crate::log::{Answer, Call, Effect, Entry, HoldEnd, Key, MS, Micros, Request, SECOND};
+use crate::guesses::template::digest;
+use crate::log::{Answer, Call, Effect, Entry, HoldEnd, Key, MS, Micros, Request, SECOND, calls};
+use crate::profile::baseline::Baseline;
 use crate::scheduler::RunState;
 use crate::{Profile, Role};
 

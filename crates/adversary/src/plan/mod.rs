@@ -1,4 +1,11 @@
 //! Plans: which faults happen at which points of a run. And the file in which a finding saves one.
+//!
+//! The other files have the rest of what a test is told: the hazards to look for, and what surrounds the program.
+
+pub(crate) mod harness;
+pub(crate) mod hazard;
+pub(crate) mod pose;
+pub(crate) mod trigger;
 
 use std::fmt;
 use std::str::FromStr;

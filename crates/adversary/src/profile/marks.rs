@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::inference::template::digest;
+use crate::guesses::template::digest;
 use crate::log::{Answer, Entry};
 
 /// The kinds of lines and requests in a part of a log, without those on locks.

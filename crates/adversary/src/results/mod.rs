@@ -1,4 +1,7 @@
-//! The results of a test.
+//! The results of a test: a verdict for each hazard, and the conclusion that follows from them.
+
+pub(crate) mod allowance;
+pub(crate) mod conclusion;
 
 use std::collections::{BTreeMap, BTreeSet};
 

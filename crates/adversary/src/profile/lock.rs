@@ -1,24 +1,17 @@
-//! What the undisturbed runs have shown: the locks, the role of each request, and how work looks.
-//!
-//! Locks and work have a [`Source`]. Times and counts are measured, and are as sure as the lock or work that they describe.
+//! What the undisturbed runs have shown about one lock.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use wildmatch::WildMatch;
 
-use crate::inference::baseline::Baseline;
-use crate::inference::template::{digest, mask};
-use crate::inference::thresholds::{
+use crate::guesses::thresholds::{
     BRIEF_LEASE, HARMFUL_STALL, HARMLESS_STALL, LATEST_RENEWAL, LENGTH_NOISE, LENGTH_SPREAD,
-    LONGEST_STALL_MARGIN, SLOW_START, STALL_MARGIN, STEPS, TOLERATED_STALL,
+    LONGEST_STALL_MARGIN, STALL_MARGIN, STEPS, TOLERATED_STALL,
 };
 use crate::log::{Hint, Micros};
-use crate::verdict::Outcome;
-use crate::work::Work;
-use crate::{Harness, Hazard, Role};
+use crate::{Hazard, Role};
 
-/// Where a fact in the profile comes from. The surest is last.
+/// How a key is known to be a lock. The surest is last.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Source {
     /// It follows from a threshold or a list of words.
@@ -37,68 +30,6 @@ fn write_confirmed<S: Serializer>(source: &Source, serializer: S) -> Result<S::O
 
 fn read_confirmed<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Source, D::Error> {
     Ok(if bool::deserialize(deserializer)? { Source::Observed } else { Source::Guessed })
-}
-
-/// What is known about a program.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Profile {
-    /// Those that the user has chosen come first.
-    pub locks: Vec<Lock>,
-    /// The patterns of keys that look like locks, but are not known to be.
-    pub skipped_keys: Vec<String>,
-    /// The patterns of the locks that a service holds only for a moment, beside the one that it works under.
-    pub minor_locks: Vec<String>,
-    /// If it is a service: for how long the user lets it run.
-    pub service_time: Option<Micros>,
-    /// Whether a test runner runs it.
-    #[serde(default)]
-    pub(crate) is_suite: bool,
-    /// Whether the user has given `--work`, even one that does not fit.
-    #[serde(skip)]
-    pub(crate) is_work_named: bool,
-    /// How its work shows.
-    pub work: Work,
-    /// The digests of the lines that it prints when nothing goes wrong. There may be megabytes of them.
-    pub(crate) usual_lines: BTreeSet<u64>,
-    /// Loaded before each run, so that no `NOSCRIPT` shifts the count of requests.
-    pub(crate) scripts: BTreeSet<Vec<u8>>,
-    /// The servers on which it also keeps other keys.
-    pub(crate) data_nodes: BTreeSet<usize>,
-    /// How long it gets to give up on a lock that it cannot have.
-    pub(crate) patience: Micros,
-    /// Of its longest undisturbed run.
-    pub(crate) duration: Micros,
-    /// How long it took at most until its first request on a key.
-    pub(crate) lead: Micros,
-    /// How many servers it is given.
-    pub(crate) servers: usize,
-    /// What the user has put around it.
-    #[serde(default)]
-    pub harness: Harness,
-    /// Whether no step of work is looked for, and no run waits for a TTL: the user's checks take their place.
-    #[serde(default)]
-    pub ignores_work: bool,
-    /// For schedules that the user's checks judge: of the command, and of that of `--other`.
-    #[serde(default)]
-    pub(crate) baselines: [Baseline; 2],
-    /// The kinds of requests that a server or a worker also sends while it is idle.
-    #[serde(default)]
-    pub(crate) idle: BTreeSet<String>,
-    /// Whether the reply to a release is held for less time after a late renewal, because of its timeout.
-    #[serde(default)]
-    pub(crate) listens_briefly: bool,
-    /// The database and the name of each key of a lock that `--setup` stores.
-    #[serde(default)]
-    pub(crate) planted_keys: BTreeSet<(u32, String)>,
-    /// A key that it reads, sets without a condition, and then deletes or calls a lock.
-    #[serde(default)]
-    pub(crate) checked_then_set: Option<String>,
-    /// The patterns of the keys that it reads, and later writes.
-    #[serde(default)]
-    pub(crate) read_then_written: BTreeSet<String>,
-    /// If a test runner may hold output back: the outcome of what that could conceal.
-    #[serde(skip)]
-    pub(crate) hidden_output: Option<Outcome>,
 }
 
 /// Keys that differ only in their numbers and random parts, and how the program uses them.
@@ -269,84 +200,6 @@ pub(crate) struct Sample {
     pub(crate) phases: BTreeMap<String, (Micros, Micros)>,
     /// The number of the last step after which the work still has to wait twice.
     pub(crate) late_step: Option<u32>,
-}
-
-impl Profile {
-    /// Whether a server also sends this request while it is idle. An unreadable label does not tell.
-    pub(crate) fn is_idle(&self, call: &crate::log::Call) -> bool {
-        !self.idle.is_empty() && call.is_readable() && self.idle.contains(&call.kind())
-    }
-
-    /// Whether the command never exits by itself.
-    pub fn is_service(&self) -> bool {
-        self.service_time.is_some()
-    }
-
-    pub(crate) fn baseline(&self, copy: usize) -> &Baseline {
-        &self.baselines[usize::from(copy == 1)]
-    }
-
-    /// The locks that faults are played against.
-    pub fn tested_locks(&self) -> impl Iterator<Item = &Lock> + Clone {
-        self.locks.iter().filter(|lock| lock.is_chosen && lock.lease_count() > 0)
-    }
-
-    /// The lock that a request with this signature acquires, if any.
-    pub(crate) fn lock_acquired_by(&self, key: &str, signature: &str) -> Option<usize> {
-        let acquires = |lock: &Lock| lock.usages.get(signature).is_some_and(|usage| usage.acquires);
-        let masked = mask(key, '*');
-        let matching = self
-            .locks
-            .iter()
-            .enumerate()
-            .filter(|(_, lock)| acquires(lock) && WildMatch::new(&lock.pattern).matches(key));
-        let closest =
-            matching.min_by_key(|(_, lock)| (lock.pattern != key, lock.pattern != masked));
-        closest.map(|(index, _)| index)
-    }
-
-    /// How long a copy that does not wait takes at most from its admission to its work.
-    pub(crate) fn time_to_work(&self, lock: &Lock) -> Micros {
-        SLOW_START * lock.longest(|lease| lease.first_step) + self.work.pace
-    }
-
-    /// Whether an undisturbed run has printed a line like this.
-    pub(crate) fn is_usual(&self, line: &str) -> bool {
-        self.usual_lines.contains(&digest(line))
-    }
-
-    /// The library that its scripts look like, among those with a recipe.
-    pub fn library(&self) -> Option<&'static str> {
-        let marks = [
-            ("go-redsync", "elseif val == false then"),
-            ("redis-py", "if not token or token ~= ARGV[1] then"),
-            ("node-redlock", "for *this* lock value"),
-            ("redisson", "redis.call('hincrby', KEYS[1], ARGV[2], 1); redis.call('pexpire'"),
-        ];
-        let has =
-            |mark| self.scripts.iter().any(|text| String::from_utf8_lossy(text).contains(mark));
-        marks.into_iter().find(|(_, mark)| has(*mark)).map(|(library, _)| library)
-    }
-
-    /// Whether any work was seen under the locks to disturb.
-    pub fn has_work(&self) -> bool {
-        self.work.trails || self.locks.iter().any(|lock| lock.is_chosen && lock.has_work())
-    }
-
-    /// If the leases of any lock are unknown, a step may be covered by one of those.
-    pub(crate) fn knows_all_leases(&self) -> bool {
-        self.locks.iter().all(|lock| !lock.is_opaque)
-    }
-
-    /// Whether there are steps of work that tell if this lock is in use.
-    pub(crate) fn shows_work_of(&self, lock: &Lock) -> bool {
-        lock.has_work() && self.can_attribute(lock)
-    }
-
-    /// Whether steps of work show when they are done without this lock.
-    pub(crate) fn can_attribute(&self, lock: &Lock) -> bool {
-        self.work.names_keys || !lock.is_concurrent
-    }
 }
 
 impl Lock {

@@ -1,7 +1,7 @@
 //! Each line of the rule, and the order among them.
 
 use super::*;
-use crate::verdict::{Coverage, Explored, Finding, Refusal};
+use crate::results::{Coverage, Explored, Finding, Refusal};
 use crate::{Plan, Timeline};
 use Headline::{Failed, Inconclusive, Interrupted, NothingChecked, PartlyChecked, Passed};
 

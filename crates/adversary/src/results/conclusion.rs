@@ -2,8 +2,8 @@
 
 use leasehold_history::Severity;
 
-use crate::allowance::is_allowed;
-use crate::verdict::{Outcome, Results, Scope, Verdict};
+use crate::results::allowance::is_allowed;
+use crate::results::{Outcome, Results, Scope, Verdict};
 use crate::{Allowance, Hazard};
 
 /// A value of `--require`.

@@ -5,14 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use regex::Regex;
 use serde::{Deserialize, Serialize};
 
-use crate::inference::template::{
-    expression, is_clock, is_in_id, mask, matches, runs, template, units, words,
-};
-use crate::inference::thresholds::{BEAT, GRACE, STEPS};
+use crate::guesses::template::{is_clock, is_in_id, mask, matches, runs, template, units, words};
+use crate::guesses::thresholds::{BEAT, GRACE, STEPS};
+use crate::log::quoting::{masked, shortened};
 use crate::log::{Event, Micros};
-use crate::profile::Source;
-use crate::secrets::masked;
-use crate::verdict::Outcome;
 
 /// How a program's work shows.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -70,9 +66,9 @@ pub struct Work {
 }
 
 impl Work {
-    /// How it is known which lines and writes are work. No run can show that a line needs the lock.
-    pub(crate) fn source(&self) -> Source {
-        if self.regex.is_some() { Source::Named } else { Source::Guessed }
+    /// Whether `test` has guessed which lines and writes are work, because the user has not named them with `--work`.
+    pub(crate) fn is_guessed(&self) -> bool {
+        self.regex.is_none()
     }
 
     /// Whether lines of work have arrived one by one, and not all at once from a buffer.
@@ -82,7 +78,7 @@ impl Work {
 
     /// Whether it is only a guess that lines after the release are work.
     pub(crate) fn may_trail(&self) -> bool {
-        self.trails && self.source() == Source::Guessed
+        self.trails && self.is_guessed()
     }
 
     /// Whether a step shows a job that needs the lock. If its kind also comes without the lock when all is well, only
@@ -95,25 +91,6 @@ impl Work {
     /// A line of each kind, in quotes.
     pub fn examples(&self) -> impl Iterator<Item = String> {
         self.first_lines.values().map(|line| quoted_line(line))
-    }
-
-    /// Lines that may be work leave a hazard unchecked. `what` they have done is the end of a sentence.
-    pub(crate) fn ask_about(&self, line: &str, what: &str) -> Outcome {
-        let expression = |line: &str| expression(&self.kind_of(line), &masked(line));
-        let new = expression(line);
-        let known: BTreeSet<String> = self
-            .first_lines
-            .values()
-            .map(|line| expression(line))
-            .filter(|known| *known != new)
-            .collect();
-        let hint = match &*Vec::from_iter(known).join("|") {
-            "" => format!("if that needs the lock, add --work '{new}'"),
-            known => format!(
-                "if that needs the lock, add --work '{known}|{new}'; if not, --work '{known}'"
-            ),
-        };
-        Outcome::doubt(format!("{} {what}, and may be work", quoted_line(line)), &hint)
     }
 
     /// The words of a step that only a `*` has matched, and that no undisturbed run has had there. The pattern
@@ -271,13 +248,6 @@ pub(crate) fn beats(steps: impl IntoIterator<Item = Micros>) -> Vec<Micros> {
     let mut beats = Vec::from_iter(steps);
     beats.dedup_by(|next, first| *next - *first < BEAT);
     beats
-}
-
-/// A line without its secrets, and a long one without its middle. Loggers put the message at either end.
-pub fn shortened(line: &str) -> String {
-    let line = masked(line);
-    let Some(cut @ 1..) = line.chars().count().checked_sub(60) else { return line };
-    format!("{line:.25}…{}", line.chars().skip(26 + cut).collect::<String>())
 }
 
 /// Finds the steps among the events of a run.

@@ -1,0 +1,40 @@
+//! What a command does while it has the servers to itself. Schedules are timed and judged by that.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::marks::Marks;
+use crate::log::{MS, Micros};
+
+/// By how much a silence varies between runs, beside its share.
+const JITTER: Micros = 100 * MS;
+
+/// From two runs of one command.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Baseline {
+    /// From its start to its first request, or to its end if it sends none.
+    pub(crate) lead: Micros,
+    /// From then to its end.
+    pub(crate) length: Micros,
+    /// Its longest silence in that time.
+    pub(crate) gap: Micros,
+    /// How long a web server goes on after its client has ended.
+    pub(crate) tail: Micros,
+    /// How often it sends each kind of request.
+    pub(crate) counts: BTreeMap<String, usize>,
+    /// How many lines it prints.
+    #[serde(default)]
+    pub(crate) lines: usize,
+    /// What it has done in both runs.
+    pub(crate) marks: Marks,
+    /// The same for its first lease of each lock, by the index of that.
+    pub(crate) sections: BTreeMap<usize, Marks>,
+}
+
+impl Baseline {
+    /// A copy that has been silent for longer waits for something.
+    pub(crate) fn longest_silence(&self) -> Micros {
+        self.gap * 3 / 2 + JITTER
+    }
+}
