@@ -7,6 +7,8 @@
 //! The waiter tries when every key of the past has expired. If it is denied, it tries again when every stop must
 //! have ended too. The world enforces these pauses, so a shrunk trace proves as much as the whole run.
 
+use std::hash::{Hash, Hasher};
+
 use leasehold_protocol::{Answer, Command, NodeSet, Span};
 use serde::{Deserialize, Serialize};
 
@@ -30,7 +32,7 @@ pub struct Calm {
 }
 
 /// How far the waiter has come.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Waiter {
     /// It has not tried yet.
     #[default]
@@ -53,6 +55,17 @@ pub enum Waiter {
     DefeatedBySilence,
     /// The lock was not free, so the run says nothing about silent nodes.
     Inconclusive,
+}
+
+/// The checker has no calm phase, so its waiter never tries, and adds nothing to the hash of a state. The hash decides
+/// which of several shortest traces a search reports.
+impl Hash for Waiter {
+    #[inline(always)]
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        if *self != Waiter::BeforeFirstTry {
+            (*self as u8).hash(state);
+        }
+    }
 }
 
 impl Waiter {
