@@ -16,7 +16,6 @@ pub enum Target {
 }
 
 impl Target {
-    /// Whether `ratio` reaches the target.
     pub fn is_met_by(self, ratio: f64) -> bool {
         match self {
             Target::AtLeast(target) => ratio >= target,
@@ -82,7 +81,6 @@ impl Row {
     }
 }
 
-/// The column headers.
 pub const HEADERS: [&str; 7] =
     ["ratio", "measured", "compared with", "median", "least..most", "target", ""];
 

@@ -13,34 +13,26 @@ pub const UNIQUE_WITH_EIGHT: usize = 1_745_408;
 /// The number of generated states with eight managers, including duplicates.
 pub const GENERATED_WITH_EIGHT: usize = 18_507_778;
 
-/// The model of the protocol.
 #[derive(Clone, Copy, Debug)]
 pub struct TwoPhaseCommit {
-    /// The number of resource managers.
     pub managers: usize,
 }
 
-/// The state of a resource manager.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Manager {
-    /// It may still prepare or abort by itself.
+    /// The manager may still prepare or abort by itself.
     Working,
-    /// It waits for the decision of the coordinator.
+    /// The manager waits for the decision of the coordinator.
     Prepared,
-    /// It has committed.
     Committed,
-    /// It has aborted.
     Aborted,
 }
 
 /// The decision of the coordinator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Coordinator {
-    /// There is no decision yet.
     Undecided,
-    /// The coordinator has decided to commit.
     Committed,
-    /// The coordinator has decided to abort.
     Aborted,
 }
 
@@ -55,7 +47,6 @@ pub enum Message {
     Abort,
 }
 
-/// The state of the protocol.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct State {
     managers: Vec<Manager>,
@@ -65,14 +56,11 @@ pub struct State {
     messages: BTreeSet<Message>,
 }
 
-/// A step of the protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
     /// The coordinator receives the `Prepared` message of a manager.
     ReceivePrepared(usize),
-    /// The coordinator decides to commit.
     DecideCommit,
-    /// The coordinator decides to abort.
     DecideAbort,
     /// A manager prepares and sends its `Prepared` message.
     Prepare(usize),

@@ -17,7 +17,6 @@ use leasehold_world::{PortableHasher, Property, PropertySet};
 use crate::control::Control;
 use crate::model::{TickWorld, WorldModel};
 
-/// How a search ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// Every reachable state was visited.
@@ -79,7 +78,6 @@ struct Shard<const N: usize, const C: usize> {
 /// The visited states, and the nearest one that breaks each property.
 pub struct Search<const N: usize, const C: usize> {
     shards: Vec<Shard<N, C>>,
-    /// How the search ended.
     pub outcome: Outcome,
 }
 

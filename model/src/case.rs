@@ -15,13 +15,11 @@ pub const MAX_TICKS: i64 = i8::MAX as i64;
 /// A property that does not hold, with a shortest counterexample.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Broken {
-    /// The property.
     pub property: Property,
     /// The counterexample, as a trace of the unreduced world.
     pub trace: Trace,
 }
 
-/// The result of checking one case.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CaseReport {
     /// The number of distinct states, after reduction.
@@ -52,12 +50,7 @@ pub enum CaseError {
         "nodes: {nodes}, clients: {clients}; choose 1 to 5 nodes with 1 or 2 clients, or 3 nodes \
          with 3 clients"
     )]
-    Size {
-        /// The number of nodes.
-        nodes: u8,
-        /// The number of clients.
-        clients: usize,
-    },
+    Size { nodes: u8, clients: usize },
     /// A counterexample takes longer than clocks in ticks can count.
     #[error(
         "{0:?} is violated, but the counterexample is too long for clocks of {MAX_TICKS} ticks; \
@@ -148,7 +141,6 @@ pub struct Shortest {
     pub broken: Vec<Broken>,
     /// The number of states visited until the last counterexample was found.
     pub visited: usize,
-    /// How the search ended.
     pub outcome: Outcome,
 }
 

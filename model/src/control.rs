@@ -3,7 +3,6 @@
 /// Threads, progress and limits of a search.
 #[derive(Clone, Copy)]
 pub struct Control<'a> {
-    /// The number of threads.
     pub threads: usize,
     /// Called from time to time with the number of states visited so far. If it returns false, the
     /// search stops and its result is marked as truncated.

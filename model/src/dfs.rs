@@ -14,16 +14,13 @@ use crate::control::Control;
 use crate::model::WorldModel;
 use crate::recent::WithoutRecent;
 
-/// The result of a search.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Found {
     /// The number of distinct states, after reduction.
     pub unique: usize,
     /// The number of steps taken, including those to known states.
     pub generated: usize,
-    /// The properties that broke.
     pub broken: Vec<Property>,
-    /// The situations that were never covered.
     pub not_covered: Vec<&'static str>,
     /// Whether the search was stopped before it was complete.
     pub truncated: bool,

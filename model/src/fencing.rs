@@ -283,7 +283,6 @@ pub fn settings(losses: u8, is_unordered: bool) -> Settings {
     }
 }
 
-/// The result of a search.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Found {
     /// The number of distinct states.

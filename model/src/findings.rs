@@ -63,7 +63,6 @@ impl Findings {
         self.broken.insert(broken);
     }
 
-    /// The properties that broke.
     pub fn broken(&self) -> Vec<Property> {
         self.broken.load().collect()
     }
@@ -73,7 +72,6 @@ impl Findings {
         self.activity.unseen()
     }
 
-    /// The situations that were never covered.
     pub fn not_covered(&self) -> Vec<&'static str> {
         self.testable.without(self.covered.load()).filter_map(Property::situation).collect()
     }

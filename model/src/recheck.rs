@@ -64,11 +64,9 @@ impl Answer {
 /// What the simulator has found in its seeds.
 #[derive(Debug, Default)]
 pub struct Sampled {
-    /// The number of seeds.
     pub seeds: u64,
-    /// Whether it was stopped before the last.
+    /// Whether the simulator was stopped before the last seed.
     pub truncated: bool,
-    /// The violated properties.
     pub violated: PropertySet,
     /// Why the seeds do not show whether the lock works again.
     pub unseen_progress: Vec<String>,

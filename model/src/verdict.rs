@@ -53,7 +53,6 @@ impl Status {
 /// A violated property.
 #[derive(Clone, Debug)]
 pub struct Violation {
-    /// The property.
     pub property: Property,
     /// The failure and its cause, as all commands name them.
     pub named: Named,
@@ -107,7 +106,6 @@ pub struct Searched {
     pub truncated: bool,
     /// The names of the properties that it found violated.
     pub violated: Vec<&'static str>,
-    /// Its constants.
     pub settings: Settings,
 }
 
@@ -219,7 +217,6 @@ pub struct Explored {
     pub states: usize,
     /// Whether the search was stopped before its end.
     pub truncated: bool,
-    /// The violated properties.
     pub broken: Vec<Property>,
     /// What never happened.
     pub unseen: Unseen,

@@ -48,10 +48,8 @@ pub struct Request<'a> {
 /// A setting of the client, in microseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
 pub struct Setting {
-    /// The TTL.
     #[serde(rename = "ttl_us")]
     pub ttl: Span,
-    /// The renewal interval.
     #[serde(rename = "renew_every_us")]
     pub renew_every: Span,
     /// How long a renewal waits for nodes that don't answer.
@@ -71,7 +69,6 @@ impl Setting {
 /// How often leases are lost with one setting.
 #[derive(Clone, Copy, Debug, PartialEq, serde::Serialize)]
 pub struct Estimate {
-    /// The setting.
     #[serde(flatten)]
     pub setting: Setting,
     /// How long leases were held in the simulation.

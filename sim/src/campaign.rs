@@ -51,7 +51,6 @@ pub trait Statistics: Default + Send {
 pub struct Results<S: Statistics = Stats> {
     /// The version of this program. Another version may run a seed differently.
     pub version: String,
-    /// The options of the campaign.
     #[serde(default, skip_serializing_if = "has_no_size")]
     pub options: S::Options,
     /// The seeds that were run.

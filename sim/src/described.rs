@@ -33,7 +33,6 @@ const SILENT_EVERY: u64 = 4;
 /// every fault with a budget occurs in some seeds.
 #[derive(Clone, Debug)]
 pub struct DescribedLock {
-    /// Its settings.
     pub scope: Scope,
     /// The errors of the clocks. Without any, they drift only as far as the margin allows.
     pub skew: Option<Skew>,
@@ -100,7 +99,6 @@ impl DescribedLock {
         unseen
     }
 
-    /// The faults that are injected.
     pub fn faults(&self) -> impl Iterator<Item = Fault> {
         let mut budgets = self.scope.settings().faults;
         Fault::ALL.into_iter().filter(move |fault| {
@@ -134,7 +132,6 @@ impl DescribedLock {
             && !Skew { drift_ppm, jump: 0 }.exceeds_margin_of(self.scope.settings())
     }
 
-    /// The plan of `seed`.
     pub fn plan(&self, seed: u64) -> Plan {
         let rng = &mut Rng::new(seed);
         let drift_ppm = self.skew.map(|skew| skew.drift_ppm);

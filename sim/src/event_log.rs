@@ -63,7 +63,6 @@ pub(crate) enum LogEvent {
     RenewerPaused(u8),
 }
 
-/// An event and its step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct LogEntry {
     /// Counted from 1.

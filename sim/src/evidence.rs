@@ -15,7 +15,6 @@ pub(crate) struct FailureDetails {
     pub(crate) report: ReportKind,
     /// The step in which it was reported, counted from 1.
     pub(crate) step: usize,
-    /// The root cause.
     pub(crate) cause: Cause,
     /// The value of the lease.
     pub(crate) value: Value,

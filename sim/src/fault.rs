@@ -190,11 +190,9 @@ impl FaultPlan {
 /// How often a profile uses a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Frequency {
-    /// In no run.
     Never,
     /// In some runs.
     Sometimes,
-    /// In every run.
     Always,
     /// In every run, four times as often.
     Often,
@@ -228,7 +226,6 @@ pub enum Profile {
 }
 
 impl Profile {
-    /// All profiles.
     pub fn all() -> impl Iterator<Item = Profile> {
         let named = [
             Profile::Calm,
@@ -323,7 +320,6 @@ impl fmt::Display for Profile {
     }
 }
 
-/// An unknown profile name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not a profile: use one of {names}", names = names())]
 pub struct UnknownProfile(String);

@@ -28,7 +28,6 @@ pub struct LeaseStats {
 }
 
 impl LeaseStats {
-    /// Adds the statistics of another run.
     pub fn add(&mut self, other: &LeaseStats) {
         self.held_us += other.held_us;
         self.losses += other.losses;

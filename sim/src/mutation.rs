@@ -15,18 +15,14 @@ use crate::simulate_plan_in;
 /// A mutant, and the campaign that must find it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MutantCampaign {
-    /// The mutant.
     pub mutant: Mutant,
-    /// The options of the campaign.
     pub options: Options,
 }
 
 /// The seed that found a mutant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Kill {
-    /// The seed.
     pub seed: u64,
-    /// The property that broke.
     pub property: Property,
 }
 

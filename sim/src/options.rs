@@ -6,9 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::fault::Profile;
 
-/// The maximum number of nodes.
 pub const MAX_NODES: usize = 9;
-/// The maximum number of clients.
 pub const MAX_CLIENTS: usize = 64;
 
 /// The options of the simulator. By default, clients run the library's protocol.

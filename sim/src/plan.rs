@@ -17,7 +17,6 @@ pub struct Plan {
     pub seed: u64,
     /// The constants of the world.
     pub scope: Scope,
-    /// The clocks.
     pub clocks: Clocks,
     /// The network delay of messages that no fault delays.
     pub latency: Latency,

@@ -9,9 +9,8 @@ use crate::explain::{Explanation, explain, main_violation};
 /// A trace that has been replayed and explained.
 #[derive(Debug)]
 pub struct Replayed<'a> {
-    /// The trace.
     pub trace: &'a Trace,
-    /// Its steps and all violated properties.
+    /// The steps of the trace and all violated properties.
     pub replay: Replay,
     /// Every "lock already taken" error and every lost lease.
     pub explained: Vec<Explanation>,

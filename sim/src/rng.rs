@@ -5,7 +5,6 @@ use rand_chacha::rand_core::{Rng as _, SeedableRng};
 
 pub(crate) const MILLION: i64 = 1_000_000;
 
-/// The random number generator of a run.
 #[derive(Clone, Debug)]
 pub(crate) struct Rng(ChaCha8Rng);
 

@@ -15,7 +15,6 @@ use crate::outcome::{Broken, Outcome};
 use crate::plan::Plan;
 use crate::stats::{ReportKind, Stats};
 
-/// The statistics of a run in progress.
 pub(crate) struct RunStats {
     seed: u64,
     steps: u32,

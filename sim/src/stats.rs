@@ -41,7 +41,6 @@ enum_table! {
 }
 
 impl ReportKind {
-    /// Returns the kind of a report.
     pub fn of<I>(report: &Report<I>) -> ReportKind {
         match report {
             Report::Acquired { .. } => ReportKind::Acquired,
@@ -68,7 +67,6 @@ impl ReportKind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Count {
-    /// The number of times.
     pub times: u64,
     /// The lowest seed in which it happened.
     pub first_seed: u64,
@@ -115,7 +113,6 @@ impl<K: Ord + Copy> Counter<K> {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Stats {
-    /// The number of steps.
     pub steps: u64,
     /// The virtual time, in microseconds.
     pub virtual_us: u64,

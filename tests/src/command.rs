@@ -8,11 +8,8 @@ use crate::binary;
 /// The output and the exit code of a command.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Ended {
-    /// The exit code.
     pub code: i32,
-    /// All of the standard output.
     pub stdout: String,
-    /// All of the standard error.
     pub stderr: String,
 }
 

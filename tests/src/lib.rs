@@ -21,7 +21,6 @@ pub use waiting::{await_work, lengthening};
 /// A TTL that is longer than any test, for leases that must not expire.
 pub const LONG_TTL: Duration = Duration::from_secs(60);
 
-/// Returns a duration of `count` milliseconds.
 pub const fn ms(count: u64) -> Duration {
     Duration::from_millis(count)
 }
@@ -95,7 +94,6 @@ impl Server {
         done(self.0.query(command))
     }
 
-    /// The value of `key`.
     pub fn get(&self, key: &str) -> Option<String> {
         self.query(&["GET", key])
     }
@@ -189,12 +187,10 @@ pub fn programs() -> impl Iterator<Item = Program> {
     Program::ALL.into_iter().filter(|program| is_installed(*program))
 }
 
-/// Starts `count` servers.
 pub fn servers(count: usize) -> Vec<Server> {
     (0..count).map(|_| Server::start()).collect()
 }
 
-/// Returns the URLs of the servers.
 pub fn urls(servers: &[Server]) -> Vec<String> {
     servers.iter().map(|server| server.url()).collect()
 }

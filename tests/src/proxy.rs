@@ -14,7 +14,6 @@ impl Proxy {
         Proxy(done(leasehold_rig::Proxy::start(&**server, Vec::new())))
     }
 
-    /// The URL for clients.
     pub fn url(&self) -> String {
         self.0.url()
     }

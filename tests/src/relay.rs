@@ -34,7 +34,6 @@ impl Relay {
         Relay(directory)
     }
 
-    /// The URL for clients.
     pub fn url(&self) -> String {
         format!("unix://{}/s", self.0.path().display())
     }

@@ -14,7 +14,6 @@ pub struct TlsServer {
     /// The server, which also has a unix socket.
     pub server: Server,
     port: u16,
-    /// The certificate authority.
     pub authority: CertifiedIssuer<'static, KeyPair>,
     directory: tempfile::TempDir,
 }
@@ -54,7 +53,6 @@ impl TlsServer {
         TlsServer { server, port, authority, directory }
     }
 
-    /// The URL for clients.
     pub fn url(&self) -> String {
         format!("rediss://localhost:{}", self.port)
     }

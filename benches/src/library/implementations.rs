@@ -17,7 +17,6 @@ use rslock::{LockGuard, LockManager};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// A lock implementation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Implementation {
     /// This library. Like rslock it retries after up to 10 ms, and it has no restart guard, because
@@ -74,9 +73,7 @@ impl FromStr for Implementation {
     }
 }
 
-/// A client that acquires and releases locks.
 pub trait LockClient: Send + 'static {
-    /// A lock that is held.
     type Held: Send + 'static;
 
     /// Acquires a lock, and waits while another client holds it.
@@ -95,12 +92,10 @@ const TTL: Duration = Duration::from_secs(10);
 /// The longest delay between two attempts to acquire.
 const DELAY: Duration = Duration::from_millis(10);
 
-/// This library.
 #[derive(Clone, Debug)]
 pub struct Leasehold(Client);
 
 impl Leasehold {
-    /// Connects to the servers.
     pub async fn connect(urls: &[String]) -> Leasehold {
         let retry = Retry { attempts: None, delay_min: Duration::ZERO, delay_max: DELAY };
         let client = Client::builder().nodes(urls).ttl(TTL).restart_guard(false).retry(retry);
@@ -125,7 +120,6 @@ impl LockClient for Leasehold {
     }
 }
 
-/// The library rslock.
 #[derive(Clone, Debug)]
 pub struct Rslock(LockManager);
 
@@ -225,7 +219,6 @@ pub struct ByHand {
 }
 
 impl ByHand {
-    /// Connects to the servers.
     pub async fn connect(urls: &[String], timeout: Option<Duration>) -> ByHand {
         let mut streams = Vec::new();
         for url in urls {
@@ -285,7 +278,6 @@ pub struct Raw {
 }
 
 impl Raw {
-    /// Connects to the servers.
     pub fn connect(urls: &[String]) -> Raw {
         let streams = urls.iter().map(|url| {
             let stream = BlockingStream::connect(address(url)).expect("a server that runs");

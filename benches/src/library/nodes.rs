@@ -38,12 +38,10 @@ impl Nodes {
         Nodes { servers, ports }
     }
 
-    /// The servers.
     pub fn servers(&self) -> &[Server] {
         &self.servers
     }
 
-    /// The URLs for clients.
     pub fn urls(&self) -> Vec<String> {
         self.ports.iter().map(|port| format!("redis://127.0.0.1:{port}")).collect()
     }
@@ -121,7 +119,6 @@ impl DelayProxy {
         DelayProxy { url: format!("redis://127.0.0.1:{port}"), delay_us }
     }
 
-    /// The URL for clients.
     pub fn url(&self) -> &str {
         &self.url
     }

@@ -80,7 +80,6 @@ pub struct Turn {
 }
 
 impl Turn {
-    /// Starts a turn now.
     pub fn begin() -> Turn {
         Turn { resident: status("VmRSS:"), cpu_s: cpu_s(), started: now() }
     }

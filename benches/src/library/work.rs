@@ -11,7 +11,6 @@ use super::cores::pin;
 use super::implementations::{ByHand, Implementation, Leasehold, LockClient, Raw, Rslock};
 use super::turn_stats::{Turn, TurnStats, now};
 
-/// The workload of a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Work {
     /// One task repeatedly acquires and releases an uncontended key.
@@ -76,11 +75,8 @@ impl Threads {
 /// The description of a client and its work.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Task {
-    /// The workload.
     pub work: Work,
-    /// The lock implementation.
     pub implementation: Implementation,
-    /// The tokio runtime.
     pub threads: Threads,
     /// The core to which the client is pinned.
     pub core: usize,
@@ -88,7 +84,6 @@ pub struct Task {
     pub count: usize,
     /// The key, or the prefix of all keys.
     pub key: String,
-    /// The URLs of the servers.
     pub urls: Vec<String>,
 }
 

@@ -46,7 +46,6 @@ pub struct Field {
     pub value: Option<String>,
     /// Its line, or else that of `library`.
     pub line: usize,
-    /// What is known about it.
     pub standing: Standing,
     /// Why. For an observed field, a limit of the evidence, or nothing.
     pub reason: String,

@@ -27,9 +27,8 @@ pub enum Relation {
 /// A hazard that `test` has found.
 #[derive(Clone, Debug, Serialize)]
 pub struct Finding {
-    /// The hazard.
     pub hazard: Hazard,
-    /// Tells it from other outcomes of the hazard.
+    /// Tells this finding from other outcomes of the hazard.
     #[serde(skip)]
     pub scope: Scope,
     /// What it means for the description.

@@ -43,7 +43,6 @@ impl Comparison {
         self.findings.iter().filter(|finding| finding.relation == Relation::Contradicts)
     }
 
-    /// The fields with this standing.
     pub fn fields_with(&self, standing: Standing) -> impl Iterator<Item = &Field> {
         self.fields.iter().filter(move |field| field.standing == standing)
     }

@@ -154,7 +154,6 @@ impl Layout {
         found.copied().unwrap_or(0.0)
     }
 
-    /// The y coordinate of a step.
     pub(crate) fn y(&self, step: usize) -> f64 {
         self.rows.get(step).map_or(self.lanes.1, |row| row.y)
     }

@@ -18,13 +18,11 @@ const CHARACTER: f64 = 6.0;
 /// What a timeline shows. Times are in milliseconds.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Timeline {
-    /// The heading.
     pub title: String,
     /// From top to bottom.
     pub rows: Vec<TimelineRow>,
 }
 
-/// A row of a timeline.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct TimelineRow {
     /// The text on the left.
@@ -37,16 +35,14 @@ pub struct TimelineRow {
     pub marks: Vec<f64>,
 }
 
-/// A bar of a timeline.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TimelineBar {
-    /// Its left end.
+    /// The left end of the bar.
     pub from: f64,
-    /// Its right end.
+    /// The right end of the bar.
     pub until: f64,
-    /// The text in it, if there is room.
+    /// The text in the bar, if there is room.
     pub label: String,
-    /// Its color.
     pub color: TimelineColor,
 }
 

@@ -18,7 +18,6 @@ macro_rules! failures {
         }
 
         impl LockFailure {
-            /// All of them.
             pub const ALL: &[LockFailure] = &[$(LockFailure::$failure,)*];
 
             /// Its name in all output, files and options.
@@ -36,7 +35,6 @@ macro_rules! failures {
                 match self { $(LockFailure::$failure => $sentence,)* }
             }
 
-            /// What to change.
             pub fn remedy(self) -> &'static str {
                 match self { $(LockFailure::$failure => $remedy,)* }
             }

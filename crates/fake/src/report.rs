@@ -6,7 +6,6 @@ use serde::Serialize;
 /// Who has held which lock when, in milliseconds since the start of the servers.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct LockReport {
-    /// The number of servers.
     pub nodes: usize,
     /// When the report was made.
     pub at_ms: f64,
@@ -75,15 +74,13 @@ pub struct LeaseReport {
     pub stored: Vec<NodeLease>,
 }
 
-/// How a lease ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum LeaseEnd {
-    /// It has not ended.
+    /// The lease has not ended.
     Held,
-    /// Its client released the lock.
     Released,
-    /// Its TTL was over.
+    /// The lease's TTL was over.
     Expired,
 }
 
@@ -157,13 +154,10 @@ pub struct KeyLeft {
 /// One cause on one key.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Finding {
-    /// The key.
     pub key: String,
-    /// Its database.
     pub database: u32,
-    /// What went wrong.
     pub cause: Cause,
-    /// With how many leases.
+    /// The number of leases with this cause.
     pub count: u64,
     /// For how many of them the commands prove it.
     pub seen: u64,
@@ -180,13 +174,11 @@ pub struct Finding {
 /// A part of the example of a [`Finding`].
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Step {
-    /// When it happened.
     pub at_ms: f64,
     /// The number of the server.
     pub node: usize,
     /// The command without its arguments; empty for the effect of a `FAKE` command.
     pub command: String,
-    /// What it shows.
     pub meaning: Meaning,
 }
 

@@ -31,14 +31,12 @@ pub struct Servers {
     tasks: Vec<JoinHandle<()>>,
 }
 
-/// The servers could not be started.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartError {
     /// An address is in use or does not exist.
     #[error("cannot listen on {address}: {error}; choose another port")]
     Listen {
-        /// The address.
         address: SocketAddr,
         /// The error of the operating system.
         error: std::io::Error,
@@ -81,7 +79,6 @@ impl Servers {
         Ok(Servers { addresses: bound, nodes, tasks })
     }
 
-    /// The addresses of the servers.
     pub fn addresses(&self) -> &[SocketAddr] {
         &self.addresses
     }

@@ -18,7 +18,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::outcome::Outcome;
 
-/// What the page asks for.
 #[derive(Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Request {

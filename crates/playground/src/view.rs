@@ -27,7 +27,6 @@ pub(crate) struct View {
     /// The width and height of the diagram.
     size: (f64, f64),
     steps: Vec<ViewedStep>,
-    /// The main failure.
     failure: Option<Failure>,
 }
 

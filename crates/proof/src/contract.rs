@@ -122,7 +122,6 @@ pub struct Call<L: Logic> {
     pub after: View<L>,
 }
 
-/// The number of clauses of the contract.
 pub const CLAUSES: usize = 15;
 
 /// The contract: the name of each clause, and whether the call satisfies it.
@@ -404,7 +403,6 @@ impl Call<Smt> {
     }
 }
 
-/// The names of the clauses.
 pub fn clauses() -> [&'static str; CLAUSES] {
     let call = Call::any(View::symbols(|_, _| Term("")), |_, _| Term(""));
     contract(&call).map(|(name, _)| name)

@@ -54,15 +54,12 @@ record! {
 /// A lease and a node.
 #[derive(Clone, Copy, Debug)]
 pub struct Pair<L: Logic> {
-    /// The current time.
     pub now: L::Num,
     /// The identity of the lease.
     pub id: L::Lease,
-    /// The state of the lease.
     pub lease: View<L>,
-    /// What is in transit between them.
+    /// What is in transit between the lease and the node.
     pub transit: Transit<L>,
-    /// The state of the node.
     pub node: Node<L>,
     /// The phase of the lease in [`Node::granted_to`].
     pub holder_phase: L::Num,
@@ -153,7 +150,6 @@ pub fn is_valid<L: Logic>(pair: &Pair<L>) -> L::Bool {
     pair.lease.phase.equals(HELD.into()) & pair.now.below(pair.lease.valid_until)
 }
 
-/// The initial state.
 pub fn is_initial<L: Logic>(pair: &Pair<L>) -> L::Bool {
     let Pair { now, lease, transit, node, .. } = *pair;
     lease.is_idle()

@@ -20,7 +20,6 @@ pub trait Logic: Copy + Debug + Ord + 'static {
 
 /// Truth values and numbers. `B` is the type of truth values.
 pub trait Value<B>: Copy + Debug + Ord {
-    /// Whether the values are equal.
     fn equals(self, other: Self) -> B;
 
     /// `yes` if the condition is true, and otherwise `no`.
@@ -66,7 +65,6 @@ macro_rules! record {
                 $name { $($field: $crate::logic::Value::choose(condition, yes.$field, no.$field),)+ }
             }
 
-            /// Whether all fields are equal.
             #[must_use]
             pub fn equals(self, other: Self) -> L::Bool {
                 L::Bool::from(true) $(& self.$field.equals(other.$field))+
@@ -232,11 +230,9 @@ impl Logic for Smt {
 /// The sort of a term in SMT-LIB.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sort {
-    /// A truth value.
     Bool,
     /// A real number.
     Num,
-    /// A lease.
     Lease,
 }
 

@@ -48,9 +48,7 @@ record! {
 /// A lease and a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct State<L: Logic> {
-    /// The lease.
     pub lease: View<L>,
-    /// The node.
     pub node: Node<L>,
 }
 
@@ -69,7 +67,6 @@ pub const EXTENDS: &str = "an extend creates a missing key only if the client kn
 pub const PREMISES: [&str; 8] =
     [KILL_CLOSES, KILL_ALLOWED, NEW_PROCESS, NOT_SENT, IN_ORDER, ONCE, LATEST_DATA, EXTENDS];
 
-/// The theorem.
 pub fn theorem<L: Logic>(state: &State<L>) -> [(&'static str, L::Bool); 2] {
     let State { lease, node } = *state;
     let may_create = node.command & (node.is_set | node.recreates);
@@ -122,7 +119,6 @@ pub fn invariant<L: Logic>(state: &State<L>) -> [(&'static str, L::Bool); 11] {
     ]
 }
 
-/// The initial state.
 pub fn is_initial<L: Logic>(state: &State<L>) -> L::Bool {
     let State { lease, node } = *state;
     let transit = node.command | node.reply | node.release | node.overtakes | node.kill_sent;

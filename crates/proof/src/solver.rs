@@ -82,7 +82,6 @@ pub type Labels = Vec<(&'static str, Term)>;
 /// A step of a transition system with states of type `S`.
 #[derive(Clone, Debug)]
 pub struct Step<S> {
-    /// The name.
     pub name: &'static str,
     /// When it is possible.
     pub guards: Vec<Term>,
@@ -116,11 +115,8 @@ impl Answer {
 /// A verification condition: a clause of the invariant holds after a step.
 #[derive(Clone, Debug)]
 pub struct Condition {
-    /// The step.
     pub step: &'static str,
-    /// The clause.
     pub clause: &'static str,
-    /// The answer of z3.
     pub answer: Answer,
 }
 

@@ -27,7 +27,6 @@ pub enum Program {
 static DOWNLOADS: OnceLock<PathBuf> = OnceLock::new();
 
 impl Program {
-    /// All of them.
     pub const ALL: [Program; 6] = [
         Program::Redis,
         Program::Valkey,

@@ -38,7 +38,6 @@ const KEY: &str = "lock";
 /// The file in which a server saves its keys.
 const DUMP: &str = "dump.rdb";
 
-/// The result of replaying a trace on real servers.
 #[derive(Clone, Debug, Serialize)]
 pub struct ServerReplay {
     /// The name and version of the server program.

@@ -34,7 +34,6 @@ impl Replica {
         if eventually(is_up) { Ok(replica) } else { Err(RigError::Timeout { what }) }
     }
 
-    /// The server of the replica.
     pub fn server(&self) -> &Server {
         &self.server
     }

@@ -90,7 +90,6 @@ impl Server {
         self.clock.as_ref()
     }
 
-    /// The program that the server runs.
     pub fn program(&self) -> Program {
         self.program
     }
@@ -105,7 +104,6 @@ impl Server {
         self.directory.path().join("s")
     }
 
-    /// The URL for clients.
     pub fn url(&self) -> String {
         format!("unix://{}", self.socket().display())
     }

@@ -19,7 +19,6 @@ use crate::time::WorldTime;
 pub struct PropertySet(u64);
 
 impl PropertySet {
-    /// Every property.
     pub const ALL: PropertySet = PropertySet(u64::MAX >> (64 - Property::ALL.len()));
 
     /// The properties of the [calm phase](crate::calm), which only the simulator has. It tests them after every
@@ -31,7 +30,6 @@ impl PropertySet {
         Property::MajoritySuffices,
     ]);
 
-    /// The set of `properties`.
     pub const fn of(properties: &[Property]) -> PropertySet {
         let mut set = 0;
         let mut index = 0;
@@ -57,22 +55,18 @@ impl PropertySet {
         self.0
     }
 
-    /// Whether the set contains `property`.
     pub fn contains(self, property: Property) -> bool {
         self.0 >> property as u32 & 1 == 1
     }
 
-    /// Adds `property`.
     pub fn insert(&mut self, property: Property) {
         self.0 |= 1 << property as u32;
     }
 
-    /// Removes `property`.
     pub fn remove(&mut self, property: Property) {
         self.0 &= !(1 << property as u32);
     }
 
-    /// Whether the set is empty.
     pub fn is_empty(self) -> bool {
         self.0 == 0
     }
@@ -115,15 +109,12 @@ impl Iterator for PropertySet {
     }
 }
 
-/// A set of clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClientSet(u64);
 
 impl ClientSet {
-    /// All clients.
     pub const ALL: ClientSet = ClientSet(u64::MAX);
 
-    /// The set with only `client`.
     pub const fn one(client: u8) -> ClientSet {
         ClientSet(1 << client)
     }

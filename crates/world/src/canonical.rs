@@ -24,7 +24,6 @@ use crate::time::WorldTime;
 use crate::world::World;
 
 impl<I: WorldTime, const N: usize, const C: usize> World<I, N, C> {
-    /// The canonical state.
     #[must_use]
     pub fn canonical(mut self, scope: &Scope) -> Self {
         self.make_canonical(scope);

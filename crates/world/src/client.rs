@@ -61,14 +61,12 @@ impl<I: Hash> Hash for Ghost<I> {
     }
 }
 
-/// A client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Client<I> {
     /// Its clock.
     pub now: I,
-    /// Its program.
     pub program: Program<I>,
-    /// The number of its current lease, starting at 1; 0 before the first.
+    /// The number of the client's current lease, starting at 1; 0 before the first.
     pub generation: u8,
     /// How many more leases it may try to acquire.
     pub starts_left: u8,

@@ -58,7 +58,6 @@ pub struct PathMismatch {
     pub line: usize,
     /// The number of the lease.
     pub lease: u64,
-    /// The reason.
     pub kind: PathMismatchKind,
 }
 
@@ -77,12 +76,7 @@ pub enum PathMismatchKind {
     OtherState(String),
     /// The step has a violation.
     #[error("\"{step}\" violates \"{}\": {}", property.name(), property.verdict())]
-    Violation {
-        /// The step.
-        step: String,
-        /// The violated property.
-        property: Property,
-    },
+    Violation { step: String, property: Property },
     /// The reply belongs to a command that is not the next one.
     #[error("the reply to {} is not the next one on its connection", verb(*.0))]
     NotNext(Command),

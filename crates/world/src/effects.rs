@@ -45,11 +45,9 @@ pub enum Report<I> {
 pub struct Executed {
     /// The client that sent it.
     pub client: u8,
-    /// The node.
     pub node: u8,
-    /// The command.
     pub command: Command,
-    /// The value of its lease.
+    /// The value of the command's lease.
     pub value: Value,
     /// The value that it had to replace; none unless it is an exchange.
     pub ticket: Value,
@@ -76,7 +74,6 @@ pub struct Effects<I> {
     pub half: Option<Half>,
     /// The same for what was sent.
     pub sent_half: Option<Half>,
-    /// The report to the user.
     pub report: Option<Report<I>>,
     /// Nodes whose value was changed by a command or by time, or that restart guards count again.
     pub changed: NodeSet,
@@ -150,19 +147,16 @@ pub enum Violation {
 pub struct Violations(u16);
 
 impl Violations {
-    /// Adds a violation.
     #[inline]
     pub fn insert(&mut self, violation: Violation) {
         self.0 |= 1 << violation as u16;
     }
 
-    /// Whether there is no violation.
     #[inline]
     pub fn is_empty(self) -> bool {
         self.0 == 0
     }
 
-    /// Whether the set contains this violation.
     #[inline]
     pub fn contains(self, violation: Violation) -> bool {
         self.0 & (1 << violation as u16) != 0

@@ -41,7 +41,6 @@ macro_rules! enum_table {
                 match self { $($Enum::$variant => $name),+ }
             }
 
-            /// Its description.
             pub fn description(self) -> &'static str {
                 match self { $($Enum::$variant => concat!($($description),*).trim_ascii()),+ }
             }

@@ -86,7 +86,6 @@ impl Property {
 /// A violation, in the words that all commands share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Named {
-    /// What went wrong.
     pub failure: LockFailure,
     /// If a holder has lost its key without noticing: how, if the trace shows that.
     pub cause: Option<LockFailure>,
@@ -115,7 +114,6 @@ impl Named {
         self.cause.unwrap_or(self.failure)
     }
 
-    /// What to change.
     pub fn remedy(self) -> &'static str {
         self.root().remedy()
     }

@@ -14,7 +14,6 @@ use crate::time::WorldTime;
 /// The current lease, and the previous one until it is settled.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LeaseholdClient<I> {
-    /// The current lease.
     pub lease: Lease<I, Value>,
     /// When the current lease is renewed.
     pub schedule: Schedule<I>,

@@ -62,7 +62,6 @@ impl fmt::Display for Lifecycle {
     }
 }
 
-/// The name is not that of a lifecycle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("it must be one of {}", Lifecycle::ALL.map(Lifecycle::name).join(", "))]
 pub struct UnknownLifecycle;

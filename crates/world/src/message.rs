@@ -23,7 +23,6 @@ impl Value {
         Value(u16::from(client) << 8 | u16::from(generation))
     }
 
-    /// Whether this is [`Value::NONE`].
     #[inline]
     pub fn is_none(self) -> bool {
         self == Value::NONE
@@ -132,13 +131,12 @@ impl Message {
         self.0 & 7 == ABANDONED_SET
     }
 
-    /// The command.
     #[inline]
     pub fn command(self) -> Command {
         COMMANDS[usize::from(self.0 & 7)]
     }
 
-    /// The number of the lease that sent it.
+    /// The number of the lease that sent the command.
     #[inline]
     pub fn generation(self) -> u8 {
         (self.0 >> 8) as u8
@@ -199,7 +197,6 @@ pub enum Link {
 }
 
 impl Link {
-    /// Whether there is a connection.
     #[inline]
     pub fn is_up(self) -> bool {
         matches!(self, Link::Up | Link::ReleaseRefused | Link::OldPrimary)
@@ -249,7 +246,6 @@ impl Hash for Pipe {
 }
 
 impl Pipe {
-    /// The number of messages.
     #[inline]
     pub fn len(&self) -> usize {
         // There are no gaps, so the last message gives the length.
@@ -261,13 +257,11 @@ impl Pipe {
         self.messages.iter().rev().fold(0, |word, &bits| word << 16 | u128::from(bits))
     }
 
-    /// Whether there is no message.
     #[inline]
     pub fn is_empty(&self) -> bool {
         self.messages[0] == 0
     }
 
-    /// Message number `index`.
     #[inline]
     pub fn get(&self, index: usize) -> Option<Message> {
         let bits = *self.messages.get(index)?;
@@ -300,7 +294,6 @@ impl Pipe {
         true
     }
 
-    /// Removes message number `index`.
     #[inline]
     pub fn remove(&mut self, index: usize) {
         // A few moves in place are faster than a function call.

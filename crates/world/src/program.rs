@@ -12,7 +12,6 @@ use crate::step::TaskMove;
 use crate::task_client::TaskClient;
 use crate::time::WorldTime;
 
-/// The program of a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Program<I> {
     /// The state machine of this library.
@@ -22,7 +21,6 @@ pub enum Program<I> {
 }
 
 impl<I: WorldTime> Program<I> {
-    /// The initial state.
     pub(crate) fn new(lifecycle: Lifecycle) -> Self {
         match lifecycle {
             Lifecycle::Joined => Program::Leasehold(LeaseholdClient::default()),
@@ -72,7 +70,6 @@ pub trait ClientProgram<I: WorldTime>: Copy {
         self.held() && !self.believes(now)
     }
 
-    /// Whether the current lease was stopped.
     fn stopped(&self) -> bool;
 
     /// Whether the client waits for replies to a renewal.

@@ -18,23 +18,13 @@ use crate::world::World;
 pub enum ReplayError {
     /// A line is not a step.
     #[error("line {line}: {error}")]
-    Step {
-        /// The line number.
-        line: usize,
-        /// The error.
-        error: ParseStepError,
-    },
+    Step { line: usize, error: ParseStepError },
     /// A step is impossible in its state.
     #[error(
         "line {line}: \"{step}\" is not enabled there; an earlier step was changed or removed: put \
          it back, or remove this one too"
     )]
-    NotEnabled {
-        /// The line number.
-        line: usize,
-        /// The step.
-        step: String,
-    },
+    NotEnabled { line: usize, step: String },
     /// There are more nodes or clients than supported.
     #[error(
         "{} and {} are too many: at most 5 nodes and 3 clients are \
@@ -42,12 +32,7 @@ pub enum ReplayError {
         counted(nodes, "node"),
         counted(clients, "client")
     )]
-    Size {
-        /// The number of nodes.
-        nodes: u8,
-        /// The number of clients.
-        clients: usize,
-    },
+    Size { nodes: u8, clients: usize },
     /// The unit is neither ticks nor microseconds.
     #[error("unit {0:?}: it must be \"ticks\" or \"us\"")]
     Unit(String),
@@ -83,7 +68,6 @@ macro_rules! with_size {
 /// Code that works for worlds of any size. The size and the unit of time are type parameters, but a
 /// trace contains them as values; [`visit`] converts them.
 pub trait Visitor {
-    /// The result.
     type Output;
 
     /// Called once with the initial state.
@@ -175,13 +159,9 @@ pub struct Transitions<'a, I, const N: usize, const C: usize> {
 pub struct Transition<I, const N: usize, const C: usize> {
     /// The number of the step, starting at 1.
     pub number: usize,
-    /// The step.
     pub step: Step<I, N, C>,
-    /// The effects of the step.
     pub effects: Effects<I>,
-    /// The state before the step.
     pub before: World<I, N, C>,
-    /// The state after the step.
     pub after: World<I, N, C>,
     /// The properties that are violated for the first time.
     pub broken: Vec<Property>,
@@ -219,14 +199,12 @@ impl<I: WorldTime, const N: usize, const C: usize> Transitions<'_, I, N, C> {
 /// A replayed trace, as text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Replay {
-    /// The steps.
     pub frames: Vec<Frame>,
     /// The violated properties, each with the number of the first step that violates it, starting
     /// at 1.
     pub broken: Vec<(usize, Property)>,
 }
 
-/// One step of a replay.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Frame {
     /// The time since the beginning, on the clock of the first client.

@@ -51,7 +51,6 @@ pub enum Step<I, const N: usize, const C: usize> {
     Run {
         /// The client that sent it.
         client: u8,
-        /// The node.
         node: u8,
         /// The index of the message between this client and node.
         index: u8,
@@ -60,30 +59,18 @@ pub enum Step<I, const N: usize, const C: usize> {
     Reply {
         /// The client that sent it.
         client: u8,
-        /// The node.
         node: u8,
         /// The index of the message between this client and node.
         index: u8,
     },
     /// A connection fails.
-    Reset {
-        /// The client.
-        client: u8,
-        /// The node.
-        node: u8,
-    },
+    Reset { client: u8, node: u8 },
     /// A client reconnects to a node.
-    Connect {
-        /// The client.
-        client: u8,
-        /// The node.
-        node: u8,
-    },
+    Connect { client: u8, node: u8 },
     /// A server crashes.
     Crash {
-        /// The node.
         node: u8,
-        /// Whether it keeps its data.
+        /// Whether the server keeps its data.
         keeps: bool,
     },
     /// A server restarts.
@@ -92,7 +79,6 @@ pub enum Step<I, const N: usize, const C: usize> {
     Resend {
         /// The client that sent it.
         client: u8,
-        /// The node.
         node: u8,
         /// The index of the message between this client and node.
         index: u8,
@@ -117,7 +103,6 @@ pub enum Step<I, const N: usize, const C: usize> {
     Refuse {
         /// The client that sent it.
         client: u8,
-        /// The node.
         node: u8,
         /// The index of the message between this client and node.
         index: u8,
@@ -125,17 +110,11 @@ pub enum Step<I, const N: usize, const C: usize> {
     /// A replica becomes a primary, and the old primary keeps running.
     Promote(u8),
     /// A client learns of a promotion, and closes its connection to the old primary.
-    Follow {
-        /// The client.
-        client: u8,
-        /// The node.
-        node: u8,
-    },
+    Follow { client: u8, node: u8 },
     /// A node runs a command while it stores the value of a [rival](crate::rivals).
     MeetRival {
         /// The client that sent it.
         client: u8,
-        /// The node.
         node: u8,
         /// The index of the message between this client and node.
         index: u8,

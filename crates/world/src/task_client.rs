@@ -59,13 +59,11 @@ impl Hash for Tries {
     }
 }
 
-/// The state of the main task.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Main {
     /// Not started.
     #[default]
     Idle,
-    /// Acquiring the lock.
     Acquiring,
     /// Working under the lock.
     Working,
@@ -81,7 +79,6 @@ pub enum Main {
     Abandoned,
 }
 
-/// The state of the renewer task.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Renewer {
     /// Not running.
@@ -95,7 +92,6 @@ pub enum Renewer {
     InFlight,
 }
 
-/// One of the two tasks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 enum Task {
     Main,
@@ -105,9 +101,7 @@ enum Task {
 /// Both tasks of one client.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct TaskClient<I> {
-    /// The main task.
     pub main: Main,
-    /// The renewer task.
     pub renewer: Renewer,
     /// How many steps of its turn the renewer has finished.
     renewer_done: u8,

@@ -58,7 +58,6 @@ impl Trace {
 pub struct Line {
     /// Its line number in the file; 0 if it was not read from a file.
     pub number: usize,
-    /// The step.
     pub step: String,
     /// A comment with the effects of the step.
     pub note: String,
@@ -70,17 +69,13 @@ pub struct Line {
 pub enum TraceError {
     /// The first line is not that of a trace.
     #[error("line {line}: not a trace file; it must begin with \"leasehold trace {VERSION}\"")]
-    NotATrace {
-        /// The line number.
-        line: usize,
-    },
+    NotATrace { line: usize },
     /// The trace has another version.
     #[error(
         "line {line}: trace version {version:?}, but this program reads version {VERSION}; \
          use the program that wrote it"
     )]
     Version {
-        /// The line number.
         line: usize,
         /// The version in the file.
         version: String,
@@ -90,16 +85,11 @@ pub enum TraceError {
         "the file ends after line {lines} without \"end\": it was cut short; create it again \
          with `leasehold check` or `leasehold sim`"
     )]
-    CutShort {
-        /// The number of lines.
-        lines: usize,
-    },
+    CutShort { lines: usize },
     /// A line of the header is missing or invalid.
     #[error("line {line}: expected {wanted}, found {text:?}")]
     Header {
-        /// The line number.
         line: usize,
-        /// The text of the line.
         text: String,
         /// The expected text.
         wanted: &'static str,
@@ -107,28 +97,20 @@ pub enum TraceError {
     /// The scope is not valid JSON, or has wrong fields.
     #[error("line {line}: the scope is malformed: {reason}; correct it, or save the trace again")]
     ScopeText {
-        /// The line number.
         line: usize,
         /// The error of the JSON parser.
         reason: String,
     },
     /// The scope has impossible constants.
     #[error("line {line}: {error}")]
-    Scope {
-        /// The line number.
-        line: usize,
-        /// The error.
-        error: ScopeError,
-    },
+    Scope { line: usize, error: ScopeError },
     /// A step has no number or a wrong one.
     #[error(
         "line {line}: {text:?} is not step {wanted}; steps are numbered from 1 without gaps: put \
          back what is missing, or renumber the steps"
     )]
     Numbering {
-        /// The line number.
         line: usize,
-        /// The text of the line.
         text: String,
         /// The expected number.
         wanted: usize,
@@ -140,7 +122,6 @@ pub enum TraceError {
         counted(found, "step")
     )]
     WrongEnd {
-        /// The line number.
         line: usize,
         /// The number in the end line.
         said: String,
@@ -149,12 +130,7 @@ pub enum TraceError {
     },
     /// There is text after the end.
     #[error("line {line}: there is text after \"end\": {text:?}")]
-    AfterEnd {
-        /// The line number.
-        line: usize,
-        /// The text of the line.
-        text: String,
-    },
+    AfterEnd { line: usize, text: String },
 }
 
 /// The lines of the file with their numbers, without blank ones and comments.

@@ -35,7 +35,6 @@ pub use template::template;
 pub use ticks::{MappedDuration, TickMapping};
 pub use usage::Usage;
 
-/// The version of the format.
 pub const VERSION: u8 = 1;
 
 enum_table! {
@@ -108,7 +107,6 @@ impl Fault {
 /// A valid description. [`str::parse`] reads one.
 #[derive(Clone, Debug)]
 pub struct Description {
-    /// The lock library.
     pub library: Library,
     /// One client with the exact durations, in microseconds, and without the faults below.
     pub scope: Scope,

@@ -109,7 +109,6 @@ pub struct Preset {
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct BuiltIn {
-    /// Its name.
     pub name: String,
     /// How long before the end of the lease it renews; `None` for a renewal after each third of the TTL.
     pub(super) renews_before_ms: Option<Span>,

@@ -20,7 +20,6 @@ pub struct Usage {
 }
 
 impl Usage {
-    /// All of them.
     pub fn all() -> &'static [Usage] {
         #[derive(Deserialize)]
         struct File {

@@ -29,11 +29,8 @@ pub struct Case {
     pub group: Group,
     /// The program that the clients run.
     pub lifecycle: Lifecycle,
-    /// The extend operation.
     pub extend: Extend,
-    /// The transport.
     pub transport: Transport,
-    /// The settings.
     pub settings: Settings,
     /// What distinguishes the case from others, in a few words; may be empty.
     pub note: String,
@@ -44,7 +41,6 @@ pub struct Case {
     pub model: ModelKind,
 }
 
-/// The model of a case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ModelKind {
     /// The world, with all its properties.
@@ -85,7 +81,6 @@ pub enum Group {
     Renewal,
     /// A replica takes over.
     Failover,
-    /// Fencing tokens.
     Fencing,
     /// Leases that are handed over and adopted.
     HandOver,
@@ -189,7 +184,6 @@ pub enum ScopeName {
     Ci,
     /// Five faults at once, and more nodes and real clients.
     Nightly,
-    /// One group.
     Only(Group),
 }
 
@@ -312,7 +306,6 @@ impl Case {
 /// Changes to all cases of a scope; `None` keeps the value of the case.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Overrides {
-    /// The number of nodes.
     pub nodes: Option<u8>,
     /// The TTL, in ticks.
     pub ttl: Option<Span>,

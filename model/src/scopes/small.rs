@@ -7,16 +7,13 @@ use leasehold_world::{Faults, Lifecycle, Role, Settings};
 
 use super::{contended, contender, holder, one_client};
 
-/// A small scope.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Small {
-    /// What it contains, in a few words.
+    /// What the scope contains, in a few words.
     pub name: String,
-    /// The settings.
     pub settings: Settings,
 }
 
-/// Returns all small scopes.
 pub fn small() -> Vec<Small> {
     let mut all = one_client_scopes();
     all.extend(two_clients());

@@ -55,10 +55,8 @@ impl fmt::Display for SweepKind {
     }
 }
 
-/// A sweep.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sweep {
-    /// The title.
     pub title: &'static str,
     /// What varies and what is expected, in paragraphs.
     pub description: Vec<String>,
@@ -66,7 +64,6 @@ pub struct Sweep {
     pub x_label: &'static str,
     /// The constant on the vertical axis.
     pub y_label: &'static str,
-    /// The tables.
     pub tables: Vec<Table>,
 }
 
@@ -83,20 +80,17 @@ pub struct Table {
     pub cells: Vec<SweepCell>,
 }
 
-/// A cell of a sweep.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SweepCell {
     /// The column.
     pub x: usize,
     /// The row, counted from the bottom.
     pub y: usize,
-    /// All settings.
     pub settings: Settings,
     /// The prediction of the theory.
     pub expected: Expected,
 }
 
-/// The expected result of a cell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Expected {
     /// Every property holds.
@@ -109,12 +103,10 @@ pub enum Expected {
     Exclusion(bool),
 }
 
-/// The result of a cell.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Found {
     /// The number of distinct states, after reduction.
     pub states: usize,
-    /// The properties that broke.
     pub broken: Vec<Property>,
     /// A shortest trace that leads to two holders, if there is one.
     pub counterexample: Option<Trace>,

@@ -193,7 +193,6 @@ pub const DURABLE: Topology = Topology {
     faults: &failovers(2, Survives::Yes),
 };
 
-/// Three nodes.
 pub const THREE: Topology = Topology {
     name: "3 independent servers",
     nodes: 3,
@@ -204,7 +203,6 @@ pub const THREE: Topology = Topology {
     ],
 };
 
-/// Five nodes.
 pub const FIVE: Topology = Topology {
     name: "5 independent servers",
     nodes: 5,

@@ -20,7 +20,6 @@ use crate::plan::{Plan, is_default};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Fault {
-    /// What happens.
     pub kind: FaultKind,
     /// The number of the node, or of a server of the [`Deployment`](crate::Deployment).
     pub node: usize,
@@ -30,9 +29,7 @@ pub struct Fault {
     /// The key whose hash slot moves. Other faults have none.
     #[serde(default, skip_serializing_if = "is_default")]
     pub key: Option<u8>,
-    /// When it begins.
     pub at_ms: u64,
-    /// How long it lasts.
     pub lasts_ms: u64,
 }
 

@@ -24,9 +24,7 @@ use crate::timeline::Entry;
 pub struct Violation {
     /// When it was noticed, in milliseconds since the start of the run.
     pub at_ms: u64,
-    /// What it is.
     pub kind: ViolationKind,
-    /// Details.
     pub text: String,
 }
 
@@ -171,7 +169,6 @@ impl Monitor {
         self.0.holders.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// All tickets so far.
     pub(crate) fn tickets(&self) -> &Tickets {
         &self.0.tickets
     }

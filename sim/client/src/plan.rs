@@ -20,7 +20,6 @@ use crate::fault::{DRIFT_PPM, Fault, FaultKind};
 pub struct Plan {
     /// Determines tokens, jitter and message delays.
     pub seed: u64,
-    /// The number of nodes.
     pub nodes: usize,
     /// The longest delay of a message without faults.
     pub delay_ms: u64,
@@ -42,9 +41,7 @@ pub struct Plan {
     /// Set if the only node is a primary with Sentinels, or a cluster.
     #[serde(default, skip_serializing_if = "is_default")]
     pub deployment: Option<Deployment>,
-    /// The clients.
     pub clients: Vec<ClientPlan>,
-    /// The faults.
     #[serde(default, skip_serializing_if = "is_default")]
     pub faults: Vec<Fault>,
 }
@@ -80,9 +77,7 @@ pub struct ClientPlan {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Pause {
-    /// When it begins.
     pub at_ms: u64,
-    /// How long it lasts.
     pub lasts_ms: u64,
 }
 
@@ -90,19 +85,15 @@ pub struct Pause {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ClientEnd {
-    /// When it ends.
     pub at_ms: u64,
-    /// How it ends.
     pub kind: EndKind,
 }
 
-/// How a client ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum EndKind {
-    /// It is shut down.
     Shutdown,
-    /// Its process is killed.
+    /// The client's process is killed.
     Crash,
 }
 

@@ -19,7 +19,6 @@ use crate::stats::{Situation, Stats};
 use crate::timeline::Entry;
 use crate::workload::run_client;
 
-/// The result of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outcome {
     /// What went wrong, in the order in which it was noticed.
@@ -35,7 +34,6 @@ pub struct Outcome {
     pub timeline: Vec<Entry>,
 }
 
-/// Runs `plan`.
 pub fn simulate(plan: &Plan) -> Outcome {
     run(plan, false)
 }

@@ -14,7 +14,6 @@ pub struct Entry {
     pub at_ms: u64,
     /// The client or node, for instance "client 1".
     pub who: String,
-    /// What happened.
     pub what: String,
 }
 

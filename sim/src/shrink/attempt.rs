@@ -40,7 +40,6 @@ pub(super) fn read_steps(trace: &Trace, property: Property) -> Result<ReadSteps,
     visit(&trace.scope, &trace.unit, Reader { trace, property })?
 }
 
-/// The steps of a trace.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ReadSteps {
     pub(super) steps: Vec<StepRef>,

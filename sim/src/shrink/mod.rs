@@ -48,27 +48,21 @@ pub struct Shrunk {
     pub before: TraceSize,
     /// The size of this trace.
     pub after: TraceSize,
-    /// The number of attempts.
     pub attempts: u64,
     /// False if the caller stopped the search.
     pub finished: bool,
 }
 
-/// The size of a trace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TraceSize {
-    /// The number of steps.
     pub steps: usize,
-    /// The number of clients.
     pub clients: usize,
-    /// The number of nodes.
     pub nodes: u8,
     /// The time that passes on the first client's clock after the first step that is not an advance
     /// of time, in the unit of the trace.
     pub elapsed: Span,
 }
 
-/// Why a trace cannot be shrunk.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ShrinkError {
@@ -81,7 +75,6 @@ pub enum ShrinkError {
          `leasehold sim` and `leasehold check` find failing runs", at(*.line)
     )]
     BreaksNothing {
-        /// The number of steps.
         steps: usize,
         /// The line of the last step; 0 if the trace was not read from a file.
         line: usize,

@@ -37,7 +37,6 @@ impl Pass {
     }
 }
 
-/// The progress of a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Progress {
     /// The current kind of simplification.

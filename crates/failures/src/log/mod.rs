@@ -30,7 +30,6 @@ pub struct Message {
 }
 
 impl Message {
-    /// All known messages.
     pub fn all() -> impl Iterator<Item = Message> {
         MESSAGES.iter().flat_map(|row| row.texts.iter().chain(row.alone).map(|text| row.with(text)))
     }

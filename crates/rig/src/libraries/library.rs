@@ -13,7 +13,6 @@ use super::{Faults, Workload};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Library {
-    /// This library.
     Leasehold,
     /// This library without its restart guard.
     LeaseholdUnguarded,
@@ -38,7 +37,6 @@ const ALL_TRIALS: [(Workload, Faults); 7] = [
 ];
 
 impl Library {
-    /// All libraries and configurations.
     pub const ALL: [Library; 6] = [
         Library::Leasehold,
         Library::LeaseholdUnguarded,
@@ -60,7 +58,6 @@ impl Library {
         }
     }
 
-    /// Whether this is Leasehold.
     pub fn is_leasehold(self) -> bool {
         matches!(self, Library::Leasehold | Library::LeaseholdUnguarded)
     }
@@ -88,7 +85,6 @@ impl Library {
     }
 }
 
-/// The paths of the libraries' programs.
 #[derive(Clone, Debug)]
 pub struct Paths {
     /// The command line of a program that calls [`run_leasehold`](super::run_leasehold) with the

@@ -49,10 +49,8 @@ pub enum Faults {
     Restarts,
 }
 
-/// The options of a comparison.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The paths of the libraries' programs.
     pub paths: Paths,
     /// The duration of a trial, in milliseconds. Trials with restarts take twice as long.
     pub trial_ms: u64,

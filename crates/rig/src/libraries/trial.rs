@@ -28,16 +28,11 @@ const HANGS_AFTER_US: i64 = 2_000_000;
 /// Enough for a trial of several hours.
 const MAX_LEASES: usize = 1_000_000;
 
-/// The result of one trial.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Trial {
-    /// The library.
     pub library: Library,
-    /// The workload of its programs.
     pub workload: Workload,
-    /// The faults that were injected.
     pub faults: Faults,
-    /// The events and commands that were counted.
     pub counts: Counts,
     /// How often each fault rule of the proxies was injected.
     pub injected: BTreeMap<String, u64>,
@@ -77,7 +72,6 @@ pub struct Counts {
     pub ended_badly: u64,
 }
 
-/// Runs one trial.
 pub(super) fn run(
     options: &Options,
     program: &[OsString],

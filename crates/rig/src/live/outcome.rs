@@ -8,7 +8,6 @@ use serde::Serialize;
 
 use crate::RigError;
 
-/// The results of all checks.
 #[derive(Debug, Serialize)]
 pub struct Validation {
     /// The beginning of every key, including the random part.
@@ -34,22 +33,18 @@ pub struct TestedServer {
     pub cleanup_error: Option<String>,
 }
 
-/// The result of one check.
 #[derive(Clone, Debug, Serialize)]
 pub struct Check {
-    /// The kind of check.
     pub group: Group,
     /// What was checked.
     pub name: String,
     /// The name of the server; `None` if the check uses all nodes together.
     pub server: Option<String>,
-    /// How it ended.
     pub outcome: Outcome,
-    /// Why it did not pass.
+    /// Why the check did not pass.
     pub reason: Option<String>,
 }
 
-/// A kind of check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Group {
@@ -63,7 +58,6 @@ pub enum Group {
     Traces,
 }
 
-/// How a check ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Outcome {
@@ -143,7 +137,6 @@ pub enum LiveError {
     Trace {
         /// The name of the trace.
         path: PathBuf,
-        /// The step.
         error: ReplayError,
     },
     /// A system call failed.

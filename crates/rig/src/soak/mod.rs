@@ -29,7 +29,6 @@ use crate::{Program, RigError, now};
 use cluster::Cluster;
 use faults::FaultInjector;
 
-/// The number of servers.
 pub const NODES: usize = 5;
 /// The number of worker processes that run at the same time.
 pub const WORKERS: usize = 8;
@@ -46,14 +45,12 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The longest time for which a proxy delays a command, plus a margin.
 const LONGEST_DELAY: Duration = Duration::from_secs(4);
 
-/// The options of a soak test.
 pub struct Soak {
     /// How long faults are injected.
     pub duration: Duration,
     /// The seed of faults and workloads. Their timing depends on the machine, so runs with the same
     /// seed still differ.
     pub seed: u64,
-    /// The server program.
     pub program: Program,
     /// The command line of a program that calls [`run_worker`] with the arguments that are
     /// appended.
@@ -66,7 +63,6 @@ pub struct Soak {
     pub directory: PathBuf,
 }
 
-/// The result of a soak test.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct SoakResult {
     /// The name and version of the servers.

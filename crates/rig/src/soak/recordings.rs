@@ -6,10 +6,8 @@ use std::path::Path;
 use leasehold_world::judge;
 use serde::Serialize;
 
-/// The results of checking recordings.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Recordings {
-    /// The number of files.
     pub files: u64,
     /// Leases that the state machine has replayed.
     pub leases: u64,

@@ -135,13 +135,11 @@ impl Case {
 /// The programs that the cases use.
 #[derive(Clone, Debug)]
 pub struct Setup {
-    /// The server program.
     pub program: Program,
     /// The command line of a program that calls [`hold_and_write`] with the URL that is appended.
     pub holder: Vec<OsString>,
 }
 
-/// The result of a case.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Outcome {
     /// Whether the violation happened.

@@ -18,7 +18,6 @@ pub(crate) struct Holding {
 /// A period in which two tasks held the same lock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Overlap {
-    /// The key of the lock.
     pub key: String,
     /// The numbers of the two worker processes.
     pub workers: [usize; 2],

@@ -96,7 +96,6 @@ pub enum ParseStepError {
     TooMuch(String),
 }
 
-/// The remaining words of a line.
 struct Words<'a> {
     line: &'a str,
     rest: std::str::SplitWhitespace<'a>,
