@@ -41,6 +41,9 @@
 //! | conflict | two requests on the same key, table or server of HTTP, of which one may write |
 //! | survey | a run that no check judges, and that tells which holds need not be played |
 //! | scenario | the plans that look for some hazards; an *optional* one can find hazards, but makes none clean |
+//! | void | a run that does not count, because it has not hit or its schedule has upset the program |
+//! | spoilt | a run that is void, and for which a stall may be to blame; it is repeated |
+//! | caveat | what a run says of a hazard in place of a plain "clean": why it is not checked, or a remark |
 //! | stall | a time in which the machine has not run `test`; see `oracles/stalls.rs`. Also a fault that stops the program |
 //! | rival | an imitation of another holder: the program's key from an undisturbed run, restored |
 //! | service | a command that runs until it gets SIGTERM; a *job* exits by itself |

@@ -215,11 +215,11 @@ impl Judged {
             } else {
                 has_scenario && play.wanted.contains(&hazard)
             };
-            let has_reservation = judgement
-                .reservations
+            let has_caveat = judgement
+                .caveats
                 .iter()
                 .any(|(other, outcome)| *other == hazard && outcome.verdict != Verdict::Clean);
-            is_aimed && judgement.void.is_none() && !shows(judgement, hazard) && !has_reservation
+            is_aimed && judgement.void.is_none() && !shows(judgement, hazard) && !has_caveat
         })
     }
 
@@ -251,7 +251,7 @@ impl Judged {
                     );
                 }
             }
-            lines.extend(judgement.reservations.iter().map(outcome_line));
+            lines.extend(judgement.caveats.iter().map(outcome_line));
         }
         lines.extend(verdict_lines(&self.results));
         lines.push(conclusion_lines(self.headline));

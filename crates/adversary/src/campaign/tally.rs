@@ -46,7 +46,7 @@ impl Tally {
         self.has_passed_rival |= judgement.has_passed_rival;
         let reservations =
             if judgement.void.is_none() { &mut self.reservations } else { &mut self.obstacles };
-        for (hazard, outcome) in judgement.reservations {
+        for (hazard, outcome) in judgement.caveats {
             if reservations.get(&hazard).is_none_or(|known| outcome.verdict <= known.verdict) {
                 reservations.insert(hazard, outcome);
             }

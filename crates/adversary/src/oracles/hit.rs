@@ -10,29 +10,46 @@ use crate::profile::Apart;
 use crate::results::Outcome;
 use crate::{Fault, Role};
 
-/// An error says what in the program has kept them from hitting.
+/// Why a run with faults does not count, or `Ok(None)` if it has hit: it has come to the situation that its plan aims
+/// at, on a machine that kept up. A [`Void`] may be bad luck, which another run can avoid. An error says what in the
+/// program keeps the faults from hitting, such as copies that flush each other's keys. It becomes the outcome of the
+/// hazards if no run hits.
 pub(super) fn missed_faults(run: &Run<'_>) -> Result<Option<Void>, Outcome> {
-    let (log, steps) = (run.log, &run.play.plan.steps);
     if run.contention.has_wiped {
         return Err(Outcome::without_copies(Apart::Wipes));
     }
-    // A stall can delay a pause for so long that the program seems to escape it.
+    // Stalls are looked at first, because one can delay a pause for so long that the program seems to escape it.
     let unclear_work = stalls::unclear_late_work(run);
     if unclear_work == Some(Void::Stalled) {
         return Ok(unclear_work);
     }
-    if let Some(obstacle) = escaped_pause(log) {
-        return Err(obstacle);
+    if let Some(not_checked) = escaped_pause(run.log) {
+        return Err(not_checked);
     }
-    let Some(copy) = run.alone() else {
-        if stalls::may_hide_overlap(run) {
-            return Ok(Some(Void::Stalled));
-        }
-        let is_hit = (0..steps.len()).all(|index| log.fired(index).is_some())
-            && super::two_holders::reach(run)?
-            && matches!(log.end, End::CutOff | End::Decided);
-        return Ok(if is_hit { unclear_work } else { Some(Void::NotReached) });
+    let miss = match run.alone() {
+        Some(copy) => miss_with_one_copy(run, copy)?,
+        None => miss_with_several_copies(run)?,
     };
+    Ok(miss.or(unclear_work))
+}
+
+/// Why a run with several copies has not hit, in the form of [`missed_faults`]. That no overlap shows is evidence only
+/// if stalls cannot have hidden one, all faults have happened, the copies have competed for the lock, and the scheduler
+/// has ended the run, rather than `--timeout` or the user.
+fn miss_with_several_copies(run: &Run<'_>) -> Result<Option<Void>, Outcome> {
+    if stalls::may_hide_overlap(run) {
+        return Ok(Some(Void::Stalled));
+    }
+    let have_faults_happened = (0..run.play.plan.steps.len()).all(|it| run.log.fired(it).is_some());
+    let has_had_time = matches!(run.log.end, End::CutOff | End::Decided);
+    let is_hit = have_faults_happened && super::two_holders::reach(run)? && has_had_time;
+    Ok((!is_hit).then_some(Void::NotReached))
+}
+
+/// Why a run with one copy has not hit, in the form of [`missed_faults`]. Each fault must have had its effect, and the
+/// program must have had time to react. Even then the run proves nothing if the work stood still only because its
+/// writes were queued behind an unanswered request on the lock, or if heavy stalls may have cost the lease.
+fn miss_with_one_copy(run: &Run<'_>, copy: &Activity<'_>) -> Result<Option<Void>, Outcome> {
     if held_renewal::has_timed_out_early(run, copy) {
         let reason = "the delayed renewal timed out before the work ended";
         let hint = "give the program's requests a longer timeout in the test";
@@ -42,8 +59,10 @@ pub(super) fn missed_faults(run: &Run<'_>) -> Result<Option<Void>, Outcome> {
         let reason = "the job ended before its renewer woke up";
         return Err(Outcome::not_checked(reason, "let a job last until its second renewal"));
     }
+    let log = run.log;
     let has_had_time = log.end.is_complete() || log.end == End::Decided;
-    Ok(if !has_had_time || !(0..steps.len()).all(|index| has_step_hit(run, copy, index)) {
+    let mut faults = 0..run.play.plan.steps.len();
+    Ok(if !has_had_time || !faults.all(|index| has_fault_hit(run, copy, index)) {
         Some(Void::NotReached)
     } else if log.time_of(|event| matches!(event, Event::WriteBlocked)).is_some() {
         Some(Void::BlockedWork)
@@ -52,12 +71,13 @@ pub(super) fn missed_faults(run: &Run<'_>) -> Result<Option<Void>, Outcome> {
     {
         Some(Void::Stalled)
     } else {
-        unclear_work
+        None
     })
 }
 
-/// Whether a stall was to make a renewal due, and the job has ended without one. That happens if the renewer sets its
-/// timer only after the step at which the job was stalled.
+/// Whether the plan has stopped the program so that a renewal becomes due, but the job has ended without sending one.
+/// That happens if the renewer sets its timer only after the step at which the job was stopped. The fault at the
+/// renewal then has nothing to meet.
 fn has_ended_before_renewal(run: &Run<'_>) -> bool {
     let [stall, next] = run.play.plan.steps[..] else { return false };
     let is_renewal_provoked = stall.fault == Fault::Stall && next.role == Role::Renew;
@@ -65,7 +85,9 @@ fn has_ended_before_renewal(run: &Run<'_>) -> bool {
     is_renewal_provoked && has_missed_renewal && run.log.end.has_command_ended()
 }
 
-/// Why a run proves nothing, if the first copy has gone on during its pause.
+/// The outcome "not checked", if the first copy has sent or printed something while we had stopped its processes.
+/// SIGSTOP does not reach a program that runs in a container or a build daemon, so such a run says nothing about a
+/// pause. What comes just after the signal was already on its way, and is ignored.
 pub(crate) fn escaped_pause(log: &Log) -> Option<Outcome> {
     let first = log.of_copy(0);
     let (from, ..) = first.faults().find(|(_, fault, _)| fault.pauses())?;
@@ -79,23 +101,27 @@ pub(crate) fn escaped_pause(log: &Log) -> Option<Outcome> {
     Some(Outcome::not_checked(reason, "run it directly, not in a container or a build daemon"))
 }
 
-fn has_step_hit(run: &Run<'_>, copy: &Activity<'_>, index: usize) -> bool {
-    let (log, step) = (run.log, run.play.plan.steps[index]);
-    let mut met = log.requests().filter(|(_, request)| request.fault == Some(step.fault));
+/// Whether the fault with this index in the plan has had the effect that it is played for. Most faults only need to
+/// happen. But a lost reply, for example, tests nothing if the attempt was denied anyway.
+fn has_fault_hit(run: &Run<'_>, copy: &Activity<'_>, index: usize) -> bool {
+    let step = run.play.plan.steps[index];
     match (step.fault, step.role) {
         (Fault::Hold, _) => held_renewal::has_met_release(run, copy, index),
-        // A program that sends no clean-up has none that could be late.
+        // A program that sends no clean-up after its failed try has none that could be late.
         (Fault::Late, Role::Cleanup) if index > 0 => true,
-        (Fault::Steal, Role::Acquire) => copy.attempts().any(|ran| {
-            ran.follows_rival
-                && ran.request.before.is_some()
-                && ran.request.effect() != Effect::Added
+        // An attempt must have found the rival's key, and not simply have joined its holders, as with a read lock.
+        (Fault::Steal, Role::Acquire) => copy.attempts().any(|attempt| {
+            attempt.follows_rival
+                && attempt.request.before.is_some()
+                && attempt.request.effect() != Effect::Added
         }),
+        // These faults are to strike a grant.
         (Fault::ReplyLoss | Fault::ReplyDelay | Fault::SlowReply | Fault::Kill, Role::Acquire)
             if index == 0 =>
         {
-            met.any(|(_, request)| request.effect() == Effect::Added)
+            let mut requests = run.log.requests();
+            requests.any(|(_, it)| it.fault == Some(step.fault) && it.effect() == Effect::Added)
         }
-        _ => log.fired(index).is_some(),
+        _ => run.log.fired(index).is_some(),
     }
 }

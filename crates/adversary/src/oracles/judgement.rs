@@ -1,7 +1,7 @@
 //! Asks all oracles about a run, and keeps the violations that count.
 
 use super::hit::escaped_pause;
-use super::void::{Void, void};
+use super::void::{Void, why_void};
 use super::{Basis, ORACLES, Violation, oracle_of, stalls};
 use crate::analysis::Run;
 use crate::analysis::activity::Activity;
@@ -15,33 +15,36 @@ use crate::{Fault, Hazard};
 /// What one run proves.
 #[derive(Debug, Default)]
 pub(crate) struct Judgement {
+    /// Why the run does not count. Its findings stand all the same.
     pub(crate) void: Option<Void>,
-    /// Whether its faults have not hit, and the machine has stalled meanwhile.
+    /// Whether the faults have not hit, and the machine has stalled meanwhile.
     has_missed_in_stall: bool,
     /// The violations that count: one for each hazard.
     pub(crate) findings: Vec<(Hazard, Finding)>,
-    /// The hazards that the run aims at and that are unknown, or have held with a remark.
-    pub(crate) reservations: Vec<(Hazard, Outcome)>,
+    /// A *caveat* is what a hazard that the run aims at gets in place of a plain "clean": either "not checked" with the
+    /// reason, or "clean" with a remark.
+    pub(crate) caveats: Vec<(Hazard, Outcome)>,
     /// Whether two copies have worked at once.
     pub(crate) has_overlap: bool,
     /// Whether the program has got the lock although an imitated rival had it.
     pub(crate) has_passed_rival: bool,
 }
 
-/// Judges a run that has ended.
+/// Judges a run that has ended: whether it counts, which violations it proves, and which caveats apply to the hazards
+/// that it aims at. If the program has kept the faults from hitting, that is the caveat of each of those hazards.
 pub(crate) fn judge(play: &Play, log: &Log) -> Judgement {
     let run = Run::new(play, log);
-    let (void, obstacle) = void(&run).unzip();
-    let reservations = play.wanted.iter().filter_map(|&hazard| {
-        Some((hazard, obstacle.clone().flatten().or_else(|| reservation(hazard, &run))?))
+    let (void, explanation) = why_void(&run).unzip();
+    let caveats = play.wanted.iter().filter_map(|&hazard| {
+        Some((hazard, explanation.clone().flatten().or_else(|| caveat(hazard, &run))?))
     });
     let mut judgement = Judgement {
-        reservations: reservations.collect(),
+        caveats: caveats.collect(),
         void,
         has_missed_in_stall: void == Some(Void::NotReached) && stalls::may_explain_miss(&run),
         findings: Vec::new(),
         has_overlap: run.overlaps.first.is_some(),
-        // A busy rival leaves by itself.
+        // The rival of `busy` leaves after one request, so the program rightly gets the lock afterwards.
         has_passed_rival: run.alone().is_some_and(has_passed_rival) && !play.plan.has(Fault::Busy),
     };
     for violation in violations(&run) {
@@ -50,26 +53,31 @@ pub(crate) fn judge(play: &Play, log: &Log) -> Judgement {
     judgement
 }
 
-/// What all oracles report. Nothing counts once a copy has wiped the keys of another, as the fixtures of tests do.
+/// What the oracles report about a run, before it is decided what counts. A schedule is played either for the user's
+/// checks or for a hazard of the lock, and reports only the kind that it is played for. A run with faults reports
+/// nothing once a copy has wiped the keys of another, as the fixtures of tests do, since no lock survives that.
 pub(crate) fn violations(run: &Run<'_>) -> Vec<Violation> {
-    if let Some(turns) = Interleaving::of(run) {
-        let found = ORACLES.iter().filter_map(|oracle| oracle.race(&turns));
-        return found
-            .filter(|found| found.hazard.is_users_check() == run.play.is_checked())
+    if let Some(interleaving) = Interleaving::of(run) {
+        let races = ORACLES.iter().filter_map(|oracle| oracle.race(&interleaving));
+        return races
+            .filter(|race| race.hazard.is_users_check() == run.play.is_checked())
             .collect();
     }
     let oracles = ORACLES.iter().filter(|_| !run.contention.has_wiped);
     oracles.flat_map(|oracle| oracle.violations(run)).collect()
 }
 
-/// Whether each hazard that a run aims at has been seen or ruled out, while the run still goes on.
+/// Whether a run that still goes on has already shown or ruled out each hazard that it aims at, so that it can end
+/// early. A run without aims looks for anything, and is never done. A violation is no answer if the user allows it at
+/// the lock where it was seen, but not at the lock under test, whose verdict is then still open.
 pub(crate) fn are_aims_answered(run: &Run<'_>) -> bool {
     let violations = violations(run);
     let is_answered = |&hazard: &Hazard| {
-        let mut own = violations.iter().filter(|violation| violation.hazard == hazard);
-        own.any(|violation| {
-            run.lock.allows(hazard) || !run.profile.locks[lock_of(run, violation)].allows(hazard)
-        }) || oracle_of(hazard).is_some_and(|oracle| oracle.has_held(run))
+        let is_allowed_only_elsewhere = |violation: &Violation| {
+            !run.lock.allows(hazard) && run.profile.locks[lock_of(run, violation)].allows(hazard)
+        };
+        violations.iter().any(|it| it.hazard == hazard && !is_allowed_only_elsewhere(it))
+            || oracle_of(hazard).is_some_and(|oracle| oracle.has_held(run))
     };
     !run.play.wanted.is_empty() && run.play.wanted.iter().all(is_answered)
 }
@@ -81,47 +89,60 @@ impl Judgement {
         matches!(self.void, Some(Void::Stalled | Void::UnclearTimes)) || self.has_missed_in_stall
     }
 
-    /// The judgement of a run with this one violation. No oracle looks at the run.
+    /// The judgement of a run whose one violation the caller has found by itself. No oracle looks at the run, but the
+    /// violation must count by the usual rules.
     pub(super) fn only(run: &Run<'_>, violation: Violation) -> Judgement {
         let mut judgement = Judgement::default();
         judgement.consider(run, violation);
         judgement
     }
 
+    /// Makes a finding of a violation, unless the program cannot be blamed for it. One that rests on timing is dropped
+    /// if stalls of the machine may have cost the lease. With a single copy, so is one at a lock that is not tested,
+    /// and one that the user allows at another lock only, which must not take the place of this lock's verdict.
     fn consider(&mut self, run: &Run<'_>, violation: Violation) {
         let Play { profile, plan, .. } = run.play;
+        let Violation { hazard, basis, at, .. } = violation;
         let seen_at = lock_of(run, &violation);
         // A finding names the lock that its replay must disturb.
         let index = if plan.steps.is_empty() { seen_at } else { run.play.lock };
         let lock = &profile.locks[index];
-        let Violation { hazard, at, key, text, remedy, severity, basis, has_stored_key } =
-            violation;
-        if !matches!(basis, Basis::Requests | Basis::Schedule)
-            && stalls::may_have_cost_lease(run, lock, at)
-        {
-            if plan.schedule.is_some() {
-                self.void = Some(Void::NotReached);
-            } else if !stalls::is_timed_by_lease(run) {
-                self.void = Some(Void::Stalled);
-            }
-            return;
+        let rests_on_timing = !matches!(basis, Basis::Requests | Basis::Schedule);
+        if rests_on_timing && stalls::may_have_cost_lease(run, lock, at) {
+            return self.void_after_stalls(run);
         }
         let is_allowed = !hazard.is_users_check() && profile.locks[seen_at].allows(hazard);
-        // What is allowed at another lock must not take the place of this one's verdict.
-        let is_elsewhere = !lock.is_chosen || is_allowed && !lock.allows(hazard);
-        if !counts(run, hazard, basis) || is_elsewhere && run.alone().is_some() {
-            return;
+        let is_allowed_only_elsewhere = is_allowed && !lock.allows(hazard);
+        let concerns_other_lock =
+            run.alone().is_some() && (!lock.is_chosen || is_allowed_only_elsewhere);
+        if counts(run, hazard, basis) && !concerns_other_lock {
+            self.add_finding(run, violation, index, is_allowed);
         }
+    }
+
+    /// Makes a run void whose violation was dropped because of stalls, since it must not pass for a clean one. A run
+    /// with faults against a single copy needs nothing here: heavy stalls make it void with or without a violation.
+    fn void_after_stalls(&mut self, run: &Run<'_>) {
+        if run.play.plan.schedule.is_some() {
+            self.void = Some(Void::NotReached);
+        } else if !stalls::is_timed_by_lease(run) {
+            self.void = Some(Void::Stalled);
+        }
+    }
+
+    /// Records a violation as a finding at this lock. A run keeps only the first finding of each defect, but one that
+    /// the user has not allowed replaces one that is allowed, so that an allowance at one lock cannot hide another.
+    fn add_finding(&mut self, run: &Run<'_>, violation: Violation, lock: usize, is_allowed: bool) {
+        let Violation { hazard, at, key, text, remedy, severity, has_stored_key, .. } = violation;
         if !is_allowed {
             self.findings.retain(|(known, found)| !(found.is_allowed && known.is_like(hazard)));
         }
         if self.findings.iter().all(|(known, _)| !known.is_like(hazard)) {
-            let (plan, timeline) = (plan.clone(), timeline(run, at, &key, &text));
             let finding = Finding {
-                lock: index,
-                plan,
+                lock,
+                plan: run.play.plan.clone(),
+                timeline: timeline(run, at, &key, &text),
                 text,
-                timeline,
                 remedy,
                 severity,
                 is_allowed,
@@ -132,39 +153,48 @@ impl Judgement {
     }
 }
 
-/// See [`Basis`].
+/// Whether this run can prove a violation, given what that rests on. Deleting a rival's key is wrong in any run. But
+/// late work proves nothing if the pause has not really stopped the program, and a wrong reaction to faults proves
+/// nothing unless all of them have happened and were played for this hazard.
 fn counts(run: &Run<'_>, hazard: Hazard, basis: Basis) -> bool {
     let Play { plan, wanted, .. } = run.play;
     match basis {
         Basis::Requests | Basis::Copies => true,
         // Copies that have run to their ends have shown a real order, even if not the one that was meant.
         Basis::Schedule => {
-            run.log.end == End::Decided && matches!(void(run), None | Some((Void::NotReached, _)))
+            run.log.end == End::Decided
+                && matches!(why_void(run), None | Some((Void::NotReached, _)))
         }
         Basis::Work => escaped_pause(run.log).is_none(),
         Basis::Plan => {
             let last_fault = plan.steps.len().checked_sub(1);
-            last_fault.is_none_or(|index| run.log.fired(index).is_some())
-                && (wanted.is_empty() || wanted.contains(&hazard))
-                && escaped_pause(run.log).is_none()
+            let have_faults_happened = last_fault.is_none_or(|it| run.log.fired(it).is_some());
+            let is_wanted = wanted.is_empty() || wanted.contains(&hazard);
+            have_faults_happened && is_wanted && escaped_pause(run.log).is_none()
         }
     }
 }
 
-/// The index of its lock. That may be another than the disturbed one.
+/// The index of the lock at which a violation was seen. A job that holds two locks may mishandle one while we disturb
+/// the other. With several copies, or if the key has had no lease, we take the disturbed lock.
 fn lock_of(run: &Run<'_>, violation: &Violation) -> usize {
     let lease = run.alone().and_then(|copy| copy.ledger.latest(&violation.key));
     lease.map_or(run.play.lock, |lease| lease.lock)
 }
 
-fn reservation(hazard: Hazard, run: &Run<'_>) -> Option<Outcome> {
+/// What a hazard's oracle says against a plain "clean" for this run: that the run cannot rule the hazard out, as when a
+/// test runner may have hidden a complaint, or else that it is clean with a remark.
+fn caveat(hazard: Hazard, run: &Run<'_>) -> Option<Outcome> {
     let oracle = oracle_of(hazard)?;
     let remark = || Some(Outcome::new(Verdict::Clean, oracle.remark(hazard, run)?, ""));
     oracle.unknown(hazard, run).or_else(remark)
 }
 
+/// Whether the program has taken a lock that we had given to an imitated rival: an attempt has overwritten the rival's
+/// key, or has found it gone. The program may be right, because that key is from an earlier run and may hold a deadline
+/// that has passed. What the run shows against such a rival may then have to be taken back.
 fn has_passed_rival(copy: &Activity<'_>) -> bool {
-    let mut attempts = copy.attempts().filter(|ran| ran.follows_rival).map(|ran| ran.request);
+    let mut attempts = copy.attempts().filter(|it| it.follows_rival).map(|it| it.request);
     attempts.any(|request| {
         matches!((request.effect(), &request.before), (Effect::Replaced, _) | (Effect::Added, None))
     })

@@ -50,7 +50,7 @@ use crate::results::Outcome;
 use crate::{Hazard, Step};
 use requirements::{Aim, Program, checkable};
 
-/// If two report the same hazard in a run, the earlier one is shown.
+/// If two oracles report the same hazard in a run, the violation of the earlier one is shown.
 pub(crate) const ORACLES: &[&dyn Oracle] = &[
     &ownership::Ownership,
     &two_holders::TwoHolders,
@@ -79,12 +79,14 @@ pub(crate) const ORACLES: &[&dyn Oracle] = &[
     &deadlock::Deadlock,
 ];
 
-/// Judges one property. That has held if a run hits, and the oracle neither reports a violation nor calls it unknown.
+/// Judges one property, such as "no two copies work at once". The property has held if a run hits, and the oracle
+/// neither reports a violation nor calls it unknown.
 pub(crate) trait Oracle {
-    /// The hazards that it can call clean.
+    /// The hazards that this oracle can call clean. It may report violations under other names too.
     fn hazards(&self) -> &[Hazard];
 
-    /// Whether a hazard can be looked for in a program.
+    /// Whether runs can look for a hazard in this program. `Ok` has the outcome if they hit and do not show it. `Err`
+    /// has the outcome without any run, as for a hazard of renewals in a program that never renews.
     fn requires(&self, _: Hazard, _: Program<'_>) -> Aim {
         checkable()
     }
@@ -94,33 +96,35 @@ pub(crate) trait Oracle {
         None
     }
 
-    /// What is wrong in a run, which may still go on.
+    /// What is wrong in a run without a schedule. The run may still go on, because the scheduler asks this to end it
+    /// early.
     fn violations(&self, _: &Run<'_>) -> Vec<Violation> {
         Vec::new()
     }
 
-    /// What is wrong in a run with a schedule. That is asked in place of `violations`.
+    /// What is wrong in a run with a schedule. For such a run, this is asked in place of `violations`.
     fn race(&self, _: &Interleaving<'_>) -> Option<Violation> {
         None
     }
 
-    /// Why a run that has ended does not rule a hazard out.
+    /// Why a run that has ended does not rule a hazard out, although it shows no violation. For example, a test runner
+    /// may have hidden the line that would show it.
     fn unknown(&self, _: Hazard, _: &Run<'_>) -> Option<Outcome> {
         None
     }
 
-    /// What the user should know if the property has held.
+    /// What the user should know although the property has held. It is shown beside the verdict "clean".
     fn remark(&self, _: Hazard, _: &Run<'_>) -> Option<String> {
         None
     }
 
-    /// Whether a run that goes on has already shown that the property holds, so that it can end.
+    /// Whether a run that goes on has already shown that the property holds, so that it can end before its deadline.
     fn has_held(&self, _: &Run<'_>) -> bool {
         false
     }
 }
 
-/// The oracle that can call a hazard clean.
+/// The one oracle that can call a hazard clean. A hazard that is listed only if it is found may have none.
 pub(crate) fn oracle_of(hazard: Hazard) -> Option<&'static dyn Oracle> {
     ORACLES.iter().copied().find(|oracle| oracle.hazards().contains(&hazard))
 }
@@ -130,7 +134,7 @@ pub(crate) fn oracle_of(hazard: Hazard) -> Option<&'static dyn Oracle> {
 pub(crate) struct Violation {
     pub(crate) hazard: Hazard,
     pub(crate) at: Micros,
-    /// Empty if it is unknown.
+    /// Empty if the lock's key is unknown.
     key: Key,
     /// What was seen, as the end of a sentence.
     text: String,
@@ -140,23 +144,24 @@ pub(crate) struct Violation {
     has_stored_key: bool,
 }
 
-/// What a violation rests on. That decides in which runs it counts.
+/// What a violation rests on, which decides in which runs it counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Basis {
-    /// The effects of requests. It is wrong whatever the faults and the timing were.
+    /// The effects of requests, such as a deleted key. They are wrong whatever the faults and the timing were.
     Requests,
     /// The times at which several copies did something. The machine must not have stalled.
     Copies,
-    /// The times of steps and leases. Besides, a pause must really have stopped the program.
+    /// The times of steps and leases. The machine must not have stalled, and a pause must have stopped the program.
     Work,
-    /// The program's reaction to faults. Besides, all of them must have happened, and aim at this hazard.
+    /// The program's reaction to faults. As for `Work`, and all faults must have happened, and aim at this hazard.
     Plan,
     /// The user's check. The schedule must not be void.
     Schedule,
 }
 
 impl Violation {
-    /// With the usual remedy and severity, and with [`Basis::Plan`], which counts in the fewest runs.
+    /// A violation with its hazard's usual remedy and severity. Its basis is [`Basis::Plan`], which counts in the
+    /// fewest runs, so an oracle must say with [`on`](Self::on) if its evidence is stronger.
     fn new(hazard: Hazard, at: Micros, key: &str, text: impl Into<String>) -> Violation {
         Violation {
             hazard,
@@ -170,15 +175,21 @@ impl Violation {
         }
     }
 
-    fn at_request(hazard: Hazard, ran: &LockRequest<'_>, text: impl Into<String>) -> Violation {
-        Violation::new(hazard, ran.at, &ran.request.key, text)
+    /// A violation that one request shows, with the time at which the server executed it and with its key.
+    fn at_request(
+        hazard: Hazard,
+        executed: &LockRequest<'_>,
+        text: impl Into<String>,
+    ) -> Violation {
+        Violation::new(hazard, executed.at, &executed.request.key, text)
     }
 
-    /// With a remedy of its own, if there is one.
+    /// Replaces the hazard's usual remedy, if the oracle has one that fits this program better.
     fn advising(self, remedy: Option<String>) -> Violation {
         Violation { remedy: remedy.unwrap_or(self.remedy), ..self }
     }
 
+    /// Says what the violation rests on, and so in which runs it counts.
     fn on(self, basis: Basis) -> Violation {
         Violation { basis, ..self }
     }

@@ -128,8 +128,8 @@ impl Case {
         let mut judgement =
             judge(&Play { wanted: vec![hazard], ..Play::new(profile, 0, plan) }, &log);
         let finding = judgement.findings.iter().find(|(found, _)| *found == hazard);
-        let reservation = judgement.reservations.pop().map(|(_, outcome)| outcome);
-        Ok(match (finding, reservation) {
+        let caveat = judgement.caveats.pop().map(|(_, outcome)| outcome);
+        Ok(match (finding, caveat) {
             (Some((_, finding)), _) => Outcome::new(Verdict::Found, &finding.text, ""),
             (None, Some(unknown)) if unknown.verdict != Verdict::Clean => unknown,
             _ if judgement.void.is_none() => usual,

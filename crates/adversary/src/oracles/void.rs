@@ -1,4 +1,5 @@
-//! Whether a run counts. Only one that does can make a hazard clean, or convict by the user's check.
+//! Whether a run counts. One that does not is *void*: it cannot make a hazard clean. Nor can it convict by the user's
+//! check, unless its copies have merely ended in another order than the planned one.
 
 use super::hit::missed_faults;
 use crate::analysis::Run;
@@ -7,29 +8,36 @@ use crate::analysis::ledger::Lease;
 use crate::log::{Admission, End, Event, Events, HoldEnd, MS, Micros, Scheduling};
 use crate::results::Outcome;
 
-/// A wait for its turn that is shorter than this upsets hardly any copy.
+/// Hardly any copy times out if a schedule keeps its first request back for less than this.
 const HARMLESS_WAIT: Micros = 200 * MS;
 
 /// Why a run does not count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Void {
-    /// It has not come to the situation that its plan aims at.
+    /// The run has not come to the situation that its plan aims at.
     NotReached,
-    /// A stall is a fault that is not in the plan.
+    /// The machine has stalled, which is a fault that is not in the plan.
     Stalled,
     /// A paused copy has done enough late steps for a finding, but the times at which they were read show none.
     UnclearTimes,
+    /// The writes of the work were queued behind an unanswered request on the lock, so it could not have gone on.
     BlockedWork,
+    /// A lease has expired during a schedule's hold.
     Lease,
+    /// A schedule's hold has fired a timeout of the program.
     Timeout,
+    /// A copy in a schedule has not ended in time.
     Unfinished,
+    /// A copy that was to run beside another has failed before its first request.
     FollowerFailed,
+    /// No line has matched `--once`.
     NoMatch,
-    /// A disturbance has its own reason, and its own advice.
+    /// A disturbance such as `--crash` has its own reason and hint.
     Other(&'static str, &'static str),
 }
 
 impl Void {
+    /// The words that tell the user why a run did not count. They become part of the reason of an outcome.
     pub(crate) fn reason(self) -> &'static str {
         match self {
             Void::NotReached => "it was not reached",
@@ -47,6 +55,7 @@ impl Void {
         }
     }
 
+    /// What the user can change so that such a run counts the next time.
     pub(crate) fn hint(self) -> &'static str {
         match self {
             Void::NotReached | Void::NoMatch => {
@@ -72,84 +81,102 @@ impl Void {
     }
 }
 
-/// For a run that has ended. The outcome is that of the hazards which it aims at, if the cause lies in the program.
-pub(super) fn void(run: &Run<'_>) -> Option<(Void, Option<Outcome>)> {
+/// Why a run that has ended does not count, or `None` if it does. If the cause lies in the program or in its schedule,
+/// and not in chance, this also returns the outcome that explains it to the user. The hazards that the run aims at get
+/// that outcome if no other run counts.
+pub(super) fn why_void(run: &Run<'_>) -> Option<(Void, Option<Outcome>)> {
     let Some(schedule) = &run.play.plan.schedule else {
         return match missed_faults(run) {
             Ok(void) => Some((void?, None)),
-            Err(obstacle) => Some((Void::NotReached, Some(obstacle))),
+            Err(not_checked) => Some((Void::NotReached, Some(not_checked))),
         };
     };
-    let void = of_schedule(&Interleaving::new(run))?;
+    let void = why_schedule_is_void(&Interleaving::new(run))?;
     Some((void, Some(Outcome::out_of_reach(format!("{schedule}: {}", void.reason())))))
 }
 
-fn of_schedule(turns: &Interleaving<'_>) -> Option<Void> {
-    let overlaps = turns.admission != Admission::Serial;
-    let has_ended = turns.run.log.end == End::Decided;
-    let copies = || 0..turns.run.copies.len();
-    if has_timed_out(turns) || copies().any(|copy| has_failed_after_waiting(turns, copy)) {
+/// Why a run with a schedule does not count. A schedule is only to reorder the messages of the copies. If its hold has
+/// also fired a timeout or let a lease expire, a failed check shows no race. If a copy has not started or not ended, or
+/// the message to hold has never come, a passed check shows nothing. Of several causes, the first is returned.
+fn why_schedule_is_void(interleaving: &Interleaving<'_>) -> Option<Void> {
+    let are_concurrent = interleaving.admission != Admission::Serial;
+    let may_have_waited = are_concurrent || interleaving.held.is_some();
+    let has_ended = interleaving.run.log.end == End::Decided;
+    let is_hold_cut_short = are_concurrent && interleaving.has_hold_ended(HoldEnd::TimeUp);
+    let copies = || 0..interleaving.run.copies.len();
+    if has_timed_out(interleaving) || copies().any(|it| has_failed_after_waiting(interleaving, it))
+    {
         Some(Void::Timeout)
-    } else if !turns.is_reached && !has_ended {
+    } else if !interleaving.is_reached && !has_ended {
         Some(Void::NotReached)
-    } else if copies().any(|copy| has_failed_at_start(turns, copy)) {
+    } else if copies().any(|copy| has_failed_at_start(interleaving, copy)) {
         Some(Void::FollowerFailed)
-    } else if (overlaps || turns.held.is_some()) && has_outlasted_lease(turns) {
+    } else if may_have_waited && has_outlasted_lease(interleaving) {
         Some(Void::Lease)
-    } else if !has_ended || overlaps && turns.has_hold_ended(HoldEnd::TimeUp) {
+    } else if !has_ended || is_hold_cut_short {
         Some(Void::Unfinished)
     } else if let Some((reason, hint)) =
-        turns.disturbed.and_then(|(_, by)| by.behaviour().obstacle(turns))
+        interleaving.disturbed.and_then(|(_, by)| by.behaviour().obstacle(interleaving))
     {
         Some(Void::Other(reason, hint))
     } else {
-        (!turns.is_reached).then_some(Void::NotReached)
+        (!interleaving.is_reached).then_some(Void::NotReached)
     }
 }
 
-/// A timeout shows if the client closes its connection, or fails while it is held. The campaign finds other
-/// timeouts with a run in which no other copy meets the hold.
-fn has_timed_out(turns: &Interleaving<'_>) -> bool {
-    let exit = turns.exit(turns.leader).zip(turns.hold());
-    exit.is_some_and(|((at, code), (_, until))| at < until && code != Some(0))
-        || turns.run.log.time_of(|event| matches!(event, Event::GaveUp)).is_some()
+/// Whether holding a message has visibly fired a timeout of the program: the held copy has failed before the hold was
+/// over, or a client has closed its connection. The campaign finds the timeouts that do not show like this with a
+/// further run, in which no other copy meets the hold.
+fn has_timed_out(interleaving: &Interleaving<'_>) -> bool {
+    let exit = interleaving.exit(interleaving.leader).zip(interleaving.hold());
+    let has_failed_in_hold = exit.is_some_and(|((at, code), (_, end))| at < end && code != Some(0));
+    has_failed_in_hold || interleaving.run.log.time_of(|it| matches!(it, Event::GaveUp)).is_some()
 }
 
-/// Whether a copy has waited for its turn, and has then failed without a denial or a disturbance. A late start spares
-/// it that wait, so no finding rests on how short a wait is harmless. Lockstep has no late start, but the holds stand
-/// for it if it has only missed something.
-fn has_failed_after_waiting(turns: &Interleaving<'_>, copy: usize) -> bool {
-    let (log, own) = (turns.run.log, turns.run.log.of_copy(copy));
-    let harmless = match (turns.admission == Admission::Lockstep, log.has_failed_verify()) {
+/// Whether a copy may have failed only because the schedule has kept its first request back, and so fired its timeout.
+/// That is assumed unless the failure has another explanation: we have crashed or disturbed the copy, it was denied
+/// the lock, or it is a service, which may end in any way.
+fn has_failed_after_waiting(interleaving: &Interleaving<'_>, copy: usize) -> bool {
+    let Run { log, profile, .. } = interleaving.run;
+    let is_lockstep = interleaving.admission == Admission::Lockstep;
+    let harmless = match (is_lockstep, log.has_failed_verify()) {
+        // Nobody is accused, and the schedules with holds make up for what lockstep may have missed.
         (true, false) => return false,
+        // No finding needs to rest on a guess about timeouts, since the schedule can also start the copy late.
         (false, true) => 0,
         (true, true) | (false, false) => HARMLESS_WAIT,
     };
-    let is_wait = |event: &Event| matches!(event.scheduling(), Some(Scheduling::KeptWaiting(time)) if *time > harmless);
-    turns.disturbed.is_none_or(|(hit, _)| hit != copy)
-        && !turns.run.profile.is_service()
-        && own.time_of(is_wait).is_some()
-        && turns.exit(copy).is_some_and(|(_, code)| code != Some(0))
-        && !own.requests().any(|(_, request)| request.is_denied())
+    let own = log.of_copy(copy);
+    let is_long_wait = |event: &Event| matches!(event.scheduling(), Some(Scheduling::KeptWaiting(time)) if *time > harmless);
+    let has_failed = interleaving.exit(copy).is_some_and(|(_, code)| code != Some(0));
+    let was_disturbed = interleaving.disturbed.is_some_and(|(struck, _)| struck == copy);
+    let was_denied = own.requests().any(|(_, request)| request.is_denied());
+    let has_other_cause = was_disturbed || was_denied || profile.is_service();
+    has_failed && own.time_of(is_long_wait).is_some() && !has_other_cause
 }
 
-/// Whether it has failed beside another without any of its usual requests, as it would at a port that is in use.
-fn has_failed_at_start(turns: &Interleaving<'_>, copy: usize) -> bool {
-    let is_unpaired = turns.admission == Admission::Lockstep && !turns.is_reached;
-    (is_unpaired || copy != turns.leader && turns.has_hold_ended(HoldEnd::Ended))
-        && turns.exit(copy).is_some_and(|(_, code)| code != Some(0))
-        && !turns.run.profile.baseline(copy).counts.is_empty()
-        && turns.entries_of(copy).all(|entry| entry.event.call().is_none())
+/// Whether a copy that was to run beside another has failed without sending any request, although it sends some when it
+/// runs alone. That happens if both listen on the same port, for example. The copies have then never competed.
+fn has_failed_at_start(interleaving: &Interleaving<'_>, copy: usize) -> bool {
+    let is_lockstep_missed =
+        interleaving.admission == Admission::Lockstep && !interleaving.is_reached;
+    let has_ended_in_hold =
+        copy != interleaving.leader && interleaving.has_hold_ended(HoldEnd::Ended);
+    let has_failed = interleaving.exit(copy).is_some_and(|(_, code)| code != Some(0));
+    let usually_sends = !interleaving.run.profile.baseline(copy).counts.is_empty();
+    let has_sent = || interleaving.entries_of(copy).any(|entry| entry.event.call().is_some());
+    (is_lockstep_missed || has_ended_in_hold) && has_failed && usually_sends && !has_sent()
 }
 
-/// Without a known lease, any key that has expired may have been one.
-fn has_outlasted_lease(turns: &Interleaving<'_>) -> bool {
-    let log = turns.run.log;
-    let since = turns.held.map_or(0, |(index, _)| turns.time(index));
+/// Whether a lease has expired before its release, and after the hold began. Another copy may then rightly have got the
+/// lock, so the run tests a lost lease and not a race. If no leases are known, any expired key may have been a lock.
+fn has_outlasted_lease(interleaving: &Interleaving<'_>) -> bool {
+    let log = interleaving.run.log;
+    let hold_began = interleaving.held.map_or(0, |(index, _)| interleaving.time(index));
     let has_expired = |lease: &Lease| {
-        lease.has_expired(log.until)
-            && lease.until > since
-            && lease.let_go.is_none_or(|end| end > lease.until)
+        let was_in_use = lease.let_go.is_none_or(|release| release > lease.until);
+        lease.has_expired(log.until) && lease.until > hold_began && was_in_use
     };
-    turns.leases().any(has_expired) || log.has_expired_keys && turns.leases().next().is_none()
+    let are_leases_unknown = interleaving.leases().next().is_none();
+    interleaving.leases().any(has_expired) || are_leases_unknown && log.has_expired_keys
 }

@@ -48,7 +48,7 @@ impl Execution {
         let run = Run::new(play, &log);
         let interleaving = Interleaving::new(&run);
         let judgement = judge(play, &log);
-        let is_unknown = judgement.findings.is_empty() && !judgement.reservations.is_empty();
+        let is_unknown = judgement.findings.is_empty() && !judgement.caveats.is_empty();
         let void = judgement.void.or(is_unknown.then_some(Void::NoMatch));
         let mut tally = Tally::default();
         tally.add(&play.plan, judgement);
