@@ -38,7 +38,7 @@ impl<P: Player> Campaign<'_, P> {
             Ok(self.finish_replay(&play, file.hazard, tally))
         });
         for (index, (file, outcome)) in indices.into_iter().zip(files.iter().zip(outcomes)) {
-            let outcome = outcome.unwrap_or_else(|obstacle| obstacle);
+            let outcome = outcome.unwrap_or_else(|not_checked| not_checked);
             results.outcomes.insert((file.hazard, Scope::Plan(index)), outcome);
         }
         results.profile = profile;
@@ -98,8 +98,8 @@ impl<P: Player> Campaign<'_, P> {
     fn finish_replay(&self, play: &Play, hazard: Hazard, mut tally: Tally) -> Outcome {
         let needed = needed_hits(play);
         while tally.replayed(hazard).is_none()
-            && tally.count(None) < needed
-            && tally.voids.len() < needed + ROUNDS
+            && tally.hits() < needed
+            && tally.runs() < needed + ROUNDS
         {
             self.repeat(play, 1, &mut tally);
         }
@@ -148,7 +148,8 @@ impl<P: Player> Campaign<'_, P> {
         }
         // Stalls may have left a late holder undecided, also under another name than the saved one.
         tally.undecided.values().next().cloned().unwrap_or_else(|| {
-            self.unseen(hazard, &self.when_unseen(play, hazard), tally, needed_hits(play))
+            let if_hit = self.when_unseen(play, hazard);
+            self.outcome_if_unseen(hazard, &if_hit, tally, needed_hits(play))
         })
     }
 

@@ -1,6 +1,10 @@
-//! An imitated rival only has the key. Where real copies show something else, they overrule it.
+//! Lets real copies overrule what an imitated rival has shown.
+//!
+//! A rival only has the key, and does no work. So it cannot stop a late holder as a real *successor* can, whose newer
+//! fencing token makes the storage reject the holder's writes. And its key is old, so it may not keep the program out.
 
 use super::Campaign;
+use super::parallel::in_parallel;
 use super::runner::Player;
 use super::scenarios::Scenario;
 use super::tally::{ROUNDS, Tally};
@@ -13,10 +17,10 @@ use crate::oracles::void::Void;
 use crate::profile::play::Play;
 use crate::profile::work::beats;
 use crate::profile::{Exclusion, Profile};
-use crate::results::{Finding, Outcome, Verdict};
+use crate::results::{Finding, Outcome, Results, Verdict};
 use crate::{Fault, Hazard, Plan, Role, Step};
 
-/// In how many runs a successor must stop the holder before that is acquitted. A finding needs as many.
+/// In how many runs a successor must stop the holder before the holder is acquitted. A finding needs as many.
 const ACQUITTALS: usize = 2;
 
 const STOPPED_BY_SUCCESSOR: &str =
@@ -37,7 +41,28 @@ enum Succession {
 }
 
 impl<P: Player> Campaign<'_, P> {
-    /// Drops the findings of work after a lost lease that a real successor prevents, as with fencing tokens.
+    /// Notes in the results which locks seem to be fenced, and lets real successors overrule the findings of late work
+    /// at those. That takes further runs, so it is not done for other locks.
+    pub(super) fn acquit_fenced_holders(
+        &self,
+        profile: &Profile,
+        scenarios: &[Scenario],
+        tallies: &mut [Tally],
+        results: &mut Results,
+    ) {
+        for lock in (0..profile.locks.len()).filter(|lock| profile.locks[*lock].is_chosen) {
+            results.profile.locks[lock].may_be_fenced = may_be_fenced(lock, scenarios, tallies);
+        }
+        in_parallel(scenarios.iter().zip(tallies), scenarios.len(), |(scenario, tally)| {
+            if results.profile.locks[scenario.lock].may_be_fenced {
+                self.overrule_rivals(profile, tally);
+            }
+        });
+    }
+
+    /// Takes back the findings of work after a lost lease that a real successor prevents. A program with fencing tokens
+    /// rightly works on until its storage rejects a write, which no imitated rival brings about. So each finding's plan
+    /// is played again beside a second copy. Nothing is taken back if two copies have already worked at once.
     pub(super) fn overrule_rivals(&self, profile: &Profile, tally: &mut Tally) {
         if tally.has_overlap {
             return;
@@ -46,13 +71,14 @@ impl<P: Player> Campaign<'_, P> {
             if !Hazard::WORK_AFTER_LOSS.contains(&hazard) || finding.plan.is_plain() {
                 continue;
             }
-            let play = Play::new(profile, finding.lock, finding.plan.clone());
+            let after_pause =
+                || self.succession_after_pause(profile, finding.lock, finding.plan.skip);
             match self.play_beside_successor(profile, &finding) {
                 Succession::HolderStops => tally.acquit(hazard, STOPPED_BY_SUCCESSOR),
                 Succession::HolderWorksOn => {}
                 Succession::Spoilt => tally.leave_open(hazard, spoilt_succession()),
                 // A program that is fenced after a pause may be fenced after this fault too, so it is not accused.
-                Succession::Unknown => match self.succession_after_pause(&play) {
+                Succession::Unknown => match after_pause() {
                     Succession::HolderStops => {
                         tally.leave_open(hazard, Outcome::out_of_reach(ONLY_STOPPED_AFTER_PAUSE));
                     }
@@ -63,27 +89,35 @@ impl<P: Player> Campaign<'_, P> {
         }
     }
 
-    /// What [`may_be_fenced`] reads from the scenarios, for a replay, which has none.
+    /// Whether the program works late after a pause, but stops once a real copy has taken over, as with fencing tokens.
+    /// A whole test reads that from its scenarios. A replay has none, so this plays the pauses.
     pub(super) fn is_fenced_after_pause(&self, play: &Play) -> bool {
-        self.succession_after_pause(play) == Succession::HolderStops
+        self.succession_after_pause(&play.profile, play.lock, play.plan.skip)
+            == Succession::HolderStops
     }
 
-    /// Pauses a holder alone, and if it then works late, beside a successor.
-    fn succession_after_pause(&self, play: &Play) -> Succession {
-        let plan = Plan::alone(play.plan.skip, &[Step::first(Fault::Pause, Role::Work)]);
-        let pause = Play::new(&play.profile, play.lock, plan);
+    /// Finds out whether a successor stops a holder that is paused in the lease after `skip` others. A pause tells that
+    /// most reliably, because it lasts until the successor works. The holder is first paused alone: if it then stops by
+    /// itself, a successor has nothing to prevent, and the answer is unknown.
+    fn succession_after_pause(&self, profile: &Profile, lock: usize, skip: usize) -> Succession {
+        let plan = Plan::alone(skip, &[Step::first(Fault::Pause, Role::Work)]);
+        let pause = Play::new(profile, lock, plan);
         let Some((_, judgement)) = self.unspoilt_runs(&pause).next() else {
             return Succession::Spoilt;
         };
         let late_work =
             judgement.findings.iter().find(|(hazard, _)| *hazard == Hazard::WorksAfterPause);
         late_work.map_or(Succession::Unknown, |(_, finding)| {
-            self.play_beside_successor(&play.profile, finding)
+            self.play_beside_successor(profile, finding)
         })
     }
 
+    /// Plays the plan of a finding again, with a real second copy in place of the imitated rival. The holder counts as
+    /// stopped only if two runs in a row show that; the first run that shows anything else decides. Nothing is played
+    /// unless the lock is known to keep a second copy out, and steps of work show who uses it.
     fn play_beside_successor(&self, profile: &Profile, finding: &Finding) -> Succession {
         let mut plan = Plan { others: 1, ..finding.plan.clone() };
+        // The key is only deleted and not given to a rival, so that the second copy can take it.
         for step in plan.steps.iter_mut().filter(|step| step.fault == Fault::Steal) {
             step.fault = Fault::Amnesia;
         }
@@ -92,22 +126,14 @@ impl<P: Player> Campaign<'_, P> {
             return Succession::Unknown;
         }
         let runs = self.unspoilt_runs(&play);
-        let mut shown = runs.filter_map(|(log, judgement)| {
-            let run = Run::new(&play, &log);
-            if judgement.void.is_none() && has_yielded(&run) {
-                Some(Succession::HolderStops)
-            } else if judgement.has_overlap || has_worked_on(&run) {
-                Some(Succession::HolderWorksOn)
-            } else {
-                let is_due_to_machine = has_heavy_stalls(&log, run.lock, 0, log.until);
-                (!is_due_to_machine).then_some(Succession::Unknown)
-            }
-        });
+        let mut shown =
+            runs.filter_map(|(log, judgement)| succession_in(&Run::new(&play, &log), &judgement));
         let mut first_runs = (0..ACQUITTALS).map(|_| shown.next().unwrap_or(Succession::Spoilt));
         first_runs.find(|it| *it != Succession::HolderStops).unwrap_or(Succession::HolderStops)
     }
 
-    /// Plays a plan for each item that is asked for, and again if the machine has spoilt that run.
+    /// The judged runs of a plan, without those that stalls of the machine have spoilt. A run is played only when the
+    /// caller asks for the next item. Their number is limited, so that a machine which keeps stalling ends the search.
     fn unspoilt_runs(&self, play: &Play) -> impl Iterator<Item = (Log, Judgement)> {
         let runs = (0..ACQUITTALS + ROUNDS).map(move |_| {
             let log = self.runner.run(Some(play));
@@ -118,55 +144,74 @@ impl<P: Player> Campaign<'_, P> {
     }
 }
 
+/// Whether the holder in this run has stopped or has worked on once a second copy took over. Only a run that counts can
+/// acquit it. If the run shows neither and the machine has stalled heavily, this returns `None`, so that it is
+/// repeated.
+fn succession_in(run: &Run<'_>, judgement: &Judgement) -> Option<Succession> {
+    if judgement.void.is_none() && was_stopped_by_successor(run) {
+        Some(Succession::HolderStops)
+    } else if judgement.has_overlap || has_worked_on(run) {
+        Some(Succession::HolderWorksOn)
+    } else {
+        let is_due_to_machine = has_heavy_stalls(run.log, run.lock, 0, run.log.until);
+        (!is_due_to_machine).then_some(Succession::Unknown)
+    }
+}
+
+/// The outcome of late work if stalls have spoilt the runs beside a successor. The program may be fenced or faulty, so
+/// it is neither accused nor acquitted.
 fn spoilt_succession() -> Outcome {
     let reason = "the work went on after its lease, and the machine stalled in the runs that were to show \
                   whether another copy stops it";
     Outcome::new(Verdict::Inconclusive, reason, Void::Stalled.hint())
 }
 
-/// Whether the first copy has done more than the steps in flight after another has begun to work.
+/// Whether the first copy has kept working after another began to. No lock can stop the steps that are in flight, so it
+/// takes several, and lines that were read together count as one.
 fn has_worked_on(run: &Run<'_>) -> bool {
     let Some(takeover) = run.takeover() else { return false };
     let later = run.first().steps.iter().map(|step| step.at).filter(|at| *at >= takeover);
     beats(later).len() >= run.profile.work.steps_to_notice()
 }
 
-/// Whether the first copy had work left when another took over, and has not gone on with it.
-fn has_yielded(run: &Run<'_>) -> bool {
-    let (first, plan) = (run.first(), &run.play.plan);
-    let (Some(lease), Some(takeover)) =
-        (first.leases(run.play.lock).nth(plan.skip), run.takeover())
-    else {
-        return false;
-    };
-    let steps = |since| first.steps.iter().map(|step| step.at).filter(move |at| *at >= since);
-    let has_work_left = run.lock.is_kept()
-        || run.lock.leases().any(|usual| usual.steps >= steps(lease.from).count() + STEPS);
-    // A holder that has stopped by itself, but too late, was not stopped by its successor.
-    let was_at_work = plan.has(Fault::Pause)
-        || steps(takeover - PACES_AT_WORK * run.profile.work.pace).next().is_some();
-    // Another finding may have ended the run before the holder's next steps were due.
+/// Whether the first copy has stopped working because another took over, as with fencing tokens. That it has done no
+/// more steps is not enough: its job may have been over anyway, it may have stopped by itself earlier, or the run may
+/// have ended before its next steps were due.
+fn was_stopped_by_successor(run: &Run<'_>) -> bool {
+    let first = run.first();
+    let Some(lease) = first.leases(run.play.lock).nth(run.play.plan.skip) else { return false };
+    let Some(takeover) = run.takeover() else { return false };
+    let steps_since = |since| first.steps.iter().filter(|step| step.at >= since).count();
+    // A leader always has more to do.
+    let had_work_left = run.lock.is_kept()
+        || run.lock.leases().any(|usual| usual.steps >= steps_since(lease.from) + STEPS);
+    // A paused holder cannot have done a step just before the takeover.
+    let was_at_work = run.play.plan.has(Fault::Pause)
+        || steps_since(takeover - PACES_AT_WORK * run.profile.work.pace) > 0;
+    // A copy that deletes another's key is a finding that ends the run, so a release is then no proof of a stop.
+    let has_released = lease.let_go.is_some() && run.contention.intrusion.is_none();
     let awake = first.resumption().map_or(takeover, |at| at.max(takeover));
-    let was_watched = (first.exit().is_some()
-        || lease.let_go.is_some() && run.contention.intrusion.is_none())
-        || run.log.has_had(run.profile.work.time_to_notice(), awake);
-    was_watched && has_work_left && was_at_work && !has_worked_on(run)
+    let had_time_to_go_on = run.log.has_had(run.profile.work.time_to_notice(), awake);
+    let was_watched = first.exit().is_some() || has_released || had_time_to_go_on;
+    was_watched && had_work_left && was_at_work && !has_worked_on(run)
 }
 
-/// Whether the pause of a single copy has shown late work, and that of a copy with a successor has not.
-pub(super) fn may_be_fenced(lock: usize, scenarios: &[Scenario], tallies: &[Tally]) -> bool {
+/// Whether the scenarios of a lock look like those of a program with fencing tokens: a pause has shown late work, but
+/// one beside a second copy has not. That is only a reason to look closer, since the second pause may have missed.
+fn may_be_fenced(lock: usize, scenarios: &[Scenario], tallies: &[Tally]) -> bool {
     let mut pauses = scenarios
         .iter()
         .zip(tallies)
         .filter(|(scenario, _)| scenario.lock == lock && scenario.plans[0].has(Fault::Pause));
-    let is_seen = |tally: &Tally| tally.seen.contains_key(&Hazard::WorksAfterPause);
-    pauses.clone().any(|(scenario, tally)| scenario.plans[0].others > 0 && !is_seen(tally))
-        && pauses.any(|(_, tally)| is_seen(tally))
+    let has_worked_late = |tally: &Tally| tally.seen.contains_key(&Hazard::WorksAfterPause);
+    let mut beside_successor = pauses.clone().filter(|(scenario, _)| scenario.plans[0].others > 0);
+    beside_successor.any(|(_, tally)| !has_worked_late(tally))
+        && pauses.any(|(_, tally)| has_worked_late(tally))
 }
 
-/// A rival is the key from an earlier run. If its value has a deadline, that has passed, and the program rightly takes
-/// it over. Where a live copy keeps the program out but a rival does not, this drops what rivals have shown. Returns
-/// those locks.
+/// Drops the findings against imitated rivals at each lock where a live copy keeps the program out, but a rival does
+/// not. Returns those locks. A rival is the key from an earlier run. If its value is a deadline, that has passed, so
+/// the program rightly takes the key over, and must not be accused of ignoring or deleting it.
 pub(super) fn refute_rivals(
     profile: &Profile,
     scenarios: &[Scenario],
@@ -184,12 +229,18 @@ pub(super) fn refute_rivals(
     refuted
 }
 
+/// Whether what a plan shows about a hazard holds only if an imitated rival is as good as a real copy. That is so if a
+/// single copy's plan gives the key to a rival. It is also so for the hazards of touching another's key, whatever the
+/// plan: after a pause, for example, a rival takes the expired key.
 pub(super) fn rests_on_rival(plan: &Plan, hazard: Hazard) -> bool {
-    let is_about_keys =
+    let gives_key_to_rival = plan.has(Fault::Steal) || plan.has(Fault::Busy);
+    let touches_anothers_key =
         matches!(hazard, Hazard::DeletedByAnothersRelease | Hazard::RenewsAnothersLock);
-    plan.others == 0 && (plan.has(Fault::Steal) || plan.has(Fault::Busy) || is_about_keys)
+    plan.others == 0 && (gives_key_to_rival || touches_anothers_key)
 }
 
+/// The outcome of a hazard that needs an imitated rival, if the program takes the rival's old key over although a real
+/// copy keeps it out. Such runs say nothing about how the program treats a real holder.
 pub(super) fn stale_rival() -> Outcome {
     Outcome::not_checked(
         "a live copy keeps the program out, but its key from an earlier run does not",

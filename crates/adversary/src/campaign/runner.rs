@@ -16,9 +16,9 @@ use crate::{Finding, Harness, Hazard, Options, Pose};
 pub enum Progress<'a> {
     /// A phase with this name and number of tasks begins.
     Phase(&'a str, usize),
-    /// It has so many tasks after all.
+    /// The current phase has so many tasks after all.
     Tasks(usize),
-    /// One of its tasks is done.
+    /// One task of the current phase is done.
     Done,
     /// The whole test will take about this much longer.
     Left(Micros),
@@ -31,10 +31,10 @@ pub enum Progress<'a> {
 
 /// Runs the program.
 pub trait Player: Sync {
-    /// Why it could not.
+    /// Why the program could not be run.
     type Error: Send;
 
-    /// Runs it once on fresh servers. Calls `started` when its start-up no longer needs a core.
+    /// Runs the program once on fresh servers. Calls `started` when its start-up no longer needs a core.
     ///
     /// # Errors
     /// If the servers or the program cannot be started.
@@ -44,6 +44,7 @@ pub trait Player: Sync {
     fn show(&self, progress: Progress<'_>);
 }
 
+/// Starts the runs of a test on its [`Player`], and limits how many copies run and start at a time.
 pub(crate) struct Runner<'a, P: Player> {
     pub(crate) player: &'a P,
     timeout: Micros,
@@ -55,7 +56,6 @@ pub(crate) struct Runner<'a, P: Player> {
     /// Start-ups cost most of the CPU time; the rest of a run is mostly sleep.
     starting: Semaphore,
     is_serial: AtomicBool,
-    /// Whether faults may be played against several copies.
     has_copies: AtomicBool,
     is_stopped: AtomicBool,
     runs: AtomicUsize,
@@ -63,6 +63,8 @@ pub(crate) struct Runner<'a, P: Player> {
 }
 
 impl<'a, P: Player> Runner<'a, P> {
+    /// A runner for up to `--jobs` copies at a time, or for one if runs may share data, as with `--setup`. Faults
+    /// are played against several copies only if each has its own proxy, which those behind one web server do not.
     pub(crate) fn new(player: &'a P, options: &Options) -> Self {
         let Options { jobs, timeout, service_time, .. } = *options;
         let harness = options.harness.clone();
@@ -84,28 +86,33 @@ impl<'a, P: Player> Runner<'a, P> {
         }
     }
 
-    /// Call these two only while nothing runs.
+    /// Lets only one copy run at a time from now on, because runs have disturbed each other, as through a shared file.
+    /// Call this only while nothing runs.
     pub(crate) fn take_turns(&self) {
         locked(&self.running.queue).permits = 1;
         self.is_serial.store(true, Ordering::Relaxed);
         self.has_copies.store(false, Ordering::Relaxed);
     }
 
+    /// Lets several copies start at a time, once the first run has built or installed the program. That is one more
+    /// than there are cores, since a start-up also waits for its servers and the disk. Call this only while nothing
+    /// runs.
     pub(crate) fn use_all_cores(&self) {
-        // A start-up also waits, for its servers and for the disk.
         locked(&self.starting.queue).permits =
             thread::available_parallelism().map_or(1, usize::from) + 1;
     }
 
-    /// From now on, undisturbed runs last this long.
+    /// From now on, the undisturbed runs of a service last this long before it gets SIGTERM.
     pub(crate) fn watch_for(&self, length: Micros) {
         *locked(&self.length) = Some(length);
     }
 
+    /// Whether runs take turns. A spare run then costs its full time, so callers ask for no more than they need.
     pub(crate) fn is_serial(&self) -> bool {
         self.is_serial.load(Ordering::Relaxed)
     }
 
+    /// Whether faults may be played against several copies at once.
     pub(crate) fn has_copies(&self) -> bool {
         self.has_copies.load(Ordering::Relaxed)
     }
@@ -115,27 +122,29 @@ impl<'a, P: Player> Runner<'a, P> {
         self.is_stopped.load(Ordering::Relaxed)
     }
 
-    /// Ends the test, as the user would.
+    /// Ends the test as Ctrl-C would, for `--fail-fast`. No further run starts.
     pub(crate) fn stop(&self) {
         self.is_stopped.store(true, Ordering::Relaxed);
     }
 
-    /// For all runs from now on.
+    /// Lets the servers of all further runs pose as this cluster or Sentinel, or with `None` be plain servers.
     pub(crate) fn set_pose(&self, pose: Option<Pose>) {
         *locked(&self.pose) = pose;
     }
 
-    /// See [`Order::is_first`].
+    /// Plays an undisturbed run while nothing is known about the program, not even which kind of server it needs.
     pub(crate) fn run_first(&self) -> Log {
         self.run_undisturbed(&Order { is_first: true, ..self.order(None) })
     }
 
+    /// Plays one run with these faults or this schedule, or with `None` an undisturbed one, and returns its log.
     pub(crate) fn run(&self, play: Option<&Play>) -> Log {
         let order = self.order(play);
         if play.is_some() { self.carry_out(&order) } else { self.run_undisturbed(&order) }
     }
 
-    /// Repeats a run without faults while stalls make the program time out or fail. All else is learned from such runs.
+    /// Plays a run without faults, and repeats it while stalls of the machine make the program time out or fail. All
+    /// else is learned from such runs, so they must show how it usually works. The last try is returned as it is.
     fn run_undisturbed(&self, order: &Order) -> Log {
         let mut attempts = (1..ROUNDS).map(|_| self.carry_out(order));
         attempts
@@ -143,14 +152,16 @@ impl<'a, P: Player> Runner<'a, P> {
             .unwrap_or_else(|| self.carry_out(order))
     }
 
+    /// What the player needs for one run. A service runs for `--for` and may then have to wait for leases to expire, so
+    /// it gets that time and four TTLs on top of `--timeout`.
     fn order(&self, play: Option<&Play>) -> Order {
         let length = *locked(&self.length);
         let ttl = play.and_then(|play| play.target().ttl).unwrap_or(0);
-        let timeout = self.timeout + length.map_or(0, |length| length + 4 * ttl.min(self.timeout));
+        let service_time = length.map_or(0, |length| length + 4 * ttl.min(self.timeout));
         Order {
             play: play.cloned(),
             length,
-            timeout,
+            timeout: self.timeout + service_time,
             keeps_traffic: false,
             harness: self.harness.clone(),
             is_first: false,
@@ -158,6 +169,9 @@ impl<'a, P: Player> Runner<'a, P> {
         }
     }
 
+    /// Plays one run as soon as there is room for its copies. An error of the player, or Ctrl-C, stops the whole test:
+    /// this run and all later ones return an interrupted log, so that callers need no error paths of their own.
+    /// [`finish`](Self::finish) reports the error.
     fn carry_out(&self, order: &Order) -> Log {
         let _running = self.running.acquire(order.copies());
         let mut starting = Some(self.starting.acquire(order.copies()));
@@ -174,18 +188,19 @@ impl<'a, P: Player> Runner<'a, P> {
         log
     }
 
-    /// The number of runs, or the first error.
+    /// How often the command was run, counting each copy, or else the first error of the player.
     pub(crate) fn finish(self) -> Result<usize, P::Error> {
         let error = locked(&self.error).take();
         error.map_or(Ok(self.runs.into_inner()), Err)
     }
 }
 
+/// Locks a mutex even if another thread has panicked with it. That panic is raised when the thread is joined.
 pub(super) fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Serves those who wait in their order, so that the longest runs can begin first.
+/// A semaphore that serves threads in the order in which they ask, so that the longest runs can begin first.
 struct Semaphore {
     queue: Mutex<Queue>,
     freed: Condvar,
@@ -193,6 +208,7 @@ struct Semaphore {
 
 struct Queue {
     permits: usize,
+    /// How many permits have ever been asked for. A thread's place in the queue is this number after its own request.
     asked: usize,
     returned: usize,
 }
@@ -207,7 +223,8 @@ impl Semaphore {
         }
     }
 
-    /// Takes all permits if there are not so many.
+    /// Waits until `count` permits are free and all earlier callers are served. A caller that asks for more permits
+    /// than exist gets them all, so that a schedule of two copies can still run with `--jobs 1`.
     fn acquire(&self, count: usize) -> Permit<'_> {
         let mut queue = locked(&self.queue);
         let count = count.min(queue.permits);

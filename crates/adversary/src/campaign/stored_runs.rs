@@ -173,7 +173,7 @@ impl Judged {
         let runs = Vec::from_iter(learned_from.chain(stored.runs.into_inner().unwrap()));
         let player = FirstRuns(&runs);
         let campaign = Campaign::new(&player, &options);
-        campaign.scenarios(&profile, Tally::default(), &mut results);
+        campaign.play_scenarios(&profile, Tally::default(), &mut results);
         let mut whole = results.clone();
         campaign.conclude(&mut whole);
         let headline = Conclusion::of(&whole, Policy::default(), None).headline;

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use super::Campaign;
 use super::parallel::in_parallel;
 use super::runner::Player;
-use super::scenarios::Scenario;
 use crate::inference::with_roles;
 use crate::oracles::judgement::{Judgement, judge};
 use crate::oracles::void::Void;
@@ -21,270 +20,243 @@ pub(crate) const ROUNDS: usize = 4;
 pub(crate) struct Tally {
     /// The first finding of each hazard, and in how many runs with its plan it was seen.
     pub(crate) seen: BTreeMap<Hazard, (Finding, usize)>,
-    plans: Vec<Plan>,
-    /// For each run.
-    pub(crate) voids: Vec<Option<Void>>,
-    /// How many of them the machine has spoilt, or may have.
+    /// The plan of each run, and why the run is void if it is.
+    runs: Vec<(Plan, Option<Void>)>,
+    /// How many runs the machine has spoilt, or may have.
     spoilt: usize,
-    /// Of the runs that have hit.
-    reservations: BTreeMap<Hazard, Outcome>,
-    /// The reservations of the other runs.
-    obstacles: BTreeMap<Hazard, Outcome>,
+    /// The worst caveat of each hazard in the runs that have hit. See [`Judgement::caveats`].
+    caveats: BTreeMap<Hazard, Outcome>,
+    /// The worst caveat of each hazard in the void runs, which may say why those have not hit.
+    caveats_of_void_runs: BTreeMap<Hazard, Outcome>,
     /// The findings that could neither be confirmed nor taken back.
     pub(crate) undecided: BTreeMap<Hazard, Outcome>,
-    /// See [`Judgement`].
+    /// Whether two copies have worked at once in any run.
     pub(crate) has_overlap: bool,
+    /// Whether the program has got the lock in any run although an imitated rival had it.
     pub(crate) has_passed_rival: bool,
 }
 
 impl Tally {
+    /// Adds a run with this plan. The caveats of void runs are kept apart, so that a run which has missed does not
+    /// lessen what another has proved.
     pub(crate) fn add(&mut self, plan: &Plan, judgement: Judgement) {
-        self.plans.push(plan.clone());
-        self.voids.push(judgement.void);
+        self.runs.push((plan.clone(), judgement.void));
         self.spoilt += usize::from(judgement.is_spoilt());
         self.has_overlap |= judgement.has_overlap;
         self.has_passed_rival |= judgement.has_passed_rival;
-        let reservations =
-            if judgement.void.is_none() { &mut self.reservations } else { &mut self.obstacles };
-        for (hazard, outcome) in judgement.caveats {
-            if reservations.get(&hazard).is_none_or(|known| outcome.verdict <= known.verdict) {
-                reservations.insert(hazard, outcome);
+        let has_hit = judgement.void.is_none();
+        let caveats = if has_hit { &mut self.caveats } else { &mut self.caveats_of_void_runs };
+        for (hazard, caveat) in judgement.caveats {
+            // Verdicts are ordered from the worst to the best.
+            if caveats.get(&hazard).is_none_or(|known| caveat.verdict <= known.verdict) {
+                caveats.insert(hazard, caveat);
             }
         }
         for (hazard, finding) in judgement.findings {
-            let hazard =
-                self.seen.keys().copied().find(|known| known.is_like(hazard)).unwrap_or(hazard);
-            let is_allowed = finding.is_allowed;
-            if !is_allowed && self.seen.get(&hazard).is_some_and(|(first, _)| first.is_allowed) {
-                self.seen.remove(&hazard);
-            }
-            let (first, count) = self.seen.entry(hazard).or_insert((finding, 0));
-            *count += usize::from(first.plan == *plan && first.is_allowed == is_allowed);
+            self.count_finding(plan, hazard, finding);
         }
     }
 
-    /// Takes a finding back.
-    pub(crate) fn acquit(&mut self, hazard: Hazard, remark: &str) {
-        self.seen.remove(&hazard);
-        self.reservations.insert(hazard, Outcome::new(Verdict::Clean, remark, ""));
+    /// Counts a finding of a run with this plan. It confirms the first finding of its hazard only if both have the same
+    /// plan, because that plan is saved for replays. Two names for one defect count as the first, since chance decides
+    /// which one an expired lease gets. A finding that the user has not allowed replaces one that is allowed.
+    fn count_finding(&mut self, plan: &Plan, hazard: Hazard, finding: Finding) {
+        let hazard = self.seen.keys().copied().find(|it| it.is_like(hazard)).unwrap_or(hazard);
+        let is_allowed = finding.is_allowed;
+        if !is_allowed && self.seen.get(&hazard).is_some_and(|(first, _)| first.is_allowed) {
+            self.seen.remove(&hazard);
+        }
+        let (first, count) = self.seen.entry(hazard).or_insert((finding, 0));
+        *count += usize::from(first.plan == *plan && first.is_allowed == is_allowed);
     }
 
-    /// Replaces a finding with an outcome that decides nothing, also if the scenario does not aim at its hazard.
+    /// Takes a finding back, because further runs have shown that it does no harm. If the scenario aims at its hazard,
+    /// the user reads the remark beside the verdict "clean".
+    pub(crate) fn acquit(&mut self, hazard: Hazard, remark: &str) {
+        self.seen.remove(&hazard);
+        self.caveats.insert(hazard, Outcome::new(Verdict::Clean, remark, ""));
+    }
+
+    /// Replaces a finding that further runs could neither confirm nor take back with an outcome that says so. That is
+    /// reported even if the scenario does not aim at the hazard, which another scenario might otherwise call clean.
     pub(crate) fn leave_open(&mut self, hazard: Hazard, outcome: Outcome) {
         self.seen.remove(&hazard);
-        self.reservations.insert(hazard, outcome.clone());
+        self.caveats.insert(hazard, outcome.clone());
         self.undecided.insert(hazard, outcome);
     }
 
-    /// Whether the program, and not chance, has kept the faults from hitting.
-    fn is_obstructed(&self) -> bool {
-        self.misses() > 1
-            && !self.is_spoilt()
-            && self.obstacles.values().any(|obstacle| obstacle.verdict == Verdict::NotChecked)
+    /// Whether a run that has hit has shown something that may or may not be this hazard, such as an unknown line.
+    pub(super) fn is_in_doubt(&self, hazard: Hazard) -> bool {
+        self.caveats.get(&hazard).is_some_and(|caveat| caveat.is_in_doubt)
     }
 
-    /// Whether no run has shown the program on a machine that kept up.
+    /// Whether the program, and not chance, keeps the faults from hitting, so that further runs are useless. Several
+    /// runs must have missed, not all on a stalling machine, and one must have said why: for example, the job ends
+    /// before its renewer wakes up.
+    pub(super) fn misses_because_of_program(&self) -> bool {
+        let is_explained =
+            self.caveats_of_void_runs.values().any(|it| it.verdict == Verdict::NotChecked);
+        self.misses() > 1 && !self.is_spoilt() && is_explained
+    }
+
+    /// Whether no run has shown the program on a machine that kept up. That is also true before the first run.
     pub(crate) fn is_spoilt(&self) -> bool {
-        self.spoilt == self.voids.len()
+        self.spoilt == self.runs()
     }
 
-    /// How many runs were void for this reason, or with `None` have counted.
-    pub(crate) fn count(&self, void: Option<Void>) -> usize {
-        self.voids.iter().filter(|other| **other == void).count()
+    pub(super) fn runs(&self) -> usize {
+        self.runs.len()
     }
 
-    /// How many runs with this plan have counted.
-    fn hits_of(&self, plan: &Plan) -> usize {
-        let runs = self.plans.iter().zip(&self.voids);
-        runs.filter(|(played, void)| *played == plan && void.is_none()).count()
+    /// How many runs have come to the situation that their plan aims at. Only those can make a hazard clean.
+    pub(super) fn hits(&self) -> usize {
+        self.runs.iter().filter(|(_, void)| void.is_none()).count()
     }
 
-    /// How many were void for a reason that another plan may avoid.
-    fn misses(&self) -> usize {
+    /// How many runs with this plan have come to the situation that it aims at.
+    pub(super) fn hits_of(&self, plan: &Plan) -> usize {
+        self.runs.iter().filter(|(played, void)| played == plan && void.is_none()).count()
+    }
+
+    /// How many runs do not count for this reason.
+    pub(super) fn void_runs(&self, reason: Void) -> usize {
+        self.runs.iter().filter(|(_, void)| *void == Some(reason)).count()
+    }
+
+    /// How many runs do not count for a reason that another plan may avoid. No plan helps against a busy machine, or if
+    /// the work shares the lock's connection.
+    pub(super) fn misses(&self) -> usize {
         let is_miss =
-            |void: &&Void| !matches!(void, Void::Stalled | Void::UnclearTimes | Void::BlockedWork);
-        self.voids.iter().flatten().filter(is_miss).count()
+            |void: &Void| !matches!(void, Void::Stalled | Void::UnclearTimes | Void::BlockedWork);
+        self.runs.iter().filter_map(|(_, void)| *void).filter(is_miss).count()
     }
 
-    /// The outcome of a replay that has shown this hazard. It was seen once more when its plan was saved.
+    /// The outcome of a replay that has shown this hazard, or `None` if it has not. A finding must be seen twice, but
+    /// one run suffices here, because it was seen before when its plan was saved.
     pub(crate) fn replayed(&self, hazard: Hazard) -> Option<Outcome> {
         let (_, (finding, count)) = self.seen.iter().find(|(seen, _)| seen.is_like(hazard))?;
-        Some(Outcome::seen(finding.clone(), count + 1, self.voids.len()))
+        Some(Outcome::seen(finding.clone(), count + 1, self.runs()))
     }
 
+    /// The outcome of each hazard that was seen: found if it has recurred with the same plan, and inconclusive if it
+    /// was seen only once, which may have been chance. The findings that were left open follow.
     pub(crate) fn findings(&self) -> impl Iterator<Item = (Hazard, Outcome)> {
         let seen = self.seen.iter().map(|(hazard, (finding, count))| {
-            let runs = self.plans.iter().filter(|plan| **plan == finding.plan).count();
+            let runs = self.runs.iter().filter(|(plan, _)| *plan == finding.plan).count();
             (*hazard, Outcome::seen(finding.clone(), *count, runs))
         });
         seen.chain(self.undecided.clone())
     }
+
+    /// Why a hazard cannot be checked in this program, if the runs that have not hit say so. Their word is not taken
+    /// if the machine has spoilt them all, because stalls may then be the real cause.
+    fn why_not_checked(&self, hazard: Hazard) -> Option<Outcome> {
+        if self.void_runs(Void::BlockedWork) > 0 {
+            return Some(Outcome::not_checked(
+                Void::BlockedWork.reason(),
+                Void::BlockedWork.hint(),
+            ));
+        }
+        let caveat = self.caveats_of_void_runs.get(&hazard)?;
+        (caveat.verdict == Verdict::NotChecked && !self.is_spoilt()).then(|| caveat.clone())
+    }
 }
 
+/// The outcome of a hazard whose runs were cut short by the user, and so prove nothing.
 pub(crate) fn interrupted() -> Outcome {
     Outcome::new(Verdict::Inconclusive, "the test was interrupted", "")
 }
 
 impl<P: Player> Campaign<'_, P> {
-    /// Plays a scenario until it has hit, and confirms the findings that it aims at.
-    pub(crate) fn scenario(&self, profile: &Profile, scenario: &Scenario) -> Tally {
-        let tally = self.play_scenario(profile, scenario);
-        let tally = self.confirm_with_other_plans(profile, scenario, &tally).unwrap_or(tally);
-        let stray = tally.reservations.get(&Hazard::RenewalAfterOwnRelease);
-        if !stray.is_some_and(|outcome| outcome.is_in_doubt) || !tally.seen.is_empty() {
-            return tally;
-        }
-        // The reply to the release was held after the late renewal, and that may have been just about its timeout.
-        // A line that this has caused does not come after a shorter hold, but a complaint about the renewal does.
-        let again =
-            self.play_scenario(&Profile { listens_briefly: true, ..profile.clone() }, scenario);
-        if again.count(None) > 0 { again } else { tally }
-    }
-
-    /// Plays a scenario again without a plan that has shown a finding once, and has missed in all its other runs.
-    /// Returns those runs if the finding recurs in them.
-    ///
-    /// A plan can hit by luck. For example, a stall at the first step makes a renewal due only if the renewer has set
-    /// its timer by then, and on a busy machine the signal sometimes comes late enough for that.
-    fn confirm_with_other_plans(
-        &self,
-        profile: &Profile,
-        scenario: &Scenario,
-        tally: &Tally,
-    ) -> Option<Tally> {
-        let (hazard, (lucky, _)) = tally.seen.iter().find(|(hazard, (finding, count))| {
-            *count == 1 && scenario.aims_at(**hazard) && tally.hits_of(&finding.plan) <= 1
-        })?;
-        let mut rest = scenario.clone();
-        rest.plans.retain(|plan| *plan != lucky.plan);
-        let again = (!rest.plans.is_empty()).then(|| self.play_scenario(profile, &rest))?;
-        let is_confirmed = |hazard| again.seen.get(hazard).is_some_and(|(_, count)| *count > 1);
-        let loses_nothing = tally.seen.keys().all(|seen| again.seen.contains_key(seen));
-        (is_confirmed(hazard) && loses_nothing).then_some(again)
-    }
-
-    fn play_scenario(&self, profile: &Profile, scenario: &Scenario) -> Tally {
-        let wanted: Vec<Hazard> = scenario.aims.iter().map(|(hazard, _)| *hazard).collect();
-        let mut tally = Tally::default();
-        let mut plans = scenario.plans.iter().cycle().peekable();
-        let mut missed_plans = 0;
-        let enough = |tally: &Tally| {
-            tally.count(None) + tally.count(Some(Void::BlockedWork)) >= scenario.hits
-        };
-        for round in 0..ROUNDS {
-            let is_shown = if scenario.plans[0].schedule.is_some() {
-                round > 1 || !tally.seen.is_empty()
-            } else if wanted.is_empty() {
-                !tally.is_spoilt()
-            } else {
-                wanted.iter().all(|hazard| tally.seen.contains_key(hazard))
-                    || (missed_plans >= scenario.plans.len() && tally.is_obstructed())
-            };
-            let Some(plan) = plans.peek().filter(|_| !is_shown && !enough(&tally)) else { break };
-            let play = Play {
-                profile: profile.clone(),
-                lock: scenario.lock,
-                plan: (*plan).clone(),
-                // An extra looks for work without a lease, under whichever name.
-                wanted: if wanted.is_empty() {
-                    vec![Hazard::WorksAfterExpiry]
-                } else {
-                    wanted.clone()
-                },
-            };
-            let is_eager = (scenario.is_slow || round > 1) && !self.runner.is_serial();
-            let copies =
-                scenario.hits.saturating_sub(tally.count(None)).max(1 + usize::from(is_eager));
-            let misses = tally.misses();
-            self.repeat(&play, copies, &mut tally);
-            if tally.misses() - misses == copies {
-                plans.next();
-                missed_plans += 1;
-            }
-        }
-        self.confirm(profile, &mut tally, ROUNDS, |hazard| wanted.contains(&hazard));
-        tally
-    }
-
-    /// The outcome of a hazard that was not seen. `usual` is that after enough hits.
-    pub(crate) fn unseen(
+    /// The outcome of a hazard that the runs have not shown. That is evidence only if the `needed` number of them have
+    /// hit. The outcome is then `if_hit`, usually clean, unless a run has a caveat. If `if_hit` already says why the
+    /// hazard is not clean, only a doubt replaces it. With too few hits, the outcome says what went wrong.
+    pub(crate) fn outcome_if_unseen(
         &self,
         hazard: Hazard,
-        usual: &Outcome,
+        if_hit: &Outcome,
         tally: &Tally,
         needed: usize,
     ) -> Outcome {
-        let runs = tally.voids.len();
-        if tally.count(None) >= needed {
-            let reservation = tally
-                .reservations
-                .get(&hazard)
-                .filter(|outcome| usual.verdict == Verdict::Clean || outcome.is_in_doubt);
-            reservation.unwrap_or(usual).clone()
+        if tally.hits() >= needed {
+            let says_more = |it: &&Outcome| if_hit.verdict == Verdict::Clean || it.is_in_doubt;
+            tally.caveats.get(&hazard).filter(says_more).unwrap_or(if_hit).clone()
         } else if self.runner.is_stopped() {
             interrupted()
-        } else if tally.count(Some(Void::BlockedWork)) > 0 {
-            Outcome::not_checked(Void::BlockedWork.reason(), Void::BlockedWork.hint())
-        } else if let Some(obstacle) =
-            tally.obstacles.get(&hazard).filter(|obstacle| obstacle.verdict == Verdict::NotChecked)
-            && !tally.is_spoilt()
-        {
-            obstacle.clone()
-        } else if tally.spoilt > 0 && tally.spoilt == tally.count(Some(Void::UnclearTimes)) {
-            Outcome::doubt(Void::UnclearTimes.reason(), Void::UnclearTimes.hint())
-        } else if tally.spoilt > 0 {
-            let reason = format!("{} in {} of {runs} runs", Void::Stalled.reason(), tally.spoilt);
-            let jobs = if self.runner.is_serial() { "" } else { "lower --jobs, or " };
-            Outcome::new(Verdict::Inconclusive, reason, &format!("{jobs}{}", Void::Stalled.hint()))
         } else {
-            let reason = format!("the fault hit in {} of {runs} runs", tally.count(None));
-            Outcome::new(
-                Verdict::Inconclusive,
-                reason,
-                "if the jobs vary, let them take the same time in each run; --allow accepts a hazard",
-            )
+            tally.why_not_checked(hazard).unwrap_or_else(|| self.outcome_of_bad_luck(tally))
         }
     }
 
-    pub(crate) fn repeat(&self, play: &Play, copies: usize, tally: &mut Tally) {
+    /// The outcome of a hazard if too few runs have hit, and nothing in the program explains that. It is inconclusive,
+    /// and blames the machine if that has spoilt any run. But if no run has stalled, and late steps were only read too
+    /// close together to convict, the hazard is in doubt, since the program has shown something that may be it.
+    fn outcome_of_bad_luck(&self, tally: &Tally) -> Outcome {
+        let runs = tally.runs();
+        if tally.spoilt == 0 {
+            let reason = format!("the fault hit in {} of {runs} runs", tally.hits());
+            let hint = "if the jobs vary, let them take the same time in each run; --allow accepts a hazard";
+            Outcome::new(Verdict::Inconclusive, reason, hint)
+        } else if tally.spoilt == tally.void_runs(Void::UnclearTimes) {
+            Outcome::doubt(Void::UnclearTimes.reason(), Void::UnclearTimes.hint())
+        } else {
+            let reason = format!("{} in {} of {runs} runs", Void::Stalled.reason(), tally.spoilt);
+            let jobs = if self.runner.is_serial() { "" } else { "lower --jobs, or " };
+            Outcome::new(Verdict::Inconclusive, reason, &format!("{jobs}{}", Void::Stalled.hint()))
+        }
+    }
+
+    /// Plays so many runs at once, and adds them to the tally. A plan without faults or copies is run like those that
+    /// the program was learned from, so its requests get their roles, such as "renewal", only afterwards.
+    pub(crate) fn repeat(&self, play: &Play, runs: usize, tally: &mut Tally) {
         let run = |(): &()| {
             if play.plan.is_plain() {
                 return judge(play, &with_roles(&play.profile, &self.runner.run(None)));
             }
             judge(play, &self.runner.run(Some(play)))
         };
-        for judgement in in_parallel(&vec![(); copies], copies, run) {
+        for judgement in in_parallel(&vec![(); runs], runs, run) {
             tally.add(&play.plan, judgement);
         }
     }
 
-    /// Repeats the plans of the findings that were seen once and are `open`, for up to so many `rounds`.
+    /// Replays the plans of the findings that were seen only once and are wanted, since a finding must recur before
+    /// the program is accused. The run that has shown it is the first of the `rounds`. If all jobs take the same time,
+    /// it should recur at once, so one run is tried first. Otherwise a round has two, unless runs take turns.
     pub(crate) fn confirm(
         &self,
         profile: &Profile,
         tally: &mut Tally,
         rounds: usize,
-        is_open: impl Fn(Hazard) -> bool,
+        is_wanted: impl Fn(Hazard) -> bool,
     ) {
         for round in 1..rounds {
-            let mut plays: Vec<Play> = Vec::new();
-            for (hazard, (finding, _)) in
-                tally.seen.iter().filter(|(hazard, (_, count))| *count == 1 && is_open(**hazard))
-            {
-                match plays.iter_mut().find(|play| play.plan == finding.plan) {
-                    Some(play) => play.wanted.push(*hazard),
-                    None => plays.push(Play {
-                        profile: profile.clone(),
-                        lock: finding.lock,
-                        plan: finding.plan.clone(),
-                        wanted: vec![*hazard],
-                    }),
-                }
-            }
-            for play in plays {
-                let is_sure = round == 1 && profile.locks[play.lock].is_steady();
-                self.repeat(&play, if is_sure || self.runner.is_serial() { 1 } else { 2 }, tally);
+            for play in plays_to_confirm(profile, tally, &is_wanted) {
+                let should_recur = round == 1 && profile.locks[play.lock].is_steady();
+                let runs = if should_recur || self.runner.is_serial() { 1 } else { 2 };
+                self.repeat(&play, runs, tally);
             }
         }
     }
+}
+
+/// What to play so that each wanted finding that was seen only once can recur. Findings with the same plan share a run,
+/// which goes on until it has answered them all.
+fn plays_to_confirm(
+    profile: &Profile,
+    tally: &Tally,
+    is_wanted: impl Fn(Hazard) -> bool,
+) -> Vec<Play> {
+    let unconfirmed = tally.seen.iter().filter(|(it, (_, count))| *count == 1 && is_wanted(**it));
+    let mut plays: Vec<Play> = Vec::new();
+    for (&hazard, (finding, _)) in unconfirmed {
+        match plays.iter_mut().find(|play| play.plan == finding.plan) {
+            Some(play) => play.wanted.push(hazard),
+            None => plays.push(Play {
+                wanted: vec![hazard],
+                ..Play::new(profile, finding.lock, finding.plan.clone())
+            }),
+        }
+    }
+    plays
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::exclusion::ExclusionTest;
 use super::parallel::{both, in_parallel};
 use super::proof::unreleased_guess;
 use super::refusal::{self, telling_output};
@@ -25,16 +26,19 @@ use crate::results::{Refusal, Results};
 use crate::{Fault, Lock, Plan, Profile, Role, Step};
 
 impl<P: Player> Campaign<'_, P> {
-    /// Puts a first profile or a refusal into `results`, and returns the undisturbed runs.
+    /// Runs the program without faults, and returns those runs. `results` gets a first profile, in which each key that
+    /// looks like a lock counts as one, and a refusal if the runs are no basis for a test, as when the program fails.
     pub(super) fn learn(&self, results: &mut Results) -> Vec<Log> {
         self.runner.player.show(Progress::Phase("undisturbed runs", 2));
-        let logs = self.undisturbed(results);
+        let logs = self.first_undisturbed_runs(results);
         results.profile = learn(&logs, self.hints(), &BTreeSet::new());
         results.refusal = refusal::of_runs(&logs);
         logs
     }
 
-    /// Faults are played only against keys that are shown to be locks. The `contended` ones have turned a copy away.
+    /// Decides which keys are tested as locks, since a key that only looks like one may be a cache entry. The
+    /// `contended` keys have turned a copy away in a schedule. If the program is refused, the results get the lines of
+    /// its output that may tell the user why.
     pub(super) fn settle_locks(
         &self,
         logs: &mut Vec<Log>,
@@ -51,6 +55,9 @@ impl<P: Player> Campaign<'_, P> {
         }
     }
 
+    /// Replaces the guessed locks in `results` with those that are shown to be locks, or refuses the program if it has
+    /// none. A program that `--verify` or `--once` has judged needs no lock, and just gets no faults. But a `--key`
+    /// that the program never writes is refused even then, since a typo must not skip the faults unnoticed.
     fn prove_locks(
         &self,
         logs: &mut Vec<Log>,
@@ -61,17 +68,17 @@ impl<P: Player> Campaign<'_, P> {
         let settled = if guesses.ignores_work {
             self.settle_without_work(&mut results.profile, logs, contended)
         } else {
-            self.settle(&mut results.profile, logs)
+            self.settle_with_work(&mut results.profile, logs)
         };
-        if settled.is_ok()
-            && self.options.keys.is_empty()
-            && !matches!(self.options.task, Task::Replay(_))
-        {
+        let tests_all_locks =
+            self.options.keys.is_empty() && !matches!(self.options.task, Task::Replay(_));
+        if settled.is_ok() && tests_all_locks {
             results.add(unreleased_guess(&guesses, &results.profile));
         }
+        let have_checks_judged = results.coverage.is_some();
         match settled {
             Err(Refusal::NoChosenLock) if !self.writes_named_key(logs) => settled,
-            Err(_) if results.coverage.is_some() => {
+            Err(_) if have_checks_judged => {
                 results.profile = guesses;
                 results.profile.locks.iter_mut().for_each(|lock| lock.is_chosen = false);
                 Ok(())
@@ -80,80 +87,96 @@ impl<P: Player> Campaign<'_, P> {
         }
     }
 
-    /// Replaces the guesses in `profile` with what further runs show.
-    fn settle(&self, profile: &mut Profile, logs: &mut Vec<Log>) -> Result<(), Refusal> {
+    /// Replaces the guesses in `profile` with what runs of two copies show: a key is a lock if it is confirmed already,
+    /// or keeps a second copy from its work. If no such key guards a job, we look for an opaque lock, whose leases we
+    /// cannot follow. If there is none either, we fall back on the brief locks, or else on the guesses.
+    fn settle_with_work(&self, profile: &mut Profile, logs: &mut Vec<Log>) -> Result<(), Refusal> {
         let writes_named_key = self.writes_named_key(logs);
-        if !self.options.keys.is_empty()
-            && !writes_named_key
-            && profile.locks.iter().any(|lock| lock.lease_count() > 0)
-            && profile.locks.iter().all(|lock| !lock.is_chosen)
-        {
+        if self.names_only_other_keys(profile) && !writes_named_key {
             return Err(Refusal::NoChosenLock);
         }
         self.runner.use_all_cores();
         let guesses = profile.clone();
-        let locks = self.proven_locks(&guesses, logs);
-        let mut hints = Hints { locks: Some(&locks), ..self.hints() };
+        let proven = self.proven_locks(&guesses, logs);
+        let mut hints = Hints { locks: Some(&proven), ..self.hints() };
         *profile = learn(logs, hints, &BTreeSet::new());
-        let is_service = profile.is_service();
-        let is_named =
-            !self.options.keys.is_empty() && profile.locks.iter().any(|lock| lock.is_chosen);
-        // A named key whose leases cannot be followed is a lock all the same.
-        if (profile.locks.iter().all(Lock::is_brief) || writes_named_key) && !is_named {
-            let beside = if is_service { &[] } else { &locks[..] };
-            match self.meet_blindly(logs, Hints { locks: Some(beside), ..hints }) {
-                Ok(blind) => {
-                    *profile = blind;
+        if self.may_have_opaque_lock(profile, writes_named_key) {
+            // The brief locks of a service may be those of its framework, which would hide whose work a line is.
+            let known = if profile.is_service() { &[] } else { &proven[..] };
+            let may_test_guesses = !profile.is_service() && !guesses.locks.is_empty();
+            match self.meet_blindly(logs, Hints { locks: Some(known), ..hints }) {
+                Ok(with_opaque_lock) => {
+                    *profile = with_opaque_lock;
                     return Ok(());
                 }
+                // The user has asked for that key, so no other can stand in for it.
                 Err(refusal) if writes_named_key => return Err(refusal),
-                Err(_) if !locks.is_empty() => {}
-                Err(refusal) if is_service || guesses.locks.is_empty() => return Err(refusal),
-                // A key that withstands all faults needs no proof.
-                Err(_) => (*profile, hints) = (guesses, self.hints()),
+                Err(_) if !proven.is_empty() => {}
+                // A key that withstands all faults needs no proof. Findings at it are withdrawn at the end.
+                Err(_) if may_test_guesses => {
+                    *profile = guesses;
+                    hints = self.hints();
+                }
+                Err(refusal) => return Err(refusal),
             }
         }
-        let mut held = profile.locks.iter().filter(|lock| lock.lease_count() > 0).peekable();
-        held.peek().ok_or(Refusal::NoLock)?;
-        held.find(|lock| lock.is_chosen).ok_or(Refusal::NoChosenLock)?;
+        require_chosen_lock(profile)?;
         *profile = self.refine(std::mem::take(profile), logs, hints);
         refusal::of_runs(logs).map_or(Ok(()), Err)
     }
 
+    /// Whether the program has taken locks, but `--key` names none of them, as after a typo.
+    fn names_only_other_keys(&self, profile: &Profile) -> bool {
+        let has_locks = profile.locks.iter().any(|lock| lock.lease_count() > 0);
+        let has_chosen_lock = profile.locks.iter().any(|lock| lock.is_chosen);
+        !self.options.keys.is_empty() && has_locks && !has_chosen_lock
+    }
+
+    /// Whether the program's real lock may be one whose leases we cannot follow, such as a sorted set. That is so if no
+    /// known lock is held for long enough to guard a job, or if the program writes a key that the user has named as a
+    /// lock. It is not if a named key is among the known locks.
+    fn may_have_opaque_lock(&self, profile: &Profile, writes_named_key: bool) -> bool {
+        let is_named_lock_known =
+            !self.options.keys.is_empty() && profile.locks.iter().any(|lock| lock.is_chosen);
+        (profile.locks.iter().all(Lock::is_brief) || writes_named_key) && !is_named_lock_known
+    }
+
+    /// Whether the program writes any key that `--key` names. If it does, the name is no typo, even if we have not
+    /// recognised that key as a lock.
     fn writes_named_key(&self, logs: &[Log]) -> bool {
         let is_named = matches_any(&self.options.keys);
         let mut requests = logs.iter().flat_map(Events::requests);
         requests.any(|(_, request)| request.is_write && is_named(&request.key))
     }
 
-    fn watch(&self) -> Log {
+    /// Plays an undisturbed run that counts as one task in the display of progress.
+    fn run_with_progress(&self) -> Log {
         let log = self.runner.run(None);
         self.runner.player.show(Progress::Done);
         log
     }
 
+    /// Whether a run has used any key that looks like a lock. A program may exit with 0 without getting that far, so
+    /// its exit code alone does not show that a run went well.
     pub(super) fn has_lock(&self, log: &Log) -> bool {
         !learn(std::slice::from_ref(log), self.hints(), &BTreeSet::new()).locks.is_empty()
     }
 
-    /// Returns two runs, unless the first fails. The second has a twin, to see whether runs disturb each other.
-    fn undisturbed(&self, results: &mut Results) -> Vec<Log> {
+    /// Returns the two undisturbed runs that the program is first learned from. It takes two to tell what stays the
+    /// same between runs. Only the first is played if it already means a refusal: the program has failed without a sign
+    /// that its lock is the cause, or does not wait for the job that it queues.
+    fn first_undisturbed_runs(&self, results: &mut Results) -> Vec<Log> {
         let (first, pose) = self.first_run();
         self.runner.player.show(Progress::Done);
         results.posed_as = pose.map(|pose| pose.deployment);
         results.has_waited_for_replicas = first.has_waited_for_replicas;
-        if !first.has_succeeded() && !self.has_finding(&first) || first.leaves_its_job.is_some() {
+        let has_failed_otherwise = !first.has_succeeded() && !self.may_have_failed_by_lock(&first);
+        if has_failed_otherwise || first.leaves_its_job.is_some() {
             return vec![first];
         }
         if !self.runner.is_serial() && first.has_succeeded() {
-            let (second, twin) = both(|| self.runner.run(None), || self.watch());
-            let has_lock = self.has_lock(&first);
-            let is_alike = |log: &Log| log.has_succeeded() && self.has_lock(log) == has_lock;
-            let (alike, unlike): (Vec<Log>, _) = [second, twin].into_iter().partition(is_alike);
-            if !unlike.iter().all(has_upset_undisturbed_run) {
-                self.runner.take_turns();
-                results.runs_collide = true;
-            } else if !alike.is_empty() {
+            let alike = self.try_two_runs_at_once(&first, results);
+            if !alike.is_empty() {
                 // Which thread gets which run is chance, so we keep the shortest and the longest.
                 let mut logs = Vec::from_iter([first].into_iter().chain(alike));
                 logs.sort_by_key(|log| log.until);
@@ -161,72 +184,102 @@ impl<P: Player> Campaign<'_, P> {
                 return logs;
             }
         }
-        let second = self.watch();
+        let second = self.run_with_progress();
+        // If the program also fails alone, the run beside it was not the cause.
         results.runs_collide &= second.has_succeeded();
         vec![first, second]
     }
 
-    /// Whether the requests of a run that has failed may show why. A second run is to confirm that.
-    fn has_finding(&self, log: &Log) -> bool {
+    /// Plays two undisturbed runs at once, and returns those that went like the `first`. Each has its own Redis, but
+    /// they may share a file or a database. If one goes differently and stalls of the machine do not explain that, we
+    /// take it for such a collision: all further runs take turns, and neither of the two is returned.
+    fn try_two_runs_at_once(&self, first: &Log, results: &mut Results) -> Vec<Log> {
+        let (one, other) = both(|| self.runner.run(None), || self.run_with_progress());
+        let has_lock = self.has_lock(first);
+        let is_alike = |log: &Log| log.has_succeeded() && self.has_lock(log) == has_lock;
+        let (alike, unlike): (Vec<Log>, _) = [one, other].into_iter().partition(is_alike);
+        if unlike.iter().all(has_upset_undisturbed_run) {
+            return alike;
+        }
+        self.runner.take_turns();
+        results.runs_collide = true;
+        Vec::new()
+    }
+
+    /// Whether the requests of a failed run show a mistake with the lock, such as a release that Redis refuses or a
+    /// lease that has expired. A second run is then played to confirm it, so that the user learns the cause and is not
+    /// just told that the command must succeed. If the command has not exited, only an expired lease counts.
+    fn may_have_failed_by_lock(&self, log: &Log) -> bool {
         let profile = learn(std::slice::from_ref(log), self.hints(), &BTreeSet::new());
         let has_exited = matches!(log.end, End::Exited(_));
         let log = with_roles(&profile, log);
-        let is_violated = || {
+        let has_violation = || {
             profile.locks.iter().any(|lock| lock.lease_count() > 0)
                 && !judge(&Play::undisturbed(&profile), &log).findings.is_empty()
         };
-        has_exited && (!log.logged.is_empty() || is_violated())
-            || !expired_leases(&log, &Activity::new(&profile, log.of_copy(0)).ledger).is_empty()
+        let has_expired_lease =
+            || !expired_leases(&log, &Activity::new(&profile, log.of_copy(0)).ledger).is_empty();
+        has_exited && (!log.logged.is_empty() || has_violation()) || has_expired_lease()
     }
 
-    /// Short runs that tell work from background activity, and let two copies meet.
+    /// Corrects the profile with a few more runs, once the locks are known. Two copies meet, to show whether the lock
+    /// keeps the second out. What the program also does without its lock, such as a heartbeat, is no longer taken for
+    /// work, or it would be reported as work without a lease. Longer runs then show whether the lock is renewed.
     fn refine(&self, mut profile: Profile, logs: &mut Vec<Log>, hints: Hints<'_>) -> Profile {
         let with_work =
             profile.locks.iter().position(|lock| lock.has_work() || profile.work.trails);
-        let delayed = with_work
-            .filter(|_| profile.work.regex.is_none())
-            .map(|lock| without_lock(&profile, lock));
         let (tests, mut background) = both(
             || self.meet(&profile, logs),
-            || {
-                delayed
-                    .map(|play| background(&profile.work, &self.runner.run(Some(&play))))
-                    .unwrap_or_default()
-            },
+            || with_work.map(|lock| self.done_without_lock(&profile, lock)).unwrap_or_default(),
         );
-        let mut of_waiters: BTreeSet<String> = tests
-            .iter()
-            .flat_map(|test| test.waiter.background.difference(&background))
-            .cloned()
-            .collect();
-        if with_work.is_some_and(|lock| profile.locks[lock].is_kept()) {
-            // Its attempt was denied, and not only delayed.
-            of_waiters.extend(background.clone());
-        }
-        let lines_of_waiters = of_waiters
-            .iter()
-            .filter_map(|kind| profile.work.first_lines.get(kind))
-            .cloned()
-            .collect();
-        background.extend(of_waiters);
+        let is_leader = with_work.is_some_and(|lock| profile.locks[lock].is_kept());
+        let when_denied = done_only_when_denied(&tests, &background, is_leader);
+        let first_lines = when_denied.iter().filter_map(|kind| profile.work.first_lines.get(kind));
+        let lines_of_waiters = first_lines.cloned().collect();
+        background.extend(when_denied);
+
+        // Lines after the release are taken for work only if two copies can put that guess to the test.
         let has_copies = tests.iter().any(|test| test.exclusion == Exclusion::Excluded);
-        if !background.is_empty() || profile.work.trails && !has_copies {
-            profile = learn(logs, Hints { has_copies, ..hints }, &background);
+        let has_untestable_guess = profile.work.trails && !has_copies;
+        let hints = Hints { has_copies, ..hints };
+        if !background.is_empty() || has_untestable_guess {
+            profile = learn(logs, hints, &background);
         }
-        if let Some(length) = time_to_watch(&profile, self.longest_ttl(&profile)) {
-            self.runner.watch_for(length);
-            self.runner.player.show(Progress::Left(length + self.time_to_play(&profile)));
-            self.runner.player.show(Progress::Phase("runs that outlast the TTL", 2));
-            *logs = in_parallel(&[(); 2], 2, |()| self.watch());
-            profile = learn(logs, Hints { has_copies, ..hints }, &background);
+        if let Some(longer_runs) = self.runs_that_outlast_ttl(&profile) {
+            *logs = longer_runs;
+            profile = learn(logs, hints, &background);
         }
         tests.into_iter().for_each(|test| test.tell(&mut profile));
-        if profile.work.regex.is_none() {
+        if profile.work.is_guessed() {
             profile.work.of_waiters = lines_of_waiters;
         }
+        self.look_for_hidden_renewals(profile)
+    }
+
+    /// The kinds of lines and writes that we took for work, but that go on in a run in which the program does not get
+    /// this lock. If the user has named the work with `--work`, there is no guess to correct, and nothing is played.
+    fn done_without_lock(&self, profile: &Profile, lock: usize) -> BTreeSet<String> {
+        if !profile.work.is_guessed() {
+            return BTreeSet::new();
+        }
+        background(&profile.work, &self.runner.run(Some(&play_without_lock(profile, lock))))
+    }
+
+    /// Two longer undisturbed runs of a service, if `--for` has ended it in the middle of a job that had not yet lasted
+    /// for its TTL. The short runs cannot show whether such a job renews its lease or outlasts it.
+    fn runs_that_outlast_ttl(&self, profile: &Profile) -> Option<Vec<Log>> {
+        let length = time_to_watch(profile, self.longest_ttl(profile))?;
+        self.runner.watch_for(length);
+        self.runner.player.show(Progress::Left(length + self.time_to_play(profile)));
+        self.runner.player.show(Progress::Phase("runs that outlast the TTL", 2));
+        Some(in_parallel(&[(); 2], 2, |()| self.run_with_progress()))
+    }
+
+    /// Finds out whether the locks whose jobs are too short for a renewal have a renewer all the same. That takes a
+    /// whole TTL, so a replay does not do it here, but beside its saved plans.
+    fn look_for_hidden_renewals(&self, profile: Profile) -> Profile {
         let stalls = self.stalls(&profile);
         let ttl = stalls.iter().filter_map(|play| profile.locks[play.lock].ttl).max();
-        // A replay has its stalls beside its plans.
         let Some(ttl) = ttl.filter(|_| !matches!(self.options.task, Task::Replay(_))) else {
             return profile;
         };
@@ -236,7 +289,8 @@ impl<P: Player> Campaign<'_, P> {
         self.with_hidden_renewals(profile, &stalls, || show(Progress::Done))
     }
 
-    /// The runs that find the renewals which short work hides.
+    /// The runs that show whether the locks under test are renewed, if their jobs end before a renewal is due. Each
+    /// stalls the program with SIGSTOP until its lease has nearly ended, when any renewer must act.
     pub(super) fn stalls(&self, profile: &Profile) -> Vec<Play> {
         let chosen = profile.locks.iter().enumerate().filter(|(_, lock)| lock.is_chosen);
         let plays = chosen.flat_map(|(index, lock)| {
@@ -246,40 +300,70 @@ impl<P: Player> Campaign<'_, P> {
         plays.collect()
     }
 
-    /// Plays those runs, and calls `done` after each.
+    /// Plays runs that stall the program until a renewal is due, calls `done` after each, and adds the renewals that
+    /// they reveal to the profile. Only a lock's last stall can show that it has no renewer, because an earlier one may
+    /// come before the renewer has set its timer.
     pub(super) fn with_hidden_renewals(
         &self,
         mut profile: Profile,
-        plays: &[Play],
+        stalls: &[Play],
         done: impl Fn() + Sync,
     ) -> Profile {
-        let stalled = in_parallel(plays, self.options.jobs, |play| {
-            let mut runs = (0..ROUNDS).map(|_| self.runner.run(Some(play)));
-            let log = runs.find(|run| {
-                run.fired(0)
-                    .is_some_and(|(at, _)| !has_heavy_stalls(run, play.target(), at, run.until))
-            });
-            let log = log.filter(|log| escaped_pause(log).is_none());
+        let logs = in_parallel(stalls, self.options.jobs, |stall| {
+            let log = self.play_stall(stall);
             done();
             log
         });
-        for (play, log) in plays.iter().zip(stalled) {
-            let lock = &mut profile.locks[play.lock];
-            // Only the last stall of a lock shows that no renewal comes.
+        for (stall, log) in stalls.iter().zip(logs) {
+            let lock = &mut profile.locks[stall.lock];
             lock.was_stalled = log.is_some();
             if let Some(log) = log {
-                add_renewals(lock, play.lock, &log);
+                add_renewals(lock, stall.lock, &log);
                 profile.scripts.extend(log.scripts);
             }
         }
         profile
     }
+
+    /// Plays a run that stops the program until a renewal is due, and returns it if a missing renewal would mean
+    /// something. The run is repeated a few times if the stop has not happened, or the machine has stalled heavily
+    /// after it. There is no result if the signal does not stop the program, as in a container.
+    fn play_stall(&self, stall: &Play) -> Option<Log> {
+        let has_hit = |log: &Log| {
+            log.fired(0)
+                .is_some_and(|(at, _)| !has_heavy_stalls(log, stall.target(), at, log.until))
+        };
+        let mut runs = (0..ROUNDS).map(|_| self.runner.run(Some(stall)));
+        runs.find(has_hit).filter(|log| escaped_pause(log).is_none())
+    }
 }
 
-/// A short run in which the program does not get its lock.
-fn without_lock(profile: &Profile, index: usize) -> Play {
+/// Refuses a program against which no fault could be played: it has never held a lock, or none that `--key` names.
+pub(super) fn require_chosen_lock(profile: &Profile) -> Result<(), Refusal> {
+    let mut held = profile.locks.iter().filter(|lock| lock.lease_count() > 0).peekable();
+    held.peek().ok_or(Refusal::NoLock)?;
+    held.find(|lock| lock.is_chosen).ok_or(Refusal::NoChosenLock)?;
+    Ok(())
+}
+
+/// The kinds of lines and writes that looked like work, and were ruled out only because a denied copy does them too.
+/// The user is told of those, since they may be real work that ignores the denial. What the program does
+/// `without_lock` while its attempt is merely delayed is not among them. A leader's attempt is denied in that run too.
+fn done_only_when_denied(
+    tests: &[ExclusionTest],
+    without_lock: &BTreeSet<String>,
+    is_leader: bool,
+) -> BTreeSet<String> {
+    let of_waiters = tests.iter().flat_map(|test| test.waiter.background.difference(without_lock));
+    let of_leader = without_lock.iter().filter(|_| is_leader);
+    of_waiters.chain(of_leader).cloned().collect()
+}
+
+/// A short run in which the program does not get this lock, to see which of its output comes anyway. For most programs,
+/// the first attempt is only delayed. A leader was never seen without its lock, and may do much that needs none, so a
+/// rival keeps it out until each kind of its steps would have begun.
+fn play_without_lock(profile: &Profile, index: usize) -> Play {
     let lock = &profile.locks[index];
-    // A leader was never seen without its lock, and may do much that needs none.
     let fault = if lock.is_kept() { Fault::Steal } else { Fault::Delay };
     let mut play = Play::new(profile, index, Plan::alone(0, &[Step::first(fault, Role::Acquire)]));
     let starts = lock.leases().flat_map(|lease| lease.phases.values()).map(|(first, _)| *first);

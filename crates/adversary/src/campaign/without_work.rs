@@ -3,6 +3,7 @@
 use super::Campaign;
 use super::runner::Player;
 use super::scenarios::Agenda;
+use super::undisturbed::require_chosen_lock;
 use crate::log::Log;
 use crate::profile::{Exclusion, Lock, Profile};
 use crate::results::{Outcome, Refusal, Verdict};
@@ -27,9 +28,7 @@ impl<P: Player> Campaign<'_, P> {
         if !proven.is_empty() {
             *profile = self.learn_with(&proven, logs);
         }
-        let mut held = profile.locks.iter().filter(|lock| lock.lease_count() > 0).peekable();
-        held.peek().ok_or(Refusal::NoLock)?;
-        held.find(|lock| lock.is_chosen).ok_or(Refusal::NoChosenLock)?;
+        require_chosen_lock(profile)?;
         let obstacle = self.obstacle(profile, logs);
         for lock in &mut profile.locks {
             // A key that differs in each run, and has never turned a copy away, is taken to differ in each copy too.
