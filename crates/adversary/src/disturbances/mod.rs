@@ -29,7 +29,6 @@ pub enum Disturbance {
 }
 
 impl Disturbance {
-    /// All of them.
     pub const ALL: &[Disturbance] =
         &[Disturbance::LoseLock, Disturbance::Crash, Disturbance::FailRequests];
 
@@ -41,7 +40,6 @@ impl Disturbance {
         }
     }
 
-    /// What results say about it.
     pub fn words(self) -> Words {
         self.behaviour().words()
     }
@@ -55,9 +53,9 @@ impl Disturbance {
 /// The wording of a disturbance.
 #[derive(Clone, Copy, Debug)]
 pub struct Words {
-    /// Without its dashes.
+    /// The option's name, without its dashes.
     pub option: &'static str,
-    /// What it stands for, such as "a lost key".
+    /// What the disturbance stands for, such as "a lost key".
     pub event: &'static str,
     /// What a schedule does, such as "remove the lock's key".
     pub(crate) action: &'static str,
@@ -87,7 +85,7 @@ pub(crate) trait Behaviour {
         None
     }
 
-    /// What else it does to the copy at that message.
+    /// What else the disturbance does to the copy at that message.
     fn strike(&self, _copy: usize, _: &Schedule, _: &mut RunState) {}
 
     /// The copy has ended, with this code unless by a signal. Returns whether it is started once more.
@@ -100,7 +98,7 @@ pub(crate) trait Behaviour {
         None
     }
 
-    /// If it has never happened.
+    /// What to tell the user if the disturbance has never happened.
     fn without_effect(&self, keys: &[String]) -> Obstacle;
 }
 

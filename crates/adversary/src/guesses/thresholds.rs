@@ -40,7 +40,7 @@ pub(crate) const WRITES: usize = 2;
 pub(crate) const LINES_OF_A_PATTERN: usize = 2 * STEPS;
 /// A line that is this many times rarer than the most frequent one is not work.
 pub(crate) const RARE: usize = 5;
-/// The same for a line that only comes with renewals.
+/// Like [`RARE`], for a line that only comes with renewals.
 pub(crate) const RARE_WITH_RENEWALS: usize = 2;
 /// A line this close to a renewal may be the renewer's.
 pub(crate) const NEAR_RENEWAL: Micros = 30 * MS;
@@ -181,5 +181,5 @@ pub(crate) const SHORTEST_SILENT_LEASE: Micros = 100 * MS;
 pub(crate) const SHORTEST_RANDOM_LEASE: Micros = 500 * MS;
 /// A lease with this much of the usual steps or length has run its course.
 pub(crate) const WHOLE_STEADY_JOB: Percent = Percent(80);
-/// The same if the lengths of jobs vary.
+/// Like [`WHOLE_STEADY_JOB`], if the lengths of jobs vary.
 pub(crate) const WHOLE_RANDOM_JOB: Percent = Percent(50);

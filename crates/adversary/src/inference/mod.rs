@@ -31,7 +31,7 @@ pub(crate) struct Hints<'a> {
     pub(crate) keys: &'a [String],
     /// The patterns of the keys that are known to be locks. `None`: all that may be count as such.
     pub(crate) locks: Option<&'a [String]>,
-    /// To tell its test runner.
+    /// The command line, to tell its test runner.
     pub(crate) command: &'a str,
     pub(crate) allowed: &'a [Allowance],
     /// The value of `--for`.

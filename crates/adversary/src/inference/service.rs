@@ -69,7 +69,7 @@ pub(crate) fn is_minor(profile: &Profile, lock: &Lock) -> bool {
     profile.is_service() && lock.is_brief() && lock.source != Source::Named
 }
 
-/// The longest TTL that runs with this timeout wait for. That of a service is often not the user's to choose.
+/// The longest TTL that runs with this timeout wait for. The TTL of a service is often not the user's to choose.
 pub(crate) fn longest_ttl(profile: &Profile, timeout: Micros) -> Micros {
     if profile.is_service() && profile.has_work() {
         timeout + TTL_ROUNDING

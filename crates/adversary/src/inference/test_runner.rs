@@ -23,7 +23,6 @@ pub enum TestRunner {
 pub struct CommandWords<'a>(Vec<&'a str>);
 
 impl<'a> CommandWords<'a> {
-    /// Splits a command line.
     pub fn new(line: &'a str) -> Self {
         let words =
             line.split(|letter: char| letter.is_whitespace() || "'\";&|()".contains(letter));
@@ -93,7 +92,7 @@ fn is_positive(number: &str) -> bool {
     number.parse::<u32>().is_ok_and(|number| number > 0)
 }
 
-/// A line that each prints at the end of a suite that passes.
+/// A line that each runner prints at the end of a suite that passes.
 static SUMMARIES: LazyLock<Vec<(TestRunner, Regex)>> = LazyLock::new(|| {
     let patterns = [
         (TestRunner::Pytest, r"^(=+ )?\d+ passed.* in [\d.]+s"),
@@ -106,7 +105,7 @@ static SUMMARIES: LazyLock<Vec<(TestRunner, Regex)>> = LazyLock::new(|| {
 });
 
 impl TestRunner {
-    /// As its users call it.
+    /// The runner's name, as its users write it.
     pub fn name(self) -> &'static str {
         match self {
             TestRunner::Pytest => "pytest",
@@ -135,8 +134,8 @@ impl TestRunner {
     }
 }
 
-/// The same for the runners that need no help with their output: unittest, cargo test, node:test, Mocha, RSpec and
-/// PHPUnit.
+/// The last line of a suite that passes, for the runners that need no help with their output: unittest, cargo test,
+/// node:test, Mocha, RSpec and PHPUnit.
 static PLAIN_SUMMARY: LazyLock<Option<Regex>> = LazyLock::new(|| {
     Regex::new(r"^(Ran \d+ tests? in [\d.]+s|test result: ok|[#ℹ] pass \d+$| +\d+ passing \(|\d+ examples?, 0 failures|OK \(\d+ tests?,)").ok()
 });

@@ -12,7 +12,7 @@ use crate::profile::play::Play;
 /// What the second copy has done from its first attempt until it got the lock.
 #[derive(Debug, Default)]
 pub(crate) struct Waiter {
-    /// Whether it has kept from working.
+    /// Whether the second copy has kept from working.
     pub(crate) is_idle: bool,
     /// The kinds of lines and writes that were taken for work, and that it has done although it has left out
     /// the main one. A loop that prints a status after each try has such a line.

@@ -24,7 +24,7 @@ use crate::profile::work::{
 #[derive(Default)]
 struct Kind {
     is_line: bool,
-    /// One that no lease covers.
+    /// An occurrence that no lease covers.
     outside: Option<String>,
     count: usize,
     /// How many runs have it under a lease.
@@ -414,7 +414,7 @@ mod tests {
         work_with_stalls(line, lag, |_| None)
     }
 
-    /// The same, if the machine has stalled for so long before a line is read.
+    /// Like [`work`], if the machine has stalled for so long before a line is read.
     fn work_with_stalls(
         line: &str,
         lag: impl Fn(Micros) -> Micros,

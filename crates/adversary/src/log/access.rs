@@ -7,18 +7,18 @@ use serde::{Deserialize, Serialize};
 /// What one or more requests do at one server. The default is a request that cannot be read.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Access {
-    /// Otherwise it may do anything, beside what the other fields say.
+    /// Whether the request could be read. Otherwise it may do anything, beside what the other fields say.
     pub(crate) is_known: bool,
-    /// The keys, tables or paths, and whether it may change each. A key has `*` for its numbers.
+    /// The keys, tables or paths, and whether the request may change each. A key has `*` for its numbers.
     pub(crate) subjects: BTreeMap<String, bool>,
-    /// Whether it commits a transaction or rolls one back.
+    /// Whether the request commits a transaction or rolls one back.
     pub(crate) ends_transaction: bool,
-    /// Whether it leaves one open that it has begun.
+    /// Whether the request leaves a transaction open that it has begun.
     pub(crate) opens_transaction: bool,
 }
 
 impl Access {
-    /// It concerns no data.
+    /// The access of a request that concerns no data.
     pub(crate) fn nothing() -> Access {
         Access { is_known: true, ..Access::default() }
     }

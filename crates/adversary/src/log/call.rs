@@ -17,11 +17,11 @@ pub struct Call {
     pub server: String,
     /// What stays the same between runs, such as `GET order:*`, `COMMIT` or `(encrypted)`.
     pub label: String,
-    /// What it does to a known lock.
+    /// What the request does to a known lock.
     pub role: Option<Role>,
-    /// What it does to Redis keys.
+    /// What the request does to Redis keys.
     pub uses: Vec<KeyUse>,
-    /// What it does to the data of its server.
+    /// What the request does to the data of its server.
     #[serde(default)]
     pub access: Access,
     /// The number of its connection, among those of its copy.
@@ -43,12 +43,12 @@ impl Call {
         is_readable(&self.label)
     }
 
-    /// Whether it only prepares a statement, which a later request executes.
+    /// Whether the request only prepares a statement, which a later request executes.
     pub(crate) fn is_preparation(&self) -> bool {
         self.verb() == "PREPARE"
     }
 
-    /// Its server and its label.
+    /// The server and the label, which together identify a kind of request across runs.
     pub(crate) fn kind(&self) -> String {
         format!("{} {}", self.server, self.label)
     }
@@ -62,39 +62,36 @@ pub(crate) fn is_readable(label: &str) -> bool {
 /// Whether a server has answered a request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Answer {
-    /// It has, or a connection without TLS has ended.
+    /// The server has answered, or a connection without TLS has ended.
     #[default]
     Given,
-    /// Not yet.
     Pending,
-    /// It was encrypted, and the connection has ended without an answer: a goodbye.
+    /// The request was encrypted, and the connection has ended without an answer: a goodbye.
     Unwanted,
 }
 
 /// What a command does to a key, by its name.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct KeyUse {
-    /// The key.
     pub key: Key,
     /// The digests of the fields of a hash that it names. Without any, it concerns the whole key.
     pub fields: Vec<u64>,
-    /// What it does.
     pub operation: Operation,
 }
 
-/// See [`KeyUse`].
+/// How a command uses a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Operation {
-    /// It changes nothing.
+    /// The command changes nothing.
     Read,
-    /// It stores a value whatever the key has, like a plain `SET`.
+    /// The command stores a value whatever the key has, like a plain `SET`.
     Overwrite,
     /// Any other write, such as `INCR`, `SET NX` or a script.
     Update,
 }
 
 impl Operation {
-    /// That of a request with this [signature](super::Request::signature). `None` if it only concerns the TTL.
+    /// The operation of a request with this [signature](super::Request::signature). `None` if it only concerns the TTL.
     pub(crate) fn of(signature: &str, is_write: bool, is_conditional: bool) -> Option<Operation> {
         let verb = signature.split(' ').next().unwrap_or_default();
         match verb {
@@ -111,8 +108,7 @@ impl Operation {
 /// What `--verify` has said.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Verified {
-    /// Its exit code.
     pub code: i32,
-    /// The last lines that it has printed.
+    /// The last lines that the check has printed.
     pub output: Vec<String>,
 }

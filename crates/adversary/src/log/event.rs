@@ -14,7 +14,7 @@ pub enum Event {
     Write {
         /// See [`Request::signature`].
         signature: String,
-        /// Its first key.
+        /// The first key of the write.
         key: Key,
     },
     /// A request is sent on to its server. Only in schedules, and in the undisturbed runs before those of a check.
@@ -25,33 +25,23 @@ pub enum Event {
     Line(String),
     /// A fault has begun.
     Fault {
-        /// The index of its step in the plan.
+        /// The index of the fault's step in the plan.
         step: usize,
-        /// What happens.
         fault: Fault,
         /// At which kind of request.
         role: Role,
         /// The index of the lock in the profile.
         lock: usize,
-        /// `None` if it concerns the program.
+        /// `None` if the fault concerns the program.
         node: Option<usize>,
-        /// The key of the lock.
         key: Key,
     },
     /// A rival has taken a lock.
-    Rival {
-        /// At this server.
-        node: usize,
-        /// The key of the lock.
-        key: Key,
-        /// The database of that key.
-        database: u32,
-    },
+    Rival { node: usize, key: Key, database: u32 },
     /// The program has emptied a server, as tests do between their cases.
     Flushed {
-        /// The server.
         node: usize,
-        /// `None`: all.
+        /// `None` if all databases were emptied.
         database: Option<u32>,
     },
     /// The program has opened its first connection.
@@ -81,7 +71,7 @@ pub(crate) enum Resource {
     Server(Option<usize>),
     /// What the copy prints.
     Output,
-    /// Its processes, their signals and their machine.
+    /// The copy's processes, their signals and their machine.
     Process,
 }
 
@@ -109,7 +99,7 @@ impl Event {
         }
     }
 
-    /// Whether it empties this database of this server.
+    /// Whether the event empties this database of this server.
     pub(crate) fn flushes(&self, server: usize, number: u32) -> bool {
         matches!(self, Event::Flushed { node, database } if *node == server && database.is_none_or(|own| own == number))
     }
@@ -134,10 +124,7 @@ impl Event {
 /// What a private server is not.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Deployment {
-    /// Redis Cluster.
     Cluster,
-    /// A Sentinel.
     Sentinel,
-    /// A server with TLS.
     Tls,
 }

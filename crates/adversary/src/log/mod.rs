@@ -24,7 +24,6 @@ pub(crate) use scheduling::{Admission, Held, HoldEnd, Scheduling, Until};
 /// Microseconds; an instant counts from the start of the run.
 pub type Micros = i64;
 pub(crate) const MS: Micros = 1_000;
-/// One second.
 pub const SECOND: Micros = 1_000_000;
 /// When a key without a TTL expires. Small enough to add times to it.
 pub(crate) const NEVER: Micros = Micros::MAX / 4;
@@ -45,9 +44,8 @@ pub(crate) type Token = u32;
 pub struct Log {
     /// In the order of time.
     pub entries: Vec<Entry>,
-    /// How far it reaches.
+    /// How far the log reaches.
     pub until: Micros,
-    /// Why it ends there.
     pub end: End,
     /// What the lock history has found. Only in undisturbed runs.
     pub logged: Vec<Logged>,
@@ -59,7 +57,8 @@ pub struct Log {
     pub traffic: Option<Box<Traffic>>,
     /// What `--verify` has said after a schedule.
     pub verified: Option<Verified>,
-    /// Whether it had passed before the run already. See [`Order::verifies_first`](crate::Order::verifies_first).
+    /// Whether `--verify` had passed before the run already. See
+    /// [`Order::verifies_first`](crate::Order::verifies_first).
     pub passed_before: Option<bool>,
     /// Whether any key has expired at a server. Only in schedules.
     pub has_expired_keys: bool,
@@ -74,11 +73,9 @@ pub struct Log {
 /// An event, with its time and its copy.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Entry {
-    /// When it happened.
     pub at: Micros,
     /// Counted from 0. A stall of the machine concerns all copies, and is logged for one of them.
     pub copy: usize,
-    /// What happened.
     pub event: Event,
 }
 
@@ -119,15 +116,12 @@ impl End {
 /// A finding of the lock history.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Logged {
-    /// Its cause.
     pub hazard: Hazard,
-    /// The key.
     pub key: Key,
-    /// When it first showed.
+    /// When the finding first showed.
     pub at: Micros,
     /// With how many leases.
     pub count: u64,
-    /// What to change.
     pub remedy: String,
 }
 
@@ -138,7 +132,7 @@ impl Log {
         Log { entries: entries.collect(), ..Log::default() }
     }
 
-    /// How many copies it has events of, and at least one.
+    /// How many copies the log has events of, and at least one.
     pub fn copy_count(&self) -> usize {
         self.entries.iter().map(|entry| entry.copy + 1).fold(1, usize::max)
     }
@@ -158,7 +152,7 @@ impl Log {
         self.verified.as_ref().is_some_and(|verified| verified.code != 0)
     }
 
-    /// How far it reaches without the shutdown of a service.
+    /// How far the log reaches without the shutdown of a service.
     pub(crate) fn cut(&self) -> Micros {
         self.time_of(|event| matches!(event, Event::Shutdown)).unwrap_or(self.until)
     }

@@ -8,23 +8,20 @@ use crate::{Fault, Role};
 /// A request on one key, and what it did to it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Request {
-    /// The server.
     pub node: usize,
-    /// The key.
     pub key: Key,
-    /// The database of that key.
     pub database: u32,
-    /// Its position among the keys of the request.
+    /// The key's position among the keys of the request.
     pub position: usize,
     /// What stays the same between runs: a script's digest, or a command with its conditions.
     pub signature: String,
     /// What its words suggest, for requests that were never seen to have an effect.
     pub hint: Hint,
-    /// Whether it may write.
+    /// Whether the request may write.
     pub is_write: bool,
-    /// Whether it may depend on what the key has: `NX`, a script, or a transaction after `WATCH`.
+    /// Whether the request may depend on what the key has: `NX`, a script, or a transaction after `WATCH`.
     pub is_conditional: bool,
-    /// Whether it names a script only by its digest.
+    /// Whether the request names a script only by its digest.
     pub needs_cache: bool,
     /// The index of the lock in the profile, and the role. Unknown while the program is learned.
     pub part: Option<(usize, Role)>,
@@ -35,13 +32,13 @@ pub struct Request {
     /// Equal for requests with equal arguments. That tells waiters apart whose tokens were never stored.
     #[serde(default)]
     pub arguments: u64,
-    /// The key before it ran.
+    /// The key before the request ran.
     pub before: Option<Stored>,
-    /// The key after it ran.
+    /// The key after the request ran.
     pub after: Option<Stored>,
     /// The `DUMP` of a key that it has created, while the program is learned.
     pub dump: Vec<u8>,
-    /// When it reached the proxy.
+    /// When the request reached the proxy.
     pub arrived: Micros,
     /// When its reply was sent, or could no longer be.
     pub replied: Option<Micros>,
@@ -54,12 +51,11 @@ pub struct Request {
 /// See [`Request::hint`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Hint {
-    /// Neither of the others.
     #[default]
     None,
-    /// It may delete a key.
+    /// The request may delete a key.
     Deletes,
-    /// It may set a TTL, and deletes nothing.
+    /// The request may set a TTL, and deletes nothing.
     Expires,
 }
 
@@ -70,7 +66,6 @@ pub struct Stored {
     pub tokens: Vec<Token>,
     /// Equal for equal contents.
     pub content: u64,
-    /// When it expires.
     pub expires: Micros,
     /// Whether its value is a time in the near future.
     pub is_deadline: bool,
@@ -80,9 +75,9 @@ pub struct Stored {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Effect {
     None,
-    /// It has created the key, or joined its holders.
+    /// The request has created the key, or joined its holders.
     Added,
-    /// It has deleted the key, or left its holders.
+    /// The request has deleted the key, or left its holders.
     Removed,
     /// The key has another token.
     Replaced,
@@ -128,14 +123,14 @@ impl Request {
         self.part.map(|(_, role)| role)
     }
 
-    /// Whether it has added data to a hash in which another field is the lock.
+    /// Whether the request has added data to a hash in which another field is the lock.
     pub(crate) fn is_on_other_field(&self) -> bool {
         self.role() == Some(Role::Check)
             && self.signature == "HSET"
             && self.effect() == Effect::Added
     }
 
-    /// Whether it is an attempt that has found the lock taken.
+    /// Whether the request is an attempt that has found the lock taken.
     pub(crate) fn is_denied(&self) -> bool {
         // A grant leaves the further keys of its script alone, such as a signal with a similar name.
         let may_be_lock = self.position == 0 || self.before.is_some();

@@ -8,19 +8,19 @@ use crate::Disturbance;
 /// One step of the scheduler.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Scheduling {
-    /// It lets the copies in like this, and the `leader` first.
+    /// The scheduler lets the copies in like this, and the `leader` first.
     Began { admission: Admission, leader: usize },
-    /// It holds a message of this copy.
+    /// The scheduler holds a message of this copy.
     Held(Box<Held>),
-    /// It has ended the hold, for this reason.
+    /// The scheduler has ended the hold, for this reason.
     HoldEnded(HoldEnd),
-    /// It has removed the key of this copy's lock.
+    /// The scheduler has removed the key of this copy's lock.
     Disturbed { by: Disturbance, key: Key },
     /// The run has come to what the schedule aims at: its last rule, or the first round of lockstep.
     Reached,
-    /// It has kept the first request of this copy back for this long.
+    /// The scheduler has kept the first request of this copy back for this long.
     KeptWaiting(Micros),
-    /// It has started this copy once more.
+    /// The scheduler has started this copy once more.
     Restarted,
     /// In a survey, it has delayed a request. The copy has awaited that if it has rested, and sent nothing else.
     Delayed { was_awaited: bool },
@@ -58,13 +58,13 @@ pub(crate) enum Until {
     AllWait,
     /// Each other copy has, however busy. That is shorter, but may miss a race.
     OthersWait,
-    /// Those that wait for the lock have given up. The held copy is stopped meanwhile.
+    /// The copies that wait for the lock have given up. The held copy is stopped meanwhile.
     WaitersGiveUp,
     /// Each other copy has had the lock. The held copy is stopped meanwhile.
     OthersHadLock,
     /// For this long, and no other copy is let in.
     Elapsed(Micros),
-    /// It never arrives, and no other copy is let in.
+    /// The message never arrives, and no other copy is let in.
     Lost,
 }
 
@@ -75,11 +75,11 @@ pub enum HoldEnd {
     Ended,
     /// One waits for the lock with this index.
     Denied(usize),
-    /// It waits for the answer of a server of `--via`, as for a locked row.
+    /// A copy waits for the answer of a server of `--via`, as for a locked row.
     Blocked,
-    /// It is silent, or repeats a request.
+    /// A copy is silent, or repeats a request.
     Waits,
-    /// It has begun its locked section without the lock.
+    /// A copy has begun its locked section without the lock.
     GoesOn,
     /// The hold has had its time.
     TimeUp,

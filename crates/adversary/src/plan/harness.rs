@@ -19,7 +19,7 @@ pub struct Harness {
     pub has_other: bool,
     /// The copies are clients of `--serve` or `--worker`, whose programs live through all runs.
     pub has_server: bool,
-    /// They queue jobs for `--worker`.
+    /// The copies queue jobs for `--worker`.
     #[serde(default)]
     pub has_worker: bool,
     /// `--port` gives all copies the same address.

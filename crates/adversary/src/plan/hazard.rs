@@ -22,10 +22,10 @@ macro_rules! hazards {
         }
 
         impl Hazard {
-            /// Those that every report lists.
+            /// The hazards that every report lists.
             pub const ALL: &[Hazard] = &[$(Hazard::$hazard,)*];
 
-            /// Its entry in the catalogue of all commands.
+            /// The hazard's entry in the catalogue of all commands.
             pub fn failure(self) -> LockFailure {
                 match self {
                     $(Hazard::$hazard => LockFailure::$hazard,)*
@@ -35,7 +35,6 @@ macro_rules! hazards {
                 }
             }
 
-            /// How bad it is.
             pub fn severity(self) -> Severity {
                 match self {
                     $(Hazard::$hazard => Severity::$severity,)*
@@ -124,7 +123,6 @@ impl Hazard {
         self.failure().sentence()
     }
 
-    /// What to change.
     pub fn remedy(self) -> String {
         self.failure().remedy().to_owned()
     }
@@ -135,7 +133,7 @@ impl Hazard {
         remedies.find(|(hazards, _)| hazards.contains(&self)).map(|(_, remedy)| *remedy)
     }
 
-    /// Those that show as work after a lost lock.
+    /// The hazards that show as work after a lost lock.
     pub const WORK_AFTER_LOSS: [Hazard; 4] = [
         Hazard::WorksAfterRefusedRenewal,
         Hazard::WorksAfterExpiry,
@@ -143,7 +141,7 @@ impl Hazard {
         Hazard::RenewerDies,
     ];
 
-    /// Whether it is a lease that expired in an undisturbed run before its holder came back.
+    /// Whether the hazard is a lease that expired in an undisturbed run before its holder came back.
     pub fn is_expiry(self) -> bool {
         matches!(self, Hazard::Logged(Cause::TakenAfterExpiry | Cause::ExpiredNobodyHolds))
     }
@@ -155,7 +153,7 @@ impl Hazard {
             .find_map(|(hazard, option)| (hazard == self).then_some(option))
     }
 
-    /// Whether it has such an option, or shows only in the schedules for one.
+    /// Whether the hazard has such an option, or shows only in the schedules for one.
     pub fn is_users_check(self) -> bool {
         self.option().is_some() || self == Hazard::LockOrderDeadlock
     }

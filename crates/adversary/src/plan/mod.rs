@@ -32,7 +32,6 @@ macro_rules! words {
         }
 
         impl $type {
-            /// All of them.
             pub const ALL: &[$type] = &[$($type::$variant,)*];
 
             /// The word in a plan.
@@ -107,12 +106,12 @@ words! {
 }
 
 impl Fault {
-    /// Whether it stops the program's processes for a time. These happen at a step of work.
+    /// Whether the fault stops the program's processes for a time. These happen at a step of work.
     pub(crate) fn pauses(self) -> bool {
         matches!(self, Fault::Pause | Fault::Stall | Fault::ShortStall)
     }
 
-    /// Whether it keeps a holder from its servers until its lease has ended.
+    /// Whether the fault keeps a holder from its servers until its lease has ended.
     pub(crate) fn cuts_off(self) -> bool {
         matches!(
             self,
@@ -120,7 +119,7 @@ impl Fault {
         )
     }
 
-    /// The points that it is limited to, in words, unless `role` is one of them.
+    /// The points that the fault is limited to, in words, unless `role` is one of them.
     fn misplaced_at(self, role: Role) -> Option<&'static str> {
         let (fits, points) = if self.pauses() || matches!(self, Fault::Term | Fault::Blackout) {
             (role == Role::Work, "work")
@@ -140,9 +139,8 @@ impl Fault {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct Step {
-    /// What happens.
     pub fault: Fault,
-    /// At a request with this role.
+    /// The fault happens at a request with this role.
     pub role: Role,
     /// At which of them, counted from 1 for each server since the step before. `None`: at each.
     pub number: Option<u32>,
@@ -158,12 +156,12 @@ impl Step {
         Step { fault, role, number: Some(1), nodes: 0, copy: 0 }
     }
 
-    /// The same for another copy.
+    /// This fault for another copy.
     pub(crate) fn of(self, copy: usize) -> Step {
         Step { copy, ..self }
     }
 
-    /// The same at these servers only.
+    /// This fault at these servers only.
     pub(crate) fn at(self, nodes: impl IntoIterator<Item = usize>) -> Step {
         Step { nodes: nodes.into_iter().fold(0, |bits, node| bits | 1 << node), ..self }
     }
@@ -257,12 +255,12 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// For one copy.
+    /// A plan for one copy.
     pub(crate) fn alone(skip: usize, steps: &[Step]) -> Plan {
         Plan { skip, steps: steps.to_vec(), ..Plan::default() }
     }
 
-    /// For two copies, or as many as the steps name.
+    /// A plan for two copies, or as many as the steps name.
     pub(crate) fn together(steps: &[Step]) -> Plan {
         let others = steps.iter().map(|step| step.copy).fold(1, usize::max);
         Plan { skip: 0, steps: steps.to_vec(), others, schedule: None }
@@ -272,7 +270,7 @@ impl Plan {
         Plan { others: schedule.copies - 1, schedule: Some(schedule), ..Plan::default() }
     }
 
-    /// Whether it is a run like those that the program was learned from.
+    /// Whether the plan gives a run like those that the program was learned from.
     pub(crate) fn is_plain(&self) -> bool {
         self.steps.is_empty() && self.others == 0
     }
@@ -336,7 +334,7 @@ impl Hazard {
 #[serde(deny_unknown_fields)]
 pub struct PlanFile {
     version: i64,
-    /// What it has shown.
+    /// The hazard that the plan has shown.
     pub hazard: Hazard,
     /// The number of servers.
     pub nodes: usize,
@@ -386,13 +384,12 @@ impl PlanFile {
         }
     }
 
-    /// The same with the value of `--for`, if there is one.
+    /// This file with the value of `--for`, if there is one.
     pub fn for_service(self, service_time: Option<Duration>) -> Self {
         let first_version = if service_time.is_some() { 3 } else { 1 };
         PlanFile { version: self.version.max(first_version), service_time, ..self }
     }
 
-    /// The plan in it.
     pub fn plan(&self) -> Plan {
         Plan {
             skip: self.skip,
@@ -402,7 +399,7 @@ impl PlanFile {
         }
     }
 
-    /// An option that it was saved with, and cannot be replayed without. A plan has no commands.
+    /// An option that the plan was saved with, and cannot be replayed without. A plan has no commands.
     pub fn missing_option(&self, harness: &Harness) -> Option<String> {
         let check = self.hazard.option().filter(|_| !harness.hazards().contains(&self.hazard));
         let check = check

@@ -24,7 +24,7 @@ impl Pose {
         Pose { deployment: Deployment::Sentinel, names: BTreeSet::from([name.to_owned()]) }
     }
 
-    /// For the client of this run.
+    /// The pose for the client of this run.
     pub(crate) fn after(log: &Log, deployment: Deployment) -> Pose {
         Pose { deployment, ..Pose::sentinel(USUAL_NAME) }.with_names_in(log)
     }

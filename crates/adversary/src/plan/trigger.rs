@@ -28,7 +28,7 @@ impl Trigger {
 }
 
 impl Plan {
-    /// That of its least likely fault, and what that fault stands for, such as "a deployment".
+    /// The trigger of the plan's least likely fault, and what that fault stands for, such as "a deployment".
     pub fn trigger(&self) -> (Trigger, &'static str) {
         if let Some(schedule) = &self.schedule {
             return schedule.trigger();

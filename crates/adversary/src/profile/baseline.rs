@@ -10,25 +10,25 @@ use crate::log::{MS, Micros};
 /// By how much a silence varies between runs, beside its share.
 const JITTER: Micros = 100 * MS;
 
-/// From two runs of one command.
+/// What a command does alone, from two runs.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Baseline {
-    /// From its start to its first request, or to its end if it sends none.
+    /// The time from the command's start to its first request, or to its end if it sends none.
     pub(crate) lead: Micros,
-    /// From then to its end.
+    /// The time from the first request to the end.
     pub(crate) length: Micros,
-    /// Its longest silence in that time.
+    /// The longest silence after the first request.
     pub(crate) gap: Micros,
     /// How long a web server goes on after its client has ended.
     pub(crate) tail: Micros,
-    /// How often it sends each kind of request.
+    /// How often the command sends each kind of request.
     pub(crate) counts: BTreeMap<String, usize>,
-    /// How many lines it prints.
+    /// How many lines the command prints.
     #[serde(default)]
     pub(crate) lines: usize,
-    /// What it has done in both runs.
+    /// What the command has done in both runs.
     pub(crate) marks: Marks,
-    /// The same for its first lease of each lock, by the index of that.
+    /// What the command has done under its first lease of each lock, by the index of the lock.
     pub(crate) sections: BTreeMap<usize, Marks>,
 }
 

@@ -14,10 +14,10 @@ use crate::{Hazard, Role};
 /// How a key is known to be a lock. The surest is last.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Source {
-    /// It follows from a threshold or a list of words.
+    /// A threshold or a list of words suggests that the key is a lock.
     #[default]
     Guessed,
-    /// A run has shown it.
+    /// A run has shown that the key is a lock.
     Observed,
     /// The user has said so.
     Named,
@@ -66,7 +66,7 @@ pub struct Lock {
     pub(crate) usages: BTreeMap<String, Usage>,
     /// The `DUMP` of one of its keys. Restored, it is the rival: another instance of the program.
     pub(crate) rival: Vec<u8>,
-    /// Its leases in each undisturbed run.
+    /// The lock's leases in each undisturbed run.
     pub(crate) samples: Vec<Vec<Sample>>,
     /// At most so many workers want one key at a time.
     pub(crate) contenders: usize,
@@ -74,7 +74,7 @@ pub struct Lock {
     pub(crate) is_concurrent: bool,
     /// Whether its leases cannot be followed, so that only real copies can test it.
     pub is_opaque: bool,
-    /// Whether its value is a deadline. That of a rival may have passed.
+    /// Whether the key's value is a deadline. A rival's deadline may have passed.
     #[serde(default)]
     pub(crate) has_deadline: bool,
     /// Whether no two undisturbed runs have used the same key.
@@ -109,11 +109,11 @@ pub struct Lock {
 pub(crate) enum Exclusion {
     #[default]
     Untried,
-    /// It is turned away.
+    /// The second copy is turned away.
     Excluded,
-    /// It takes a key that the first does not use.
+    /// The second copy takes a key that the first does not use.
     OwnKeys,
-    /// They cannot meet, for this reason.
+    /// The copies cannot meet, for this reason.
     Apart(Apart),
 }
 
@@ -154,10 +154,10 @@ pub(crate) struct Usage {
     pub(crate) arms: bool,
     pub(crate) renews: bool,
     pub(crate) releases: bool,
-    /// It releases by replacing its marker with the result of the work.
+    /// The request releases by replacing its marker with the result of the work.
     #[serde(default)]
     pub(crate) stores_result: bool,
-    /// It deletes or stores the key whatever that has, as the fixtures of tests do.
+    /// The request deletes or stores the key whatever that has, as the fixtures of tests do.
     pub(crate) is_fixture: bool,
     pub(crate) has_token: bool,
     pub(crate) needs_cache: bool,
@@ -203,13 +203,13 @@ pub(crate) struct Sample {
 }
 
 impl Lock {
-    /// Whether it is more than a guess that it is a lock.
+    /// Whether it is more than a guess that these keys are a lock.
     pub fn is_confirmed(&self) -> bool {
         self.source != Source::Guessed
     }
 
-    /// Whether its leases are known, and it is known to be a lock or is released. A key that stays may be a mark that
-    /// the work is done.
+    /// Whether the lock's leases are known, and it is known to be a lock or is released. A key that stays may be a mark
+    /// that the work is done.
     pub(crate) fn is_recognised(&self) -> bool {
         !self.is_opaque && (self.is_confirmed() || self.leases().any(|lease| lease.is_released))
     }
@@ -220,7 +220,7 @@ impl Lock {
         names.into_iter().find(|name| !name.is_empty()).map_or("without a known key", |name| name)
     }
 
-    /// Its requests have no roles from now on, so no fault is aimed at them.
+    /// Makes the lock opaque: its requests have no roles from now on, so no fault is aimed at them.
     pub(crate) fn make_opaque(&mut self) {
         self.is_opaque = true;
         self.usages.clear();
@@ -248,12 +248,12 @@ impl Lock {
         self.leases().map(time).max().unwrap_or(0)
     }
 
-    /// Whether work was seen under it.
+    /// Whether work was seen under this lock.
     pub fn has_work(&self) -> bool {
         self.leases().any(|lease| lease.steps > 0)
     }
 
-    /// Whether its locked section shows at all. A leader was never seen outside of that.
+    /// Whether the lock's locked section shows at all. A leader was never seen outside of that.
     pub(crate) fn shows_section(&self) -> bool {
         self.has_work() || !self.is_kept() && self.leases().any(|lease| lease.shows_section)
     }
@@ -276,12 +276,12 @@ impl Lock {
         self.usages.values().any(|usage| usage.stores_result)
     }
 
-    /// Whether it is never held for long enough to show a job.
+    /// Whether the lock is never held for long enough to show a job.
     pub(crate) fn is_brief(&self) -> bool {
         self.leases().all(|lease| lease.length < BRIEF_LEASE && lease.steps < STEPS)
     }
 
-    /// Whether a service keeps it once it has it, as a leader does.
+    /// Whether a service keeps the lock once it has it, as a leader does.
     pub(crate) fn is_kept(&self) -> bool {
         self.lease_count() > 0 && self.leases().all(|lease| lease.is_cut_off)
     }

@@ -25,35 +25,34 @@ use work::Work;
 /// What is known about a program.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Profile {
-    /// Those that the user has chosen come first.
+    /// The locks that the user has chosen come first.
     pub locks: Vec<Lock>,
     /// The patterns of keys that look like locks, but are not known to be.
     pub skipped_keys: Vec<String>,
     /// The patterns of the locks that a service holds only for a moment, beside the one that it works under.
     pub minor_locks: Vec<String>,
-    /// If it is a service: for how long the user lets it run.
+    /// If the program is a service: for how long the user lets it run.
     pub service_time: Option<Micros>,
-    /// Whether a test runner runs it.
+    /// Whether a test runner runs the program.
     #[serde(default)]
     pub(crate) is_suite: bool,
     /// Whether the user has given `--work`, even one that does not fit.
     #[serde(skip)]
     pub(crate) is_work_named: bool,
-    /// How its work shows.
     pub work: Work,
     /// The digests of the lines that it prints when nothing goes wrong. There may be megabytes of them.
     pub(crate) usual_lines: BTreeSet<u64>,
     /// Loaded before each run, so that no `NOSCRIPT` shifts the count of requests.
     pub(crate) scripts: BTreeSet<Vec<u8>>,
-    /// The servers on which it also keeps other keys.
+    /// The servers on which the program also keeps other keys.
     pub(crate) data_nodes: BTreeSet<usize>,
-    /// How long it gets to give up on a lock that it cannot have.
+    /// How long the program gets to give up on a lock that it cannot have.
     pub(crate) patience: Micros,
-    /// Of its longest undisturbed run.
+    /// The length of the longest undisturbed run.
     pub(crate) duration: Micros,
-    /// How long it took at most until its first request on a key.
+    /// How long the program took at most until its first request on a key.
     pub(crate) lead: Micros,
-    /// How many servers it is given.
+    /// How many servers the program is given.
     pub(crate) servers: usize,
     /// What the user has put around it.
     #[serde(default)]

@@ -17,7 +17,7 @@ pub struct Play {
 }
 
 impl Play {
-    /// One in which all hazards count.
+    /// A run in which all hazards count.
     pub(crate) fn new(profile: &Profile, lock: usize, plan: Plan) -> Play {
         Play { profile: profile.clone(), lock, plan, wanted: Vec::new() }
     }

@@ -24,7 +24,7 @@ pub struct Work {
     /// A line that repeats after a release, and is not known to be work.
     #[serde(skip)]
     pub(crate) after_release: Option<String>,
-    /// Those that would be work, had a denied copy not printed them too.
+    /// The lines that would be work, had a denied copy not printed them too.
     #[serde(skip)]
     pub(crate) of_waiters: Vec<String>,
     /// Whether every guessed step comes with a renewal.
@@ -49,7 +49,8 @@ pub struct Work {
     pub(crate) names_keys: bool,
     /// The usual time between two steps of a kind.
     pub(crate) gap: Micros,
-    /// The same for the slowest kind of line of a leader, which may come from a thread of its own. Otherwise 0.
+    /// The usual time between two steps, for the slowest kind of line of a leader, which may come from a thread of its
+    /// own. Otherwise 0.
     pub(crate) slowest_gap: Micros,
     /// The most leases that were held at once. Each may have a step in flight.
     pub(crate) workers: usize,

@@ -10,14 +10,13 @@ use crate::{Hazard, Lock, Outcome, Scope};
 /// A value of `--allow`: `works_after_pause`, or `works_after_pause@cache:*` for some locks only.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Allowance {
-    /// What is accepted.
     pub hazard: Hazard,
     /// The pattern of the locks that it is limited to.
     pub lock: Option<String>,
 }
 
 impl Allowance {
-    /// Whether it is limited to a pattern that covers all keys of this lock. One key is tested for all.
+    /// Whether the allowance is limited to a pattern that covers all keys of this lock. One key is tested for all.
     pub fn names(&self, lock: &Lock) -> bool {
         self.lock.as_ref().is_some_and(|pattern| WildMatch::new(pattern).matches(lock.name()))
     }

@@ -11,7 +11,6 @@ use crate::{Allowance, Hazard};
 pub enum Required {
     /// Each hazard that can be checked in such a command.
     All,
-    /// This one.
     One(Hazard),
 }
 
@@ -38,7 +37,6 @@ pub enum Headline {
 }
 
 impl Headline {
-    /// For people.
     pub fn words(self) -> &'static str {
         match self {
             Headline::Failed => "FAILED",
@@ -50,7 +48,6 @@ impl Headline {
         }
     }
 
-    /// That of the program.
     pub fn exit_code(self) -> u8 {
         match self {
             Headline::Failed | Headline::NothingChecked => 1,
@@ -63,27 +60,24 @@ impl Headline {
 /// An outcome under the user's policy.
 #[derive(Clone, Copy, Debug)]
 pub struct Assessment<'a> {
-    /// What it is about.
     pub hazard: Hazard,
-    /// Where.
     pub scope: Scope,
-    /// What the runs have shown.
     pub outcome: &'a Outcome,
-    /// Whether the user accepts it.
+    /// Whether the user accepts the hazard.
     pub is_allowed: bool,
-    /// Whether it fails the test unless it is checked.
+    /// Whether the hazard fails the test unless it is checked.
     pub is_required: bool,
-    /// Whether it is in doubt, or was not checked although a pass means little without it.
+    /// Whether the hazard is in doubt, or was not checked although a pass means little without it.
     pub is_blind_spot: bool,
 }
 
 impl Assessment<'_> {
-    /// That of its finding, or else the usual one.
+    /// The severity of the finding, or else the hazard's usual one.
     pub fn severity(&self) -> Severity {
         self.outcome.finding.as_ref().map_or(self.hazard.severity(), |found| found.severity)
     }
 
-    /// Whether it fails the test.
+    /// Whether the outcome fails the test.
     pub fn is_error(&self) -> bool {
         match self.outcome.verdict {
             Verdict::Found => !self.is_allowed && self.severity() == Severity::Error,
@@ -96,7 +90,6 @@ impl Assessment<'_> {
 /// The results under the user's policy.
 #[derive(Clone, Debug)]
 pub struct Conclusion<'a> {
-    /// Of the whole test.
     pub headline: Headline,
     /// One for each outcome.
     pub assessments: Vec<Assessment<'a>>,

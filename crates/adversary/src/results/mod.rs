@@ -16,20 +16,19 @@ use crate::{Disturbance, Hazard, Plan, Profile, Timeline};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Verdict {
-    /// It was seen, and again with the same plan.
+    /// The hazard was seen, and again with the same plan.
     Found,
-    /// It was seen once, its fault never hit, or the machine was too busy.
+    /// The hazard was seen once, its fault never hit, or the machine was too busy.
     Inconclusive,
-    /// It cannot be seen in this program as it is.
+    /// The hazard cannot be seen in this program as it is.
     NotChecked,
-    /// Its fault hit, and it was not seen.
+    /// The hazard's fault hit, and the hazard was not seen.
     Clean,
     /// The program has nothing that it could concern.
     NotApplicable,
 }
 
 impl Verdict {
-    /// For people.
     pub fn words(self) -> &'static str {
         match self {
             Verdict::Found => "found",
@@ -46,15 +45,12 @@ impl Verdict {
 pub struct Finding {
     /// The index of the disturbed lock in the profile.
     pub lock: usize,
-    /// The faults of the run.
     pub plan: Plan,
     /// What was seen.
     pub text: String,
-    /// What led to it.
     pub timeline: Timeline,
-    /// What to change.
     pub remedy: String,
-    /// How bad it is in this program, which may be worse than the hazard usually is.
+    /// How bad the hazard is in this program, which may be worse than the hazard usually is.
     pub severity: Severity,
     /// Whether the user accepts the hazard at the lock where it was seen, though not at all locks.
     pub is_allowed: bool,
@@ -65,20 +61,20 @@ pub struct Finding {
 /// A verdict with its grounds.
 #[derive(Clone, Debug)]
 pub struct Outcome {
-    /// The verdict.
     pub verdict: Verdict,
     /// Why. For a clean hazard, something that the user should know, or nothing.
     pub reason: String,
     /// What would let the hazard be checked.
     pub hint: String,
-    /// Whether it was not checked because the user's expression for work does not fit the program.
+    /// Whether the hazard was not checked because the user's expression for work does not fit the program.
     pub is_due_to_work_regex: bool,
-    /// Whether it cannot be checked in such a command: its copies cannot meet, it never exits, or its key may be data.
+    /// Whether the hazard cannot be checked in such a command: its copies cannot meet, it never exits, or its key may
+    /// be data.
     pub is_out_of_reach: bool,
     /// Whether a run has shown something that may be it, or nothing has shown that it would have been seen. The test has
     /// then not simply passed, even if it is clean.
     pub is_in_doubt: bool,
-    /// If it was seen, also only once.
+    /// The evidence, if the hazard was seen even once.
     pub finding: Option<Box<Finding>>,
 }
 
@@ -163,9 +159,9 @@ pub enum Refusal {
     Failed(End),
     /// A client needs other servers.
     Expects(Deployment),
-    /// It has ended without a connection to a server.
+    /// The program has ended without a connection to a server.
     NoRequest,
-    /// It has neither connected nor ended.
+    /// The program has neither connected nor ended.
     NeverConnects,
     /// A command does not wait for the job that it queues: that of `--other`, if this is true.
     NoWaitForJob(bool),
@@ -205,7 +201,7 @@ pub struct Coverage {
     pub disturbed: BTreeMap<Disturbance, usize>,
     /// The holds that were not played, because one that was is equivalent.
     pub skipped: usize,
-    /// Those of requests that a server or a worker also sends while it is idle.
+    /// The holds of requests that a server or a worker also sends while it is idle.
     pub idle: usize,
     /// Further ones, whose message only some runs have.
     pub unreached: usize,
@@ -225,9 +221,9 @@ pub struct Explored {
     pub depth: usize,
     /// The plans that were played.
     pub plans: usize,
-    /// Those of them in which the last fault never happened.
+    /// The plans in which the last fault never happened.
     pub missed: usize,
-    /// Those in which the machine stalled, also when they were repeated.
+    /// The plans in which the machine stalled, also when they were repeated.
     pub stalled: usize,
 }
 
@@ -245,7 +241,6 @@ pub enum Scope {
 /// All that a test has shown.
 #[derive(Clone, Debug, Default)]
 pub struct Results {
-    /// What was learned.
     pub profile: Profile,
     /// For each hazard that was asked for.
     pub outcomes: BTreeMap<(Hazard, Scope), Outcome>,
@@ -257,7 +252,7 @@ pub struct Results {
     pub runs_collide: bool,
     /// What the servers have pretended to be.
     pub posed_as: Option<Deployment>,
-    /// Whether they have confirmed a `WAIT`, although they have no replicas.
+    /// Whether the servers have confirmed a `WAIT`, although they have no replicas.
     pub has_waited_for_replicas: bool,
     /// With `--explore`.
     pub explored: Option<Explored>,
@@ -280,7 +275,7 @@ impl Results {
         outcomes.into_iter().for_each(|(hazard, outcome)| self.keep(hazard, outcome, false));
     }
 
-    /// The same for the outcomes of one lock, which they name if there are several.
+    /// Like [`add`](Self::add), for the outcomes of one lock, which they name if there are several.
     pub(crate) fn add_for(
         &mut self,
         lock: usize,

@@ -87,7 +87,7 @@ impl CopyHandle {
         self.proxy.update(|_, run, copy| run.copies[copy].busy += time.as_micros() as Micros);
     }
 
-    /// Its command has ended, with this code unless by a signal. Processes that it has left may still work.
+    /// The copy's command has ended, with this code unless by a signal. Processes that it has left may still work.
     pub fn exited(&mut self, code: Option<i32>, has_left_processes: bool) {
         self.proxy.update(|_, run, copy| {
             run.copies[copy].exit = Some(Exit { at: run.now(), code, has_left_processes })

@@ -52,17 +52,16 @@ const KEPT_LINES: usize = 1000;
 pub struct Servers {
     /// `redis-server`, or a program like it.
     pub executable: PathBuf,
-    /// How many.
     pub count: usize,
-    /// That of the first; the others have the ports after it. 0 selects free ports.
+    /// The port of the first server; the others have the ports after it. 0 selects free ports.
     pub port: u16,
-    /// Those of `--via`, which exist already.
+    /// The servers of `--via`, which exist already.
     pub backends: Vec<Backend>,
 }
 
 /// The servers and their proxies. It needs a tokio `LocalSet`; the servers end with that.
 ///
-/// It serves one run, or one after the other for a web server that keeps its connections.
+/// A runtime serves one run, or one after the other for a web server that keeps its connections.
 pub struct Runtime {
     driver: Rc<Driver>,
     /// One for each copy, in the order of their starts. The first has what exists once in a run.

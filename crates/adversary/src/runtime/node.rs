@@ -53,7 +53,7 @@ pub(super) enum Probe {
 }
 
 impl Probe {
-    /// Its last argument.
+    /// The last argument of the probe's command.
     fn word(self) -> &'static str {
         match self {
             Probe::Before => "leasehold-probe-before",
@@ -200,7 +200,7 @@ pub(super) struct Probed {
     pub(super) expires_ms: Option<i64>,
     pub(super) is_exact: bool,
     pub(super) dump: Vec<u8>,
-    /// That of a string, or the fields and values of a hash.
+    /// The value of a string, or the fields and values of a hash.
     pub(super) values: Vec<Vec<u8>>,
 }
 
@@ -227,7 +227,7 @@ pub(super) struct Verb {
 }
 
 impl Verb {
-    /// One that blocks counts as having none.
+    /// The keys among the words of a command. A command that blocks counts as having none.
     pub(super) fn keys(self, words: &[Vec<u8>]) -> impl Iterator<Item = &Vec<u8>> {
         self.all_keys(words).filter(move |_| !self.blocks)
     }

@@ -141,7 +141,7 @@ impl Reader {
 }
 
 impl Received {
-    /// One that concerns no key.
+    /// A request that concerns no key.
     pub(super) fn new(bytes: Vec<u8>, kind: Kind) -> Received {
         Received {
             bytes,
@@ -164,7 +164,7 @@ impl Received {
         }
     }
 
-    /// Its own words, also inside a transaction.
+    /// The request's own words, also inside a transaction.
     pub(super) fn words(&self) -> Words {
         resp::parse(&self.bytes).map_or_else(|_| inline_words(&self.bytes), into_words)
     }

@@ -12,14 +12,14 @@ const OK: &str = "{ok='OK'}";
 const HOST: &str = "127.0.0.1";
 const NODE_ID: &str = "1ea5e401d0000000000000000000000000000000";
 
-/// That of one proxy.
+/// The stand-in of one proxy.
 #[derive(Default)]
 pub(super) struct StandIn {
     /// Only for a client that insists.
     pub(super) topology: OnceCell<Topology>,
     /// A program that sets up users or a password means its logins to be checked.
     has_own_users: Cell<bool>,
-    /// Whether it has confirmed a write for replicas that do not exist.
+    /// Whether the proxy has confirmed a write for replicas that do not exist.
     pub(super) has_confirmed: Cell<bool>,
 }
 

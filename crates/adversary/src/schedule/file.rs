@@ -24,7 +24,7 @@ pub(crate) struct Table {
     #[serde(default)]
     outlasts_waiter: bool,
     lost_keys: Option<Vec<String>>,
-    /// They follow the hold in `order`, if that has one.
+    /// These rules follow the hold in `order`, if that has one.
     #[serde(default)]
     rules: Vec<RuleTable>,
 }
@@ -200,7 +200,7 @@ outlasts_waiter = true
 lost_keys = ["lock:*"]
 "#;
 
-    /// The same for version 4.
+    /// A plan of version 4, which later releases must still read.
     const CRASH: &str = r#"# leasehold test --replay FILE -- COMMAND
 version = 4
 hazard = "ran_twice"

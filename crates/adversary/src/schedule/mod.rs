@@ -23,7 +23,7 @@ pub struct Schedule {
     pub(crate) keys: Vec<String>,
     /// In a control run: the indices of the locks whose every acquisition, renewal and release succeeds.
     pub(crate) open_locks: Vec<usize>,
-    /// Then it has no rules, and is never saved as a plan.
+    /// A schedule with a survey has no rules, and is never saved as a plan.
     #[serde(default)]
     pub(crate) survey: Option<Survey>,
 }
@@ -72,7 +72,7 @@ pub(crate) enum Target {
 pub(crate) struct CallId {
     /// See [`Call::server`].
     pub(crate) server: String,
-    /// Its [`Call::label`], or only its verb if the rest differs between runs.
+    /// The request's [`Call::label`], or only its verb if the rest differs between runs.
     pub(crate) request: String,
     /// Which of those, counted from 1.
     pub(crate) number: usize,
@@ -92,7 +92,7 @@ impl Target {
 }
 
 impl Schedule {
-    /// For two copies, without a rule.
+    /// A schedule for two copies, without a rule.
     pub(crate) fn new(admission: Admission, leader: usize) -> Schedule {
         Schedule {
             copies: 2,
@@ -115,7 +115,7 @@ impl Schedule {
         Schedule { rules, ..Schedule::new(admission, leader) }
     }
 
-    /// The same with a change to its last rule.
+    /// This schedule with a change to its last rule.
     pub(crate) fn with(&self, change: impl FnOnce(&mut Rule)) -> Schedule {
         let mut changed = self.clone();
         changed.rules.last_mut().map(change);
@@ -137,7 +137,7 @@ impl Schedule {
         self.rules.last()?.target.call()
     }
 
-    /// That of its rules, if one has any.
+    /// The disturbance of the schedule's rules, if one has any.
     pub fn disturbance(&self) -> Option<Disturbance> {
         self.rules.iter().find_map(|rule| rule.disturbance)
     }

@@ -15,7 +15,7 @@ const HARMLESS: &str = "all and any array as between by case conflict distinct e
     timestamp to_regtype trim unnest upper varchar version";
 /// A table follows each of these.
 const BEFORE_TABLE: [&str; 6] = ["from", "join", "straight_join", "into", "update", "using"];
-/// They may stand between such a word and its table.
+/// These words may stand between one of [`BEFORE_TABLE`] and its table.
 const MODIFIERS: [&str; 4] = ["only", "lateral", "ignore", "low_priority"];
 /// After these, a comma no longer leads to a table.
 const AFTER_TABLES: [&str; 9] =

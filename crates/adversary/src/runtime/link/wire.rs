@@ -30,7 +30,7 @@ pub(super) struct Wire {
     /// See [`Handling::Keep`].
     kept: Cell<Option<Value>>,
     has_ended: Cell<bool>,
-    /// It has become idle, or has ended.
+    /// Signals that the connection has become idle, or has ended.
     pub(super) changed: Notify,
 }
 
@@ -42,7 +42,7 @@ enum Handling {
     Keep,
     /// The client gets these bytes in its place.
     Replace(&'static [u8]),
-    /// It answers a request of the proxy.
+    /// The reply answers a request of the proxy.
     Discard,
 }
 
