@@ -28,6 +28,7 @@ use crate::oracles::void::Void;
 use crate::profile::Exclusion;
 use crate::results::{Outcome, Results};
 use crate::scheduler::faults::goal::is_decided;
+use crate::simulation::is_found_in_simulation;
 use crate::{
     Conclusion, End, Harness, Hazard, Headline, Lock, Log, Options, Order, Plan, Play, Player,
     Policy, Profile, Progress, SECOND, Task, Verdict,
@@ -445,7 +446,8 @@ fn an_extra_that_has_missed_during_a_stall_is_not_dropped() {
 fn every_hazard_is_found_in_one_run_and_clean_in_another() {
     // The hazards that only schedules show come last. `checked` and `simulation` have those.
     for &hazard in Hazard::ALL.iter().filter(|hazard| **hazard < Hazard::ReadBeforeLock) {
-        assert!(TESTS.iter().any(|test| test.count_found(hazard) > 0), "{hazard} is never found");
+        let is_found = TESTS.iter().any(|test| test.count_found(hazard) > 0);
+        assert!(is_found || is_found_in_simulation(hazard), "{hazard} is never found");
         let is_clean = |test: &Judged| test.count_found(hazard) == 0 && test.has_clean_run(hazard);
         assert!(TESTS.iter().any(is_clean), "{hazard} is never clean");
     }

@@ -20,10 +20,15 @@ mod world;
 use std::sync::Mutex;
 
 use crate::log::{MS, Micros, SECOND};
-use crate::{Harness, Log, Options, Order, Player, Progress, Task};
-use job::Job;
+use crate::{Harness, Hazard, Log, Options, Order, Player, Progress, Task};
+use job::{Job, Mistake};
 use machine::Load;
 use world::{Data, World};
+
+/// Whether a simulated job has a mistake with this hazard. A test in `seeds` shows that each mistake is found.
+pub(crate) fn is_found_in_simulation(hazard: Hazard) -> bool {
+    Mistake::ALL.iter().any(|mistake| mistake.hazard() == hazard)
+}
 
 /// A program with the commands around it.
 pub(crate) struct Program {

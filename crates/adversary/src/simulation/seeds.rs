@@ -55,9 +55,7 @@ impl Case {
             5 | 6 => Some(rng.pick(&[Mistake::NeverChecks, Mistake::ReleasesFirst])),
             _ => Some(rng.pick(Mistake::ALL)),
         };
-        let needs_majority =
-            matches!(mistake, Some(Mistake::OneSuffices | Mistake::NeedsAll | Mistake::NoTimeout));
-        let servers = if needs_majority { 3 } else { rng.pick(&[1, 1, 3]) };
+        let servers = if mistake.is_some_and(needs_majority) { 3 } else { rng.pick(&[1, 1, 3]) };
         let job = draw_job(&mut rng, mistake);
         let busy = rng.pick(&[
             Busy::Idle,
@@ -104,6 +102,10 @@ impl Case {
             with(Verdict::Inconclusive).filter(|_| self.busy == Busy::Idle)?;
         Some(format!("{hazard} is inconclusive without stalls: {}", outcome.reason))
     }
+}
+
+fn needs_majority(mistake: Mistake) -> bool {
+    matches!(mistake, Mistake::OneSuffices | Mistake::NeedsAll | Mistake::NoTimeout)
 }
 
 /// Draws a job in which the mistake can do its harm.
@@ -279,8 +281,20 @@ fn the_same_holds_for_many_seeds() {
 }
 
 fn verdict_when_idle(job: Job, hazard: Hazard) -> Verdict {
-    let (results, _) = Case { job, servers: 1, busy: Busy::Idle, load: Load::default() }.test();
+    let servers = if job.mistake.is_some_and(needs_majority) { 3 } else { 1 };
+    // Without jitter, no virtual time would pass in a loop that spins on a refused connection.
+    let load = Load { jitter: MS, ..Load::default() };
+    let (results, _) = Case { job, servers, busy: Busy::Idle, load }.test();
     results.outcomes[&(hazard, Scope::Program)].verdict
+}
+
+#[test]
+fn each_mistake_is_found_in_a_job_that_is_long_enough() {
+    for &mistake in Mistake::ALL {
+        let mut jobs = (0..10).map(|seed| draw_job(&mut Rng::new(seed, 0), Some(mistake)));
+        let is_found = |job| verdict_when_idle(job, mistake.hazard()) == Verdict::Found;
+        assert!(jobs.any(is_found), "{mistake:?} is never found");
+    }
 }
 
 #[test]
