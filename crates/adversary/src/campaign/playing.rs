@@ -128,10 +128,12 @@ impl<P: Player> Campaign<'_, P> {
         })?;
         let mut rest = scenario.clone();
         rest.plans.retain(|plan| *plan != lucky.plan);
-        let again = (!rest.plans.is_empty()).then(|| self.play_until_hit(profile, &rest))?;
-        let is_confirmed = again.seen.get(hazard).is_some_and(|(_, count)| *count > 1);
-        let loses_nothing = tally.seen.keys().all(|seen| again.seen.contains_key(seen));
-        (is_confirmed && loses_nothing).then_some(again)
+        let mut again = (!rest.plans.is_empty()).then(|| self.play_until_hit(profile, &rest))?;
+        again.has_passed_rival |= tally.has_passed_rival;
+        let times_seen = |hazard| again.seen.get(hazard).map_or(0, |(_, count)| *count);
+        let loses_nothing =
+            tally.seen.iter().all(|(it, (_, count))| times_seen(it) >= *count.min(&2));
+        (times_seen(hazard) > 1 && loses_nothing).then_some(again)
     }
 
     /// Plays a scenario for a few rounds, until enough runs have hit, and then confirms the findings that it aims at.
@@ -266,10 +268,14 @@ fn is_finished(scenario: &Scenario, tally: &Tally, round: usize, missed_plans: u
 }
 
 /// The hazard that an optional scenario may have missed, if the machine has spoilt all its runs. Such a scenario has no
-/// aims, so without this a faulty job could pass just because the machine was busy. Most look for work without a lease,
-/// which is `works_after_pause` for a plan with a pause, and `works_after_expiry` for any other.
+/// aims, so without this a faulty job could pass just because the machine was busy. Lockstep looks for `two_holders`.
+/// The others look for work without a lease, which is `works_after_pause` after a pause, and `works_after_expiry`
+/// otherwise.
 fn hazard_hidden_by_stalls(scenario: &Scenario, tally: &Tally) -> Option<Hazard> {
-    let has_pause = scenario.plans[0].has(Fault::Pause);
-    let hazard = if has_pause { Hazard::WorksAfterPause } else { Hazard::WorksAfterExpiry };
+    let hazard = match &scenario.plans[0] {
+        plan if plan.schedule.is_some() => Hazard::TwoHolders,
+        plan if plan.has(Fault::Pause) => Hazard::WorksAfterPause,
+        _ => Hazard::WorksAfterExpiry,
+    };
     (scenario.aims.is_empty() && tally.is_spoilt()).then_some(hazard)
 }

@@ -102,9 +102,10 @@ impl<P: Player> Campaign<'_, P> {
     fn succession_after_pause(&self, profile: &Profile, lock: usize, skip: usize) -> Succession {
         let plan = Plan::alone(skip, &[Step::first(Fault::Pause, Role::Work)]);
         let pause = Play::new(profile, lock, plan);
-        let Some((_, judgement)) = self.unspoilt_runs(&pause).next() else {
-            return Succession::Spoilt;
-        };
+        let mut runs = self.unspoilt_runs(&pause).map(|(_, judgement)| judgement);
+        let Some(first) = runs.next() else { return Succession::Spoilt };
+        // A pause can miss by chance, as when a job of random length ends first.
+        let judgement = if first.void.is_some() { runs.next().unwrap_or(first) } else { first };
         let late_work =
             judgement.findings.iter().find(|(hazard, _)| *hazard == Hazard::WorksAfterPause);
         late_work.map_or(Succession::Unknown, |(_, finding)| {

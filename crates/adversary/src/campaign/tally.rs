@@ -1,6 +1,6 @@
 //! Repeats runs until they can be trusted: a run must count, and a finding must recur.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Campaign;
 use super::parallel::in_parallel;
@@ -30,6 +30,8 @@ pub(crate) struct Tally {
     caveats_of_void_runs: BTreeMap<Hazard, Outcome>,
     /// The findings that could neither be confirmed nor taken back.
     pub(crate) undecided: BTreeMap<Hazard, Outcome>,
+    /// The hazards whose findings were taken back. A later run of the same plan shows them again, and is ignored.
+    dismissed: BTreeSet<Hazard>,
     /// Whether two copies have worked at once in any run.
     pub(crate) has_overlap: bool,
     /// Whether the program has got the lock in any run although an imitated rival had it.
@@ -61,6 +63,9 @@ impl Tally {
     /// plan, because that plan is saved for replays. Two names for one defect count as the first, since chance decides
     /// which one an expired lease gets. A finding that the user has not allowed replaces one that is allowed.
     fn count_finding(&mut self, plan: &Plan, hazard: Hazard, finding: Finding) {
+        if self.dismissed.iter().any(|dismissed| dismissed.is_like(hazard)) {
+            return;
+        }
         let hazard = self.seen.keys().copied().find(|it| it.is_like(hazard)).unwrap_or(hazard);
         let is_allowed = finding.is_allowed;
         if !is_allowed && self.seen.get(&hazard).is_some_and(|(first, _)| first.is_allowed) {
@@ -70,17 +75,23 @@ impl Tally {
         *count += usize::from(first.plan == *plan && first.is_allowed == is_allowed);
     }
 
+    /// Takes a finding back for good, also if its plan is played again to confirm another.
+    pub(super) fn dismiss(&mut self, hazard: Hazard) {
+        self.seen.remove(&hazard);
+        self.dismissed.insert(hazard);
+    }
+
     /// Takes a finding back, because further runs have shown that it does no harm. If the scenario aims at its hazard,
     /// the user reads the remark beside the verdict "clean".
     pub(crate) fn acquit(&mut self, hazard: Hazard, remark: &str) {
-        self.seen.remove(&hazard);
+        self.dismiss(hazard);
         self.caveats.insert(hazard, Outcome::new(Verdict::Clean, remark, ""));
     }
 
     /// Replaces a finding that further runs could neither confirm nor take back with an outcome that says so. That is
     /// reported even if the scenario does not aim at the hazard, which another scenario might otherwise call clean.
     pub(crate) fn leave_open(&mut self, hazard: Hazard, outcome: Outcome) {
-        self.seen.remove(&hazard);
+        self.dismiss(hazard);
         self.caveats.insert(hazard, outcome.clone());
         self.undecided.insert(hazard, outcome);
     }
@@ -259,4 +270,33 @@ fn plays_to_confirm(
         }
     }
     plays
+}
+
+#[cfg(test)]
+mod tests {
+    use leasehold_history::Severity;
+
+    use super::*;
+    use crate::Timeline;
+
+    #[test]
+    fn an_acquitted_finding_does_not_return_when_its_plan_is_played_again() {
+        let (plan, hazard) = (Plan::default(), Hazard::WorksAfterPause);
+        let finding = Finding {
+            lock: 0,
+            plan: plan.clone(),
+            text: String::new(),
+            timeline: Timeline::default(),
+            remedy: String::new(),
+            severity: Severity::Error,
+            is_allowed: false,
+            has_stored_key: false,
+        };
+        let mut tally = Tally::default();
+        tally.count_finding(&plan, hazard, finding.clone());
+        assert_eq!(tally.findings().count(), 1);
+        tally.acquit(hazard, "fenced");
+        tally.count_finding(&plan, hazard, finding);
+        assert_eq!(tally.findings().count(), 0);
+    }
 }

@@ -32,7 +32,7 @@ impl<P: Player> Campaign<'_, P> {
         if tally.seen.contains_key(&Hazard::FailsAfterWaiting) {
             let serial = Plan::scheduled(Schedule::new(Admission::Serial, 0));
             if !have_all_succeeded(&self.runner.run(Some(&Play::new(profile, lock, serial)))) {
-                tally.seen.remove(&Hazard::FailsAfterWaiting);
+                tally.dismiss(Hazard::FailsAfterWaiting);
             }
         }
     }

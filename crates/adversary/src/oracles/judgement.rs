@@ -125,6 +125,7 @@ impl Judgement {
     fn void_after_stalls(&mut self, run: &Run<'_>) {
         if run.play.plan.schedule.is_some() {
             self.void = Some(Void::NotReached);
+            self.has_missed_in_stall = true;
         } else if !stalls::is_timed_by_lease(run) {
             self.void = Some(Void::Stalled);
         }

@@ -41,10 +41,18 @@ fn keeps_stalling(log: &Log, from: Micros, until: Micros) -> bool {
 
 /// Whether stalls may be why several copies show no overlap. The start-up of the copies is left out, because it often
 /// stalls the machine, and no copy has the lock by then.
+///
+/// The run without faults is the only one that can make `two_holders` clean, and one long stall may cover a whole job.
+/// Runs with faults last for a TTL or more, so a single stall is not held against them.
 pub(super) fn may_hide_overlap(run: &Run<'_>) -> bool {
+    let Run { log, lock, play, .. } = run;
     let admitted = run.first().admission().unwrap_or(0);
-    run.overlaps.first.is_none()
-        && (keeps_stalling(run.log, admitted, run.log.until) || has_upset_a_copy(run, admitted))
+    let is_too_busy = if play.plan.steps.is_empty() {
+        has_heavy_stalls(log, lock, admitted, log.until)
+    } else {
+        keeps_stalling(log, admitted, log.until)
+    };
+    run.overlaps.first.is_none() && (is_too_busy || has_upset_a_copy(run, admitted))
 }
 
 /// Whether heavy stalls may have cost a lease that mattered `until` this time. A lease depends on the last TTL. With

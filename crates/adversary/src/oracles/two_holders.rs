@@ -280,8 +280,9 @@ mod tests {
         let case = Case::new(Hazard::TwoHolders);
         let denied = "0 acquire, 100..900 work, 130 b acquire";
         case.held(&format!("{denied}, 510 print timed out"));
-        case.held(&format!("{denied}, 500 stall, 510 b print the lock is busy"));
-        case.missed(&format!("{denied}, 500 stall, 510 print timed out"));
+        case.held(&format!("{denied}, 500 stall 150, 510 b print the lock is busy"));
+        case.missed(&format!("{denied}, 500 stall 150, 510 print timed out"));
+        case.missed(&format!("{denied}, 800 stall 600"));
     }
 
     /// The first copy is paused after a step, and goes on when the second has done two.
