@@ -69,8 +69,8 @@ pub(crate) fn choose(
 }
 
 /// Chooses steps of work for a fault, after which the job goes on for at least `rest`, so that there is time to see
-/// whether it stops. Each phase of the job, such as a download and then an upload, gets one. The time of a step is
-/// estimated from the job's average pace.
+/// whether it stops. Each phase of the job, such as a download and then an upload, gets one if it is long enough. The
+/// time of a step is estimated from the job's average pace.
 pub(crate) fn at_work(lock: &Lock, rest: Micros) -> Vec<Choice> {
     per_phase(lock, |number, phase| {
         let lasts = |lease: &Sample| {
@@ -83,7 +83,8 @@ pub(crate) fn at_work(lock: &Lock, rest: Micros) -> Vec<Choice> {
 }
 
 /// Chooses renewals for a fault, without which the lease would end at least `rest` before the work does, so that there
-/// is time to see whether the work stops. Each phase of the job, such as a download and then an upload, gets one.
+/// is time to see whether the work stops. Each phase of the job, such as a download and then an upload, gets one if it
+/// is long enough.
 pub(crate) fn at_renewal(lock: &Lock, rest: Micros) -> Vec<Choice> {
     per_phase(lock, |number, phase| {
         let expiry = lock.interval.unwrap_or(0) * Micros::from(number - 1) + lock.ttl.unwrap_or(0);
@@ -101,8 +102,9 @@ pub(crate) fn at_renewal(lock: &Lock, rest: Micros) -> Vec<Choice> {
 type Phase<'a> = &'a dyn Fn(&Sample) -> Option<(Micros, Micros)>;
 
 /// Chooses one step or renewal for the work as a whole, and one for each phase, which is the time of one kind of step.
-/// Each phase may come from other code, and only one of them may fail to check the lease. Of the numbers that `choice`
-/// accepts for a phase, the earliest among those that need the fewest runs is taken. Duplicates are dropped.
+/// Each phase may come from other code, so one may fail to check the lease although the others do check it. Of the
+/// numbers that `choice` accepts for a phase, the earliest among those that need the fewest runs is taken. Duplicates
+/// are dropped.
 fn per_phase(lock: &Lock, choice: impl Fn(u32, Phase<'_>) -> Option<Choice>) -> Vec<Choice> {
     let best = |phase: Phase<'_>| {
         let choices =

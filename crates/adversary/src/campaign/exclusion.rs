@@ -65,7 +65,8 @@ fn short_work(profile: &Profile) -> Option<Refusal> {
 
 impl<P: Player> Campaign<'_, P> {
     /// Tests with two copies whether a lock keeps the second out. That is done for each lock under test that has work.
-    /// If none has, the first stands for all.
+    /// If none has, the first stands for all. If a lock without a TTL keeps the second out, one more run kills its
+    /// holder to see whether the key passes on.
     pub(super) fn meet(&self, profile: &Profile, logs: &[Log]) -> Vec<ExclusionTest> {
         let chosen = (0..profile.locks.len()).filter(|lock| profile.locks[*lock].is_chosen);
         let mut locks: Vec<usize> =
@@ -114,7 +115,7 @@ impl<P: Player> Campaign<'_, P> {
     }
 
     /// Lets a second copy ask for a lock while the first holds it. Returns whether the second was kept out, and what it
-    /// did meanwhile. On a busy machine it may come too late, so a run in which the copies have not met is repeated
+    /// did meanwhile. On a busy machine it may come too late, so a run with the result [`Exclusion::Apart`] is repeated
     /// once.
     pub(super) fn exclusion(&self, profile: &Profile, lock: usize) -> (Exclusion, Waiter) {
         let play = meeting(profile, lock);
@@ -123,9 +124,10 @@ impl<P: Player> Campaign<'_, P> {
         if matches!(result.0, Exclusion::Apart(_)) { meet() } else { result }
     }
 
-    /// Learns a program in whose requests we have recognised no lock, such as one that uses a sorted set. We guess that
-    /// its repeated lines are work under an opaque lock, and run two copies. The guess stands if the second copy does
-    /// not print those lines while the first does. Otherwise the refusal says what was seen.
+    /// Learns a program whose real lock we may not have recognised, such as a sorted set. We guess that its repeated
+    /// lines are work under an opaque lock, and run two copies. The guess stands for the lines that the second copy
+    /// does not print while the first works. If there are none, or the run shows no exclusion, the refusal says what
+    /// was seen.
     pub(super) fn meet_blindly(&self, logs: &[Log], hints: Hints<'_>) -> Result<Profile, Refusal> {
         let guess = learn_blindly(logs, hints, &BTreeSet::new()).ok_or(Refusal::NoLock)?;
         if let Some(reason) = self.obstacle(&guess, logs) {

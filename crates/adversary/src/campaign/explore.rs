@@ -1,4 +1,4 @@
-//! Tries every fault at the first request of each role, breadth first. Each run shows which requests
+//! Tries the faults that make sense at the first request of each role, breadth first. Each run shows which requests
 //! follow its last fault, so error paths are explored too.
 
 use std::collections::BTreeSet;
@@ -16,7 +16,8 @@ use crate::{Fault, Hazard, Lock, Plan, Profile, Role, Step};
 
 /// How often a plan is played if the machine stalls.
 const TRIES: usize = 3;
-/// The hazards that cost only time. The scenarios have judged them, so they do not keep a plan from being extended.
+/// The hazards that cost only time. The scenarios have judged them, so their findings are dropped here, and do not keep
+/// a plan from being extended.
 const LEFT_TO_SCENARIOS: [Hazard; 4] = [
     Hazard::BlockedByOwnKey,
     Hazard::RetriesWithoutPause,
@@ -33,7 +34,8 @@ struct Branch {
 
 /// Plays all plans of up to `depth` faults, breadth first, so that each failure is found with its shortest plan. A plan
 /// is extended by a fault at each kind of request that has followed its last fault, which reaches the program's error
-/// paths. It is not extended if it has already shown a failure, or has a fault that lasts for good.
+/// paths. It is not extended if it has already shown a failure, if it has a fault that lasts for good, or if its last
+/// fault has not happened.
 pub(crate) fn explore<P: Player>(
     campaign: &Campaign<'_, P>,
     profile: &Profile,
@@ -142,7 +144,7 @@ fn extensions(profile: &Profile, branch: &Branch) -> Vec<Play> {
 }
 
 /// Whether a fault is worth exploring at a request with this role. It is not if it would change nothing there, as when
-/// a server loses a key before it is acquired, or if no real server could have it there. Pauses, signals and the faults
+/// a server loses a key before it is acquired, or if no real server could have it there. Pauses, SIGTERM and the faults
 /// that only steer a run are not explored, and nor are the requests of a test's fixtures.
 fn can_happen(lock: &Lock, step: &Step) -> bool {
     match step.fault {
@@ -168,8 +170,8 @@ fn can_happen(lock: &Lock, step: &Step) -> bool {
 }
 
 /// Plays a plan and judges the run. It is played again if the machine has stalled, up to [`TRIES`] runs in all, and
-/// once if its last fault has not happened. Also returns the roles of the requests after that fault, or `None` if it
-/// never happened.
+/// once if its last fault has not happened in the first run. Also returns the roles of the requests after that fault,
+/// or `None` if it never happened.
 fn play_with_retries<P: Player>(
     campaign: &Campaign<'_, P>,
     play: &Play,

@@ -10,7 +10,8 @@ const RUNS_FOR_NAMES: usize = 4;
 impl<P: Player> Campaign<'_, P> {
     /// Runs the program for the first time, and finds out whether the servers must pose as a cluster or a Sentinel.
     /// Unless the user has said so, they begin as plain servers. Some clients only ask about the topology and then use
-    /// any server, so a pose is kept only if the program gets further with it.
+    /// any server, so a pose that we have guessed is kept only if the client asks for it and gets further with it, or
+    /// has sent no request without it.
     pub(super) fn first_run(&self) -> (Log, Option<Pose>) {
         if let Some(pose) = self.options.pose.clone() {
             return self.posed_run(pose);

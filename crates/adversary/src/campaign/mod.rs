@@ -57,11 +57,11 @@ pub struct Options {
     pub patience: Micros,
     /// The number of servers in each run.
     pub servers: usize,
-    /// The most copies of the program at a time.
+    /// The most copies of the program at a time. A single run that needs more, such as a schedule, still gets them.
     pub jobs: usize,
     /// How long a command that never exits runs undisturbed.
     pub service_time: Option<Micros>,
-    /// The time limit of each run. It also limits the TTLs that scenarios wait for.
+    /// The time limit of each run, which is extended for a service. It also limits the TTLs that scenarios wait for.
     pub timeout: Micros,
     /// What the user has put around the command.
     pub harness: Harness,
@@ -107,7 +107,7 @@ impl<'a, P: Player> Campaign<'a, P> {
     }
 
     /// Plays the phases of a test. Undisturbed runs come first, because all else is planned from what they show. Faults
-    /// come last, because they are played only against keys that the runs before have shown to be locks.
+    /// come last, because the runs before decide which keys are tested as locks.
     fn run(&self) -> Results {
         let mut results = Results::default();
         let mut logs = self.learn(&mut results);
@@ -148,8 +148,9 @@ impl<'a, P: Player> Campaign<'a, P> {
         }
     }
 
-    /// Completes the results, so that each hazard that was asked for has a verdict. One that no run has decided is
-    /// never clean: its outcome says why nothing was played. [`Conclusion`](crate::Conclusion) sums the verdicts up.
+    /// Completes the results: withdraws the findings at unproven locks, and gives each hazard that was asked for a
+    /// verdict. A hazard that no run has decided is never clean: its outcome says why nothing was played.
+    /// [`Conclusion`](crate::Conclusion) sums the verdicts up.
     fn conclude(&self, results: &mut Results) {
         proof::withdraw_guesses(results, &self.options.allowed);
         let unplayed = self.record_early_end(results).unwrap_or_else(|| nothing_to_play(results));

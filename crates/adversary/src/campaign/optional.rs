@@ -73,7 +73,8 @@ impl Planner<'_> {
 
     /// Slows down the reply to a grant, to catch a client that counts its TTL from the reply and so believes in its
     /// lease for too long. A renewal would hide that, so the first one gets no answer. The scenario is played only if
-    /// the job then outlasts its real lease for long enough to be noticed.
+    /// the job then outlasts its real lease for long enough to be noticed. If that is a close call and the lock has no
+    /// regular renewals, `works_after_expiry` is not checked instead.
     fn slow_down_grant(&mut self, ttl: Micros) {
         let lock = self.lock;
         let work = &self.profile.work;

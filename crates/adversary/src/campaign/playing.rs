@@ -13,7 +13,7 @@ use crate::profile::play::Play;
 use crate::results::{Outcome, Results, Scope, Verdict};
 use crate::{Fault, Hazard, Profile};
 
-/// If jobs vary in length, a defect may show only in some undisturbed runs. So many more are played then.
+/// If jobs vary in length, a defect may show only in some undisturbed runs. This many further ones are played then.
 const MORE_UNDISTURBED: usize = 4;
 
 impl<P: Player> Campaign<'_, P> {
@@ -83,7 +83,8 @@ impl<P: Player> Campaign<'_, P> {
     }
 
     /// Plays further runs without faults, for the hazards that show in those. If jobs vary in length, only a long one
-    /// may outlast its lease, so several are added. Void runs are replaced until two count, and findings are confirmed.
+    /// may outlast its lease, so several are added. Void runs are replaced, a few times at most, until two count.
+    /// Findings are confirmed.
     fn add_undisturbed_runs(&self, profile: &Profile, tally: &mut Tally) {
         let play = Play::undisturbed(profile);
         let do_jobs_vary = profile.locks.iter().any(|lock| lock.is_chosen && !lock.is_steady());
@@ -165,7 +166,7 @@ impl<P: Player> Campaign<'_, P> {
 
     /// Confirms the findings that scenarios have shown once without aiming at them, as all findings of optional ones
     /// are. That costs runs, so it is skipped for a hazard that is already found after an event that is at least as
-    /// likely. Two holders after a deployment are still confirmed if the known ones need a long pause.
+    /// likely. For example, two holders after a SIGTERM are still confirmed if the known ones need a long pause.
     fn confirm_incidental_findings(
         &self,
         profile: &Profile,

@@ -78,7 +78,7 @@ impl<P: Player> Campaign<'_, P> {
     }
 }
 
-/// Announces each hazard once, as soon as nothing can take it back.
+/// Announces each hazard once, as soon as its finding is expected to stand.
 pub(super) struct News<'a, P: Player> {
     campaign: &'a Campaign<'a, P>,
     profile: &'a Profile,
@@ -103,8 +103,8 @@ impl<'a, P: Player> News<'a, P> {
     }
 
     /// Takes in the runs of a scenario that has ended, or with `None` the undisturbed runs, and announces the findings
-    /// that no later run can take back. Work after a lost lease must wait until a pause has ruled out fencing. A
-    /// finding against an imitated rival must wait until that rival is known to keep the program out.
+    /// that have recurred at a confirmed lock. Work after a lost lease must wait until a pause, at any lock, has ruled
+    /// out fencing. A finding against an imitated rival must wait until that rival is known to keep the program out.
     pub(super) fn tell(&self, scenario: Option<&Scenario>, tally: &Tally) {
         let State { announced, real_rivals, is_unfenced, found } = &mut *locked(&self.state);
         if let Some(scenario) = scenario {

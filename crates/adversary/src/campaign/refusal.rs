@@ -30,8 +30,8 @@ pub(super) fn of_runs(logs: &[Log]) -> Option<Refusal> {
 }
 
 /// The output to show with a refusal, from the run that has failed or else from the last one. It has the last lines
-/// before any shutdown. A long stack trace would push the cause out of those, so the first and the last two earlier
-/// lines that name a failure are shown too. "…" marks what is left out after them.
+/// before any shutdown. A long stack trace would push the cause out of those, so up to three earlier lines that name a
+/// failure are shown too: the first, and the last two. "…" marks what is left out after them.
 pub(super) fn telling_output(logs: &[Log]) -> Vec<String> {
     let log = logs.iter().find(|log| !log.has_succeeded()).or(logs.last());
     let lines = log.into_iter().flat_map(|log| {

@@ -77,8 +77,9 @@ impl Planner<'_> {
     }
 
     /// For the lease after `skip` others: the number of one of its last steps of work, and that of its last renewal.
-    /// Every undisturbed run has reached both. There is no such step if several keys are held at once and the steps
-    /// name none, since they cannot then be counted for one lease.
+    /// Every undisturbed run with that lease has reached both, except that the renewal's number is at least 1. There is
+    /// no such step if several keys are held at once and the steps name none, since they cannot then be counted for one
+    /// lease.
     fn end_of_job(&self, skip: usize) -> (Option<u32>, u32) {
         let lock = self.lock;
         let leases = lock.samples.iter().filter_map(|run| {
@@ -96,8 +97,8 @@ impl Planner<'_> {
 
     /// Lets a renewal fail in four ways: a rival has taken the key, the server is silent, it answers with an error, or
     /// it has lost the key. Whether the work then stops shows only in a job that would outlast its lease. Without such
-    /// a job, those hazards are not checked, but any renewal still shows whether it changes a rival's key or creates a
-    /// lost one.
+    /// a job, those hazards are not checked, but any renewal still shows whether it changes a rival's key, as by
+    /// extending its TTL, or creates a lost one.
     pub(super) fn fail_renewals(&mut self) {
         let outlasted = self.renewals_that_work_outlasts();
         let any = [self.any_renewal()];
@@ -123,9 +124,9 @@ impl Planner<'_> {
         self.without_fault(Hazard::ExpiresDespiteRenewals);
     }
 
-    /// Renewals after whose failure the work would outlast its lease for long enough to be noticed: one for each phase
-    /// of the job. If no job is so long, a stall first uses up most of the lease, provided that the TTL is short enough
-    /// to wait for.
+    /// Renewals after whose failure the work would outlast its lease for long enough to be noticed: at most one for
+    /// each phase of the job. If no job is so long, a stall first uses up most of the lease, provided that the TTL is
+    /// short enough to wait for.
     fn renewals_that_work_outlasts(&self) -> Vec<Renewal> {
         let lock = self.lock;
         let notice = self.profile.work.time_to_notice();

@@ -1,4 +1,4 @@
-//! Plays saved plans, all at the same time.
+//! Plays saved plans, up to `--jobs` at a time.
 
 use wildmatch::WildMatch;
 
@@ -17,8 +17,8 @@ use crate::{Fault, Hazard, Log, PlanFile, Profile, Role};
 
 impl<P: Player> Campaign<'_, P> {
     /// Plays saved plans, and gives each an outcome of its own. If short jobs hide the lock's renewals, stalls must
-    /// first reveal them, which takes a TTL. So do the plans that need them, so their first runs are played meanwhile,
-    /// with a guess about which request renews. A run counts only if that guess was right.
+    /// first reveal them, which takes a TTL. The plans that need those renewals take a TTL too, so their first runs are
+    /// played meanwhile, with a guess about which request renews. A run counts only if that guess was right.
     pub(super) fn replay(&self, files: &[PlanFile], undisturbed: &Tally, results: &mut Results) {
         // The plans for the user's checks have been played already, with the schedules.
         let (indices, files): (Vec<usize>, Vec<&PlanFile>) =
@@ -93,8 +93,9 @@ impl<P: Player> Campaign<'_, P> {
         in_parallel(&vec![(); count], count, |()| self.runner.run(Some(play)))
     }
 
-    /// Plays a saved plan on until its hazard is seen or enough runs have hit, and returns its outcome. Late work is
-    /// not held against a program whose real successor stops it, as with fencing tokens.
+    /// Plays a saved plan on until its hazard is seen, enough runs have hit, or the limit of runs is reached, and
+    /// returns its outcome. Late work is not held against a program whose real successor stops it, as with fencing
+    /// tokens.
     fn finish_replay(&self, play: &Play, hazard: Hazard, mut tally: Tally) -> Outcome {
         let needed = needed_hits(play);
         while tally.replayed(hazard).is_none()
@@ -127,7 +128,7 @@ impl<P: Player> Campaign<'_, P> {
 
     /// What the runs of a saved plan say about its hazard. They say nothing if they rest on an imitated rival that,
     /// unlike a real copy, has not kept the program out. And a hazard that was not seen is not clean if the same late
-    /// work now shows under another name.
+    /// work now shows as `works_after_expiry`, unless the user allows that.
     fn outcome_of_replay(&self, play: &Play, hazard: Hazard, tally: &Tally) -> Outcome {
         let is_rival_stale =
             tally.has_passed_rival && play.target().exclusion == Exclusion::Excluded;

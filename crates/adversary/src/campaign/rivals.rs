@@ -62,7 +62,8 @@ impl<P: Player> Campaign<'_, P> {
 
     /// Takes back the findings of work after a lost lease that a real successor prevents. A program with fencing tokens
     /// rightly works on until its storage rejects a write, which no imitated rival brings about. So each finding's plan
-    /// is played again beside a second copy. Nothing is taken back if two copies have already worked at once.
+    /// is played again beside a second copy. If those runs cannot decide, a finding may be left open. Nothing is taken
+    /// back if two copies have worked at once in any run of this tally.
     pub(super) fn overrule_rivals(&self, profile: &Profile, tally: &mut Tally) {
         if tally.has_overlap {
             return;
@@ -183,7 +184,7 @@ fn was_stopped_by_successor(run: &Run<'_>) -> bool {
     let Some(lease) = first.leases(run.play.lock).nth(run.play.plan.skip) else { return false };
     let Some(takeover) = run.takeover() else { return false };
     let steps_since = |since| first.steps.iter().filter(|step| step.at >= since).count();
-    // A leader always has more to do.
+    // A service that keeps its lock, as an elected leader does, always has more to do.
     let had_work_left = run.lock.is_kept()
         || run.lock.leases().any(|usual| usual.steps >= steps_since(lease.from) + STEPS);
     // A paused holder cannot have done a step just before the takeover.

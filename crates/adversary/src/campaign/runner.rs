@@ -25,7 +25,7 @@ pub enum Progress<'a> {
     /// A finding has recurred, and will be in the results. For a race, the finding is given so that it can be shown at
     /// once, unless the results are about to follow.
     Found(Hazard, Option<&'a Finding>),
-    /// This check of the user's has passed in all schedules, and has failed in the control.
+    /// This check of the user's has passed in all schedules, and has failed in the control if one was needed.
     Passed(Hazard),
 }
 
@@ -86,8 +86,8 @@ impl<'a, P: Player> Runner<'a, P> {
         }
     }
 
-    /// Lets only one copy run at a time from now on, because runs have disturbed each other, as through a shared file.
-    /// Call this only while nothing runs.
+    /// Lets only one run go on at a time from now on, and allows no more faults against several copies, because runs
+    /// have disturbed each other, as through a shared file. Call this only while nothing runs.
     pub(crate) fn take_turns(&self) {
         locked(&self.running.queue).permits = 1;
         self.is_serial.store(true, Ordering::Relaxed);
@@ -117,7 +117,7 @@ impl<'a, P: Player> Runner<'a, P> {
         self.has_copies.load(Ordering::Relaxed)
     }
 
-    /// Whether the user or an error has ended the test. Runs then end at once.
+    /// Whether the user, an error or `--fail-fast` has ended the test. No further run starts then.
     pub(crate) fn is_stopped(&self) -> bool {
         self.is_stopped.load(Ordering::Relaxed)
     }

@@ -185,8 +185,8 @@ impl Planner<'_> {
         }
     }
 
-    /// Pauses the holder until its lease has ended, to see whether it works on. Each phase of a job gets a pause, at a
-    /// step that leaves enough work to notice that. If no job is so long, the hazard is not checked.
+    /// Pauses the holder until its lease has ended, to see whether it works on. Each phase of a job gets a pause if it
+    /// has a step that leaves enough work to notice that. If no job is so long, the hazard is not checked.
     fn pause_work(&mut self) {
         let notice = self.profile.work.time_to_notice();
         let mut choices = at_work(self.lock, notice);
@@ -200,7 +200,7 @@ impl Planner<'_> {
     }
 
     /// Kills the holder right after its grant, to see whether its key expires, and how soon. If renewals let the TTL
-    /// grow, a later crash blocks the lock for longer, so that hazard gets its kill at one of the last renewals
+    /// grow, a later crash blocks the lock for longer, so `crash_blocks_lock` gets its kill at one of the last renewals
     /// instead.
     fn crash_holder(&mut self) {
         let has_grown = |lease: &Sample| {

@@ -217,8 +217,9 @@ impl<P: Player> Campaign<'_, P> {
         }
     }
 
-    /// Plays so many runs at once, and adds them to the tally. A plan without faults or copies is run like those that
-    /// the program was learned from, so its requests get their roles, such as "renewal", only afterwards.
+    /// Plays so many runs, at once as far as the runner allows, and adds them to the tally. A plan without faults or
+    /// copies is run like those that the program was learned from, so its requests get their roles, such as "renewal",
+    /// only afterwards.
     pub(crate) fn repeat(&self, play: &Play, runs: usize, tally: &mut Tally) {
         let run = |(): &()| {
             if play.plan.is_plain() {

@@ -41,7 +41,8 @@ impl<P: Player> Campaign<'_, P> {
 impl Planner<'_> {
     /// Adds the scenarios with several copies: one that holds a copy before its first attempt, to find a read before
     /// the lock, and plain runs of two copies, to see whether they lock the same key and keep each other out. If an
-    /// overlap of their work would show, optional scenarios also disturb the holder and the waiters.
+    /// overlap of their work would show, further scenarios play lockstep, and disturb the holder and the waiters. A
+    /// lock at which no copies have met, because another stands for it, gets only the first scenario.
     pub(super) fn with_copies(&mut self) {
         let hold_attempt = Plan::scheduled(Schedule::hold(Target::Attempt, 0));
         self.aim_at(Hazard::ReadBeforeLock, self.program.aim(Hazard::ReadBeforeLock), hold_attempt);
@@ -69,9 +70,10 @@ impl Planner<'_> {
         }
     }
 
-    /// Disturbs the holder while another copy waits, to see whether both then work at once. The holder is paused, cut
-    /// off from its servers, sent SIGTERM, or loses its connection at a renewal. That catches, for example, a shutdown
-    /// that releases while the work drains. Nothing is added unless a job goes on for three more steps.
+    /// Disturbs the holder while another copy waits, to see whether both then work at once. The holder is sent SIGTERM.
+    /// Where the lock allows it, other scenarios pause the holder, cut it off from its servers, or reset its connection
+    /// at a renewal. That catches, for example, a shutdown that releases while the work drains. Nothing is added unless
+    /// a job goes on for three more steps.
     fn disturb_holder(&mut self) {
         let Some(&choice) = at_work(self.lock, 3 * self.profile.work.pace).first() else { return };
         let at_work = |fault| plan_for_copies(choice, &[choice.step(fault, Role::Work)]);

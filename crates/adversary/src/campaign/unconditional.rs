@@ -56,7 +56,8 @@ impl<P: Player> Campaign<'_, P> {
     /// Finds a lock that a run has stored without a condition. The rules of `diagnose` must have reported its key as
     /// overwritten, and the first request on it must be a plain write: a lock that is read first is checked and then
     /// set, which two copies show. Ordinary data is written like that too, so the key must be named by `--key`, or
-    /// without that option be a sure lock to those rules.
+    /// without that option be a sure lock to those rules. If there is no such key, [`set_and_deleted`] looks for a
+    /// named one that the rules have missed.
     fn unconditional_lock(&self, log: &Log) -> Option<Logged> {
         let keys = &self.options.keys;
         let is_named = matches_any(keys);

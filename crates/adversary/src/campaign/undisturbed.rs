@@ -55,9 +55,10 @@ impl<P: Player> Campaign<'_, P> {
         }
     }
 
-    /// Replaces the guessed locks in `results` with those that are shown to be locks, or refuses the program if it has
-    /// none. A program that `--verify` or `--once` has judged needs no lock, and just gets no faults. But a `--key`
-    /// that the program never writes is refused even then, since a typo must not skip the faults unnoticed.
+    /// Replaces the guessed locks in `results` with those that are to be tested, or refuses the program if it has none.
+    /// Guesses may stay if no key is shown to be a lock. A program that `--verify` or `--once` has judged needs no
+    /// lock, and just gets no faults. But a `--key` that the program never writes is refused even then, since a typo
+    /// must not skip the faults unnoticed.
     fn prove_locks(
         &self,
         logs: &mut Vec<Log>,
@@ -347,8 +348,9 @@ pub(super) fn require_chosen_lock(profile: &Profile) -> Result<(), Refusal> {
 }
 
 /// The kinds of lines and writes that looked like work, and were ruled out only because a denied copy does them too.
-/// The user is told of those, since they may be real work that ignores the denial. What the program does
-/// `without_lock` while its attempt is merely delayed is not among them. A leader's attempt is denied in that run too.
+/// The user is told of those, since they may be real work that ignores the denial. What the program does `without_lock`
+/// is not among them if its attempt was merely delayed in that run. It is among them for a service that keeps its lock
+/// (`is_leader`), because that run denies its attempt.
 fn done_only_when_denied(
     tests: &[ExclusionTest],
     without_lock: &BTreeSet<String>,
@@ -360,8 +362,8 @@ fn done_only_when_denied(
 }
 
 /// A short run in which the program does not get this lock, to see which of its output comes anyway. For most programs,
-/// the first attempt is only delayed. A leader was never seen without its lock, and may do much that needs none, so a
-/// rival keeps it out until each kind of its steps would have begun.
+/// the first attempt is only delayed. A service that keeps its lock, as an elected leader does, was never seen without
+/// it, and may do much that needs none, so a rival keeps it out until each kind of its steps would have begun.
 fn play_without_lock(profile: &Profile, index: usize) -> Play {
     let lock = &profile.locks[index];
     let fault = if lock.is_kept() { Fault::Steal } else { Fault::Delay };

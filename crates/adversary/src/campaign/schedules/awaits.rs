@@ -13,8 +13,9 @@ use crate::schedule::{CallId, Delay, Survey};
 use crate::{Profile, Role};
 
 impl<P: Player> Search<'_, P> {
-    /// Runs the leader alone, delays each request under its lease, and records whether it has waited for them. If it
-    /// goes on without even one, none counts as awaited: a background task may show only at its last request.
+    /// Runs the leader alone, delays the requests that could outlast its lease (see [`Holds::maybe_unawaited`]), and
+    /// records whether it has waited for them. If it goes on without even one, none counts as awaited: a background
+    /// task may show only at its last request.
     pub(super) fn test_awaits(&mut self, holds: &mut Holds, leader: usize) {
         let delays = holds.delays(leader, &self.profile);
         let count = delays.len();

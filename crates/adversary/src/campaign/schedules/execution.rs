@@ -42,8 +42,8 @@ pub(super) struct Execution {
 }
 
 impl Execution {
-    /// Judges a run, and keeps the facts that the search needs after it has dropped the entries of the log. A run in
-    /// which an oracle cannot decide, because nothing has matched `--once`, does not count.
+    /// Judges a run, and keeps the facts that the search needs after it has dropped the entries of the log. A run
+    /// without a finding does not count if an oracle cannot decide, as when nothing has matched `--once`.
     pub(super) fn new(play: &Play, schedule: Schedule, log: Log) -> Execution {
         let run = Run::new(play, &log);
         let interleaving = Interleaving::new(&run);

@@ -21,15 +21,18 @@ fn count_pending(statuses: &[Status]) -> usize {
 }
 
 impl<P: Player> Search<'_, P> {
-    /// Announces the phase of the holds. A replay may search once for each plan, so earlier runs are forgotten.
+    /// Announces the phase of the holds. A replay may search once for each plan, so this forgets which holds were
+    /// played.
     pub(super) fn begin_holds(&self, holds: &mut Holds) {
         holds.played.clear();
         let count = count_pending(&holds.statuses(&self.profile, self.reduces()));
         self.show(Progress::Phase("schedules", count.min(self.most_holds())));
     }
 
-    /// Plays the pending holds in the order of their priority, up to `last`, and adds each run to `executions` with the
-    /// index of its hold. The reduction is repeated after each run, which may have shown new conflicts or equivalences.
+    /// Plays the pending holds in the order of their priority, up to the priority `last` and the limit of runs, and
+    /// adds each run to `executions` with the index of its hold. Where that may save holds, it first tests whether the
+    /// leader waits for its requests. The reduction is repeated after each run, which may have shown new conflicts or
+    /// equivalences.
     pub(super) fn play_holds(
         &mut self,
         holds: &mut Holds,

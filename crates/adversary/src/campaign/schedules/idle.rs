@@ -1,5 +1,5 @@
-//! Finds the requests that the user's web server or worker sends without any job, such as heartbeats. They are not
-//! held.
+//! Finds the requests that the user's web server or worker sends without any job, such as heartbeats. Their holds are
+//! skipped, unless they are on a lock or cannot be read.
 
 use std::collections::BTreeSet;
 
@@ -10,13 +10,13 @@ use crate::log::{Call, MS, Micros, SECOND, calls, is_readable};
 use crate::oracles::void::Void;
 use crate::schedule::Survey;
 
-/// An idle server is watched for at least this long.
+/// An idle server is watched for at least this long, unless `--patience` is shorter.
 const SHORTEST_WATCH: Micros = 200 * MS;
 
 impl<P: Player> Search<'_, P> {
     /// Learns which kinds of requests the user's server sends while idle, so that they are not taken for those of a
-    /// job. The server is watched twice, since the first time may still see the end of the last job. Each time lasts as
-    /// long as a job, so it sees every timer that fires during all jobs.
+    /// job. If the server sends anything, it is watched a second time, since the first may have seen the end of the
+    /// last job. Each time lasts as long as a job, up to `--patience`, to see the timers that fire during every job.
     pub(super) fn find_idle_requests(&mut self) {
         if !self.profile.harness.has_server {
             return;

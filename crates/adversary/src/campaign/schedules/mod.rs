@@ -1,5 +1,6 @@
 //! Searches the schedules of several copies of a program for a race. The user's checks, `--verify` and `--once`, judge
-//! each run. This is stateless model checking with one preemption per run, and with a partial-order reduction.
+//! each run. This is stateless model checking with a partial-order reduction. A run has at most one preemption, or two
+//! if a waiter is held too.
 //!
 //! | term | meaning |
 //! |---|---|
@@ -42,8 +43,8 @@ use search::Search;
 
 impl<P: Player> Campaign<'_, P> {
     /// Searches for races, if the user has given a check and the undisturbed runs in `logs` were usable, and adds the
-    /// outcomes to `results`. Returns the patterns of the keys that have denied a copy, as evidence that they are
-    /// locks.
+    /// outcomes or a refusal to `results`. Returns the patterns of the keys that have denied a copy, as evidence that
+    /// they are locks.
     pub(super) fn schedules(&self, logs: &[Log], results: &mut Results) -> Vec<String> {
         let has_check = match &self.options.task {
             Task::Replay(files) => files.iter().any(|file| file.hazard.is_users_check()),
@@ -69,8 +70,8 @@ impl<P: Player> Campaign<'_, P> {
 }
 
 impl<P: Player> Search<'_, P> {
-    /// Plays all schedules and the control, and adds the outcome of each of the user's checks to `results`. Whatever
-    /// else the schedules have shown, such as a deadlock, is added too.
+    /// Plays the schedules and, if a pass needs one, the control. Adds the outcome of each of the user's checks to
+    /// `results`. Whatever else the schedules have shown, such as a deadlock, is added too.
     fn find_races(&mut self, holds: &mut Holds, results: &mut Results) -> Result<(), Refusal> {
         let options = self.campaign.options;
         if !self.is_over() {

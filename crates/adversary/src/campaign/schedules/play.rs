@@ -25,8 +25,9 @@ impl<P: Player> Search<'_, P> {
         Execution { is_in_every_run: point.is_in_every_run, ..self.play(&point.schedule) }
     }
 
-    /// Plays a schedule, or a variant of it that counts, and adds that to the coverage. A hold usually lasts until all
-    /// copies wait. Once a copy is known to have a thread that never rests, only the shorter hold is tried.
+    /// Plays a schedule, and variants of it if necessary. The returned run is added to the coverage if it counts. A
+    /// hold usually lasts until all copies wait. Once a copy is known to have a thread that never rests, only the
+    /// shorter hold is tried.
     pub(super) fn play(&mut self, schedule: &Schedule) -> Execution {
         let execution = if !schedule.awaits_all() {
             self.play_with_either_admission(schedule)
@@ -61,9 +62,9 @@ impl<P: Player> Search<'_, P> {
         short
     }
 
-    /// Plays a schedule, and if that run does not count, once more with the other way to let the followers in. The way
-    /// that has helped is tried first from then on. A run with a finding is not repeated here, nor is one that has used
-    /// up its time limit, which would be slow.
+    /// Plays a schedule, and if that run does not count, once more, with the other way to let the followers in if there
+    /// is one. The way that has helped is tried first from then on. A run with a finding is not repeated here, nor is
+    /// one that has used up its time limit, which would be slow.
     fn play_with_either_admission(&mut self, schedule: &Schedule) -> Execution {
         let [first, second] = self.admissions(schedule);
         let differ = first != second;
@@ -92,8 +93,8 @@ impl<P: Player> Search<'_, P> {
         admissions.map(|admission| Schedule { admission, ..schedule.clone() })
     }
 
-    /// Plays a schedule as it is, and takes back a new finding that the mere delay of the message explains. A check
-    /// that has failed without a finding is never forgotten: it makes a pass "Partly checked".
+    /// Plays a schedule as it is, and voids the run and drops its findings if the mere delay of the message explains a
+    /// new one. A check that has failed without a finding is never forgotten: it makes a pass "Partly checked".
     pub(super) fn play_once(&mut self, schedule: Schedule) -> Execution {
         let mut execution = self.execute(schedule);
         let has_new_finding = execution.tally.seen.keys().any(|hazard| !self.is_found(*hazard));
@@ -111,8 +112,8 @@ impl<P: Player> Search<'_, P> {
     }
 
     /// Whether a check has failed because the hold fired a timeout of the program, and not because of a race. A timeout
-    /// need not show on the wire. That of a waiter shows in that it gives up, so that `--verify` misses its work. That
-    /// of the leader is suspected if it has not behaved as it does alone, and is put to the test with one more run.
+    /// need not show on the wire. A waiter that times out gives up, so that `--verify` misses its work. If the leader
+    /// has not behaved as it does alone, we suspect that it has timed out, and test that with one more run.
     fn is_due_to_delay(&mut self, execution: &Execution) -> bool {
         let has_only_failed_verify = execution.tally.seen.keys().eq([&Hazard::VerifyFailed]);
         if execution.schedule.awaits_all()

@@ -14,7 +14,8 @@ pub(super) struct HoldPoint {
     pub(super) schedule: Schedule,
     /// Whether every run has this message. Only then has the search missed something if the hold is not reached.
     pub(super) is_in_every_run: bool,
-    /// Whether the message comes between an acquisition and a release.
+    /// Whether the message comes after an attempt to acquire, granted or not, and before a release ends that span. If a
+    /// release is repeated, only its last repetition ends the span, except in a service.
     pub(super) is_locked: bool,
     pub(super) rank: Rank,
     /// The index of its request among all those of the leader.
@@ -39,9 +40,11 @@ impl HoldPoint {
     }
 }
 
-/// The holds for a command that has logged the `earlier` and the `latest` entries in two runs: one at each request, and
-/// one at each reply of Redis. Each round of a loop is held, since equal labels do not show that two requests do the
-/// same. A service never ends, so only its first round is held. The goodbye of a TLS connection is never held.
+/// The holds for a command that has logged the `earlier` and the `latest` entries in two runs: one at each request of
+/// the latest run that [may recur](Occurrence::may_recur), and one at its reply if that comes from Redis. The rounds of
+/// a loop get separate holds, since equal labels do not show that two requests do the same. But of the repetitions
+/// beyond the earlier run's count, only the last is held. A service never ends, so only its first round is held. The
+/// goodbye of a TLS connection is never held.
 pub(super) fn hold_points(
     leader: usize,
     earlier: &[Entry],
@@ -100,7 +103,8 @@ struct Occurrence {
 impl Occurrence {
     /// Names a request so that another run can find it again: by its label, and its number among those with that label.
     /// If only the latest run has the label, as with `GET /zxc` where the earlier one had `GET /qwe`, it is taken to be
-    /// random. The request is then found by its number among those with its verb.
+    /// random, provided that the earlier run has enough requests with that verb. The request is then found by its
+    /// number among those with its verb.
     fn of(call: &Call, so_far: &Counts<'_>, earlier: &Counts<'_>, latest: &Counts<'_>) -> Self {
         let has_random_label = earlier.of(call, &call.label) == 0
             && earlier.of(call, call.verb()) >= so_far.of(call, call.verb());
@@ -123,7 +127,8 @@ impl Occurrence {
     }
 
     /// Whether every run is expected to send this request. The later ticks of a timer and the later tries of a waiter
-    /// come only in some runs. So a repetition is expected only if both runs have equally many, and it is no renewal.
+    /// come only in some runs. So a repetition of a label is expected only if both runs have equally many, and it is no
+    /// renewal. A request with a random label is always expected.
     fn is_in_every_run(&self, call: &Call) -> bool {
         let has_fixed_count = self.in_earlier == self.in_latest && call.role != Some(Role::Renew);
         self.in_earlier > 0 && (self.id.number == 1 || self.has_random_label || has_fixed_count)

@@ -5,11 +5,11 @@
 //! since it comes right before a conflict. That choice also shows most races whose read was not recognised.
 //!
 //! - In general, we assume that a follower does all that it was ever seen to do. A hold after the leader's last
-//!   conflict is equivalent to the serial run.
+//!   conflict is equivalent to the serial run, except in a service, which has further rounds.
 //! - If the leader's lease keeps the followers out, only the requests that they send until then count. But a request
 //!   that the leader does not wait for can outlast the lease, so `awaits` must show that it waits for each.
 //! - Work that sends no request, such as a write to a file, may lie anywhere. So the requests on a lock and their
-//!   replies are always held.
+//!   replies are never skipped as equivalent.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -37,7 +37,7 @@ pub(super) enum Status {
 pub(super) enum Priority {
     /// Right before or after the lease, where most races show.
     AroundLease,
-    /// A write outside the lock that changes what the leader has read.
+    /// A write outside the lock to data that the leader has read, such as an `UPDATE` after a `SELECT`.
     UnlockedUpdate,
     OnLock,
     UnlockedWrite,
@@ -48,7 +48,8 @@ pub(super) enum Priority {
 
 impl Priority {
     /// How early to play a hold. The holds likeliest to show a race come first, because their number is limited and the
-    /// search ends once every check has failed. `follows_read` says that `call` changes what the leader has read.
+    /// search ends once every check has failed. `follows_read` says that `call` writes data that the leader has read
+    /// before.
     fn of(point: &HoldPoint, call: &Call, follows_read: bool) -> Priority {
         let is_unlocked_write = !point.is_locked && call.access.may_write();
         match call.role {
@@ -133,8 +134,9 @@ impl Holds {
         &self.requests[point.schedule.leader][point.position].call
     }
 
-    /// Whether a request of this leader conflicts with anything that a follower was ever seen to use. The leader's own
-    /// command is among the followers unless `--other` is given, and even then for the third and fourth copy.
+    /// Whether a request of this leader conflicts with anything that a follower was ever seen to use. Without
+    /// `--other`, the followers run the leader's own command. With it, that is so only if the main command leads more
+    /// than one follower.
     pub(super) fn conflicts(&self, leader: usize, call: &Call, profile: &Profile) -> bool {
         let follows_itself =
             !profile.harness.has_other || leader == 0 && profile.harness.copies() > 2;
@@ -159,7 +161,7 @@ impl Holds {
     }
 
     /// The positions of the leader's last write to shared data at each server before each release. These writes are
-    /// always held, since they are the ones that a program most often forgets to wait for.
+    /// never skipped as equivalent, since they are the ones that a program most often forgets to wait for.
     pub(super) fn last_writes(&self, leader: usize, profile: &Profile) -> BTreeSet<usize> {
         let mut positions = BTreeSet::new();
         let mut latest_by_server = BTreeMap::new();
@@ -273,7 +275,8 @@ impl<'a> Reduction<'a> {
 
     /// Whether the followers may as well run before the leader's request at `position` as after it, given what they did
     /// in the representative's run. If the lease kept them out there, even a write to shared data commutes, provided
-    /// that they did not use that data while they were denied, and that the write cannot outlast the lease.
+    /// that they did not use that data while they were denied, and that the write cannot outlast the lease. An
+    /// acquisition or a release never commutes.
     fn commutes(&self, position: usize, representative: &Representative) -> bool {
         let SentRequest { call, is_in_explicit_transaction, .. } =
             &self.holds.requests[self.leader][position];
@@ -294,7 +297,8 @@ impl<'a> Reduction<'a> {
 
     /// Whether one hold needs a run, given the later hold that is equivalent to it, if there is one. Two kinds are
     /// played even then: messages on a lock, since work that sends no request may lie next to them, and the last write
-    /// before a release, since a program most often forgets to wait for that one.
+    /// before a release, since a program most often forgets to wait for that one. A hold whose equivalence is not
+    /// trusted is played if there is room.
     fn status(
         &self,
         index: usize,

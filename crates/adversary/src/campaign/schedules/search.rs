@@ -17,7 +17,8 @@ use crate::{Disturbance, Hazard, Schedule};
 /// What has happened, and what the user can do about it.
 pub(super) type ReasonAndHint = (String, &'static str);
 
-/// Further holds are left out, and the result says so. A service gets fewer, since each run takes all of `--for`.
+/// The most holds in one stage. Further ones are left out, and the result says so. A service gets fewer, since each run
+/// takes all of `--for`.
 const MOST_HOLDS: usize = 200;
 const MOST_HOLDS_OF_SERVICE: usize = 40;
 
@@ -35,7 +36,8 @@ pub(super) struct Search<'a, P: Player> {
     pub(super) partly_checked: Vec<(Option<Hazard>, ReasonAndHint)>,
     /// The indices of the locks that have denied a copy.
     pub(super) contended: BTreeSet<usize>,
-    /// Whether a hold has counted only with followers that start during the hold. The next holds then try that first.
+    /// Whether to try first with followers that start during the hold, because that way was the last to save a void
+    /// run.
     pub(super) prefers_late_start: bool,
     /// Whether a hold has been too long for the program.
     pub(super) has_shortened: bool,
@@ -125,9 +127,10 @@ impl<'a, P: Player> Search<'a, P> {
         execution
     }
 
-    /// Decides whether a run that does not count keeps the checks from being clean. It does, unless it is merely
-    /// unreached: its message comes only in some runs, as the later ticks of a timer do, or its follower has failed at
-    /// the start although an earlier hold has shown that it can run. That follower may just have found the work done.
+    /// Decides whether a run that does not count keeps the checks from being clean. It does, except in two cases, which
+    /// count as unreached. The hold was not reached or a follower has failed, but its message comes only in some runs,
+    /// as the later ticks of a timer do. Or a follower has failed at the start although an earlier hold has counted.
+    /// Such a follower may just have found the work done.
     pub(super) fn account_for_void(&mut self, execution: &Execution) {
         let has_played_hold = !self.coverage.servers.is_empty();
         match execution.void {

@@ -96,9 +96,10 @@ impl<P: Player> Search<'_, P> {
         executions
     }
 
-    /// Plays a disturbance, such as a crash, at each explored hold. That includes the skipped holds, which need not be
-    /// equivalent once something else goes wrong. If the disturbance never happens, as when `--lose-lock` finds no key,
-    /// the user's claim that the program survives it is not checked.
+    /// Plays a disturbance, such as a crash, at each explored hold to which it applies: `--lose-lock`, for example,
+    /// needs a lease if the locks are known. That includes the skipped holds, which need not be equivalent once
+    /// something else goes wrong. If the disturbance never happens, as when `--lose-lock` finds no key, the user's
+    /// claim that the program survives it is not checked.
     fn disturb(&mut self, disturbance: Disturbance, explored: &[ExploredHold], keys: &[String]) {
         if self.is_over() {
             return;

@@ -17,8 +17,9 @@ use crate::profile::marks::Marks;
 
 impl<P: Player> Search<'_, P> {
     /// Looks for waiters that go on together once the lock is free, which takes more than two copies. The leader is
-    /// held under its lease until all others wait, and then each message of one waiter is held while the rest run. One
-    /// run with only the first hold shows which messages a waiter sends after it.
+    /// held under its lease until all others wait, and then one waiter of each command is held, at one message per run,
+    /// while the rest run. One run with only the first hold shows which messages a waiter sends after it. Nothing is
+    /// played if a schedule has already been left out, or if the copies share a proxy.
     pub(super) fn hold_one_waiter(&mut self, explored: &[ExploredHold]) {
         let harness = self.profile.harness.clone();
         if harness.copies() == 2 || self.is_over() || !self.left_out.is_empty() {
@@ -52,8 +53,9 @@ impl<P: Player> Search<'_, P> {
         }
     }
 
-    /// Plays the hold `first` followed by a second hold, at each message among the waiter's `entries`. No run can show
-    /// that a second hold has fired a timeout of the program, so it is short if any first hold had to be shortened.
+    /// Plays the hold `first` followed by a second hold, at each of the [`hold_points`] in the waiter's `entries`. No
+    /// run can show that a second hold has fired a timeout of the program, so it is short if any first hold had to be
+    /// shortened.
     fn hold_each_message(&mut self, first: &Schedule, waiter: usize, entries: &[Entry]) {
         let until = if self.has_shortened { Until::OthersWait } else { Until::AllWait };
         let mut points = hold_points(waiter, &[], entries, self.profile.is_service());
