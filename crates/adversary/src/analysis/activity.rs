@@ -118,7 +118,8 @@ impl<'a> Activity<'a> {
     }
 
     /// The index of the lease that covers a step, or else of the one that has ended last, which the step may have
-    /// outlasted. If steps name their keys, only the leases of the named key count.
+    /// outlasted. Only the latest [`RECENT_LEASES`] are searched. If steps name their keys, only the leases of the
+    /// named key count.
     fn closest_lease(&self, profile: &Profile, at: Micros, step: &WorkStep<'_>) -> Option<usize> {
         let recent = self.ledger.leases.iter().enumerate().rev().take(RECENT_LEASES);
         let own = recent.filter(|(_, lease)| profile.work.may_belong_to(step, &lease.key));

@@ -14,7 +14,7 @@ pub(crate) struct AnnotatedRequest {
     pub(crate) copy: Option<usize>,
     /// Whether it conflicts with a request of another copy.
     pub(crate) conflicts: bool,
-    /// Whether it is a read of the leader before the hold, whose data a follower has changed during the hold.
+    /// Whether it is a read of the leader before the hold, whose data a follower has written during the hold.
     pub(crate) is_stale: bool,
     /// Whether it is the follower's write that has made such a read stale.
     pub(crate) makes_stale: bool,
@@ -68,9 +68,9 @@ fn without_irrelevant_snapshots(interleaving: &Interleaving<'_>) -> Vec<SentRequ
     all
 }
 
-/// Marks the two halves of a lost update: the leader's reads before the hold whose data a follower changes during the
-/// hold, and those changes. A read is not marked if the leader has itself written the data before the hold, since the
-/// read has then served its purpose. Unreadable requests are never marked.
+/// Marks the two halves of a lost update: the leader's reads before the hold whose data a follower writes during the
+/// hold, and those writes. A read is not marked if the leader has itself written the data between that read and the
+/// hold, since the read has then served its purpose. Unreadable requests are never marked.
 fn mark_stale_reads(interleaving: &Interleaving<'_>, all: &mut [AnnotatedRequest]) {
     let Some(((from, _), (until, _))) = interleaving.held.zip(interleaving.hold_end) else {
         return;

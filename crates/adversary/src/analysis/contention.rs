@@ -26,7 +26,7 @@ pub(crate) struct Contention<'a> {
     /// The keys that a server has let two copies hold at once.
     pub(crate) shared: BTreeSet<Key>,
     pub(crate) intrusion: Option<Intrusion<'a>>,
-    /// Whether a copy has removed the other's key apart from any attempt of its own, as fixtures do.
+    /// Whether a copy has flushed another's key, or has deleted or written it in a fixture or without trying to get it.
     pub(crate) has_wiped: bool,
     /// Whether one copy has taken a lock for a job that another has done, as with celery-singleton.
     pub(crate) has_handed_over: bool,
@@ -34,8 +34,8 @@ pub(crate) struct Contention<'a> {
 
 impl<'a> Contention<'a> {
     /// Finds what the copies have done to each other's keys. Some programs take a lock in one process and do the job in
-    /// another, as with celery-singleton. The copy that has done the job then rightly deletes the key, so no deletion
-    /// counts against it.
+    /// another, as with celery-singleton. The copy that has done the job then rightly deletes the key, so no intrusion
+    /// or wipe is recorded for such a run.
     pub(super) fn new(play: &Play, log: &'a Log, copies: &[Activity<'_>]) -> Self {
         let mut contention = Contention::default();
         if copies.len() < 2 {
@@ -104,9 +104,10 @@ impl<'a> Contention<'a> {
         }
     }
 
-    /// Judges a request other than an attempt on a key that another copy holds. A copy that changes the key without
-    /// having tried to get it wipes it, as the fixtures of tests do. Otherwise a deletion or a renewal is an intrusion,
-    /// unless the key is shared, or a fault has disturbed the holder, which may then rightly lose its key.
+    /// Judges a request other than an attempt on a key that another copy holds. Shared keys and requests without an
+    /// effect are ignored. A test's fixture wipes the key, and so does a copy that deletes, overwrites or renews it
+    /// without having tried to get it. Otherwise a deletion or a renewal is an intrusion, unless a fault has disturbed
+    /// the holder, which may then rightly lose its key.
     fn judge_change(&mut self, keys: &Keys<'a>, role: Role, change: Intrusion<'a>) {
         let Intrusion { copy, holder, request, .. } = change;
         if request.effect() == Effect::None || self.shared.contains(&request.key) {
@@ -187,8 +188,8 @@ impl<'a> Keys<'a> {
     }
 }
 
-/// Whether a copy has done nothing under its lease, while another has begun to work without one. In a queue, the
-/// sender of a job may take the lock for whichever worker gets it.
+/// Whether a copy of a service has done no work at the start of its lease, while another has begun a job during that
+/// lease without one of its own. In a queue, the sender of a job may take the lock for whichever worker gets it.
 fn hands_over(play: &Play, copies: &[Activity<'_>]) -> bool {
     let profile = &play.profile;
     let time_to_work = SLOW_START * play.target().longest(|lease| lease.first_step) + GRACE;

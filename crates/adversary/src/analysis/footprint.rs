@@ -1,7 +1,8 @@
 //! The data that requests read and write, once their transactions are taken into account.
 //!
 //! A statement in a transaction does not act when it is sent. It may read from a snapshot that an earlier statement
-//! took, and others see its writes only at the commit. So those requests conflict with all that it conflicts with.
+//! took, and others see its writes only at the commit. So the earlier statement is taken to read its data too, and the
+//! commit to repeat its writes.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +14,8 @@ pub(crate) struct SentRequest {
     /// The index of its entry in the log.
     pub(crate) entry: usize,
     pub(crate) at: Micros,
-    /// A commit has the writes of its transaction. A statement that may take the snapshot reads all that it uses.
+    /// A commit has the writes of its transaction. A statement that may take the snapshot reads all that the
+    /// transaction uses.
     pub(crate) call: Call,
     /// The position of the later request that ends its transaction.
     pub(crate) committed_by: Option<usize>,

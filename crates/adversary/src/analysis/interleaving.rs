@@ -1,7 +1,8 @@
 //! What has happened in a run with a schedule, by the log alone: which message was held, and what each copy did.
 //!
-//! The *leader* is the copy that begins and is held, and the *followers* run meanwhile. If all copies work through one
-//! web server, they *share a proxy*, and all their requests are logged for the first copy.
+//! A *hold* is the time in which the scheduler keeps back a request or its reply. The *leader* is the copy that begins
+//! and is held, and the *followers* run meanwhile. If all copies work through one web server, they *share a proxy*, and
+//! all their requests are logged for the first copy.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -89,8 +90,8 @@ impl<'a> Interleaving<'a> {
 
     /// The index at which the leader released its lock during the hold, as it does after a forgotten `await`. Behind a
     /// shared proxy, a release does not show its copy. But until a lock is granted in the hold, only the leader has a
-    /// token. So the release is the leader's if it is the first change of a lock in the hold, and presents the key's
-    /// token.
+    /// token. So the release is the leader's if it is the first request in the hold that adds or removes a lock's
+    /// token, and presents the token that it removes.
     fn find_overtaking_release(&self) -> Option<usize> {
         let ((from, _), (until, _)) = self.held.zip(self.hold_end)?;
         let (index, first) = (from..until).find_map(|index| {
@@ -137,10 +138,10 @@ impl<'a> Interleaving<'a> {
         if is_ambiguous { self.only_active_copy(index) } else { Some(*copy) }
     }
 
-    /// The only copy that could act at this index, if there is just one. Until a follower is let in, that is the
-    /// leader. Then it is the follower, if there is only one; a release that overtakes the held message is still the
-    /// leader's. After the hold it is the leader again, provided that the followers have ended or the database still
-    /// blocks them.
+    /// The only copy that could act at this index, if there is just one. In lockstep there is none. Otherwise, until a
+    /// follower is let in, that is the leader. Then it is the follower, if there is only one; a release that overtakes
+    /// the held message is still the leader's. After the hold it is the leader again, provided that the followers have
+    /// ended or the database still blocks them.
     fn only_active_copy(&self, index: usize) -> Option<usize> {
         let is_before_followers = self.follower_admitted.is_none_or(|admitted| index < admitted);
         match self.hold_end {
@@ -160,8 +161,9 @@ impl<'a> Interleaving<'a> {
         entries.filter(move |(index, _)| self.copy_of(*index) == Some(copy)).map(|(_, entry)| entry)
     }
 
-    /// Whether a follower has sent a request during the hold, or all followers have ended by then. If not, the hold may
-    /// have stopped them too, as when the threads of a web server share one connection.
+    /// Whether any copy has sent a request between the first follower's admission and the end of the hold, or all
+    /// followers have ended by then. If not, the hold may have stopped the followers too, as when the threads of a web
+    /// server share one connection.
     pub(crate) fn has_follower_acted(&self) -> bool {
         let Some((admitted, (end, why))) = self.follower_admitted.zip(self.hold_end) else {
             return false;
@@ -223,8 +225,9 @@ impl<'a> Interleaving<'a> {
     }
 
     /// Whether the leader's lease has kept every follower out for the whole hold: each was denied and then waited or
-    /// ended, and no lock changed hands. The followers would then have done the same during other holds under that
-    /// lease, which lets the search skip those.
+    /// ended, and no request did more to a lock than renew it. Behind a shared proxy, one denial counts for all
+    /// followers. The followers would then have done the same during other holds under that lease, which lets the
+    /// search skip those.
     pub(crate) fn were_only_denied(&self) -> bool {
         let Some(((from, _), (until, why))) = self.held.zip(self.hold_end) else { return false };
         let during = self.run.log.entries[from..until].iter();
@@ -308,14 +311,14 @@ impl<'a> Interleaving<'a> {
     }
 
     /// Whether a denied follower has worked without the lock: it has done all that it usually does under the lock, or
-    /// has changed data that it uses there. It has not if it only looks at that data, or records the denial in another
-    /// table.
+    /// has sent a request that may write data that it uses there. It has not if it only looks at that data, or records
+    /// the denial in another table.
     pub(crate) fn has_ignored_denial(&self) -> bool {
         self.after_denials().any(|(done, section)| done.shows(section) || done.writes_to(section))
     }
 
-    /// Whether a follower was denied a key, and has neither got it later nor gone on without it. That is correct
-    /// behaviour, but `--verify` may then miss the follower's work.
+    /// Whether a follower was denied a key, and has not got it later, while no follower has gone on without the lock or
+    /// broken it. That is correct behaviour, but `--verify` may then miss the follower's work.
     pub(crate) fn has_waiter_given_up(&self) -> bool {
         let mut entries = self.followers().flat_map(|copy| self.entries_of(copy));
         let is_final_denial = |Entry { at, copy, event }: &Entry| {

@@ -1,7 +1,7 @@
 //! Who holds which lock: the leases that follow from what each server has promised to the program.
 //!
-//! A promise lasts until the TTL ends or the program releases the key. It does not end when a rival takes the key,
-//! because no program can know that.
+//! A promise lasts until the TTL ends, the program releases the key, or a fixture, a flush or the scheduler removes it.
+//! It does not end when a rival takes the key, because no program can know that.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +22,7 @@ pub(crate) struct Lease {
     pub(crate) until: Micros,
     /// The first TTL.
     pub(crate) ttl: Option<Micros>,
-    /// Whether the program has ended the lease before it expired.
+    /// Whether a release, a fixture, a flush or the scheduler has ended the lease before it expired.
     pub(crate) is_released: bool,
     /// When the program's release ran, even if the lease had expired by then.
     pub(crate) let_go: Option<Micros>,
@@ -158,8 +158,8 @@ impl Ledger {
     }
 
     /// Updates the ledger for a request that a server has run, and returns what is wrong with the request. Requests
-    /// that have failed or concern no lock are ignored. What the fixture of a test does to a key is no mistake of the
-    /// program, and neither is storing a result in the key.
+    /// that have failed without an effect, or concern no lock, are ignored. What the fixture of a test does to a key is
+    /// no mistake of the program, and neither is storing a result in the key.
     pub(crate) fn apply(
         &mut self,
         locks: &[Lock],
@@ -272,9 +272,9 @@ impl Ledger {
         }
     }
 
-    /// Ends all promises of a key at one server, because a fixture or the scheduler has removed the key. A lease that
-    /// loses its majority by that counts as released, so that a lease which one test has left covers no work of the
-    /// next.
+    /// Ends all promises of a key at one server, because a fixture, a flush or the scheduler has removed the key. A
+    /// lease that loses its majority by that counts as released, so that a lease which one test has left covers no work
+    /// of the next.
     fn forget(&mut self, locks: &[Lock], at: Micros, node: usize, key: &str) {
         let Some(state) = self.keys.get_mut(key) else { return };
         state.rivals.remove(&node);

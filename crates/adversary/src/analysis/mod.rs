@@ -28,7 +28,8 @@ pub(crate) struct Run<'a> {
     /// The lock under test.
     pub(crate) lock: &'a Lock,
     pub(crate) log: &'a Log,
-    /// There is at least one copy. The first gets the lock before the others are admitted.
+    /// There is at least one copy. The first gets the lock before the others are admitted, unless the run has a
+    /// schedule, which sets its own order.
     pub(crate) copies: Vec<Activity<'a>>,
     pub(crate) contention: Contention<'a>,
     pub(crate) overlaps: Overlaps<'a>,
@@ -45,12 +46,12 @@ impl<'a> Run<'a> {
         Run { play, profile, lock: play.target(), log, copies, contention, overlaps }
     }
 
-    /// The copy that gets the lock first.
+    /// The first copy. Unless the run has a schedule, it gets the lock first.
     pub(crate) fn first(&self) -> &Activity<'a> {
         &self.copies[0]
     }
 
-    /// The copies that may ask for the lock only once the first has it.
+    /// The other copies. Unless the run has a schedule, they may ask for the lock only once the first has it.
     pub(crate) fn others(&self) -> &[Activity<'a>] {
         &self.copies[1..]
     }
@@ -61,8 +62,8 @@ impl<'a> Run<'a> {
         self.others().is_empty().then(|| self.first())
     }
 
-    /// The latest fault of the plan that had happened to a copy `by` this time. Oracles name a failure after that
-    /// fault.
+    /// Of the faults that had happened to a copy `by` this time, the last in the order of the plan. Oracles name a
+    /// failure after that fault.
     pub(crate) fn last_fault(&self, copy: &Activity<'_>, by: Micros) -> Option<Step> {
         let mut steps = self.play.plan.steps.iter().enumerate();
         let (_, step) =

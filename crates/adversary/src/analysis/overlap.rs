@@ -23,7 +23,7 @@ pub(crate) struct Stretch<'a> {
     kind: String,
     /// The index of the lock, and its key. The key of an opaque lock is unknown, and left empty.
     pub(crate) lock: (usize, Key),
-    /// The index of the copy's latest lease, unless the copy has released that and has tried for a lock again.
+    /// The index of the lease that covers the steps or that their job has outlasted, if there is one.
     pub(crate) lease: Option<usize>,
     pub(crate) steps: Vec<(Micros, &'a Event)>,
 }
@@ -86,9 +86,9 @@ fn is_exclusive(play: &Play, contention: &Contention<'_>, lock_and_key: &(usize,
     lock.is_chosen && has_denied_a_copy && !contention.shared.contains(key)
 }
 
-/// The time in which two copies have both worked, if their steps keep alternating at the usual pace. Less than that
-/// proves nothing: no lock can stop a step in flight, and a log that is written in batches shows old steps late. Steps
-/// that were printed or read together count as one *beat*.
+/// The time in which two copies have both worked, if each has done enough steps in it at about the usual pace. Less
+/// than that proves nothing: no lock can stop a step in flight, and a log that is written in batches shows old steps
+/// late. Steps that were printed or read together count as one *beat*.
 fn overlap<'a>(work: &Work, one: &Stretch<'a>, other: &Stretch<'a>) -> Option<Overlap<'a>> {
     let from = one.steps.first()?.0.max(other.steps.first()?.0);
     let until = one.steps.last()?.0.min(other.steps.last()?.0);
@@ -138,7 +138,7 @@ fn names_same_items(copies: &[Activity<'_>], overlap: &Overlap<'_>) -> bool {
 /// are compared. If one copy keeps printing "job 17" and the other "job 18", they may rightly hold different keys.
 fn is_same_job(work: &Work, overlap: &Overlap<'_>, all: &[Stretch<'_>]) -> bool {
     let kind = &overlap.stretches[1].kind;
-    // A worker may go on to its next job without a break, so only lines from the start of the overlap count.
+    // A worker may go on to its next job without a break, so later lines than the overlap's first few do not count.
     let latest = overlap.from + STEPS as Micros * work.pace;
     let lines = overlap.stretches.each_ref().map(|Stretch { copy, .. }| {
         let of_kind = all.iter().rfind(|other| {
@@ -201,7 +201,8 @@ fn stretches<'a>(play: &Play, number: usize, copy: &Activity<'a>) -> Vec<Stretch
 
 /// The lock and key that a step needs, and the lease of its job if that had one. The key is that of the lease, even one
 /// that has ended. A job without a lease, as after a denial, needs the key of the copy's last attempt. Returns `None`
-/// if there is neither, or if several keys are held at once and the steps name none.
+/// if there is neither and the lock under test is not opaque, or if several keys are held at once and the steps name
+/// none.
 fn lock_and_lease_of(
     play: &Play,
     copy: &Activity<'_>,

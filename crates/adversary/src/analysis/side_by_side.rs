@@ -220,7 +220,8 @@ fn describe_call(call: &Call) -> String {
 
 /// A statement that fits a column of the timeline. One that is long, or does not name all its tables, is cut down to
 /// its verb and tables, as in `select from account`. An `UPDATE` keeps its columns too, since one of them may be the
-/// stale value. A request of HTTP, whose subject begins with `/`, is only shortened.
+/// stale value. A request of HTTP, whose subject begins with `/`, is only shortened, and so is a statement without
+/// tables.
 fn statement(call: &Call) -> String {
     let text = masked(&call.label);
     let lower = text.to_lowercase();

@@ -40,7 +40,7 @@ pub struct Timeline {
 pub struct Row {
     /// When the copy had a lease on the key.
     pub leases: Vec<(Micros, Micros)>,
-    /// The copy's last steps of work, and whether a lease covered each.
+    /// The copy's last steps of work, and whether a lease covered each. All count as covered if any lock is opaque.
     pub steps: Vec<(Micros, bool)>,
 }
 
@@ -121,8 +121,9 @@ pub(crate) fn timeline(run: &Run<'_>, until: Micros, key: &str, text: &str) -> T
 }
 
 /// When the timeline of a finding at `until` begins. With several copies, that is when the first was let in. With one,
-/// it is just before the lease that explains the finding: the one that the first fault has met, or without a fault the
-/// last that has expired, or else the one at the finding.
+/// it is just before the lease that explains the finding. That is the lease that the first fault has met. Without a
+/// fault, it is the last that has expired, or else the one at the finding. If there is no such lease, the timeline
+/// begins just before the fault or the finding.
 fn start_of_timeline(run: &Run<'_>, key: &str, until: Micros) -> Micros {
     let copy = run.first();
     if !run.others().is_empty() {
@@ -224,7 +225,8 @@ fn moments_and_row(
     (moments, row)
 }
 
-/// Who has caused an event and what it says, or `None` if it does not belong in the timeline of this key.
+/// Who has caused an event and what it says, or `None` if it does not belong in a timeline. Only requests are filtered
+/// by `key`: faults and rivals are shown for any key.
 fn describe_event(event: &Event, key: &str) -> Option<(MomentKind, String)> {
     Some(match event {
         Event::Request(request) if request.key == key => (MomentKind::Program, describe(request)),
@@ -351,8 +353,8 @@ fn shortened(groups: Vec<Repetition>, several_nodes: bool) -> Vec<Moment> {
 }
 
 impl Repetition {
-    /// The moment, with how often it happened at each server if that was more than once. It names those servers only
-    /// if the lock has `several_nodes`.
+    /// The moment, with a count if it has repeated at any server. The count is the average per server, rounded up, and
+    /// a moment without a server gets none. The servers are named only if some lock has `several_nodes`.
     fn into_moment(self, several_nodes: bool) -> Moment {
         let Repetition { mut moment, mut nodes } = self;
         let count = nodes.len();

@@ -18,7 +18,7 @@ use crate::profile::{Lock, Profile};
 pub(crate) enum Lapse {
     /// A job has begun without a lease. Its first step already counts.
     Starts,
-    /// A job has gone on after its lease. That counts after [`STEPS`] steps and [`GRACE`].
+    /// A job has gone on after its lease. That counts after at least [`STEPS`] steps and [`GRACE`].
     ///
     /// [`STEPS`]: crate::guesses::thresholds::STEPS
     /// [`GRACE`]: crate::guesses::thresholds::GRACE
@@ -32,7 +32,7 @@ pub(crate) enum Lapse {
 pub(crate) struct Unprotected {
     pub(crate) kind: Lapse,
     pub(crate) at: Micros,
-    /// Empty if no request on a lock has run.
+    /// Empty if the copy has had neither a lease for this work nor an attempt on a lock.
     pub(crate) key: Key,
     /// What was seen, as the end of a sentence.
     pub(crate) text: String,
@@ -82,8 +82,8 @@ impl<'a> Tracker<'a> {
 
     /// Decides whether a step of work lacks a lease, and if so, whether its job has started without one or has gone on
     /// after it. A job has gone on only if the lease that has ended `last` covered some of its steps. While the leases
-    /// of any lock are unknown, nothing is judged, since one of those may cover the step. `copy` has all that came
-    /// before it.
+    /// of any lock are unknown, nothing is judged, since one of those may cover the step. `copy` has the requests and
+    /// steps before this step.
     pub(super) fn step(&mut self, copy: &Activity<'_>, step: &WorkDone<'_>, last: Option<usize>) {
         if step.lease.is_some() || !self.profile.knows_all_leases() || !self.is_real(copy, step) {
             return;

@@ -135,8 +135,9 @@ fn set_options<'a>(
     Some((condition, lifetime))
 }
 
-/// Calls `visit` with each key of a command that ran at `now`, and with what the command does to that key. A command or
-/// an option that is not modelled yields [`Access::Unknown`], so that no write to a lock is overlooked.
+/// Calls `visit` with each key of a command that ran at `now`, and with what the command does to that key. A command
+/// that is not modelled yields [`Access::Unknown`] for its first argument, and so do most options that are not
+/// modelled. Scripts, flushes and some other commands, such as `TYPE` and `MIGRATE`, yield nothing.
 pub(crate) fn accesses<'a>(
     command: Command<'a>,
     now: i64,

@@ -10,13 +10,13 @@ use crate::reply::Reply;
 use crate::request::number;
 use crate::verb::Verb;
 
-/// Without the text of its script, a smaller TTL is taken to be in seconds.
+/// Unless the text of its script tells the unit, a smaller TTL is taken to be in seconds.
 const MIN_MILLISECONDS: i64 = 100;
 /// The numbers that a saved log has in place of short numbers, which may be secret.
 const HASHED: std::ops::Range<i64> = 9_000_000..10_000_000;
 /// No script of a lock on one key has more keys.
 const MAX_KEYS: usize = 3;
-/// A timestamp that lies further in the future is a deadline. An earlier one is a reading of the client's clock.
+/// A timestamp more than this far in the future is a deadline. An earlier one is a reading of the client's clock.
 const MIN_DEADLINE: i64 = 20_000;
 
 /// The argument of a script that is most likely its TTL: a timestamp in the future, or else the largest number. The
@@ -93,9 +93,10 @@ impl<'a> ScriptRun<'a, '_> {
         is_queue || (!self.has_several_keys() && text.is_some_and(ScriptText::writes_several_keys))
     }
 
-    /// Guesses the role of a script from its arguments and its reply. With a TTL it acquires, or renews if the token's
-    /// lease began in another way. Without a TTL it releases, unless it answers with data, as a query does. In the
-    /// cases of acquiring and releasing, a role that was learned earlier takes precedence.
+    /// Guesses the role of a script from its arguments and its reply. With a TTL it acquires, unless the token's lease
+    /// began in another way: it then renews if the TTL fits that lease, and otherwise releases. Without a TTL it
+    /// releases, unless it answers with data, as a query does. A role that was learned earlier overrides a guess of
+    /// acquiring or releasing.
     fn role_without_text(
         &self,
         reply: &Reply,
@@ -114,7 +115,8 @@ impl<'a> ScriptRun<'a, '_> {
     }
 
     /// Turns the role of a script whose calls are not known into an operation. A script that stores does not always
-    /// acquire, because holders may run it too. A script without any token has an unknown effect.
+    /// acquire, because holders may run it too. A script that writes without a token has an unknown effect, except that
+    /// a renewal or release may pass an empty string as its token.
     fn operation_of_role(
         &self,
         role: Role,
@@ -152,7 +154,8 @@ impl<'a> ScriptRun<'a, '_> {
 
     /// Whether a script that stores a token is run by a holder, and so is no new attempt. Either the token's lease
     /// began in another way, or the lease is still open and the script can recognize its holder by reading the value.
-    /// Without the text, we assume that it can, unless it has not succeeded with the key's latest token.
+    /// Without the text, we assume that it can, unless its token is the key's latest and this run is not known to have
+    /// succeeded.
     fn is_run_by_holder(
         &self,
         claim: Claim<'_>,

@@ -106,7 +106,7 @@ pub(crate) enum Operation<'a> {
         always: bool,
     },
     Count,
-    /// A command with this name, whose effect is not known. The name is empty for a script.
+    /// A command with this name, whose effect is not known. The name may be empty, as for a script or an `HSET`.
     Unknown(&'a [u8]),
 }
 
@@ -177,7 +177,7 @@ pub(crate) trait KeyFacts {
     fn last_token(&self) -> Option<&[u8]>;
     /// Whether the log proves which token the key has.
     fn has_proved_holder(&self) -> bool;
-    /// The part of `word` that is the token of a former holder, or with `may_hold` of any recent holder.
+    /// The part of `word` that is the token of a former holder, or with `may_hold` also that of the latest holder.
     fn token_in<'w>(&self, word: &'w [u8], may_hold: bool) -> Option<&'w [u8]>;
     /// Whether this word is a part or the digest of a holder's value.
     fn is_part_of_token(&self, word: &[u8]) -> bool;

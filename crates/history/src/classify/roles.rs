@@ -6,7 +6,7 @@ use crate::request::Command;
 use crate::verb::Verb;
 use crate::{Map, fingerprint};
 
-/// Bounds the memory, because a program that puts values into the text of its scripts has no end of them.
+/// Bounds the memory, because a program that puts values into the text of its scripts keeps sending new scripts.
 const MAX_SCRIPTS: usize = 50_000;
 
 /// Identifies a script. Plain commands have [`PLAIN`].

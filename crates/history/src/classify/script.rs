@@ -5,7 +5,7 @@ use super::roles::{Role, Roles, ScriptId};
 use super::{Claim, Form, KeyFacts, MAX_TOKEN, MIN_UNIQUE_TOKEN, Operation, Outcome, plain};
 use crate::request::number;
 
-/// A token that is part of an argument is searched for in so many bytes of it.
+/// A token that is part of an argument is searched for only in this many bytes at the argument's start.
 const MAX_SEARCH: usize = 1 << 16;
 
 /// A semaphore removes members whose score is below some time. If that time is more recent than this, the scores are
@@ -24,14 +24,15 @@ pub(crate) struct ScriptRun<'a, 'b> {
     pub(crate) accesses: &'b [Access<'a>],
     /// Whether calls may be missing, as at the end of a log.
     pub(crate) may_be_cut: bool,
-    /// Whether the script has written to any key.
+    /// Whether the script has written to any key. Commands that are not modelled, such as `LPUSH`, do not count.
     pub(crate) has_written: bool,
     /// The age at which the script removes the members of a semaphore.
     pub(crate) trimmed_after: Option<i64>,
 }
 
 /// Whether an argument may be a token that identifies a holder: long enough to be unique, short enough not to be data,
-/// and no TTL or timestamp. A time in milliseconds has 13 digits, so only a longer number can be a token.
+/// and no TTL or timestamp. A time in milliseconds has 13 digits, so only a longer number can be a token. A time in
+/// microseconds passes for one.
 pub(crate) fn looks_like_token(word: &[u8]) -> bool {
     (MIN_UNIQUE_TOKEN..=MAX_TOKEN).contains(&word.len())
         && (word.len() > 13 || number(word).is_none())
@@ -54,7 +55,7 @@ pub(crate) fn find<'a>(word: &'a [u8], part: &[u8]) -> Option<&'a [u8]> {
 
 impl<'a> ScriptRun<'a, '_> {
     /// What this run of a script means for the lock in one key, judged by its calls on that key. `MONITOR` shows no
-    /// replies, so a script that reads and then writes has succeeded, and one that only reads was refused.
+    /// replies, so we usually take a read and then a write for a success, and a read alone for a refusal or a query.
     pub(crate) fn operation(
         &self,
         facts: &impl KeyFacts,
@@ -72,7 +73,7 @@ impl<'a> ScriptRun<'a, '_> {
 
     /// The operation of a script that has changed the key with `write`, without storing a token. If it has compared a
     /// token first, as in `GET` and then `DEL` or `PEXPIRE`, it is a successful release or renewal, and we remember
-    /// that role. Otherwise the write counts as if it had been sent outside a script.
+    /// that role. Otherwise the write usually counts as if it had been sent outside a script.
     fn operation_of_write(
         &self,
         write: Access<'a>,
@@ -157,7 +158,8 @@ impl<'a> ScriptRun<'a, '_> {
         self.words[..self.argument_count].iter().copied()
     }
 
-    /// The numeric arguments that may be TTLs or flags, without tokens and timestamps.
+    /// The numeric arguments that may be TTLs or flags. Tokens and times with a fraction are left out, but timestamps
+    /// in whole seconds or milliseconds are not.
     pub(super) fn numbers(&self) -> impl Iterator<Item = i64> {
         self.arguments().filter(|word| !looks_like_token(word) && !is_time(word)).filter_map(number)
     }
@@ -167,9 +169,10 @@ impl<'a> ScriptRun<'a, '_> {
         self.arguments().any(|word| word.is_empty())
     }
 
-    /// The token of a script that may have failed. An argument that only contains the holder's token stands for it if
-    /// the script has worked before. Otherwise the different encoding may be the very reason for the failure. The token
-    /// of a former holder counts wherever it is, as in the MessagePack of BullMQ.
+    /// The token of a script that may have failed. An argument that has the holder's token inside it, such as a JSON
+    /// value, stands for that token if the script has renewed or released successfully before. Otherwise the different
+    /// encoding may be the very reason for the failure. The token of a former holder counts wherever it is, as in the
+    /// MessagePack of BullMQ.
     pub(super) fn presented_token(&self, facts: &impl KeyFacts, roles: &Roles) -> Option<&'a [u8]> {
         self.compared_token(facts, roles.habits(self.script).has_served_holder)
     }

@@ -52,9 +52,9 @@ pub(crate) struct ScriptText {
     pub(crate) unit: Option<i64>,
     /// The script's TTL, if that is a constant in the text.
     pub(crate) fixed_ttl: Option<i64>,
-    /// Whether the script stores only in a free key.
+    /// Whether the text has a write that needs a free key or field, such as `SETNX` or `SET` with `NX`.
     is_conditional: bool,
-    /// Whether the script may return a string of its own, such as `BUSY`. Then only the string `OK` is a success.
+    /// Whether the script may return a string of its own, such as `BUSY`. Of its strings, only `OK` is then a success.
     answers_in_words: bool,
     /// Whether the script answers a string after one write, and the server's own reply after a later one with `NX`.
     has_two_answers: bool,
@@ -206,7 +206,8 @@ fn last_argument(call: &[u8]) -> Option<i64> {
 }
 
 /// What a script answers after its last write, which begins at the offset `write` of its Lua text. We look at the first
-/// `return` after the write. Its value shows a success only if the path without a write cannot end there too.
+/// `return` after the write. A constant there tells nothing if that is the script's only `return`. Neither does a 0,
+/// `nil` or `false` after the end of the write's branch, because the path without a write may end there too.
 fn success(text: &[u8], write: usize) -> Success {
     let (before, after) = text.split_at(write);
     let starts = ["\n", ";", " then", " else", " end", " do"];

@@ -10,9 +10,9 @@ use crate::report::{BlindSpot, LeaseEnd, Mark, Meaning, Reason};
 use crate::shadow::state::{CLEAN_UP_WITHIN, Certainty, HolderCommand, Key, NodeLease};
 
 impl Judge<'_> {
-    /// For a lease without a finding: the first command that does not fit a healthy lease, so that the report does not
-    /// pass it in silence. What only a minority of the nodes shows has its own warnings, and is left out unless we do
-    /// not even know what the command was for.
+    /// For a lease without a finding: a command that does not fit a healthy lease, so that the report does not pass it
+    /// in silence. What only a minority of the nodes shows has its own warnings, and is left out unless
+    /// [`Reason::is_unclassified`] is true for it.
     pub(crate) fn unexplained(&self) -> Option<(Reason, Mark)> {
         let mut at_nodes = self.lease.copies.iter().filter_map(|copy| self.unexplained_at(copy));
         let Some((reason, mark)) = at_nodes.next() else {
@@ -78,7 +78,8 @@ impl Judge<'_> {
     }
 
     /// A command that was meant for the lease and did not find its token. Two cases are excused: a `GET` from a
-    /// connection that the holder never used, and a release that was merely sent again.
+    /// connection that the holder never used, and a release that was merely sent again. If the lease never had the
+    /// lock, only a command that named a wrong token or key counts.
     fn failed_command(&self, copy: &NodeLease) -> Option<Mark> {
         let problems = copy.problems();
         let failure = problems.failure.as_ref().filter(|_| !problems.is_read_on_other_connection);

@@ -8,7 +8,7 @@ use crate::names::deadline;
 use crate::report::{Incident, LeaseEnd, Mark, Meaning};
 use crate::shadow::state::{CLEAN_UP_WITHIN, Certainty, Growth, NodeLease};
 
-/// So many denials show that someone waits.
+/// This many denials show that someone waits.
 pub(super) const MIN_DENIALS: u32 = 3;
 /// A key without a TTL that blocks for a shorter time may just be held.
 pub(super) const MIN_STUCK: i64 = 1_000_000;
@@ -17,12 +17,12 @@ const LONG_HOLD: i64 = 3;
 /// A silent holder counts as crashed after this multiple of the longest hold, but not before [`MIN_ABANDONED`].
 const OVERDUE: i64 = 20;
 const MIN_ABANDONED: i64 = 30_000_000;
-/// A TTL keeps rising if so many renewals have set a longer one than all before them.
+/// A TTL keeps rising if this many renewals have set a longer one than all before them.
 const MIN_RISES: u32 = 5;
 
 impl Judge<'_> {
     /// For a lease that was held: why its key has stayed although its holder no longer used it. The first check that
-    /// holds at a majority of the nodes names the cause.
+    /// finds an incident at a majority of the nodes names the cause.
     pub(super) fn stuck(&self) -> Option<Incident> {
         let is_unusual = |copy: &NodeLease| copy.blocked.is_some() || copy.has_problems();
         if !self.lease.copies.iter().any(is_unusual) {
@@ -121,8 +121,8 @@ impl Judge<'_> {
     }
 
     /// How long a key without a TTL should stay at most, if anything tells. If its value is a deadline, waiters take it
-    /// over after that, and we allow twice the time. Otherwise we go by the TTL of other holders, unless the holder's
-    /// own `SET` has removed the TTL that it had.
+    /// over after that, and we allow twice the time. Otherwise we go by the longest TTL that the key's holders have
+    /// set, unless the holder's own `SET` has removed the TTL that it had.
     fn intended_lifetime(&self, copy: &NodeLease) -> Option<i64> {
         let until_deadline = deadline(self.lease.token.reveal(), copy.first.at)
             .map(|at| at - copy.first.at)

@@ -9,7 +9,7 @@ use crate::report::{Incident, Mark, Meaning};
 use crate::shadow::state::{CLEAN_UP_WITHIN, Denials, HolderCommand, NodeLease};
 use crate::verb::Verb;
 
-/// Attempts that are further apart belong to separate calls, and not to one retry loop.
+/// Attempts that are on average this far apart, or further, belong to separate calls, and not to one retry loop.
 const MAX_RETRY_PAUSE: i64 = 1_000_000;
 
 impl Judge<'_> {

@@ -113,7 +113,7 @@ impl Judge<'_> {
 
     /// Why a lease expired although its holder renewed in time, with the line of the renewal if that failed. The
     /// renewal may have named a wrong token or key, been rejected by the server, or set a shorter TTL than the lease
-    /// had before. The holder `noticed` the expiry at the given time.
+    /// had before. `noticed` is when the holder noticed the expiry, or else the time of the expiry itself.
     pub(super) fn ineffective_renewal(
         &self,
         copy: &NodeLease,

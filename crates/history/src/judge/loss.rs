@@ -8,7 +8,7 @@ use crate::report::{Incident, LeaseEnd, Mark, Meaning, SecondHolder};
 use crate::shadow::node::Loss;
 use crate::shadow::state::{Certainty, NodeLease, ROUND, TOLERANCE};
 
-/// After so many deletions and no release with a token, that is how the clients release.
+/// After this many plain deletions and no release with a token, we assume that the key's clients release with `DEL`.
 const USUAL_DELETIONS: u32 = 3;
 
 impl Judge<'_> {
@@ -156,7 +156,8 @@ impl Judge<'_> {
     }
 
     /// Whether a loss cannot be a deliberate clean-up after a crash: the server has lost the key, or the next holder
-    /// has taken the lock by force, with a `SET` of its own token without `NX`.
+    /// has taken the lock by force, with a `SET` of its own token without `NX`. An overwrite also counts as that if the
+    /// log shows no acquisition by the next holder.
     fn is_accident(&self, loss: &Loss) -> bool {
         let is_taken_by_force = self.lease.successor.as_deref().is_some_and(|(id, second)| {
             second.mark == loss.mark

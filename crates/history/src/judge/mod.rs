@@ -1,4 +1,5 @@
-//! What went wrong with one lease. With several nodes, only what costs the lease its majority is a finding.
+//! What went wrong with one lease. With several nodes, most incidents count only if they cost the lease its majority,
+//! or occur at a majority of the nodes.
 //!
 //! The terms of [`crate::shadow`] apply here too, and these:
 //!
@@ -67,9 +68,10 @@ impl<'a> Judge<'a> {
         Judge { id, lease, key, leases, nodes, roles, quorum, is_held }
     }
 
-    /// All that went wrong with the lease. The checks go from the worst kind to the mildest, and a milder kind is
-    /// looked for only if nothing worse was found, because it is often a mere consequence. Without `is_lock`, the key
-    /// is only assumed to be a lock and may be meant to expire, so a stuck key or a harmless expiry does not count.
+    /// All that went wrong with the lease. A loss and several kinds of failed or late commands may be reported
+    /// together. The other checks run only if nothing was found before them, because what they find is often a mere
+    /// consequence. Without `is_lock`, the key is only assumed to be a lock and may be meant to expire, so a harmless
+    /// expiry, a key that stays too long and a denial do not count.
     pub(crate) fn incidents(&self, is_lock: bool) -> Vec<Incident> {
         let mut incidents = Vec::new();
         let is_unusual = |copy: &NodeLease| copy.has_problems() || copy.is_acquired_late;
@@ -151,8 +153,8 @@ impl<'a> Judge<'a> {
         }
     }
 
-    /// Builds an incident at one node, which counts as inferred until the caller sets `is_seen`. Its evidence is the
-    /// lease's acquisition and `lines`, in the order of the log.
+    /// Builds an incident at one node, which counts as inferred until the caller sets `is_seen`. Its evidence is
+    /// `lines` and the lease's attempt, if the node's log has that, in the order of the log.
     fn incident(&self, cause: Cause, copy: &NodeLease, lines: &[(Mark, Meaning)]) -> Incident {
         let start = copy.has_attempt.then_some((copy.first, Meaning::Acquired));
         let mut evidence: Vec<_> =

@@ -1,8 +1,9 @@
 //! Who has freed the key, if a release with its token has worked and a later one has not.
 //!
-//! That is harmless only if the client has sent one release twice. It does so after it has given up the first
-//! connection, so the log must show the first on the holder's own connection, nothing more on that, and the second on
-//! another. Any connection of a pool may fall silent by chance.
+//! That is harmless only if the client has sent one release twice. A client does so after it has given up the first
+//! connection, so no incident is reported if that connection falls silent and the second release comes on another from
+//! the same machine. Any connection of a pool may fall silent by chance, so the second release still counts as
+//! unexplained unless it passes the stricter [`Judge::is_release_repeated`].
 
 use super::Judge;
 use crate::cause::{Cause, Clue};
@@ -16,7 +17,8 @@ const FINALLY_WITHIN: i64 = 5_000;
 impl Judge<'_> {
     /// Whether a second, failed release is just the first one sent again after a broken connection, which is harmless.
     /// Any connection of a pool may fall silent by chance, so the first release must have come on the holder's own
-    /// connection, and no inner release or other client may explain it instead.
+    /// connection, and no inner release or other client may explain it instead. None of that is checked if every
+    /// attempt is known to have its own token.
     pub(crate) fn is_release_repeated(&self, copy: &NodeLease) -> bool {
         let suspect = copy.problems().suspect.as_ref();
         let has_other_explanation = self.is_reentered(copy)
@@ -110,8 +112,9 @@ impl Judge<'_> {
     }
 }
 
-/// For a lease that was released twice: the attempt that its key denied on the connection of the first release, at most
-/// `within` before it. Such a release may be that of the denied task, which unlocks in its `finally`.
+/// For a lease that was released twice: the last attempt that its key denied, if that came on the connection of the
+/// first release and less than `within` before it. Such a release may be that of the denied task, which unlocks in its
+/// `finally`.
 fn denial_before_release(copy: &NodeLease, within: i64) -> Option<Mark> {
     let blocked = copy.blocked.as_ref().filter(|blocked| blocked.count > 0)?;
     let releaser = copy.problems().second_release.as_ref()?.first_sender;
