@@ -11,9 +11,10 @@ use crate::classify::{Claim, Form, Outcome};
 use crate::client::Client;
 use crate::{NEVER, fingerprint};
 
-/// An attempt belongs to a lease that other nodes have seen end at most this long ago.
+/// An attempt belongs to a lease that other nodes have seen end at most this long ago. This is also the longest mean
+/// pause between attempts that counts as polling.
 const MAX_DELAY: i64 = 1_000_000;
-/// A client that has not tried for this long, or for a TTL, has stopped waiting.
+/// A client that has not tried for this long, or for a TTL if that is longer, has stopped waiting.
 const MAX_RETRY_DELAY: i64 = 5_000_000;
 /// A client that finds nothing to renew acquires within this time.
 const ACQUIRE_WITHIN: i64 = 100_000;
@@ -69,8 +70,9 @@ impl KeyView<'_> {
         granted.is_some()
     }
 
-    /// Notes a re-entry if the script that acquired the lock has succeeded again within the first fifth of the TTL. A
-    /// renewal would come later. If the lock does not count re-entries, the inner release will free it.
+    /// Called when the holder is granted the lock again, or renews with the script that acquired it. Notes a re-entry
+    /// if the command is a script and comes within the first fifth of the TTL. A renewal would come later. If the lock
+    /// does not count re-entries, the inner release will free it.
     pub(super) fn note_reentry(&mut self, id: LeaseId, source: Source<'_>) {
         let now = self.mark.at;
         let copy = self.copy(id);
@@ -84,7 +86,7 @@ impl KeyView<'_> {
             self.slot().last_attempt.is_some_and(|last| last.client != client);
     }
 
-    /// Links a new attempt to the previous one with the same token, because a client may keep its token while it
+    /// Links a new attempt to the previous one with the same unique token, because a client may keep its token while it
     /// retries. We carry over how many attempts were not released, since each may still get a clean-up, and how many
     /// were denied in a row, since that shows a waiter.
     fn carry_over_attempts(&mut self, id: LeaseId, is_granted: bool) {
@@ -116,7 +118,8 @@ impl KeyView<'_> {
 
     /// Decides whether a write that needs a free key succeeds. Returns how sure the grant is, or `None` for a denial.
     /// If the log does not show the outcome, as for `SET NX` in `MONITOR`, the write succeeds unless we know of a
-    /// holder or another value in the key. Whatever casts doubt on our model of the key makes the next grant a guess.
+    /// holder or another value in the key. A denial by a seemingly free key, or an inferred one right at the holder's
+    /// expiry, makes the key's state a guess.
     pub(super) fn infer_grant(&mut self, claim: Claim<'_>) -> Option<Certainty> {
         let now = self.mark.at;
         let holder = self.slot().holders.first().copied();
@@ -143,7 +146,8 @@ impl KeyView<'_> {
 
     /// How sure it is that a key without a known holder is really free, so that an attempt with this TTL is granted. It
     /// is a guess right at an expiry, or if the key may have been replicated from another primary. If nothing has shown
-    /// the key free, that becomes likely once the log is longer than a TTL, since older keys have then expired.
+    /// the key free, that becomes likely once the log is longer than a TTL, since older keys have then expired, unless
+    /// an attempt that seemed to be denied may have the lock.
     fn certainty_of_free_key(&self, ttl: i64) -> Certainty {
         let slot = &self.key.slots[self.slot];
         let now = self.mark.at;
@@ -166,8 +170,9 @@ impl KeyView<'_> {
     }
 
     /// The lease that an attempt belongs to: usually a new one. A known token does not settle this, because many
-    /// clients use one token for all retries of a call, and some for all their leases. The attempt joins the token's
-    /// lease only if it reaches a further node, repeats a grant, repairs a lost key, or was overtaken by its release.
+    /// clients use one token for all retries of a call, and some for all their leases. Unless tokens are known to be
+    /// fresh, the attempt joins the token's lease only if it reaches a further node, repeats a grant, repairs a lost
+    /// key, or was overtaken by its release.
     fn lease_of_attempt(
         &mut self,
         claim: Claim<'_>,
@@ -207,7 +212,8 @@ impl KeyView<'_> {
     }
 
     /// Whether an attempt at this node belongs to a lease with the same token that only other nodes have seen. It does
-    /// if that lease is still held, or has only just begun or ended, as when one node of a Redlock is slow.
+    /// if that lease is still held, or has only just begun or ended, as when one node of a Redlock is slow. Among
+    /// servers that each decide alone, the token must also be unique.
     fn reaches_further_node(&self, lease: &Lease) -> bool {
         let is_recent = lease.copies.iter().any(|copy| {
             self.mark.at - copy.release.map_or(copy.first, |release| release.mark).at < MAX_DELAY
@@ -218,8 +224,8 @@ impl KeyView<'_> {
     }
 
     /// Excuses a renewal that has failed just before this attempt with the same token, since some clients "renew, or
-    /// else acquire". A token that begins like that shows the habit. Until one has, a renewal after the release of the
-    /// lease `before` is still reported, but no longer as proved.
+    /// else acquire". A token whose first use is such a renewal shows that habit. Until the habit is known, a renewal
+    /// after the release of the lease `before` is still reported, but no longer as proved.
     fn excuse_renewal(&mut self, before: LeaseId) {
         let is_recent =
             |renewal: &mut HolderCommand| self.mark.at - renewal.mark.at < ACQUIRE_WITHIN;

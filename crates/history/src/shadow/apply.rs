@@ -84,8 +84,8 @@ impl KeyView<'_> {
     }
 
     /// Applies a command that is no step of a lock, and reports it as unexplained. If it adds to a collection, as
-    /// `RPUSH` does, that collection denies all attempts from then on. If it may remove the last element, as `LPOP`
-    /// may, the key counts as free again.
+    /// `RPUSH` does, that collection denies attempts from then on, unless the key has a confirmed holder. If it may
+    /// remove the last element of such a collection, as `LPOP` may, the key counts as free again.
     fn other_command(&mut self, name: &[u8]) {
         let adds = self.adds_data(name);
         if adds {

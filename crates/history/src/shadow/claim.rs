@@ -175,8 +175,8 @@ impl KeyView<'_> {
 
 impl NodeLease {
     /// Whether a failed command with this token plausibly belongs to this copy, so that no other lease need be
-    /// searched. It does for a holder that has not released yet, for the prompt clean-up of a denied attempt, and for
-    /// any renewal, unless earlier commands with the token were meant for another lease.
+    /// searched. It does for a holder that has not released yet, and for the prompt clean-up of a denied attempt. Any
+    /// other renewal belongs to it too, unless earlier commands with the token were meant for another lease.
     fn explains_failure(&self, role: Role, now: i64) -> bool {
         let awaits_release =
             self.release.is_none() && (self.was_stored || now - self.first.at < CLEAN_UP_WITHIN);

@@ -155,8 +155,8 @@ impl KeyView<'_> {
         }
     }
 
-    /// Records that a client without a grant in the log has renewed or released the key. So what has denied attempts
-    /// until now was an ordinary lease that began before the log, and no stuck key.
+    /// Records that a client without a grant in the log has renewed, released or deleted the key. So what has denied
+    /// attempts until now counts as an ordinary lease that began before the log, and no stuck key.
     pub(super) fn note_earlier_holder(&mut self) {
         let now = self.mark.at;
         let Some(occupant) = &mut self.slot().occupant else { return };
@@ -189,8 +189,8 @@ impl KeyView<'_> {
     }
 
     /// Corrects earlier guesses that a new attempt shows to be wrong. If a seemingly free key denies the attempt, its
-    /// last holder may still be there. If the supposed holder tries again with its token on its connection, it was
-    /// denied the first time, unless it has acted as a holder since.
+    /// last holder may still be there. If a holder whose grant is only a guess tries again with its token on its
+    /// connection, it was denied the first time, unless it has acted as a holder since.
     pub(super) fn correct_earlier_guesses(&mut self, claim: Claim<'_>, source: Source<'_>) {
         let Some(&id) = self.slot().holders.first() else {
             if claim.outcome == Outcome::Refused {
@@ -218,7 +218,7 @@ impl KeyView<'_> {
 
     /// Called when a key that we took for free has denied an attempt. If the last holder's renewal or release has
     /// failed for no known reason, its key was in fact still there, and the server had refused the write. That holder
-    /// is then put back. Returns whether it was.
+    /// is then put back, unless the lock needs a majority of several nodes. Returns whether it was.
     fn reinstate_last_holder(&mut self) -> bool {
         let mark = self.mark;
         let Some(id) =

@@ -89,8 +89,8 @@ impl History {
         }
     }
 
-    /// Handles `GET` and `WATCH`, with which a holder may check its token without a script. They matter only for a key
-    /// that is already followed. Returns whether the key is one.
+    /// Handles `GET` and `WATCH`, with which a holder may check its token without a script. This function ignores a key
+    /// that is not followed yet. Returns whether the key is followed.
     #[inline]
     fn on_get_or_watch(
         &mut self,
@@ -147,7 +147,8 @@ impl History {
         concerns_lock
     }
 
-    /// Counts a read of a key that may exist, if its client may be waiting for a lock. Returns whether it may.
+    /// Counts a read of a key that may exist, if its client may be waiting for a lock. Returns whether the read counts
+    /// as such a poll.
     fn poll(&mut self, name: (u32, &[u8]), mark: Mark, source: Source<'_>) -> bool {
         let view = self.view(name, WHOLE_KEY, mark, false).0;
         let Some(mut view) = view.filter(|view| view.is_poll(source)) else { return false };

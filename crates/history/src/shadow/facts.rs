@@ -59,9 +59,9 @@ impl KeyFacts for Option<KeyView<'_>> {
         self.as_ref().is_some_and(|view| view.lease_containing(word).is_some())
     }
 
-    /// Whether a plain `SET` of this value acquires the lock, because `EXISTS` or `WATCH` has just looked at the key. A
-    /// client that also reads the value may instead be changing a counter, or renewing. In that case the value must
-    /// look like a token, and the read must have been able to find the key free.
+    /// Whether a plain `SET` of this value acquires the lock, because `EXISTS` or `WATCH` has just looked at the key.
+    /// If any client has read the value with `GET`, the `SET` may instead be updating a counter, or renewing. In that
+    /// case the value must look like a token, and the read must have been able to find the key free.
     fn was_checked(&self, value: &[u8]) -> bool {
         self.as_ref().is_some_and(|view| {
             let checked_at = view.key.slots[view.slot].checked_at;

@@ -35,7 +35,8 @@ impl NodeLease {
 
 impl KeyView<'_> {
     /// Remembers a lease that has lost its key, so that its late commands can be traced to it. Only a few are kept. If
-    /// one must go, we drop a lease whose client is done or whose key was deleted, since most deletions are releases.
+    /// one must go, we drop a lease whose client is done, or that has a suspect and so was probably released. If there
+    /// is none, we drop the oldest.
     pub(super) fn add_former_holder(&mut self, id: LeaseId) {
         let leases = &self.leases.all;
         let node = self.mark.node;
@@ -70,7 +71,7 @@ impl KeyView<'_> {
     }
 
     /// Whether a lease may never have had the lock: its grant is not proved, it has not renewed, and the lease before
-    /// it also expired without a release. A key from before the log that denies everybody produces just such a series.
+    /// it expired without a release. A key from before the log that denies everybody produces just such a series.
     pub(super) fn may_have_been_denied(&self, lease: &Lease, copy: &NodeLease) -> bool {
         let before = lease.predecessor.and_then(|id| self.leases.all.get(id)?.at(self.mark.node));
         let has_expired = |copy: &NodeLease| copy.has_expired() && copy.release.is_none();
@@ -177,8 +178,9 @@ impl KeyView<'_> {
         }
     }
 
-    /// Notes that this key's holders are served from other machines, if a command for a proved holder comes from one
-    /// that was not just denied. From then on, the machine no longer tells who has sent a command.
+    /// Notes that this key's holders are served from other machines, if a command for a proved holder comes from
+    /// another machine, on a connection that was not just denied. From then on, the machine no longer tells who has
+    /// sent a command.
     pub(super) fn note_host(&mut self, source: Source<'_>) {
         let is_denied = self.follows_denial(Some(source.client));
         self.key.habits.crosses_hosts |= self.is_from_other_host(source)
@@ -215,8 +217,8 @@ impl KeyView<'_> {
     }
 
     /// Records that the client of a former holder has sent the command at `mark`, and so still relied on the lock. If
-    /// its key was removed by a release that we took for its own, that release was another former holder's, which has
-    /// then come back too. The loop follows this chain.
+    /// its key was removed by a release that we took for its own, that release is now charged to its suspect. If the
+    /// suspect is another former holder, that one has come back too. The loop follows this chain.
     pub(super) fn come_back(&mut self, id: LeaseId, role: Role, mark: Mark) {
         let mut next = Some((id, role, mark));
         while let Some((id, role, mark)) = next.filter(|(id, ..)| self.leases.all.contains_key(*id))

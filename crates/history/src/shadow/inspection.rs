@@ -94,8 +94,8 @@ impl KeyView<'_> {
     }
 
     /// Applies a live capture's finding that the key will expire at `until`. If that is later than any known holder or
-    /// value explains, the key is from before the log. It has then denied all attempts, including those that seemed to
-    /// be granted.
+    /// value explains, and no proved grant, renewal or release has confirmed a holder, the key is from before the log.
+    /// It has then denied all attempts, including those that seemed to be granted.
     fn inspect(&mut self, until: i64) {
         let mark = self.mark;
         let is_known = self.slot().occupant.as_ref().is_some_and(|occupant| {

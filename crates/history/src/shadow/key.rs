@@ -46,7 +46,7 @@ pub(crate) struct ClientHabits {
     /// Whether a release has named its token.
     pub(crate) checks_token: bool,
     pub(crate) has_release_script: bool,
-    /// Whether clients read the key and then renew or delete it, without a script.
+    /// Whether clients read the key and then renew or delete it in a separate request.
     pub(crate) is_read_first: bool,
     /// Whether a holder has released the key with `GET` and then `DEL`.
     pub(crate) is_read_before_release: bool,
@@ -56,7 +56,8 @@ pub(crate) struct ClientHabits {
     pub(crate) skips_clean_up: bool,
     /// Whether a client has sent `WATCH` for the key.
     pub(crate) is_watched: bool,
-    /// How often a holder's key was deleted without a token, and without a read before.
+    /// How many plain `DEL`s were taken for a holder's release, apart from those whose client seems to have compared
+    /// the token with `GET` first.
     pub(crate) deletions: u32,
     /// Whether a holder's key was deleted or renewed without a token on another connection than the holder's.
     pub(crate) is_pooled: bool,
@@ -81,7 +82,7 @@ pub(crate) struct LogLimits {
     pub(crate) has_unseen_scripts: bool,
     /// Whether the text of such a script is missing too.
     pub(crate) has_unknown_scripts: bool,
-    /// Whether the outcomes of the key's commands are known.
+    /// Whether a command on the key has come with its reply, or with the keys that it has changed.
     pub(crate) has_replies: bool,
 }
 
@@ -106,7 +107,7 @@ impl Key {
     }
 
     /// Counts a command on this key that belongs to no lease, so that the report lists it as unexplained. To bound the
-    /// memory, commands beyond the first eight kinds share an entry.
+    /// memory, commands beyond the first eight kinds share one entry per reason.
     pub(crate) fn cannot_explain(&mut self, reason: Reason, command: String, mark: Mark) {
         let mut id = (reason, command);
         if self.unexplained.len() >= 8 && !self.unexplained.contains_key(&id) {

@@ -68,7 +68,7 @@ impl Lease {
     }
 
     /// The copies that count toward the lease's majority: those that a node has stored at some time, even if they are
-    /// gone by now. A lease that has moved to another server counts only there.
+    /// gone by now, unless the grant was retracted. A lease that has moved to another server counts only there.
     pub(crate) fn stored_copies(&self) -> impl Iterator<Item = &NodeLease> + Clone {
         self.copies.iter().filter(|copy| copy.was_granted() && !copy.has_moved)
     }
@@ -104,7 +104,7 @@ pub(crate) struct NodeLease {
     pub(crate) last_write: Mark,
     /// The connection of the attempt.
     pub(crate) first_client: Client,
-    /// The connection of the latest command with the token.
+    /// The connection of the latest renewal or release with the token, or else that of the attempt.
     pub(crate) last_client: Client,
     pub(crate) was_stored: bool,
     /// Whether it has turned out that the attempt was probably denied.
@@ -116,11 +116,12 @@ pub(crate) struct NodeLease {
     pub(crate) is_shared: bool,
     /// Whether the attempt would have stored its token in a held key, too.
     pub(crate) is_unchecked: bool,
-    /// Whether the holder has been granted the lock once more.
+    /// Whether a script has granted the holder the lock once more, too early for a renewal.
     pub(crate) is_reentered: bool,
     /// Whether the last renewal has shortened the TTL: some releases leave the key for a minimum time.
     pub(crate) is_shortened: bool,
-    /// Whether we took an attempt for denied only because this copy seemed to have the key.
+    /// Whether we took an attempt for denied only because this copy seemed to have the key, or because the copy's own
+    /// client has tried again.
     pub(crate) has_inferred_denial: bool,
     /// Whether the holder's connection has made another attempt since the key was lost.
     pub(crate) has_retried: bool,
@@ -132,7 +133,7 @@ pub(crate) struct NodeLease {
     pub(crate) unreleased_attempts: u16,
     /// The connection of the last of those attempts.
     pub(crate) unreleased_client: Client,
-    /// The longest TTL that the copy has had.
+    /// The longest TTL that the copy has had. If it had no TTL or a provisional one, the next TTL replaces that.
     pub(crate) full_ttl: i64,
     /// Is set once a renewal has set a longer TTL than the lease had.
     pub(crate) growth: Option<Box<Growth>>,
@@ -213,7 +214,7 @@ pub(crate) struct HolderCommand {
 /// What only few copies have. It is boxed, so that a healthy lease stays small.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Problems {
-    /// A gap in the log since the last write.
+    /// A gap in the log, or a command with an unknown effect, since the token was last proved to be stored.
     pub(crate) gap: Option<Gap>,
     pub(crate) loss: Option<Loss>,
     pub(crate) failure: Option<Failure>,
@@ -239,7 +240,7 @@ pub(crate) struct Problems {
     pub(crate) renewed_another: Option<Mark>,
     /// Whether this lease's release has deleted the key of the next holder.
     pub(crate) has_deleted_another: bool,
-    /// Whether `failure` is a `GET` from a connection that the holder has never used.
+    /// Whether `failure` is a `GET` that neither its connection nor its machine ties to the holder.
     pub(crate) is_read_on_other_connection: bool,
     /// The last release that has only counted down.
     pub(crate) counted_down: Option<Mark>,
@@ -284,15 +285,16 @@ pub(crate) struct Failure {
     pub(crate) certainty: Certainty,
     /// Whether the node had stored no other token after the holder's.
     pub(crate) was_last: bool,
-    /// The silences of the server while the lease ran out.
+    /// The silences of the server while the lease ran out, if the same slow command may have caused them all.
     pub(crate) silences: Option<Box<SilencePattern>>,
     /// Whether the token has been stored again since.
     pub(crate) is_repaired: bool,
 }
 
 impl Failure {
-    /// Whether the node lacked the holder's token at this time. It did from the removal or expiry of the key until the
-    /// token was stored again. If neither is known, we only assume that for the round in which the holder noticed.
+    /// Whether the node lacked the holder's token at this time. That period begins with the removal or expiry of the
+    /// key, or, if neither is known, at most one round before the holder noticed. If the token has been stored again,
+    /// the period ends when the holder noticed.
     pub(crate) fn lacked_token_at(&self, at: i64) -> bool {
         let noticed = self.command.mark.at;
         let since = match &self.loss {
@@ -369,7 +371,7 @@ impl NodeLease {
         self.was_stored && self.gone_at.is_none()
     }
 
-    /// Whether the key was removed from one of the holder's own connections, as by a release with a plain `DEL`.
+    /// Whether the holder is taken to have removed its key itself, as by a release with a plain `DEL`.
     pub(crate) fn is_removed_by_holder(&self) -> bool {
         self.problems().loss.as_ref().is_some_and(|loss| loss.is_own)
     }

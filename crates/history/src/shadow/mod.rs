@@ -75,7 +75,7 @@ use node::{Gap, Loss, Node, NodeEvent};
 use slot::KeyView;
 use state::{Key, KeyId, LeaseId, Leases, Slot};
 
-/// The most logs of one history.
+/// The most nodes that a history may grow to with [`History::add_node`].
 pub const MAX_NODES: usize = 64;
 
 /// Longer keys are cut in reports.
@@ -120,7 +120,7 @@ pub struct History {
     /// The keys that are followed, by the fingerprint of database and name.
     key_ids: Map<u64, KeyId>,
     leases: Leases,
-    /// Leases of locks that are not recent, but whose holders may come back. Oldest first.
+    /// Leases of possible locks that are not recent, but whose holders may come back.
     open: VecDeque<LeaseId>,
     roles: Roles,
     /// The fingerprints of the patterns of locks: if `order:17` is one, so is `order:18`.
@@ -137,9 +137,10 @@ pub struct History {
     starts_empty: bool,
     /// The connection and the time of the latest attempt, on any key.
     last_attempt: (Client, i64),
-    /// Whether a token has spanned several nodes.
+    /// Whether a token has shown the servers to be the nodes of a Redlock.
     is_redlock: bool,
-    /// Whether the last request has found its key held, so that it ran before anyone else took it.
+    /// Whether the last request may have found its key still held, and so counts as having run before anyone else took
+    /// it.
     pub(crate) has_found_holder: bool,
 }
 
@@ -200,7 +201,7 @@ impl History {
     }
 
     /// Records a gap in a node's log, a restart or an eviction: `at` this time, or else after the node's last request.
-    /// The keys learn of it when they are next used.
+    /// The keys learn of a gap or a restart when they are next used.
     pub fn event(&mut self, node: usize, event: Event, at: Option<i64>, line: u64) {
         let mark = self.mark(node, at, line);
         self.forget_unused_keys();

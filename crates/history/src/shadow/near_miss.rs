@@ -65,8 +65,8 @@ impl KeyView<'_> {
 }
 
 impl NodeLease {
-    /// Records a command that was meant for this lease and missed it. The first one is kept, except that a missed
-    /// renewal is dropped once a later write has succeeded, because it then did no harm.
+    /// Records a command that was meant for this lease and missed it. The first miss is kept, with one exception: a
+    /// missed renewal gives way to the new miss if the lease has been written since, because that renewal did no harm.
     fn note_near_miss(&mut self, command: HolderCommand, clue: Clue) {
         let last_write = self.last_write.at;
         let known = &mut self.problems_mut().near_miss;
@@ -76,9 +76,9 @@ impl NodeLease {
 }
 
 impl History {
-    /// Charges a refused renewal or release to a lease with the same token under a similar key: the same name with
-    /// another prefix, such as `app:k` for `k`, or in another database. `misdirected` is the lease that was begun for
-    /// the command under the wrong key.
+    /// Charges a refused renewal or release to a lease with the same token under a similar key: one name ends with the
+    /// other, as `app:k` does with `k`, or the same name is in another database. `misdirected` is the lease that was
+    /// begun for the command under the wrong key.
     pub(super) fn match_other_key(&mut self, misdirected: LeaseId, command: HolderCommand) {
         let lease = &self.leases.all[misdirected];
         let key = &self.keys[lease.key];

@@ -41,7 +41,8 @@ pub(crate) struct Loss {
     pub(crate) cause: Cause,
     pub(crate) mark: Mark,
     pub(crate) culprit: Option<String>,
-    /// Whether the culprit is a connection of the holder.
+    /// Whether the holder is taken to have removed the key itself, usually because the culprit is one of its
+    /// connections.
     pub(crate) is_own: bool,
     /// Whether the culprit has named the token, as after a hand-over.
     pub(crate) is_exchange: bool,

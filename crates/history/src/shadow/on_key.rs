@@ -118,7 +118,8 @@ impl History {
     }
 
     /// Whether an operation is reason enough to follow its key: it names a token, or looks whether a key that is named
-    /// as a lock is free. If the user has named the locks, any write counts too, so that none goes unreported.
+    /// as a lock is free. If the user has named the locks, a write such as `SET`, `INCR` or `RPUSH` counts too, so that
+    /// it is reported. A plain `DEL` or `EXPIRE` does not.
     fn may_begin_lock(&self, operation: Operation<'_>) -> bool {
         // A script that has only read, and has no token either, may be anything.
         let names_token = operation

@@ -83,8 +83,9 @@ pub(super) fn apply_known_outcome(
     !is_error && (shows_missing_key || source.has_effect != Some(false))
 }
 
-/// The outcome of an operation with a token. If the calls of a script have not decided it, we go by the key's `value`
-/// afterwards, else by whether the key has changed, else by what the script's text says about its reply.
+/// The outcome of an operation with a token. Unless the server has rejected it or the calls of a script have decided
+/// it, we go by the key's `value` afterwards if the caller passes one, else by whether the command had an effect, else
+/// by what the script's text says about its reply.
 fn known_outcome(
     claim: Claim<'_>,
     value: Option<&[u8]>,

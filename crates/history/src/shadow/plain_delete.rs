@@ -11,7 +11,7 @@ use crate::classify::roles::Role;
 use crate::client::Client;
 use crate::report::Reason;
 
-/// A hold is suspicious if the longest has lasted so many times as long.
+/// A `DEL` is unusually early if the key's longest hold is more than this many times the hold that it ends.
 const EARLY: i64 = 10;
 
 impl KeyView<'_> {
@@ -72,9 +72,9 @@ impl KeyView<'_> {
         }
     }
 
-    /// Reports a `DEL` as unexplained if it comes unusually soon after the grant, while a holder whose lease has
-    /// expired has not released yet. It may end a very short job, or be that holder's late release, and the log cannot
-    /// tell.
+    /// For a key whose clients release without a token, reports a `DEL` as unexplained if it comes unusually soon after
+    /// the grant, while a holder whose lease has expired has not released yet. It may end a very short job, or be that
+    /// holder's late release, and the log cannot tell.
     fn note_early_deletion(&mut self, holder: LeaseId) {
         let mark = self.mark;
         let is_early = mark.at - self.copy(holder).first.at < self.key.longest_hold / EARLY;
@@ -86,8 +86,9 @@ impl KeyView<'_> {
         }
     }
 
-    /// Applies a `DEL` of a key that no lease holds. If the key was really free and its clients release with `DEL`,
-    /// this is a late release. Otherwise it removes data, or a lease that began before the log.
+    /// Applies a `DEL` of a key that no lease holds. If the key seems to have been free and its clients release without
+    /// a token, we look for a former holder whose late release this is. Otherwise it may remove data, or a lease that
+    /// began before the log.
     fn delete_free_key(&mut self, source: Source<'_>) {
         let was_occupied = source.has_effect.unwrap_or(self.mark.at < self.slot().occupied_until());
         if !was_occupied && !self.key.habits.checks_token {

@@ -15,7 +15,8 @@ const EXPIRE_WITHIN: i64 = 100_000;
 impl KeyView<'_> {
     /// Applies a command that sets the key's TTL without naming a token: `EXPIRE`, or a `SET` of the value that the key
     /// already has. Right after an attempt without a TTL, it is the second half of that attempt. Otherwise it is a
-    /// renewal, whose sender we must infer.
+    /// renewal, whose sender we must infer, unless it deletes the key with a TTL of 0, or hits a value that belongs to
+    /// no lease.
     pub(super) fn plain_expire(&mut self, ttl: i64, source: Source<'_>) {
         let mark = self.mark;
         let is_holder = self.is_holder(source);
@@ -58,8 +59,8 @@ impl KeyView<'_> {
         }
     }
 
-    /// Sets the TTL of a value that belongs to no lease, and returns whether the key has one. If the value is a lock
-    /// from before the log and the sender was not just denied, its holder is renewing it, so it is not stuck.
+    /// Sets the TTL of a value that belongs to no lease, and returns whether the key has such a value. If the value is
+    /// a lock from before the log and the sender was not just denied, its holder is renewing it, so it is not stuck.
     fn set_ttl_of_occupant(&mut self, ttl: i64, source: Source<'_>) -> bool {
         let now = self.mark.at;
         let is_from_denied = self.follows_denial(Some(source.client));
@@ -118,7 +119,7 @@ impl KeyView<'_> {
     }
 
     /// Applies an `EXPIRE` of a key that no lease holds. If the key's clients use no tokens, we take it for a failed
-    /// renewal of the last lease, whose key has expired or was deleted.
+    /// renewal of the last lease, provided that this lease has recently lost its key.
     fn renew_free_key(&mut self, source: Source<'_>) {
         let mark = self.mark;
         if source.has_effect == Some(true) {

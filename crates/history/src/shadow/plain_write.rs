@@ -75,8 +75,9 @@ impl KeyView<'_> {
         claim.ttl.into_iter().for_each(|ttl| copy.set_ttl(mark, ttl));
     }
 
-    /// Called before a renewal or release that has not worked. If it names the token from before the holder overwrote
-    /// its own value, that write was no step of the lock: the holder has stored data in its lock's key, and so lost it.
+    /// Called before a renewal or release that is not known to have worked. If it names the token from before the
+    /// holder overwrote its own value, that write was no step of the lock: the holder has stored data in its lock's
+    /// key, and so lost it.
     pub(super) fn undo_rewrite(&mut self, id: LeaseId, token: &[u8], client: Client) {
         let lease = &self.leases.all[id];
         let is_outdated = lease.first_token.as_ref().is_some_and(|first| first.reveal() == token);
@@ -135,7 +136,8 @@ impl KeyView<'_> {
     }
 
     /// Applies a `SET` of a value that is no known token: `always`, or with `XX` only if the key exists. Any holder
-    /// loses its key, and the value then denies attempts. The exception is a holder that only updates its status.
+    /// loses its key, and the value then denies attempts. There are two exceptions: a holder that only updates its
+    /// status, and `XX` on a key that seems to be free, whose effect is unknown.
     pub(super) fn overwrite(&mut self, ttl: Option<i64>, always: bool, source: Source<'_>) {
         let mark = self.mark;
         self.key.signs.is_data = true;
@@ -167,7 +169,8 @@ impl KeyView<'_> {
     }
 
     /// Whether a plain `SET` is the holder keeping its status in the value of its lock. That is harmless if no client
-    /// compares the value, and we can tell only if the connection identifies the holder, as it does without a pool.
+    /// compares the value, and we can tell only if the connection identifies the holder, as it does without a pool. The
+    /// key must also be named like a lock.
     fn is_status_update(&self, source: Source<'_>) -> bool {
         let habits = &self.key.habits;
         let is_value_compared = habits.checks_token || habits.is_watched;

@@ -31,8 +31,9 @@ impl Polling {
 
 impl KeyView<'_> {
     /// Whether this read can only be meant to find out if a lock is free, as the waiters of Spring's cache lock do with
-    /// `EXISTS`. Caches are read in the same way, so the key must be known as a lock. `GET` needs more evidence than
-    /// `EXISTS` or `TTL`, because it is how data is fetched, and how a holder checks its own token.
+    /// `EXISTS`. Caches are read in the same way, so the key must be known as a lock, or else be named like one and
+    /// never be read with `GET`. `GET` needs more evidence than `EXISTS` or `TTL`, because it is how data is fetched,
+    /// and how a holder checks its own token.
     pub(super) fn is_poll(&self, source: Source<'_>) -> bool {
         let key = &self.key;
         let is_surely_lock =
@@ -50,8 +51,9 @@ impl KeyView<'_> {
     }
 
     /// Counts a waiter's read against the holder that keeps it waiting, so that a stuck lock is found although nobody
-    /// makes attempts. If no holder is known, returns whether a live capture should ask for the key's TTL, which it
-    /// does each time that the number of polls has doubled.
+    /// makes attempts. If no holder is known, returns whether a live capture should ask for the key's TTL, because a
+    /// key from before the log may be blocking. It asks only during a waiting loop, each time that the number of polls
+    /// has doubled.
     pub(super) fn poll(&mut self, source: Source<'_>) -> bool {
         let mark = self.mark;
         let first = Polling { count: 0, since: mark.at, last: mark };

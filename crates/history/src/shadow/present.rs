@@ -58,7 +58,7 @@ impl KeyView<'_> {
 
     /// Applies a renewal that stores the token instead of only setting a TTL. Such a renewal succeeds even if the key
     /// was gone, which hides the loss from its client. So if the script `has_failed` to find its token, or the key is
-    /// surely gone, we record a failed renewal first, and then store the token again.
+    /// surely gone, we record a failed renewal first, and then store the token again if that write counts as granted.
     pub(super) fn restore(&mut self, claim: Claim<'_>, has_failed: bool, source: Source<'_>) {
         let known = self.lease_of_token(claim.token);
         self.key.habits.renews_by_storing |=

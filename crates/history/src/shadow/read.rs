@@ -72,7 +72,7 @@ impl KeyView<'_> {
             self.note_sign(if is_lost { Sign::AskedForLostToken } else { Sign::AskedForToken });
         }
         if is_lost {
-            // The token proves whose query it is, and the TTL proves the answer.
+            // The token proves whose query it is, and the reply or a sure loss proves the answer.
             self.fail(
                 id,
                 HolderCommand { is_proved: true, ..self.inferred_failure(Role::Query, mark) },
@@ -169,8 +169,9 @@ impl KeyView<'_> {
     }
 
     /// Charges a `GET` that its connection does not explain to a former holder, since with a pool a holder's check may
-    /// come on any connection. This is a weak guess, so it is marked for the judge, who accepts it only if reads
-    /// without a release are rare. It is not made if the key's clients release with a token.
+    /// come on any connection. Unless the reader's machine supports this weak guess, it is marked for the judge, who
+    /// then accepts it only if reads without a release are rare. The guess is not made if the key's clients release
+    /// with a token.
     fn read_on_other_connection(&mut self, client: Client) {
         let now = self.mark.at;
         let former = self.former_holder(|lease, copy| {
@@ -187,8 +188,9 @@ impl KeyView<'_> {
         }
     }
 
-    /// Whether a lease has had its key and then lost it against its holder's will. A mere read shows a failure only
-    /// under this condition, because a client may also read after its own release, or after a denial.
+    /// Whether a lease has had its key and then lost it against its holder's will. A `GET`, or a query without a reply,
+    /// shows a failure only under this condition, because a client may also read after its own release, or after a
+    /// denial.
     fn is_surely_lost(&self, copy: &NodeLease) -> bool {
         let habits = &self.key.habits;
         let is_taken_away = match &copy.problems().loss {

@@ -79,9 +79,9 @@ impl History {
         may_be_lock && (is_unreleased || has_just_ended)
     }
 
-    /// Judges and forgets all but `keep` of the old leases that were not released. Those that are most likely to matter
-    /// stay: first leases that still hold a lock, then others of locks, and among equals the latest. Held leases that
-    /// must go are counted, so that the report can warn about them.
+    /// Judges and forgets all but `keep` of the old leases in `open`. Those that are most likely to matter stay: first
+    /// leases that still hold a lock, then others of locks, and among equals the latest. Held leases that must go are
+    /// counted, so that the report can warn about them.
     fn thin_out(&mut self, keep: usize) {
         let mut open = Vec::from(std::mem::take(&mut self.open));
         let now = self.nodes.iter().map(|node| node.stats.last).max().unwrap_or(0);
@@ -137,9 +137,10 @@ impl History {
         }
     }
 
-    /// Adds a lease to the report, in a way that depends on whether its key is a lock. The lease of a lock is judged in
-    /// full. Any other key that was acquired is listed as left out, and yields a possible finding only if ordinary data
-    /// would hardly fail like that.
+    /// Adds a lease to the report, in a way that depends on whether its key is a lock. The lease of a known or assumed
+    /// lock is judged in full. Another key that was acquired and is not plain data is listed as left out, and yields a
+    /// possible finding only if ordinary data would hardly fail like that. If locks are assumed, a token that was
+    /// stored without `NX` yields possible findings too.
     fn judge_lease(&mut self, id: LeaseId, key_id: KeyId) {
         let is_lock = self.is_lock(&self.keys[key_id]);
         let voters = self.voters();

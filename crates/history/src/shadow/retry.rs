@@ -34,9 +34,10 @@ impl NodeLease {
 }
 
 impl KeyView<'_> {
-    /// Called before a renewal with `token`. If this node has stored the token after its release, we took that for a
-    /// delayed attempt that the client had given up. The renewal shows that it was a successful retry with the same
-    /// token, as in go-redsync. So all such copies move to the lease of the retry, and the renewal is not late.
+    /// Called before a renewal with `token` that is not known to have failed. If this node has stored the token after
+    /// its release, we took that for a delayed attempt that the client had given up. The renewal shows that it was a
+    /// successful retry with the same token, as in go-redsync. So all such copies move to the lease of the retry, and
+    /// the renewal is not late.
     pub(super) fn credit_retry(&mut self, token: &[u8]) {
         let Some(given_up) = self.lease_of_token(token) else { return };
         let lease = &self.leases.all[given_up];

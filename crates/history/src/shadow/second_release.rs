@@ -53,9 +53,10 @@ impl KeyView<'_> {
         self.node.connections.watch(first_sender);
     }
 
-    /// Called before a release that finds no key. If its token was released before, while a former holder on the same
-    /// machine still owes its release, the two tasks may share a lock object that keeps only the latest token. The slow
-    /// task has then released the other's lease. Returns that former holder, and the line of the first release.
+    /// Called before a release that is not known to have succeeded. If its token was released before, while a former
+    /// holder on the same machine still owes its release, the two tasks may share a lock object that keeps only the
+    /// latest token. The slow task has then released the other's lease. Returns that former holder, and the line of the
+    /// first release.
     pub(super) fn owed_release(&self, id: LeaseId, source: Source<'_>) -> Option<(LeaseId, Mark)> {
         let lease = &self.leases.all[id];
         let copy = lease.at(self.mark.node)?;
@@ -80,8 +81,8 @@ impl KeyView<'_> {
     }
 
     /// Charges the `first` of two releases of the lease `id` to a `former` holder that shares its lock object. The
-    /// connections must show that both tasks ran in one process. If they also fit a crashed former holder and a release
-    /// that was merely sent twice, the second release is reported as unexplained instead.
+    /// connections must show that both tasks ran in one process. If they do not, or if they also fit a crashed former
+    /// holder and a release that was merely sent twice, the second release is reported as unexplained instead.
     pub(super) fn judge_second_release(
         &mut self,
         id: LeaseId,

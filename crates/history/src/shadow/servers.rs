@@ -12,7 +12,7 @@ const SAME_ROUND: i64 = 50_000;
 
 impl KeyView<'_> {
     /// Whether this operation shows the servers to be the nodes of a Redlock: another server has just run the same
-    /// operation with the same token, or the token has gone to three servers. After a failover, a token reaches a
+    /// operation with the same token, or a unique token has gone to three servers. After a failover, a token reaches a
     /// second server too, but later.
     pub(super) fn is_part_of_round(&self, operation: Operation<'_>) -> bool {
         let now = self.mark.at;

@@ -8,7 +8,8 @@ use crate::names::{has_word, looks_random, pattern, says_lock};
 use crate::request::number;
 use crate::{Cause, Incident, Severity, fingerprint};
 
-/// Without a name that says so, a key with a longer TTL is not taken for a lock.
+/// A value with a longer TTL does not look like a lease, so a renewal or deletion without a token needs other evidence
+/// to show a lock.
 const MAX_LEASE: i64 = 300_000_000;
 /// So many attempts, each with a new random token, are more than the duplicates of one message.
 const MANY_TOKENS: u32 = 5;
@@ -46,7 +47,7 @@ pub(crate) struct Signs {
     pub(crate) cache_reads: u32,
     /// How many renewals and deletions without a token were taken for a holder's.
     pub(crate) tokenless_commands: u32,
-    /// Whether the key was used as a counter or a cache.
+    /// Whether the key was incremented or overwritten, as a counter or a cache is.
     pub(crate) is_data: bool,
     /// Whether the key has been incremented.
     pub(crate) is_counter: bool,
@@ -56,7 +57,7 @@ pub(crate) struct Signs {
     pub(crate) reads_without_write: u32,
     /// How many leases have held the key.
     pub(crate) grants: u32,
-    /// How many leases the acquiring connection has ended with a plain `DEL`.
+    /// How many leases a connection of their holder has ended with a plain `DEL`.
     pub(crate) own_deletions: u32,
     /// Whether several connections have tried to acquire the key.
     pub(crate) has_rivals: bool,
@@ -144,9 +145,9 @@ impl Key {
         self.signs.is_proved = self.signs.is_proved || self.is_proved_by(sign, node, leases);
     }
 
-    /// Whether one sign suffices to call the key a lock. What only locks do, such as presenting a stored token again,
-    /// suffices alone. What caches, sessions or throttles do too needs support, from a name that says "lock" or from a
-    /// random token.
+    /// Whether one sign suffices to call the key a lock. What only locks do suffices alone, such as presenting a stored
+    /// token again, unless that may be a one-time code or a small number. What caches, sessions or throttles do too
+    /// needs support, such as a name that says "lock" or a random token.
     fn is_proved_by(&self, sign: Sign<'_>, node: u8, leases: &Leases) -> bool {
         let Signs { is_data, reads, has_had_waiter, .. } = self.signs;
         let is_named = || says_lock(&self.name);
@@ -226,8 +227,8 @@ impl Key {
             && (self.signs.is_contested() || is_named_and_unread())
     }
 
-    /// Whether the incident would be serious for a lock, and the key is otherwise used like one: it is usually
-    /// released, and not read like a cache.
+    /// Whether the incident would be serious for a lock, and the key is otherwise used like one: it is usually released
+    /// and not read like a cache, or its only such read may be a late holder's check of its token.
     fn has_failed_like_lock(&self, incident: &Incident) -> bool {
         let Signs { cache_reads, grants, tokenless_commands, own_deletions, .. } = self.signs;
         // The mark of a finished job blocks on purpose, and was deleted once if the job failed.
@@ -274,7 +275,8 @@ impl KeyView<'_> {
 
 impl History {
     /// Whether a key counts as a lock: by its use, because the user has named it, or because a key that differs only in
-    /// its numbers is one. If `order:17` is a lock, so is `order:18`, even if its only lease shows no sign.
+    /// its numbers is one. If `order:17` is a lock, so is `order:18`, even if its only lease shows no sign, unless it
+    /// is used as data.
     pub(super) fn is_lock(&self, key: &Key) -> bool {
         let is_like_one = || {
             self.lock_patterns.contains_key(&fingerprint((key.database, &pattern(&key.name)[..])))

@@ -11,7 +11,7 @@ use crate::classify::{Claim, Form};
 use crate::client::Client;
 use crate::report::{Mark, SecondHolder};
 
-/// The expiry of further holders of a semaphore is not followed.
+/// If a semaphore gets more holders than this, we stop following the oldest.
 const MAX_HOLDERS: usize = 256;
 
 /// One key at one node at the time of a command, with all that the command may change.
@@ -41,7 +41,7 @@ pub(crate) struct Source<'a> {
     /// Whether the command has found or changed its key, if a reply or the server tells.
     pub(crate) has_effect: Option<bool>,
     pub(crate) is_from_proxy: bool,
-    /// Whether the command's connection has just made an attempt, on any key.
+    /// Whether the latest attempt, on any key, has just come from the command's connection.
     pub(crate) follows_attempt: bool,
 }
 
@@ -212,7 +212,7 @@ impl KeyView<'_> {
 
     /// Records that the node stores the lease's token, after a grant or a command that has found it. If that is news,
     /// the lease becomes a holder as of the line `since`, which is earlier than the current one if its grant was
-    /// overlooked.
+    /// overlooked. Unless the lease is shared, it displaces the other holders.
     pub(super) fn store(
         &mut self,
         id: LeaseId,
@@ -273,12 +273,13 @@ impl KeyView<'_> {
         }
     }
 
-    /// Makes this lease the holder of the lock if a quorum of the nodes stores it as of the line `mark`. If the
-    /// previous holder has not released, this lease is recorded as its successor, which may mean two holders at once.
+    /// Makes this lease the holder of the lock if a quorum of the nodes stores it as of the line `mark`. If it takes
+    /// the lock from another client that has not released, this lease is recorded as its successor, which may mean two
+    /// holders at once.
     pub(super) fn check_majority(&mut self, id: LeaseId, mark: Mark) {
         let now = self.mark.at;
         let lease = &mut self.leases.all[id];
-        // The first that a node shows of its grant may be the release, when others have released already.
+        // A node may show its grant only by the release, after other nodes have released. Those nodes count too.
         let is_learned_late = mark != self.mark || lease.acquired_by.is_none();
         let counts = |copy: &&NodeLease| copy.is_live(now) || (is_learned_late && copy.was_stored);
         if self.key.holder == Some(id) || lease.copies.iter().filter(counts).count() < self.quorum {

@@ -55,7 +55,7 @@ pub(crate) struct Slot {
     pub(crate) attempts: u32,
     /// The lease that the key has stored most recently, even if it has ended.
     pub(crate) last: Option<LeaseId>,
-    /// When and from which connection the last `GET` came, unless a write has followed.
+    /// When and from which connection the last `GET` came, unless a renewal or release has since been matched with it.
     pub(crate) last_read: Option<(i64, Client)>,
     pub(crate) polling: Option<Box<Polling>>,
     /// How many of the node's events have been applied to the key.
@@ -64,7 +64,8 @@ pub(crate) struct Slot {
 }
 
 impl Slot {
-    /// Until when the key has a value that belongs to no lease; 0 if it has none.
+    /// Until when the key is known to have a value that belongs to no lease. The time may have passed. It is 0 if the
+    /// key has no such value, or if only denials suggest one.
     pub(crate) fn occupied_until(&self) -> i64 {
         self.occupant.as_ref().map_or(0, |occupant| occupant.until)
     }
@@ -77,12 +78,13 @@ pub(crate) struct Occupant {
     pub(crate) mark: Mark,
     /// What that line does: it stores data, it is the inspection of a live capture, or it is a denied attempt.
     pub(crate) meaning: Meaning,
-    /// Until when the value is known to be there.
+    /// Until when the value is known to be there; 0 if it was removed, or if only denials suggest it.
     pub(crate) until: i64,
     pub(crate) denials: u32,
     /// Until when the value has denied even the attempts that seemed to be granted.
     pub(crate) denied_all_until: i64,
-    /// When the value has turned out to be a lease that began before the log, and has a live holder.
+    /// Until when the value counts as a lease from before the log that has a live holder. Attempts until then were
+    /// denied by an ordinary lease, and not by a stuck key.
     pub(crate) released_at: i64,
     /// Whether the key is known to have been free: before the data was stored, or while attempts are denied.
     pub(crate) is_free: bool,

@@ -60,8 +60,8 @@ impl KeyView<'_> {
         self.key.habits.skips_token = true;
     }
 
-    /// Reports a `DEL` or `PEXPIRE` that fits no holder as unexplained, but only if the key is known to be free.
-    /// Otherwise it may belong to a lease that began before the log.
+    /// Reports a `DEL` or `PEXPIRE` that fits no holder as unexplained, but only if the key is at least likely to be
+    /// free. Otherwise it may belong to a lease that began before the log.
     pub(super) fn note_no_holder(&mut self) {
         if self.slot().certainty > Certainty::Guessed {
             self.key.cannot_explain(Reason::NoHolder, self.mark.command(), self.mark);
