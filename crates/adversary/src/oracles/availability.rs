@@ -96,7 +96,8 @@ fn served_leases<'a>(run: &'a Run<'_>) -> impl Iterator<Item = &'a Lease> {
 
 /// Whether a job was done under a lease that has covered so many `steps`. A grant alone does not show that: a client
 /// that needs all servers gets a majority too, and gives it back at once. So the lease must have nearly the steps or
-/// the length of one in an undisturbed run, or still be in use when we end the run.
+/// the length of one in an undisturbed run, or still be in use when we end the run. If the program also leaves keys to
+/// expire in undisturbed runs, and no work shows, any unreleased lease counts once the run is complete.
 fn has_served_job(Run { profile, lock, log, .. }: &Run<'_>, lease: &Lease, steps: usize) -> bool {
     let sees_work = profile.shows_work_of(lock);
     let mut usual = lock.leases().filter(|usual| !sees_work || usual.steps > 0);

@@ -9,7 +9,8 @@ use crate::profile::Lock;
 use crate::profile::work::Work;
 use crate::{Fault, Role};
 
-/// Whether the hold, which is this step of the plan, has lasted until the program wanted to release.
+/// Whether the renewal that this `step` of the plan holds back was held until the program wanted to release. It also
+/// counts if the work stood still meanwhile, since no release can then overtake a renewal.
 pub(super) fn has_met_release(run: &Run<'_>, copy: &Activity<'_>, step: usize) -> bool {
     was_killed_before_release(run.log, step)
         || held_renewals(run.log).any(|(ran_at, held)| {
@@ -23,8 +24,9 @@ fn held_renewals(log: &Log) -> impl Iterator<Item = (Micros, &Request)> {
     log.requests().filter(|(_, request)| request.fault == Some(Fault::Hold))
 }
 
-/// Whether a held renewal has never run, although the release was answered. The proxy lets the renewal run before that
-/// answer, so the client must have had the server close the renewal's connection, as our own library does.
+/// Whether a held renewal has never run, although the release was answered and the program has not failed. The proxy
+/// lets the renewal run before that answer, so the client must have had the server close the renewal's connection, as
+/// our own library does.
 fn was_killed_before_release(log: &Log, step: usize) -> bool {
     let Some((held_at, key)) = log.fired(step) else { return false };
     let later = log.requests().filter(|(at, request)| *at >= held_at && request.key == *key);

@@ -17,7 +17,7 @@ use crate::{Fault, Hazard};
 pub(crate) struct Judgement {
     /// Why the run does not count. Its findings stand all the same.
     pub(crate) void: Option<Void>,
-    /// Whether the faults have not hit, and the machine has stalled meanwhile.
+    /// Whether the run is void as [`Void::NotReached`], and stalls of the machine may be why.
     has_missed_in_stall: bool,
     /// The violations that count: one for each hazard.
     pub(crate) findings: Vec<(Hazard, Finding)>,
@@ -54,8 +54,8 @@ pub(crate) fn judge(play: &Play, log: &Log) -> Judgement {
 }
 
 /// What the oracles report about a run, before it is decided what counts. A schedule is played either for the user's
-/// checks or for a hazard of the lock, and reports only the kind that it is played for. A run with faults reports
-/// nothing once a copy has wiped the keys of another, as the fixtures of tests do, since no lock survives that.
+/// checks or for a hazard of the lock, and reports only the kind that it is played for. A run without a schedule
+/// reports nothing once a copy has wiped the keys of another, as the fixtures of tests do, since no lock survives that.
 pub(crate) fn violations(run: &Run<'_>) -> Vec<Violation> {
     if let Some(interleaving) = Interleaving::of(run) {
         let races = ORACLES.iter().filter_map(|oracle| oracle.race(&interleaving));
@@ -98,8 +98,9 @@ impl Judgement {
     }
 
     /// Makes a finding of a violation, unless the program cannot be blamed for it. One that rests on timing is dropped
-    /// if stalls of the machine may have cost the lease. With a single copy, so is one at a lock that is not tested,
-    /// and one that the user allows at another lock only, which must not take the place of this lock's verdict.
+    /// if stalls of the machine may have cost the lease. With a single copy, a violation is also dropped if its finding
+    /// would name a lock that is not tested, or if the user allows it only at another lock, since it must not take the
+    /// place of this lock's verdict.
     fn consider(&mut self, run: &Run<'_>, violation: Violation) {
         let Play { profile, plan, .. } = run.play;
         let Violation { hazard, basis, at, .. } = violation;
@@ -156,7 +157,7 @@ impl Judgement {
 
 /// Whether this run can prove a violation, given what that rests on. Deleting a rival's key is wrong in any run. But
 /// late work proves nothing if the pause has not really stopped the program, and a wrong reaction to faults proves
-/// nothing unless all of them have happened and were played for this hazard.
+/// nothing unless all of them have happened, and the run aims at this hazard or at none in particular.
 fn counts(run: &Run<'_>, hazard: Hazard, basis: Basis) -> bool {
     let Play { plan, wanted, .. } = run.play;
     match basis {

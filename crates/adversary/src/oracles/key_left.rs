@@ -1,8 +1,8 @@
 //! A program releases its keys on paths of failure too.
 //!
-//! - **Violated** if it has ended with a key that it got while another was denied, before its next job, or inside
-//!   another lock that it has released. Also if an undisturbed run leaves a key that it has last read in order to
-//!   release it, or one that never expires.
+//! - **Violated** if the program has exited without releasing a key, although it was denied another key, has released a
+//!   later lease of the same lock, or has released the lock inside which it took that key. Also if an undisturbed run
+//!   leaves a key that it has last read in order to release it, or one that never expires.
 //! - **Held** if a rival had the lock, and the program has left no such key.
 //! - **Unknown** for a service that holds several keys at once, because that never ends.
 
@@ -104,7 +104,8 @@ fn forgotten_key(run: &Run<'_>) -> Option<Violation> {
 /// Whether the program should have released the lease with this index. Some programs let their keys expire on purpose,
 /// so a release is owed only if the program releases in comparable cases:
 ///
-/// - Without a fault, it has released a later lease of the same lock, or the lock inside which it took this one.
+/// - Without a fault, it has released a later lease of the same lock, or the lock inside which it took this one. The
+///   latter counts only if this key is confirmed as a lock.
 /// - After it was denied another key, it has done no more work, and its undisturbed runs always release this lock.
 fn is_release_owed(run: &Run<'_>, index: usize) -> bool {
     let leases = &run.first().ledger.leases;

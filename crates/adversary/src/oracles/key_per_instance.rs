@@ -1,7 +1,7 @@
 //! All instances of a program lock the same key.
 //!
-//! - **Violated** if two copies have locked different keys, and no two undisturbed runs had a key in common.
-//! - **Held** if one copy has kept the other out, or if a key recurs. That needs no further run.
+//! - **Violated** if two copies have locked different keys, and no two successive undisturbed runs had a key in common.
+//! - **Held** if one copy has kept the other out, or if copies cannot meet and a key recurs. That needs no further run.
 //! - **Unknown** if each run has other keys, and two copies cannot meet.
 
 use leasehold_history::words::list;
@@ -21,8 +21,8 @@ impl Oracle for KeyPerInstance {
     }
 
     /// Decides whether two copies must be run to see if they lock the same key. The hazard is clean without that run if
-    /// one copy has kept the other out, or if a key has recurred between undisturbed runs. If each run had other keys,
-    /// and copies cannot run together, it is not checked.
+    /// one copy has kept the other out. If copies cannot run together, it is clean if a key has recurred between
+    /// undisturbed runs, and otherwise not checked.
     fn requires(&self, _: Hazard, program: Program<'_>) -> Aim {
         match program.lock.exclusion {
             Exclusion::OwnKeys | Exclusion::Untried => checkable(),

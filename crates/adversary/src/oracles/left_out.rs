@@ -76,8 +76,8 @@ pub(super) fn begins(run: &Run<'_>, copy: &Activity<'_>) -> Option<Outcome> {
 }
 
 /// Asks the user if a copy may have gone on working after it lost its lease. One line may have been in flight, so lines
-/// must repeat. Those that only resemble work count too: a line of work may change a word once the lock is lost, but so
-/// may one that says that the work is skipped, and only the user can tell.
+/// must repeat, except in a leader. Those that only resemble work count too: a line of work may change a word once the
+/// lock is lost, but so may one that says that the work is skipped, and only the user can tell.
 pub(super) fn goes_on(run: &Run<'_>, copy: &Activity<'_>) -> Option<Outcome> {
     let profile = run.profile;
     let work = &profile.work;

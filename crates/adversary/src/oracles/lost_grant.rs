@@ -82,9 +82,9 @@ fn next_use(run: &Run<'_>, grant: &LockRequest<'_>) -> NextUse {
     first.unwrap_or(NextUse { entry: usize::MAX, at, finds_grant: false })
 }
 
-/// Whether a request has changed what a grant had stored, so that the key no longer lies idle. Setting the first TTL,
-/// as after `SETNX`, only completes the grant. A repeated attempt that refreshes the key counts only if its own reply
-/// is not lost too.
+/// Whether a request has changed what a grant had stored, as by deleting or renewing the key, so that the key no longer
+/// lies idle. Setting the first TTL, as after `SETNX`, only completes the grant. A repeated attempt that refreshes the
+/// key counts only if its own reply is not lost too.
 fn changes(request: &Request, grant: &Request) -> bool {
     let has_effect = match request.effect() {
         Effect::None | Effect::Armed => false,

@@ -149,13 +149,16 @@ pub(crate) struct Violation {
 pub(crate) enum Basis {
     /// The effects of requests, such as a deleted key. They are wrong whatever the faults and the timing were.
     Requests,
-    /// The times at which several copies did something. The machine must not have stalled.
+    /// The times at which several copies did something. The machine must not have stalled heavily.
     Copies,
-    /// The times of steps and leases. The machine must not have stalled, and a pause must have stopped the program.
+    /// The times of steps and leases. The machine must not have stalled heavily, and a pause must have stopped the
+    /// program.
     Work,
-    /// The program's reaction to faults. As for `Work`, and all faults must have happened, and aim at this hazard.
+    /// The program's reaction to faults. The conditions of `Work` apply. Also, all faults must have happened, and the
+    /// run must aim at this hazard or at none in particular.
     Plan,
-    /// The user's check. The schedule must not be void.
+    /// The user's check. All copies must have run to their ends. The run may be void only as
+    /// [`NotReached`](void::Void::NotReached), since an order that was not planned is still a real one.
     Schedule,
 }
 

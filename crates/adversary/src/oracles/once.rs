@@ -1,6 +1,7 @@
 //! No text that matches the user's `--once` is printed twice in a run.
 //!
-//! - **Violated** if two lines have the same matching text, whoever has printed them, and the schedule is not void.
+//! - **Violated** if two lines have the same matching text, whoever has printed them, and the run counts as
+//!   [`Basis::Schedule`] describes.
 //! - **Held** if there are matches, and all differ.
 //! - **Unknown** if nothing matches.
 

@@ -72,15 +72,16 @@ fn clears_stale_key(run: &Run<'_>, executed: &LockRequest<'_>) -> bool {
         && executed.request.before.as_ref().is_some_and(|key| !key.is_deadline)
 }
 
-/// What makes two requests the same mistake, so that only the first is reported. A change of a rival's key also depends
-/// on the role, because a release and a renewal that change it are different hazards.
+/// What makes two requests the same mistake, so that only the first is reported. If a request has changed a rival's key
+/// without deleting it, its role matters too: a release that shortens the rival's TTL and a renewal that extends it are
+/// different hazards.
 fn kind(executed: &LockRequest<'_>) -> (Option<Anomaly>, Option<Role>) {
     (executed.anomaly, (executed.anomaly == Some(Anomaly::ChangedRival)).then_some(executed.role))
 }
 
 /// The violation if a request has harmed the key of a rival, our imitation of another holder. Any deletion counts as a
-/// release of another's lock, and so does a release that only changes the key, as by shortening its TTL. Any other
-/// change counts as a renewal.
+/// release of another's lock, and so does a release or a clean-up that only changes the key, as by shortening its TTL.
+/// Any other change counts as a renewal.
 fn of_rival(executed: &LockRequest<'_>) -> Option<Violation> {
     let (hazard, verb) = match (executed.anomaly?, executed.role) {
         (Anomaly::DeletedRival, _) => (Hazard::DeletedByAnothersRelease, "deleted"),
@@ -95,7 +96,7 @@ fn of_rival(executed: &LockRequest<'_>) -> Option<Violation> {
 }
 
 /// The violation for a copy that has deleted or renewed the key of another copy. A deletion is wrong whatever the
-/// timing was. A renewal counts only if the machine has not stalled.
+/// timing was. A renewal counts only if the machine has not stalled heavily.
 pub(super) fn of_copy(Intrusion { at, copy, holder, request }: Intrusion<'_>) -> Violation {
     let (hazard, verb, basis) = if request.effect() == Effect::Removed {
         (Hazard::DeletedByAnothersRelease, "deleted", Basis::Requests)

@@ -47,8 +47,8 @@ impl Program<'_> {
     }
 
     /// Requires a lock that the program releases, at the latest at its shutdown. A service that still held the lock
-    /// whenever we stopped it may release it later, so the hazard is then not checked. For any other program, it does
-    /// not apply.
+    /// whenever we stopped it may release it later, so the hazard is then not checked. For any other program without a
+    /// release, the hazard does not apply.
     pub(super) fn releases(&self) -> Aim {
         let is_released = self.lock.leases().any(|lease| lease.is_released);
         if is_released || self.lock.is_released_at_shutdown() {
@@ -61,9 +61,9 @@ impl Program<'_> {
         }
     }
 
-    /// Requires a lock that is renewed. If no renewal was seen, the hazard does not apply, but only if a lease has come
-    /// so close to its end that any renewer would have acted: in a long job, or while we stalled the program. Otherwise
-    /// the jobs may just be too short, and the hazard is not checked.
+    /// Requires a lock that is renewed. If no renewal was seen, the hazard does not apply if the lock has no TTL, or if
+    /// a lease has come so close to its end that any renewer would have acted: in a long job, or while we stalled the
+    /// program. Otherwise the jobs may just be too short, and the hazard is not checked.
     pub(super) fn renews(&self) -> Aim {
         let lock = self.lock;
         if lock.is_renewed() {
@@ -140,7 +140,8 @@ impl Program<'_> {
 
     /// The outcome for a hazard that shows only if the steps of work go on for the time `needed`, which no job's do.
     /// The hint asks for a longer job if that would help. It would not if a job has no loop of steps, or if the longer
-    /// job would outlast a lease that is not renewed. The hint then suggests the user's own checks.
+    /// job would outlast a lease that is not renewed. The hint then suggests the user's own checks, or `--lose-lock`
+    /// for a job that has some.
     pub(crate) fn too_short(&self, needed: Micros) -> Outcome {
         let lock = self.lock;
         let needed = needed.max(lock.longest(|lease| lease.length));
@@ -162,9 +163,9 @@ impl Program<'_> {
         Outcome::not_checked("a job has too few steps to show whether it stops", hint)
     }
 
-    /// Requires a TTL that a run can wait out, for scenarios that go on until a lease has ended. If it is too long, the
-    /// hint asks for a shorter one. It also offers the `--timeout` that would do, if work shows and the TTL is below an
-    /// hour.
+    /// Requires a TTL that a run can wait out, for scenarios that go on until a lease has ended. Without a TTL, the
+    /// hazard does not apply. If the TTL is too long, the hint asks for a shorter one. It also offers the `--timeout`
+    /// that would do, if work shows and the TTL is below an hour.
     pub(crate) fn expires_in_time(&self) -> Aim {
         match self.lock.ttl {
             None => self.has_ttl(),
@@ -190,7 +191,8 @@ pub(crate) fn checkable() -> Aim {
 }
 
 impl Profile {
-    /// A hint with the options that would show more of a program, without those that the user has already given.
+    /// A hint with the options that would show more of a program, without those that the user has already given. The
+    /// hint is empty if the user has given a check.
     pub fn more_evidence(&self) -> &'static str {
         match (self.harness.has_check(), self.is_work_named) {
             (false, false) => {

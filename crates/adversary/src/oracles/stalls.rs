@@ -29,8 +29,9 @@ pub(crate) fn has_heavy_stalls(log: &Log, lock: &Lock, from: Micros, until: Micr
         || has_caused_timeout(log, from, until)
 }
 
-/// Whether the machine has stalled again after a second whose stalls add up to a harmful one. No time in the log can
-/// then be trusted: a loop without a pause looks like a backoff, for example, and two copies seem to take turns.
+/// Whether the machine has stalled again right after its stalls within one second have added up to more than
+/// [`HARMFUL_STALL`]. No time in the log can then be trusted: a loop without a pause looks like a backoff, for example,
+/// and two copies seem to take turns.
 fn keeps_stalling(log: &Log, from: Micros, until: Micros) -> bool {
     let mut starts = log.stalls().map(|(end, length)| end - length);
     starts.any(|start| {
@@ -55,8 +56,9 @@ pub(super) fn may_hide_overlap(run: &Run<'_>) -> bool {
     run.overlaps.first.is_none() && (is_too_busy || has_upset_a_copy(run, admitted))
 }
 
-/// Whether heavy stalls may have cost a lease that mattered `until` this time. A lease depends on the last TTL. With
-/// a single copy, the lease that the first fault has met matters too.
+/// Whether heavy stalls may have cost a lease that mattered `until` this time. With several copies, the stalls within
+/// one TTL before that time count. With a single copy, they count from one TTL before the first fault, because the
+/// lease that this fault has met matters too. Without a fault, they count for two TTLs.
 pub(super) fn may_have_cost_lease(run: &Run<'_>, lock: &Lock, until: Micros) -> bool {
     let from = if run.alone().is_some() {
         let ttl = lock.ttl.unwrap_or(0);
@@ -144,7 +146,8 @@ pub(super) fn unclear_late_work(run: &Run<'_>) -> Option<Void> {
     are_steps_surely_late.then_some(Void::UnclearTimes)
 }
 
-/// Counts the steps of the first copy that follow the log's entry `pause`, unless a new lease covers them.
+/// Counts the steps of the first copy that follow the log's entry `pause`, unless a new lease covers them, and returns
+/// the count of the most frequent kind.
 fn most_late_steps_of_a_kind(run: &Run<'_>, pause: usize) -> usize {
     let first = run.first();
     let resumed = first.resumption().unwrap_or(run.log.until);

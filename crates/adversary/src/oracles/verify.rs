@@ -1,8 +1,8 @@
 //! The user's `--verify` succeeds after every schedule.
 //!
-//! - **Violated** if it fails after a schedule that is not void. If the hold has outlasted a waiter's patience, that
-//!   waiter must also have used the data without the lock, or have broken the lock: a check may rightly miss the work
-//!   of one that gave up.
+//! - **Violated** if it fails after a run that counts as [`Basis::Schedule`] describes. If the hold is meant to outlast
+//!   the waiters' patience, a waiter must also have used the data without the lock, or have broken the lock: a check
+//!   may rightly miss the work of one that gave up.
 //! - **Held** if it succeeds.
 
 use super::race_remedy::race_remedy;
@@ -19,8 +19,9 @@ impl Oracle for Verify {
         &[Hazard::VerifyFailed]
     }
 
-    /// Reports a failed `--verify`. If we have held the lock's owner until a waiter gave up, the check may rightly miss
-    /// that waiter's work. The failure then counts only if the waiter has gone on without the lock, or has broken it.
+    /// Reports a failed `--verify`. If the schedule delays the lock's owner until the waiters give up, the check may
+    /// rightly miss their work. The failure then counts only if a waiter has gone on without the lock, or has broken
+    /// it.
     fn race(&self, interleaving: &Interleaving<'_>) -> Option<Violation> {
         let text = failure(interleaving.run.log)?;
         let has_gone_on = interleaving.has_ignored_denial() || interleaving.has_broken_lock();

@@ -22,11 +22,11 @@ pub(crate) enum Void {
     UnclearTimes,
     /// The writes of the work were queued behind an unanswered request on the lock, so it could not have gone on.
     BlockedWork,
-    /// A lease has expired during a schedule's hold.
+    /// A lease has expired in a schedule, after the hold began if there is one.
     Lease,
-    /// A schedule's hold has fired a timeout of the program.
+    /// A schedule has fired a timeout of the program, by its hold or by keeping a copy's first request back.
     Timeout,
-    /// A copy in a schedule has not ended in time.
+    /// A copy in a schedule has not ended in time, or the time of a hold has run out.
     Unfinished,
     /// A copy that was to run beside another has failed before its first request.
     FollowerFailed,
@@ -134,8 +134,9 @@ fn has_timed_out(interleaving: &Interleaving<'_>) -> bool {
 }
 
 /// Whether a copy may have failed only because the schedule has kept its first request back, and so fired its timeout.
-/// That is assumed unless the failure has another explanation: we have crashed or disturbed the copy, it was denied
-/// the lock, or it is a service, which may end in any way.
+/// After a long enough wait, that is assumed unless the failure has another explanation: we have crashed or disturbed
+/// the copy, it was denied the lock, or it is a service, which may end in any way. In lockstep, it is assumed only if
+/// `--verify` has failed.
 fn has_failed_after_waiting(interleaving: &Interleaving<'_>, copy: usize) -> bool {
     let Run { log, profile, .. } = interleaving.run;
     let is_lockstep = interleaving.admission == Admission::Lockstep;

@@ -37,7 +37,7 @@ fn read_confirmed<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Source, 
 pub struct Lock {
     /// `*` stands for the parts that change. Empty if the key is unknown.
     pub pattern: String,
-    /// One of its keys.
+    /// The lock's key, if it has only one. Otherwise empty.
     pub example: String,
     /// Whether it is to be disturbed. Other locks only cover work.
     pub is_chosen: bool,
@@ -48,27 +48,28 @@ pub struct Lock {
         deserialize_with = "read_confirmed"
     )]
     pub(crate) source: Source,
-    /// Whether it is released, renewed or named like one.
+    /// Whether the key is confirmed as a lock, is released, is renewed and shows a token, or is named like a lock.
     pub(crate) is_likely: bool,
     /// How long the program took at most until its first lease.
     pub(crate) lead: Micros,
     /// The servers on which one key is used.
     pub nodes: BTreeSet<usize>,
-    /// The TTL of its longest lease, unless that has none.
+    /// The TTL of the longest lease that has one. Leases that were released take precedence.
     pub ttl: Option<Micros>,
     /// The usual time between renewals, if there were any.
     pub interval: Option<Micros>,
-    /// Whether it is renewed only if the program is stalled, because the work is short.
+    /// Whether a renewal was seen only when we stalled the program, because the work is too short for one.
     pub renews_after_stall: bool,
-    /// Whether a stall has shown that.
+    /// Whether we have stalled the program until a renewal was due, whether or not one came. If none came, that is
+    /// evidence that the lock has no renewer.
     pub(crate) was_stalled: bool,
-    /// By the signature of a request.
+    /// What each kind of request does to the lock, by the request's signature.
     pub(crate) usages: BTreeMap<String, Usage>,
     /// The `DUMP` of one of its keys. Restored, it is the rival: another instance of the program.
     pub(crate) rival: Vec<u8>,
     /// The lock's leases in each undisturbed run.
     pub(crate) samples: Vec<Vec<Sample>>,
-    /// At most so many workers want one key at a time.
+    /// An estimate of the most workers that want one key at a time. It is 0 if no undisturbed run had a denial.
     pub(crate) contenders: usize,
     /// Whether it is held while the program holds another key.
     pub(crate) is_concurrent: bool,
@@ -77,23 +78,24 @@ pub struct Lock {
     /// Whether the key's value is a deadline. A rival's deadline may have passed.
     #[serde(default)]
     pub(crate) has_deadline: bool,
-    /// Whether no two undisturbed runs have used the same key.
+    /// Whether no two successive undisturbed runs have used the same key.
     pub(crate) has_fresh_keys: bool,
     /// After so many steps, the work goes on without a lease even in an undisturbed run.
     pub(crate) overrun: Option<usize>,
-    /// Whether its first lease overwrites a key that was read before.
+    /// Whether the program reads another key before its first lease, and overwrites that key during the lease.
     #[serde(skip)]
     pub(crate) has_early_read: bool,
     /// Whether a holder has acquired it again.
     #[serde(skip)]
     pub(crate) is_reentered: bool,
-    /// Whether something that is or may be work comes only after its release.
+    /// Whether a kind of line or write that is or may be work mostly comes after a lease has ended.
     #[serde(skip)]
     pub(crate) has_late_output: bool,
-    /// For an opaque lock: whether a key that is written before a job is written again after it.
+    /// For an opaque lock: whether a key that is written before a job later gets another kind of write, such as `SREM`
+    /// after `SADD`.
     #[serde(skip)]
     pub(crate) is_given_back: bool,
-    /// Whether a real successor stops a late holder, although an imitated rival does not.
+    /// Whether a pause has shown late work, but one beside a real successor has not. That suggests fencing tokens.
     #[serde(skip)]
     pub(crate) may_be_fenced: bool,
     /// What two copies have shown.
@@ -157,7 +159,7 @@ pub(crate) struct Usage {
     /// The request releases by replacing its marker with the result of the work.
     #[serde(default)]
     pub(crate) stores_result: bool,
-    /// The request deletes or stores the key whatever that has, as the fixtures of tests do.
+    /// The request deletes or stores the key whatever its value is, as the fixtures of tests do.
     pub(crate) is_fixture: bool,
     pub(crate) has_token: bool,
     pub(crate) needs_cache: bool,
@@ -253,7 +255,8 @@ impl Lock {
         self.leases().any(|lease| lease.steps > 0)
     }
 
-    /// Whether the lock's locked section shows at all. A leader was never seen outside of that.
+    /// Whether the lock's locked section shows at all. For a leader, only steps count, because it was never seen
+    /// outside of that section.
     pub(crate) fn shows_section(&self) -> bool {
         self.has_work() || !self.is_kept() && self.leases().any(|lease| lease.shows_section)
     }
@@ -294,7 +297,8 @@ impl Lock {
         self.interval.is_some() || self.renews_after_stall
     }
 
-    /// Whether all undisturbed runs had leases of the same lengths: in the same order, if they take turns.
+    /// Whether all undisturbed runs had leases of about the same lengths. Their order must be the same too, unless the
+    /// program holds several keys at once.
     pub(crate) fn is_steady(&self) -> bool {
         let is_alike = |(one, other): (&Micros, &Micros)| {
             (one - other).abs() <= LENGTH_SPREAD.of(*one).max(LENGTH_NOISE)
@@ -328,7 +332,7 @@ impl Lock {
         roles.into_iter().find(|(_, is_cached)| *is_cached).map(|(role, _)| role)
     }
 
-    /// What a stall leaves of the lease.
+    /// How much of the lease is left when we end a stall that is to make a renewal due.
     pub(crate) fn stall_margin(&self) -> Micros {
         STALL_MARGIN.of(self.ttl.unwrap_or(0)).min(LONGEST_STALL_MARGIN)
     }

@@ -45,11 +45,13 @@ pub(crate) enum Decision {
     Reset,
     /// The message is lost, and the connection stays silent until the client gives up.
     Ignore,
-    /// Only at [`Point::Arrival`]: the scheduler is also asked at the other two points. This stalls a pipeline.
+    /// Only at [`Point::Arrival`]: the scheduler is also asked at the other two points, or for a server of `--via` only
+    /// at the reply. This stalls a pipeline.
     Intercept,
     /// Only at [`Point::Sending`]: the request does not run, and gets an error.
     Refuse,
-    /// Only at [`Point::Sending`]: the request runs after a change at the server.
+    /// Only at [`Point::Sending`]: the request runs after the given changes at the server, if any, such as the deletion
+    /// of its key.
     Tamper(Tampering),
 }
 

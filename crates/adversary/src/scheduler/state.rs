@@ -72,7 +72,7 @@ pub(crate) struct CopyState {
     pub(crate) connected: Option<Micros>,
     /// Whether the copy's start-up is over. See [`RunState::note_start`].
     pub(crate) has_started: bool,
-    /// When the copy got SIGTERM because its time as a service was up.
+    /// When we shut the service down with SIGTERM, because its time was up or the plan needs its release.
     pub(crate) shutdown: Option<Micros>,
     /// How the command has ended. A restart clears this.
     pub(crate) exit: Option<Exit>,

@@ -67,8 +67,9 @@ impl Faults {
         self.copies.iter().all(|copy| copy.admission != Admission::Starting)
     }
 
-    /// Admits the waiting copies once all have reached the lock and the first has got it. Returns `false` if that can
-    /// no longer happen because a copy has exited, so that the run can end.
+    /// Admits the waiting copies once all have reached the lock and the first has got it. Until then, a copy that has
+    /// given up may be started again. Returns `false` if the copies can no longer gather because a copy has exited, so
+    /// that the run can end.
     pub(super) fn gather(&mut self, run: &mut RunState) -> bool {
         if self.have_all_arrived() && self.has_first_got_lock(run) {
             self.admitted = Some(run.now());

@@ -11,7 +11,8 @@ use crate::{MAX_NODES, Role, Step};
 pub(super) struct Cursor {
     /// The number of the copy. The cursor skips the plan's steps for other copies.
     pub(super) copy: usize,
-    /// The key that the first fault has met. All later faults happen to the same key.
+    /// The key that the first fault has met. All later faults happen to the same key. A fault at the start, or at each
+    /// request as in `hold renew#each`, does not set this.
     pub(super) target: Option<Key>,
     /// If the plan skips leases: the keys that were asked for after those, and so may be disturbed.
     eligible: BTreeSet<Key>,
@@ -135,8 +136,8 @@ impl Cursor {
         Some((index, key))
     }
 
-    /// Whether a fault may happen to this key. All faults of a plan happen to the key that the first one has met, and
-    /// none to the leases that the plan skips.
+    /// Whether a fault may happen to this key. Once there is a `target`, all faults happen to that key. None happen to
+    /// the leases that the plan skips.
     fn may_disturb(&self, play: &Play, key: &Key) -> bool {
         self.target.as_ref().is_none_or(|target| target == key)
             && (play.plan.skip == 0 || self.eligible.contains(key))

@@ -256,7 +256,8 @@ pub(super) fn longest_lateness(play: &Play) -> Micros {
 }
 
 /// How long [`Fault::Delay`] holds the requests on locks. What the program prints meanwhile needs no lock and is no
-/// work, so the delay must be long enough for a step to show: two and a half times the usual time between two.
+/// work, so the delay must be long enough for a step to show: two and a half times the usual time between two, but from
+/// 300 ms to 3 s.
 pub(super) fn delay(play: &Play) -> Micros {
     let work = &play.profile.work;
     // The heartbeat of a service is slower than its work, so there we go by the slowest kind of line.

@@ -57,8 +57,8 @@ struct CopyFaults {
     lags: Option<BTreeMap<u32, Micros>>,
     /// The end of [`Fault::Delay`].
     delayed_until: Micros,
-    /// Whether a rival takes the disturbed key as soon as it expires. Otherwise, another worker of
-    /// the program could get it, and hide the work of the first.
+    /// Whether a rival takes the disturbed key once it has expired, just before the next request on it. That happens
+    /// only with a single copy. Otherwise, another worker of the program could get it, and hide the work of the first.
     rival_waits: bool,
     /// Whether a release has overtaken a held renewal. The program may complain only at its end.
     has_raced: bool,
@@ -99,8 +99,8 @@ impl Faults {
     }
 
     /// Decides about a request that has just reached the proxy. It waits while its copy is not admitted or lags, and is
-    /// lost if the copy is cut off from the server. Only requests on locks are intercepted, so that faults can meet
-    /// them. All others pass at once, since slowing them down could cost a correct job its lease.
+    /// lost if the copy is [isolated](Outage::Isolated) from the server. Only requests on locks are intercepted, so
+    /// that faults can meet them. All others pass at once, since slowing them down could cost a correct job its lease.
     fn at_arrival(&mut self, message: &Message<'_>, run: &mut RunState) -> Decision {
         let Some(copy) = self.admit(message, run) else { return Decision::Hold(run.soon()) };
         if run.copies[copy].outages[message.node] == Some(Outage::Isolated) {

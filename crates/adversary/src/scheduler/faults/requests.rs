@@ -7,7 +7,7 @@ use crate::log::{Event, Key, MS, Micros, Request, SECOND};
 use crate::scheduler::{Decision, Message, Outage, Rival, RunState, Tampering};
 use crate::{Fault, Role, Step};
 
-/// [`Fault::Linger`] takes half a TTL, and at most this long.
+/// [`Fault::Linger`] holds a request for at most half a TTL, and at most this long.
 const LONGEST_LINGER: Micros = 2 * SECOND;
 /// If every renewal is held, each hold may use up this much of the time that the lease has to spare.
 const HOLD_OF_EACH: Percent = Percent(45);
@@ -188,7 +188,8 @@ impl Faults {
     }
 
     /// Whether a request that has waited `since` this time must wait on. Each fault that holds a request does so to let
-    /// something else happen first, and gives up after a while, since the program may be waiting for this very request.
+    /// something else happen first, and all but [`Fault::Steal`] give up after a while, since the program may be
+    /// waiting for this very request.
     fn keeps_holding(
         &self,
         pending: &Pending,
@@ -199,7 +200,8 @@ impl Faults {
         let lock = self.play.target();
         let copy = &self.copies[message.copy];
         match pending.fault() {
-            // A renewal waits for the release. One that is queued behind it on its connection cannot overtake it.
+            // A renewal waits for the release. A release that is queued behind it on its connection cannot overtake it,
+            // and so ends the wait too.
             Some(Fault::Hold) => {
                 let is_release = |signature: &&str| {
                     lock.usages.get(*signature).is_some_and(|usage| usage.releases)

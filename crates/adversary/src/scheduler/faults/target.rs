@@ -62,8 +62,9 @@ impl Faults {
         copy.cursor.at_work(play, held.map(|lease| (&lease.key, lease.from)), now)
     }
 
-    /// How a server fails under this fault, or `None` if the fault is no outage. If the program also keeps data at the
-    /// server, a partition or a downtime spares the requests on other keys, so that work in Redis stays visible.
+    /// How a server fails under this fault, or `None` if the fault is no outage. So that work in Redis stays visible, a
+    /// partition spares the requests on other keys unless the lock is opaque. A downtime spares them only if the
+    /// program also keeps data at the server.
     pub(super) fn outage(&self, fault: Fault, node: usize) -> Option<Outage> {
         let has_data = self.play.profile.data_nodes.contains(&node);
         match (fault, has_data) {

@@ -37,8 +37,9 @@ impl Faults {
     }
 
     /// Logs and carries out a fault that meets no request, but the start of a copy or a step of its work: a signal, a
-    /// lag or an outage. A pause or a blackout is temporary, so its end is planned too. If it outlasts the lease, a
-    /// rival takes the expired key, since another worker of the program could otherwise get it and hide the late work.
+    /// lag or an outage. A pause, a stall or a blackout is temporary, so its end is planned too. If a pause or a
+    /// blackout outlasts the lease of a single copy, a rival takes the expired key, since another worker of the program
+    /// could otherwise get it and hide the late work.
     pub(super) fn inject(&mut self, copy: usize, index: usize, key: Key, run: &mut RunState) {
         let step @ Step { fault, role, .. } = self.play.plan.steps[index];
         let lock = self.play.lock;

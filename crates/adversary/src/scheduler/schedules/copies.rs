@@ -81,8 +81,8 @@ impl Copies {
         self.gates[copy].is_open || self.harness().shares_proxy()
     }
 
-    /// Opens the gate of a copy, and starts its process if the schedule has deferred that. Returns how long its first
-    /// request usually takes from now, so that its start-up is not taken for waiting.
+    /// Opens the gate of a copy, and starts its process if the schedule has deferred that. Returns the usual start-up
+    /// time of a process that is started now, so that this is not taken for waiting, and otherwise 0.
     pub(super) fn admit(&mut self, copy: usize, run: &mut RunState) -> Micros {
         let gate = &mut self.gates[copy];
         gate.is_open = true;
@@ -100,7 +100,7 @@ impl Copies {
     }
 
     /// Logs how long the first request of a copy has been kept at its gate. If the copy then fails, that wait may have
-    /// fired its timeout, and the run does not count.
+    /// fired its timeout, which can make the run void.
     pub(super) fn note_wait(&self, copy: usize, run: &mut RunState) {
         if let Some(since) = self.gates[copy].arrived {
             run.note(copy, Scheduling::KeptWaiting(run.now() - since));

@@ -1,7 +1,8 @@
 //! Carries out one rule of a schedule: finds its message, and holds that while the other copies run.
 //!
-//! Only the connection stands still, not the process. So a forgotten `await` shows if the release overtakes a held
-//! query.
+//! Usually only the connection stands still, not the process. So a forgotten `await` shows if the release overtakes a
+//! held query. The process is paused too at a held first attempt on the lock, and in a hold until the waiters give up
+//! unless it is the client of a web server.
 
 use std::collections::BTreeMap;
 
@@ -55,9 +56,9 @@ impl Hold {
         }
     }
 
-    /// Holds the message that the rule names, and lets all others pass. To hold a reply, its request is intercepted and
-    /// allowed to run. The proxy asks again and again while a message is held, which shows whether its client has hung
-    /// up, and whether a request of another copy is queued behind it on a shared connection.
+    /// Holds the message that the rule names, and leaves all others to `slow_down`. To hold a reply, its request is
+    /// intercepted and allowed to run. The proxy asks again and again while a message is held, which shows whether its
+    /// client has hung up, and whether a request of another copy is queued behind it on a shared connection.
     pub(super) fn decide(
         &mut self,
         copies: &mut Copies,
@@ -87,7 +88,8 @@ impl Hold {
     }
 
     /// The client has closed the held connection. If it had waited for the answer, its timeout has fired, and the hold
-    /// ends. A client that leaves at once has wanted no answer; only clients of Redlock have timeouts as short as that.
+    /// ends. A client that leaves at once has wanted no answer, unless it is a client of Redlock, whose timeouts can be
+    /// that short.
     fn end_if_timed_out(
         &mut self,
         copies: &Copies,
@@ -102,8 +104,9 @@ impl Hold {
         }
     }
 
-    /// Delivers a message that is not held, but delays each attempt on the lock while a denied copy polls. A waiter
-    /// that tries without a pause would keep a web server busy, so that the held copy would never seem to wait.
+    /// Delivers a message that is not held. A hold until all copies wait first delays each attempt on a lock while a
+    /// denied copy polls. A waiter that tries without a pause would keep a web server busy, so that the held copy would
+    /// never seem to wait.
     fn slow_down(&self, message: &Message<'_>, run: &RunState) -> Decision {
         let attempt = message.requests.iter().find(|request| request.role() == Some(Role::Acquire));
         let is_polling =
@@ -145,8 +148,8 @@ impl Hold {
     }
 
     /// Starts the hold, and logs it. Any copy may send the first attempt on the lock, so for that target the `sender`
-    /// takes the number of the rule's copy. It is also paused, so that its timeout does not fire while the others have
-    /// the lock.
+    /// takes the number of the rule's copy. The others are then let in at once, and the sender is paused, so that its
+    /// timeout does not fire while they have the lock.
     fn begin(&mut self, copies: &mut Copies, sender: usize, held: Held, run: &mut RunState) {
         self.began = Some(run.now());
         self.own = WaitDetector::new(copies, self.rule.copy, 0, run);
@@ -186,7 +189,8 @@ impl Hold {
     }
 
     /// Whether the message to hold has not come within `limit`, or can no longer come because each copy that could send
-    /// it has ended.
+    /// it is done. For a request or a reply, [`Copies::await_end`] decides that: in some runs it is already true at the
+    /// copy's first release, and it shuts down a service whose time is up.
     pub(super) fn is_out_of_reach(
         &self,
         copies: &Copies,
@@ -203,8 +207,9 @@ impl Hold {
     }
 
     /// Advances the hold with time. The other copies are let in after a moment, in which the held copy can send what it
-    /// does not wait for. From then on, the hold ends when there is a reason. For a hold until the waiters give up,
-    /// finding one reads the whole log, so that is done only if `may_analyse`.
+    /// does not wait for. From then on, the hold ends when there is a reason. A hold for a fixed time just ends after
+    /// that time, and lets no copy in. For a hold until the waiters give up, finding a reason reads the whole log, so
+    /// that is done only if `may_analyse`.
     pub(super) fn tick(&mut self, copies: &mut Copies, run: &mut RunState, may_analyse: bool) {
         let (Some(began), now) = (self.began, run.now()) else { return };
         for detector in self.others.values_mut().chain([&mut self.own]) {
@@ -222,7 +227,8 @@ impl Hold {
 
     /// Why the hold should end now, if it should. Usually it ends when nothing more can happen without the held
     /// message: each copy that was `admitted` has ended or waits, and the held copy is done too. A service never ends,
-    /// so its first release counts as its end. If the copies wait for different reasons, that of the first is given.
+    /// so its first release counts as its end. If the copies wait for different reasons, that of the first is given. A
+    /// hold until the others have had the lock, or have given up, does not end because they wait.
     fn reason_to_end(
         &self,
         copies: &Copies,
@@ -251,17 +257,19 @@ impl Hold {
     }
 
     /// Whether the held copy has done all that it can without its held message, such as a release after a forgotten
-    /// `await`. Only a hold until all copies wait asks for that. The exit of a web server's client does not show it,
-    /// since the server may go on.
+    /// `await`. Only a hold until all copies wait asks for that, so for any other the answer is yes. The exit of a web
+    /// server's client does not show it, since the server may go on.
     fn is_held_copy_done(&self, profile: &Profile, run: &RunState) -> bool {
         let has_exited = run.copies[self.rule.copy].exit.is_some() && !profile.harness.has_server;
         self.rule.until != Until::AllWait || has_exited || self.own.is_silent(profile, run)
     }
 
-    /// Why a hold that waits for the waiters to give up should end while one still runs. Either a denied copy has
-    /// entered its critical section and the holder must now run beside it: the section sends no request, so only a real
-    /// overlap can show the race, or the copy is blocked, as by a row that the holder has locked. Or the time is up:
-    /// `--patience` has passed, or the holder needs the rest of its lease to finish.
+    /// Why a hold until the waiters give up should end although one of them still runs, or `None` if it goes on.
+    ///
+    /// - [`HoldEnd::GoesOn`]: the lines or requests of a denied copy show that it has entered its critical section, and
+    ///   the lock's holder must now run beside it. That is so if the section sends no request, since only a real
+    ///   overlap can then show the race. It is also so if the copy is blocked, as by a row that the holder has locked.
+    /// - [`HoldEnd::TimeUp`]: `--patience` has passed, or the holder needs the rest of its lease to finish its job.
     fn end_of_long_hold(
         &self,
         copies: &Copies,

@@ -1,6 +1,6 @@
-//! Lockstep: from the first request to Redis on, each request waits until every other copy has sent one too. They then
-//! go together, as one *round*. That shows a lock that is checked and then set. Once the copies diverge, they run
-//! freely.
+//! Lockstep: each request that takes part, such as an attempt on the lock, waits until every other copy has sent one
+//! too. They then go together, as one *round*. That shows a lock that is checked and then set. Once the copies diverge,
+//! they run freely.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -68,7 +68,7 @@ impl Lockstep {
 
     /// Lets a held request wait for those of the other copies. The lockstep ends if its client hangs up, if the others
     /// do not come in time, or after too many rounds. The first round also waits for the start-up of the others, so the
-    /// copy is paused meanwhile, to keep its timeouts from firing.
+    /// copy is paused meanwhile, to keep its timeouts from firing, unless all copies share one proxy.
     fn wait_for_round(&mut self, copies: &mut Copies, message: &Message<'_>, run: &mut RunState) {
         copies.arrive(message.copy, run);
         let since = *self.waiting.entry((message.copy, message.connection)).or_insert(run.now());

@@ -1,5 +1,6 @@
 //! The scheduler that plays a [`Schedule`], for any number of copies. Apart from the disturbances that the user has
-//! asked for, it only delays messages. So a wrong guess that a copy waits can miss a bug, but cannot invent one.
+//! asked for, it only delays messages and processes. So a wrong guess that a copy waits can miss a bug, but cannot
+//! invent one.
 //!
 //! `copies` lets the copies in and ends them, `hold` carries out one rule, and `waiting` tells when a copy waits.
 //! `lockstep` is the one order that no rules describe, and `survey` has a scheduler for runs that only observe.
@@ -89,8 +90,8 @@ impl Interleaver {
     }
 
     /// Goes on to the next rule once the hold has ended. If its time ran out before the other copies ended or waited,
-    /// the run cannot count and is cut off. A web server must finish its requests all the same, because it lives on
-    /// into the next run.
+    /// the run cannot count and is cut off, unless it is a serial run. A web server must finish its requests all the
+    /// same, because it lives on into the next run.
     fn advance(&mut self, run: &mut RunState) {
         let Phase::Rule(index, hold) = &self.phase else { return };
         let Some(why) = hold.end else { return };

@@ -68,8 +68,8 @@ impl Surveyor {
     }
 
     /// How long the leader must stay idle to show that it waits for a delayed request: twice its usual pause until its
-    /// next request. A leader that waits with a timeout would sit that out, so some requests are delayed for as long as
-    /// a hold.
+    /// next request. A leader that waits with a timeout would stay idle for such a short time too, so some requests are
+    /// delayed for as long as a hold.
     fn required_rest(&self, Delay { pause, is_like_hold }: Delay) -> Micros {
         let usual = self.copies.play.profile.baseline(self.copies.schedule.leader);
         let hold = if is_like_hold { usual.longest_silence().max(QUIET) } else { 0 };

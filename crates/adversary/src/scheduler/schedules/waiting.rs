@@ -2,7 +2,7 @@
 //!
 //! A copy waits once it has been silent for longer than in the serial run. Time in which one of its threads was ready
 //! to run, or in which the machine has kept the scheduler from running, is no silence. So load only makes a hold
-//! longer.
+//! longer. The exception is a short hold, `Until::OthersWait`, in which a busy copy can count as silent.
 
 use std::collections::BTreeMap;
 
@@ -30,8 +30,8 @@ pub(super) struct WaitDetector {
     last_tick: Micros,
     /// The copy's [busy](crate::scheduler::CopyState::busy) time at the last tick.
     busy: Micros,
-    /// When the copy last made progress, or when its first request is overdue, plus the time since then that is no
-    /// silence.
+    /// The time from which the copy's silence counts: that of its last progress, or before any, when its first request
+    /// is overdue. Each tick moves this later by the time that was no silence.
     pub(super) last_progress: Micros,
     counts: BTreeMap<String, usize>,
     lines: usize,
@@ -155,7 +155,8 @@ impl WaitDetector {
 
     /// Why a copy that runs during the hold gets no further, or `None` if it still may. It waits for the lock if it was
     /// denied twice, or once and has since been silent. Otherwise it must be silent for longer than it ever is alone:
-    /// by a little if something explains that, such as an unanswered query, and by a second if nothing does.
+    /// by a little if something explains that, such as an unanswered query, and by a second if nothing does. Such a
+    /// silence does not count between the release of a key that denied the copy and its next attempt.
     pub(super) fn why_waiting(&self, profile: &Profile, run: &RunState) -> Option<HoldEnd> {
         let silence = run.now() - self.last_progress;
         let new = run.leases().filter(|lease| lease.from > self.since && lease.covers(run.now()));
