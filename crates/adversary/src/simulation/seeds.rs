@@ -29,6 +29,20 @@ const LONGEST_STALL: Micros = 500 * MS;
 /// Within the bounds, so many lines in a hundred are read late, by up to [`OUTPUT_LAG`].
 const LATE_LINES: u64 = 5;
 
+/// Seeds with timings that are too rare for a small sample. Each needs one of the rules for a busy machine. After a change
+/// to [`Case::draw`], find new ones by breaking a rule and running many seeds.
+const RARE_CASES: [u64; 9] = [
+    116,  // Stalls set a renewer's lines apart from its renewals.
+    186,  // Two copies run on a machine that keeps stalling.
+    710,  // Short stalls look like a backoff.
+    797,  // The late steps after a pause are read at times that show no overlap.
+    984,  // A stall uses up the time in which late steps could come.
+    1323, // One late line sets a renewer's lines apart from its renewals.
+    1421, // The successor of a fenced job starts late.
+    1896, // A stall fires a timeout while one server is down.
+    2598, // Stalls make the job fail in its undisturbed runs.
+];
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Busy {
     Idle,
@@ -234,12 +248,12 @@ fn story(order: &Order, log: &Log, judged: &str) -> String {
     text
 }
 
-fn check_seeds(usual: Range<u64>) {
-    let chosen = std::env::var("SEEDS").ok().map(|text| {
+fn check_seeds(usual: impl Iterator<Item = u64>) {
+    let chosen: Option<Range<u64>> = std::env::var("SEEDS").ok().map(|text| {
         let (from, until) = text.split_once("..").expect("SEEDS is a range, such as 17..18");
         from.parse().unwrap()..until.parse().unwrap()
     });
-    let seeds = Vec::from_iter(chosen.clone().unwrap_or(usual));
+    let seeds = chosen.clone().map_or_else(|| usual.collect(), Vec::from_iter);
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     let tested = in_parallel(&seeds, threads, |seed| test_seed(*seed, seeds.len() == 1));
     let mut verdicts = BTreeMap::new();
@@ -271,7 +285,7 @@ fn check_seeds(usual: Range<u64>) {
 
 #[test]
 fn no_mistake_is_called_clean_and_no_correct_job_fails() {
-    check_seeds(0..50);
+    check_seeds((0..50).chain(RARE_CASES));
 }
 
 #[test]
