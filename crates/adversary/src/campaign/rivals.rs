@@ -74,6 +74,9 @@ impl<P: Player> Campaign<'_, P> {
             }
             let after_pause =
                 || self.succession_after_pause(profile, finding.lock, finding.plan.skip);
+            if !can_show_successor(profile, finding.lock) {
+                continue;
+            }
             match self.play_beside_successor(profile, &finding) {
                 Succession::HolderStops => tally.acquit(hazard, STOPPED_BY_SUCCESSOR),
                 Succession::HolderWorksOn => {}
@@ -124,7 +127,7 @@ impl<P: Player> Campaign<'_, P> {
             step.fault = Fault::Amnesia;
         }
         let play = Play::new(profile, finding.lock, plan);
-        if play.target().exclusion != Exclusion::Excluded || !profile.shows_work_of(play.target()) {
+        if !can_show_successor(profile, finding.lock) {
             return Succession::Unknown;
         }
         let runs = self.unspoilt_runs(&play);
@@ -144,6 +147,12 @@ impl<P: Player> Campaign<'_, P> {
         });
         runs.filter(|(_, judgement)| !judgement.is_spoilt())
     }
+}
+
+/// Whether a second copy can be seen to take a lock over: the lock must keep it out, and steps must show who uses it.
+fn can_show_successor(profile: &Profile, lock: usize) -> bool {
+    let lock = &profile.locks[lock];
+    lock.exclusion == Exclusion::Excluded && profile.shows_work_of(lock)
 }
 
 /// Whether the holder in this run has stopped or has worked on once a second copy took over. Only a run that counts can

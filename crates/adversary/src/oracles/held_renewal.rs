@@ -3,7 +3,7 @@
 
 use crate::analysis::Run;
 use crate::analysis::activity::Activity;
-use crate::guesses::thresholds::{BEAT, JOIN, LONGEST_TAIL, OUTPUT_LAG};
+use crate::guesses::thresholds::{BEAT, JOIN, LONGEST_TAIL, OUTPUT_LAG, STEPS};
 use crate::log::{End, Event, Events, Log, Micros, Request};
 use crate::profile::Lock;
 use crate::profile::work::Work;
@@ -107,6 +107,7 @@ fn is_early(
     let Some(release) = releases.find(|at| at + OUTPUT_LAG >= hang_up) else { return false };
     let has_released_much_later = hang_up + JOIN < release;
     match usual_end_of_work(run, copy, release) {
+        _ if has_job_waited(run, copy, release) => false,
         _ if has_released_much_later => true,
         Some(end) if may_be_cancellation => hang_up + BEAT < end.min(release),
         Some(end) => hang_up < end + BEAT || is_job_cut_short(run, copy, release),
@@ -124,9 +125,21 @@ fn usual_end_of_work(run: &Run<'_>, copy: &Activity<'_>, release: Micros) -> Opt
 
 /// Whether the job before a release has done fewer steps than any undisturbed one, as if an error had ended it.
 fn is_job_cut_short(run: &Run<'_>, copy: &Activity<'_>, release: Micros) -> bool {
-    let lease = copy.steps.iter().rfind(|step| step.at <= release).and_then(|step| step.lease);
-    let steps = lease.map(|index| copy.steps_of(index).count());
-    steps.is_some_and(|steps| {
+    steps_of_job(copy, release).is_some_and(|steps| {
         run.lock.leases().all(|usual| steps < usual.steps && !usual.is_cut_off)
     })
+}
+
+/// Whether the job before a release has done far more steps than any undisturbed one. It has then kept working until
+/// its renewer had ended, for example through a timeout and a retry, so its release does wait for the renewer.
+fn has_job_waited(run: &Run<'_>, copy: &Activity<'_>, release: Micros) -> bool {
+    steps_of_job(copy, release).is_some_and(|steps| {
+        run.lock.leases().all(|usual| steps > 2 * usual.steps + STEPS && !usual.is_cut_off)
+    })
+}
+
+/// How many steps the lease has covered under which the last step before a release was done.
+fn steps_of_job(copy: &Activity<'_>, release: Micros) -> Option<usize> {
+    let lease = copy.steps.iter().rfind(|step| step.at <= release)?.lease?;
+    Some(copy.steps_of(lease).count())
 }
