@@ -225,7 +225,7 @@ pub(super) fn reach(run: &Run<'_>) -> Result<bool, Outcome> {
     if run.attempt().is_none() {
         Err(Outcome::without_copies(Apart::NoAttempt))
     } else if let Overlaps { first: None, of_other_jobs: Some(overlap) } = &run.overlaps {
-        // This happens only if the key is unknown, so that nothing but the lines tells the job.
+        // Jobs are told apart only if the key is unknown, so that nothing but the lines names the job.
         let doubt = "their lines name different things, so those may be different jobs";
         let hint = "offer a single job, with the same ID in every instance";
         Err(Outcome::not_checked(format!("{}; {doubt}", describe(overlap)), hint))

@@ -51,7 +51,7 @@ impl History {
             },
         };
         if view.is_on_independent_nodes() && view.is_part_of_round(operation) {
-            // The same token has gone to several servers at once, so they form a Redlock.
+            // A client has sent one token to several servers at once, so those servers form a Redlock.
             self.become_redlock();
             let Some(again) = self.view(name, source.field, mark, false).0 else { return true };
             view = again;

@@ -36,7 +36,8 @@ impl<P: Player> Search<'_, P> {
         let mut used_servers = BTreeSet::new();
         for leader in leaders.rev() {
             let serial = Schedule::new(Admission::Serial, leader);
-            // It takes two runs to tell what a command always does, and that of `--other` has had no undisturbed one.
+            // The command of `--other` has had no undisturbed run, so it gets an extra one here. We need two runs to
+            // tell what a command always does.
             let mut extra = (leader == 1).then(|| self.play_once(serial.clone()));
             let earlier = extra.as_ref().map_or(last, |extra| &extra.log);
             let mut latest = self.play(&serial);
