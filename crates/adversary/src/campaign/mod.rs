@@ -3,6 +3,7 @@
 //! Read `undisturbed` (learning), `scenarios` (which faults to play), `playing` (how often, and what they prove) and
 //! `tally` (what several runs add up to), in this order. `runner` starts the runs.
 
+mod cancellation;
 mod choice;
 mod exclusion;
 mod explore;

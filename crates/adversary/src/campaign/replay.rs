@@ -9,7 +9,6 @@ use super::runner::{Player, Progress};
 use super::scenarios::agenda;
 use super::tally::{ROUNDS, Tally};
 use crate::log::Events;
-use crate::oracles::judgement::judge;
 use crate::profile::Exclusion;
 use crate::profile::play::Play;
 use crate::results::{Outcome, Results, Scope, Verdict};
@@ -33,7 +32,7 @@ impl<P: Player> Campaign<'_, P> {
             let mut tally =
                 if play.plan.is_plain() { undisturbed.clone() } else { Tally::default() };
             for run in runs.iter().filter(|run| has_known_renewals(&play, run)) {
-                tally.add(&play.plan, judge(&play, run));
+                tally.add(&play.plan, self.judge_with_hang_up(&play, run));
             }
             Ok(self.finish_replay(&play, file.hazard, tally))
         });

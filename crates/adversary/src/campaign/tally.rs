@@ -225,7 +225,7 @@ impl<P: Player> Campaign<'_, P> {
             if play.plan.is_plain() {
                 return judge(play, &with_roles(&play.profile, &self.runner.run(None)));
             }
-            judge(play, &self.runner.run(Some(play)))
+            self.judge_with_hang_up(play, &self.runner.run(Some(play)))
         };
         for judgement in in_parallel(&vec![(); runs], runs, run) {
             tally.add(&play.plan, judgement);

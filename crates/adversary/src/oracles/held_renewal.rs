@@ -3,8 +3,8 @@
 
 use crate::analysis::Run;
 use crate::analysis::activity::Activity;
-use crate::guesses::thresholds::{BEAT, JOIN, LONGEST_TAIL, OUTPUT_LAG, STEPS};
-use crate::log::{End, Event, Events, Log, Micros, Request};
+use crate::guesses::thresholds::{JOIN, LONGEST_TAIL, OUTPUT_LAG};
+use crate::log::{End, Events, Log, Micros, Request};
 use crate::profile::Lock;
 use crate::profile::work::Work;
 use crate::{Fault, Role};
@@ -20,7 +20,7 @@ pub(super) fn has_met_release(run: &Run<'_>, copy: &Activity<'_>, step: usize) -
 }
 
 /// Each held renewal, with the time at which its server has finally run it.
-fn held_renewals(log: &Log) -> impl Iterator<Item = (Micros, &Request)> {
+pub(super) fn held_renewals(log: &Log) -> impl Iterator<Item = (Micros, &Request)> {
     log.requests().filter(|(_, request)| request.fault == Some(Fault::Hold))
 }
 
@@ -72,74 +72,4 @@ fn has_raced_with_release(lock: &Lock, log: &Log, ran_at: Micros, held: &Request
     let has_released_promptly = release <= ran_at + JOIN + usual_tail.min(LONGEST_TAIL);
     let has_outlasted_work = ran_at - held.arrived >= lock.longest(|lease| lease.quiet);
     !has_renewed_again && (has_released_promptly || has_outlasted_work)
-}
-
-/// Whether the client has given up on every held renewal before its work had ended. No renewal was then under way at
-/// the release, so a missing join would not have shown.
-pub(super) fn has_timed_out_early(run: &Run<'_>, copy: &Activity<'_>) -> bool {
-    let Some((_, first_held)) = held_renewals(run.log).next() else { return false };
-    let hang_ups = run.log.events().filter(|(_, event)| matches!(event, Event::GaveUp));
-    let hang_ups = Vec::from_iter(hang_ups.map(|(at, _)| at));
-    if hang_ups.is_empty() || held_renewals(run.log).any(|(_, held)| !held.is_abandoned) {
-        return false;
-    }
-    // A client that cancels its renewer hangs up too. It does so only once, and usually without a complaint.
-    let is_complaint = |(at, line)| at > first_held.arrived && !run.profile.is_usual(line);
-    let may_be_cancellation =
-        |hang_up| hang_up <= hang_ups[0] + BEAT && !run.log.lines().any(is_complaint);
-    hang_ups.iter().all(|&hang_up| {
-        // A hang-up that was noticed at the end of a stall may have come at any time during it.
-        let is_time_unknown = run.log.has_stalled(0, hang_up - BEAT, hang_up);
-        is_time_unknown || is_early(run, copy, hang_up, may_be_cancellation(hang_up))
-    })
-}
-
-/// Whether a hang-up has come too early to say anything about the stop. A cancellation belongs to the stop if it comes
-/// just as the work ends. A timeout must come clearly later, because only then has the release waited for it.
-fn is_early(
-    run: &Run<'_>,
-    copy: &Activity<'_>,
-    hang_up: Micros,
-    may_be_cancellation: bool,
-) -> bool {
-    let releases = copy.requests.iter().filter(|request| request.role == Role::Release);
-    let mut releases = releases.map(|release| release.request.arrived);
-    let Some(release) = releases.find(|at| at + OUTPUT_LAG >= hang_up) else { return false };
-    let has_released_much_later = hang_up + JOIN < release;
-    match usual_end_of_work(run, copy, release) {
-        _ if has_job_waited(run, copy, release) => false,
-        _ if has_released_much_later => true,
-        Some(end) if may_be_cancellation => hang_up + BEAT < end.min(release),
-        Some(end) => hang_up < end + BEAT || is_job_cut_short(run, copy, release),
-        None => false,
-    }
-}
-
-/// When the work before a release has ended, if it took as long after its last step as it usually does.
-fn usual_end_of_work(run: &Run<'_>, copy: &Activity<'_>, release: Micros) -> Option<Micros> {
-    let whole_jobs = run.lock.leases().filter(|lease| lease.steps > 0 && !lease.is_cut_off);
-    let usual_tail = whole_jobs.map(|lease| lease.length - lease.last_step).min()?;
-    let last_step = copy.steps.iter().rfind(|step| step.at <= release)?;
-    Some(last_step.at + usual_tail)
-}
-
-/// Whether the job before a release has done fewer steps than any undisturbed one, as if an error had ended it.
-fn is_job_cut_short(run: &Run<'_>, copy: &Activity<'_>, release: Micros) -> bool {
-    steps_of_job(copy, release).is_some_and(|steps| {
-        run.lock.leases().all(|usual| steps < usual.steps && !usual.is_cut_off)
-    })
-}
-
-/// Whether the job before a release has done far more steps than any undisturbed one. It has then kept working until
-/// its renewer had ended, for example through a timeout and a retry, so its release does wait for the renewer.
-fn has_job_waited(run: &Run<'_>, copy: &Activity<'_>, release: Micros) -> bool {
-    steps_of_job(copy, release).is_some_and(|steps| {
-        run.lock.leases().all(|usual| steps > 2 * usual.steps + STEPS && !usual.is_cut_off)
-    })
-}
-
-/// How many steps the lease has covered under which the last step before a release was done.
-fn steps_of_job(copy: &Activity<'_>, release: Micros) -> Option<usize> {
-    let lease = copy.steps.iter().rfind(|step| step.at <= release)?.lease?;
-    Some(copy.steps_of(lease).count())
 }

@@ -54,7 +54,7 @@ fn is_explained(run: &Run<'_>, logged @ Logged { hazard, key, .. }: &Logged) -> 
         return true;
     }
     let Hazard::Logged(cause) = hazard else {
-        // These have oracles of their own.
+        // These hazards have oracles of their own.
         return matches!(
             hazard,
             Hazard::RenewalAfterOwnRelease

@@ -1,5 +1,6 @@
 //! Whether the faults of a run have created the situation that they aim at.
 
+use super::hang_up::{HangUp, hang_up, timed_out_early};
 use super::void::Void;
 use super::{held_renewal, stalls};
 use crate::analysis::Run;
@@ -50,10 +51,8 @@ fn miss_with_several_copies(run: &Run<'_>) -> Result<Option<Void>, Outcome> {
 /// program must have had time to react. Even then the run proves nothing if the work stood still only because its
 /// writes were queued behind an unanswered request on the lock, or if heavy stalls may have cost the lease.
 fn miss_with_one_copy(run: &Run<'_>, copy: &Activity<'_>) -> Result<Option<Void>, Outcome> {
-    if held_renewal::has_timed_out_early(run, copy) {
-        let reason = "the delayed renewal timed out before the work ended";
-        let hint = "give the program's requests a longer timeout in the test";
-        return Err(Outcome { is_out_of_reach: true, ..Outcome::not_checked(reason, hint) });
+    if hang_up(run, copy) == Some(HangUp::DuringWork) {
+        return Err(timed_out_early());
     }
     if has_ended_before_renewal(run) {
         let reason = "the job ended before its renewer woke up";

@@ -1,5 +1,6 @@
 //! Asks all oracles about a run, and keeps the violations that count.
 
+use super::hang_up::{HangUp, hang_up, timed_out_early};
 use super::hit::escaped_pause;
 use super::void::{Void, why_void};
 use super::{Basis, ORACLES, Violation, oracle_of, stalls};
@@ -7,7 +8,7 @@ use crate::analysis::Run;
 use crate::analysis::activity::Activity;
 use crate::analysis::interleaving::Interleaving;
 use crate::analysis::timeline::timeline;
-use crate::log::{Effect, End, Events, Log};
+use crate::log::{Effect, End, Events, Log, Micros};
 use crate::profile::play::Play;
 use crate::results::{Finding, Outcome, Verdict};
 use crate::{Fault, Hazard};
@@ -28,6 +29,9 @@ pub(crate) struct Judgement {
     pub(crate) has_overlap: bool,
     /// Whether the program has got the lock although an imitated rival had it.
     pub(crate) has_passed_rival: bool,
+    /// If the run counts only provided that the client has cancelled its held renewal, and has not timed out: for how
+    /// long it had waited. One run cannot tell the two apart.
+    pub(crate) cancelled_after: Option<Micros>,
 }
 
 /// Judges a run that has ended: whether it counts, which violations it proves, and which caveats apply to the hazards
@@ -46,6 +50,10 @@ pub(crate) fn judge(play: &Play, log: &Log) -> Judgement {
         has_overlap: run.overlaps.first.is_some(),
         // The rival of `busy` leaves after one request, so the program rightly gets the lock afterwards.
         has_passed_rival: run.alone().is_some_and(has_passed_rival) && !play.plan.has(Fault::Busy),
+        cancelled_after: match run.alone().and_then(|copy| hang_up(&run, copy)) {
+            Some(HangUp::AtEndOfWork(wait)) if void.is_none() => Some(wait),
+            Some(_) | None => None,
+        },
     };
     for violation in violations(&run) {
         judgement.consider(&run, violation);
@@ -87,6 +95,12 @@ impl Judgement {
     /// has asked for it repeats it.
     pub(crate) fn is_spoilt(&self) -> bool {
         matches!(self.void, Some(Void::Stalled | Void::UnclearTimes)) || self.has_missed_in_stall
+    }
+
+    /// Makes the run void, because what looked like the cancellation of its held renewal may have been a timeout.
+    pub(crate) fn void_as_timed_out(&mut self, play: &Play) {
+        self.void = Some(Void::NotReached);
+        self.caveats = play.wanted.iter().map(|hazard| (*hazard, timed_out_early())).collect();
     }
 
     /// The judgement of a run whose one violation the caller has found by itself. No oracle looks at the run, but the

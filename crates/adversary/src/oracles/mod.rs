@@ -3,6 +3,7 @@
 //! To add one, copy `failed_release.rs`, list it below, and name its [`Hazard`]. `judgement` asks all oracles, `void`
 //! says whether a run counts, and `requirements` has what oracles need of a program.
 
+pub(crate) mod hang_up;
 mod held_renewal;
 pub(crate) mod hit;
 pub(crate) mod judgement;

@@ -171,9 +171,7 @@ fn late_complaint(Run { profile, log, .. }: &Run<'_>, copy: &Activity<'_>) -> Op
 /// its release, as at a timeout of the renewal that we delayed, and may print that error afterwards. If the number of
 /// steps varies between jobs, we cannot tell, and the answer is no.
 fn has_given_up(profile: &Profile, copy: &Activity<'_>, stray: &LockRequest<'_>) -> bool {
-    let whole = profile.locks[stray.lock].leases().filter(|lease| !lease.is_cut_off);
-    let mut counts = whole.map(|lease| lease.steps);
-    let usual = counts.next().filter(|first| counts.all(|count| count == *first));
+    let usual = profile.locks[stray.lock].usual_steps();
     let job = copy
         .ledger
         .leases

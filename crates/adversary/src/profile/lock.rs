@@ -250,6 +250,12 @@ impl Lock {
         self.leases().map(time).max().unwrap_or(0)
     }
 
+    /// How many steps a job has, if all that have run to their ends had equally many.
+    pub(crate) fn usual_steps(&self) -> Option<usize> {
+        let mut counts = self.leases().filter(|lease| !lease.is_cut_off).map(|lease| lease.steps);
+        counts.next().filter(|first| counts.all(|count| count == *first))
+    }
+
     /// Whether work was seen under this lock.
     pub fn has_work(&self) -> bool {
         self.leases().any(|lease| lease.steps > 0)

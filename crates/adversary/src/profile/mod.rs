@@ -69,6 +69,9 @@ pub struct Profile {
     /// Whether the reply to a release is held for less time after a late renewal, because of its timeout.
     #[serde(default)]
     pub(crate) listens_briefly: bool,
+    /// How long [`Fault::Delay`](crate::Fault::Delay) lasts, in a run that looks for the timeout of a renewal.
+    #[serde(default)]
+    pub(crate) delay: Option<Micros>,
     /// The database and the name of each key of a lock that `--setup` stores.
     #[serde(default)]
     pub(crate) planted_keys: BTreeSet<(u32, String)>,

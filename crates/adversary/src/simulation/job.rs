@@ -93,6 +93,8 @@ pub(crate) struct Job {
     pub(super) renews: bool,
     /// How long the renewer's thread takes to set its first timer.
     pub(super) renewer_start: Micros,
+    /// Whether the end of the work closes the connection of a renewal that is under way.
+    pub(super) cancels_renewal: bool,
     /// Whether the renewer prints a line after each renewal.
     pub(super) logs_renewals: bool,
     /// Whether the steps print nothing.
@@ -236,7 +238,9 @@ impl Worker {
             self.sleep(self.job.pace).await;
         }
         stop.notify_one();
-        if let Some(renewer) = renewer.filter(|_| !self.has(Mistake::Unjoined)) {
+        if self.job.cancels_renewal {
+            self.world.end_other_threads(self.id);
+        } else if let Some(renewer) = renewer.filter(|_| !self.has(Mistake::Unjoined)) {
             renewer.await.unwrap();
         }
         self.has(Mistake::ReleasesFirst) || self.release().await || !self.has(Mistake::Raises)

@@ -31,9 +31,10 @@ const LATE_LINES: u64 = 5;
 
 /// Seeds with timings that are too rare for a small sample. Each needs one of the rules for a busy machine. After a change
 /// to [`Case::draw`], find new ones by breaking a rule and running many seeds.
-const RARE_CASES: [u64; 9] = [
+const RARE_CASES: [u64; 10] = [
     116,  // Stalls set a renewer's lines apart from its renewals.
     186,  // Two copies run on a machine that keeps stalling.
+    621,  // A held renewal times out just as the work ends.
     710,  // Short stalls look like a backoff.
     797,  // The late steps after a pause are read at times that show no overlap.
     984,  // A stall uses up the time in which late steps could come.
@@ -143,8 +144,6 @@ fn draw_job(rng: &mut Rng, mistake: Option<Mistake>) -> Job {
     // A client that gives up on a late grant cannot count from it.
     let is_patient = is(&[NoTimeout, CountsFromReply]);
     let timeout = if is_patient { 3_600_000 } else { rng.pick(&[150, 600]) } * MS;
-    // The work ends about a step after a held renewal was sent. A timeout at that very moment looks like a cancellation.
-    let timeout = if is(&[Unjoined]) { 600 * MS } else { timeout };
     let logs_renewals = renews && rng.percent(30);
     Job {
         mistake,
@@ -154,6 +153,7 @@ fn draw_job(rng: &mut Rng, mistake: Option<Mistake>) -> Job {
         timeout,
         renews,
         renewer_start: 0,
+        cancels_renewal: false,
         logs_renewals,
         is_silent: rng.percent(if logs_renewals { 50 } else { 5 }),
         tries_once: !needs_retries && rng.percent(30),
@@ -321,6 +321,22 @@ fn a_missing_join_is_not_clean_if_the_renewal_times_out_before_the_work_ends() {
     assert_eq!(verdict_when_idle(Job { timeout: SECOND, ..job }, hazard), Verdict::Found);
     let joined = Job { mistake: None, timeout: 600 * MS, ..job };
     assert_eq!(verdict_when_idle(joined, hazard), Verdict::Clean);
+}
+
+#[test]
+fn a_timeout_at_the_end_of_the_work_is_told_from_a_cancellation() {
+    let job = draw_job(&mut Rng::new(0, 0), Some(Mistake::Unjoined));
+    let job = Job { ttl: 2 * SECOND, steps: 11, pace: 100 * MS, logs_renewals: false, ..job };
+    let hazard = Hazard::RenewalAfterOwnRelease;
+    for is_silent in [false, true] {
+        let job = Job { is_silent, stops_at_error: false, ..job };
+        for timeout in (50..=300).step_by(10).map(|time| time * MS) {
+            let verdict = verdict_when_idle(Job { timeout, ..job }, hazard);
+            assert_ne!(verdict, Verdict::Clean, "{timeout} {is_silent}");
+        }
+        let cancels = Job { mistake: None, cancels_renewal: true, timeout: SECOND, ..job };
+        assert_eq!(verdict_when_idle(cancels, hazard), Verdict::Clean, "{is_silent}");
+    }
 }
 
 /// Plays the first run with a fault at a renewal with `lucky`, and all others with `usual`.

@@ -200,6 +200,11 @@ impl World {
         thread
     }
 
+    /// Ends all threads of a copy but the first, which closes their connections.
+    pub(super) fn end_other_threads(&self, id: usize) {
+        self.processes.borrow()[id].threads[1..].iter().for_each(AbortHandle::abort);
+    }
+
     /// A copy prints a line. It gets its time in the log only when it is read.
     pub(super) fn print(self: &Rc<Self>, id: usize, line: String) {
         let (world, due) = (Rc::clone(self), self.now() + self.machine.output_lag());

@@ -257,12 +257,12 @@ pub(super) fn longest_lateness(play: &Play) -> Micros {
 
 /// How long [`Fault::Delay`] holds the requests on locks. What the program prints meanwhile needs no lock and is no
 /// work, so the delay must be long enough for a step to show: two and a half times the usual time between two, but from
-/// 300 ms to 3 s.
+/// 300 ms to 3 s. A run that looks for a timeout has its own time.
 pub(super) fn delay(play: &Play) -> Micros {
     let work = &play.profile.work;
     // The heartbeat of a service is slower than its work, so there we go by the slowest kind of line.
     let gap = if play.profile.is_service() { work.pace } else { work.gap };
-    (gap * 5 / 2).clamp(300 * MS, 3 * SECOND)
+    play.profile.delay.unwrap_or((gap * 5 / 2).clamp(300 * MS, 3 * SECOND))
 }
 
 /// How long another copy may take to begin its work once the first no longer renews. The key must expire, and a copy

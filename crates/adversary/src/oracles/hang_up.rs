@@ -1,0 +1,115 @@
+//! What it means if the client closes the connection of a held renewal. A client does that when its request times out,
+//! and also when it cancels its renewer at the end of the work. A timeout before the release leaves nothing for the
+//! release to overtake, so a missing join would not have shown.
+
+use super::held_renewal::held_renewals;
+use crate::Role;
+use crate::analysis::Run;
+use crate::analysis::activity::Activity;
+use crate::guesses::thresholds::{BEAT, JOIN, OUTPUT_LAG, STEPS};
+use crate::log::{Event, Events, Log, Micros};
+use crate::results::Outcome;
+
+/// When a client has given up on its held renewals, from the most telling to the least.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum HangUp {
+    /// The work was over, or went on only for the renewer's sake. So the release has waited for the renewal.
+    AfterWork,
+    /// The work was just ending, and the renewal had been awaited for this long. That is a cancellation, unless the
+    /// client's timeout is just as long.
+    AtEndOfWork(Micros),
+    /// The work still went on, or was ended by the hang-up.
+    DuringWork,
+}
+
+/// The outcome of a run whose held renewal has timed out before the release could overtake it.
+pub(super) fn timed_out_early() -> Outcome {
+    let reason = "the delayed renewal timed out before the work ended";
+    let hint = "give the program's requests a longer timeout in the test";
+    Outcome { is_out_of_reach: true, ..Outcome::not_checked(reason, hint) }
+}
+
+/// The most telling hang-up of a run, if the client has given up on all its held renewals.
+pub(super) fn hang_up(run: &Run<'_>, copy: &Activity<'_>) -> Option<HangUp> {
+    let (_, first_held) = held_renewals(run.log).next()?;
+    if held_renewals(run.log).any(|(_, held)| !held.is_abandoned) {
+        return None;
+    }
+    let times = Vec::from_iter(hang_ups(run.log));
+    // A client cancels its renewer only once, and usually without a complaint.
+    let is_complaint = |(at, line)| at > first_held.arrived && !run.profile.is_usual(line);
+    let may_be_cancellation =
+        *times.last()? <= times[0] + BEAT && !run.log.lines().any(is_complaint);
+    let kinds = times.iter().map(|at| match kind_of(run, copy, *at) {
+        HangUp::AtEndOfWork(_) if !may_be_cancellation => HangUp::DuringWork,
+        kind => kind,
+    });
+    kinds.min()
+}
+
+/// For a run that delays the requests on a lock from its last fault on: for how long the client has certainly waited
+/// for them. The delay also ends with the command.
+pub(crate) fn time_awaited(log: &Log, last_fault: usize) -> Option<Micros> {
+    let (from, _) = log.fired(last_fault)?;
+    let exit = log.time_of(|event| matches!(event, Event::Exited(_)));
+    let until = hang_ups(log).chain(exit).fold(log.until, Ord::min);
+    Some(until - from - log.stalled_between(from, until + BEAT))
+}
+
+fn hang_ups(log: &Log) -> impl Iterator<Item = Micros> {
+    log.events().filter(|(_, event)| matches!(event, Event::GaveUp)).map(|(at, _)| at)
+}
+
+/// Compares the hang-up at this time with the end of the work.
+fn kind_of(run: &Run<'_>, copy: &Activity<'_>, at: Micros) -> HangUp {
+    // A hang-up that was noticed at the end of a stall may have come at any time during it.
+    if run.log.has_stalled(0, at - BEAT, at) {
+        return HangUp::DuringWork;
+    }
+    let releases = copy.requests.iter().filter(|request| request.role == Role::Release);
+    let mut releases = releases.map(|release| release.request.arrived);
+    // Without a release, other rules say that the run has missed.
+    let Some(release) = releases.find(|it| it + OUTPUT_LAG >= at) else { return HangUp::AfterWork };
+    let arrivals = held_renewals(run.log).map(|(_, held)| held.arrived);
+    let sent = arrivals.filter(|sent| *sent <= at).max().unwrap_or(at);
+    let usual_end = usual_end_of_work(run, copy, sent, release);
+    let steps = steps_of_job(copy, release);
+    // Some jobs keep working until their renewer has ended, for example through a timeout and a retry. A job of random
+    // length could do as many steps by chance.
+    let has_worked_until_join =
+        steps.zip(run.lock.usual_steps()).is_some_and(|(steps, usual)| steps > 2 * usual + STEPS);
+    // An error has probably ended a job with fewer steps than any undisturbed one.
+    let is_cut_short =
+        steps.is_some_and(|steps| run.lock.leases().all(|it| steps < it.steps && !it.is_cut_off));
+    if has_worked_until_join {
+        HangUp::AfterWork
+    } else if at + JOIN < release || at + BEAT < usual_end.min(release) {
+        HangUp::DuringWork
+    } else if at > usual_end + OUTPUT_LAG + BEAT && !is_cut_short {
+        HangUp::AfterWork
+    } else {
+        // A stall just before the renewal was seen hides how much earlier it was sent.
+        let hidden = run.log.stalls().filter(|(end, _)| (sent - BEAT..=sent).contains(end));
+        HangUp::AtEndOfWork(at - sent + hidden.map(|(_, length)| length).sum::<Micros>())
+    }
+}
+
+/// When the work before a release has ended, if it took as long after its last step as it usually does. Work without
+/// steps is timed from the renewal that was `sent`. It has ended before the next one was due, or sooner if all jobs do.
+fn usual_end_of_work(run: &Run<'_>, copy: &Activity<'_>, sent: Micros, release: Micros) -> Micros {
+    let whole_jobs = run.lock.leases().filter(|lease| lease.steps > 0 && !lease.is_cut_off);
+    let usual_tail = whole_jobs.map(|lease| lease.length - lease.last_step).min();
+    match usual_tail.zip(copy.steps.iter().rfind(|step| step.at <= release)) {
+        Some((tail, last_step)) => last_step.at + tail,
+        // A leader's work ends with the SIGTERM that it gets as soon as the renewal is held.
+        None if run.lock.is_kept() => sent + run.profile.work.pace,
+        None if run.lock.is_steady() => sent + run.lock.longest(|lease| lease.quiet),
+        None => sent + run.lock.interval.unwrap_or(0),
+    }
+}
+
+/// How many steps the lease has covered under which the last step before a release was done.
+fn steps_of_job(copy: &Activity<'_>, release: Micros) -> Option<usize> {
+    let lease = copy.steps.iter().rfind(|step| step.at <= release)?.lease?;
+    Some(copy.steps_of(lease).count())
+}
