@@ -157,7 +157,7 @@ fn a_write_after_the_release_is_shown_side_by_side_and_replayed_until_it_is_fixe
 
     let replay = ["--replay", "counterexamples/verify_failed.toml"];
     project.verify(&replay, faulty).says(1, "FAILED");
-    assert_eq!(project.verify(&replay, CORRECT).says(0, "Passed").json["schedules"]["played"], 2);
+    project.verify(&replay, CORRECT).says(0, "Passed");
     // The plan's script is gone, and the race is not.
     project.verify(&replay, "lock; load; r del lock:job; store").says(1, "FAILED");
     let both = [&replay[..], &["--once", "sent"]].concat();
@@ -286,6 +286,13 @@ fn a_hold_outlasts_a_copy_that_is_busy_for_longer_than_usual() {
     let work = "end=$(($(date +%s%3N) + 1000)); while kill -0 $! 2>&- && test $(date +%s%3N) -lt $end; do :; done";
     let job = format!("lock; load; store & {work}; unlock; wait");
     Project::new().verify(&[], &job).has("verify_failed", "found", "SET count");
+}
+
+#[test]
+fn a_thread_whose_read_is_overtaken_by_its_own_job_is_no_timeout() {
+    let send = "if r get draft | grep -q thanks; then r incr count >/dev/null; fi";
+    let job = format!("lock; r set draft thanks; {send} & sleep 0.3; r del draft; unlock; wait");
+    Project::new().verify(&["--fail-fast"], &job).has("verify_failed", "found", "HELD: GET draft");
 }
 
 #[test]
@@ -488,7 +495,7 @@ fn it_does_not_matter_which_side_ends_a_tls_connection_first() {
 }
 
 #[test]
-fn a_web_server_is_started_once_and_must_overlap_its_requests() {
+fn a_web_server_in_one_instance_is_started_once_and_must_overlap_its_requests() {
     let project = Project::new();
     project.write("handler", ". ./functions; load; lock; store; unlock");
     project.write("server.py", "import os, socketserver, sys
@@ -499,7 +506,7 @@ kind(('127.0.0.1', int(os.environ['LEASEHOLD_PORT'])), lambda *_: os.system('bas
         let server = format!("echo started >>starts; python3 server.py {kind}");
         project.stored(
             kind,
-            &[&VERIFY[..], &["--serve", &server]].concat(),
+            &[&VERIFY[..], &["--serve", &server, "--instances", "1"]].concat(),
             "exec 3<>/dev/tcp/127.0.0.1/$LEASEHOLD_PORT; echo >&3; cat <&3",
         )
     };
@@ -532,7 +539,8 @@ fn a_broken_option_is_an_error() {
         (&["--copies", "3"], "--copies needs a check"),
         (&["--copies", "5"], "5"),
         (&["--verify", "true", "--fail-requests"], "name its variable with --via"),
-        (&["--verify", "true", "--crash", "--serve", "true"], "--serve excludes --crash"),
+        (&["--instances", "1"], "--instances needs --serve or --worker"),
+        (&["--serve", "true", "--instances", "0"], "0"),
         (&["--require", "ran_twice"], "add --once"),
     ] {
         let ended = Project::new().run(options, CORRECT);

@@ -1,4 +1,4 @@
-//! `leasehold test` with programs that start once: `--worker`, and the start of `--serve`.
+//! `leasehold test` with programs that outlive a run: `--worker`, the start of `--serve`, and their instances.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -11,9 +11,9 @@ use tempfile::TempDir;
 
 const FUNCTIONS: &str = r#"
 r() { redis-cli -u "$REDIS_URL" "$@"; }
-lock() { until r set lock:job "token-of-$$" nx px 600000 | grep -q OK; do sleep 0.05; done; }
+lock() { until r set lock:job$OWN "token-of-$$" nx px 600000 | grep -q OK; do sleep 0.05; done; }
 unlock() {
-    r eval "if redis.call('get', KEYS[1]) == ARGV[1] then redis.call('del', KEYS[1]) end" 1 lock:job "token-of-$$" >/dev/null
+    r eval "if redis.call('get', KEYS[1]) == ARGV[1] then redis.call('del', KEYS[1]) end" 1 lock:job$OWN "token-of-$$" >/dev/null
 }
 load() { paid=$(r get paid); }
 pay() { [ -n "$paid" ] || { echo charged; r set paid 1 >/dev/null; }; }
@@ -87,6 +87,69 @@ fn a_correct_worker_of_the_project_file_is_not_accused() {
     fs::write(project.0.path().join("leasehold.toml"), file).unwrap();
     let ended = project.test(&[&["a", "--allow", "crash_blocks_lock"]], "queue; await");
     assert_says(&ended, 0, &["Passed", "schedules played"]);
+}
+
+#[test]
+fn each_job_goes_to_a_worker_of_its_own_although_the_other_is_blocked_for_one() {
+    let project = Project::new(CORRECT);
+    project.script("worker", "export OWN=:${TMPDIR: -1}; work & work & work");
+    let ended = project.test(&[&WORKER, &ONCE, &["--fail-fast"]], "queue; await");
+    assert_says(&ended, 1, &["[ran_twice]", "it needs two instances"]);
+    let replay = ["--replay", "counterexamples/ran_twice.toml"];
+    assert_says(&project.test(&[&WORKER, &ONCE, &replay], "queue; await"), 1, &["two instances"]);
+    let ended = project.test(&[&WORKER, &ONCE, &replay, &["--instances", "1"]], "queue; await");
+    assert_says(&ended, 2, &["the plan needs two instances"]);
+}
+
+#[test]
+fn each_copy_has_its_own_server_and_the_log_has_the_output_of_both() {
+    let project = Project::new(&format!("echo served by $LEASEHOLD_PORT >&2; {CORRECT}"));
+    let verify = "test $(grep 'served by' $LEASEHOLD_LOGS/server.log | sort -u | wc -l) = 1";
+    let ended = project.test(&[&SERVE, &["--verify", verify]], "get 'bash job'");
+    assert_says(&ended, 0, &["Partly checked", "the check fails on two even without any overlap"]);
+}
+
+#[test]
+fn a_second_instance_that_cannot_start_leaves_a_partial_result() {
+    let project = Project::new(CORRECT);
+    let serve = [
+        "--serve",
+        "flock -n pid python3 server.py || { echo at redis://me:hunter22@db; exit 3; }",
+    ];
+    let ended = project.test(&[&serve, &ONCE, &["--require", "ran_twice"]], "get 'bash job'");
+    assert_says(
+        &ended,
+        0,
+        &["Partly checked", "only one instance was tested", "exit code 3 (at redis"],
+    );
+    assert!(!ended.stdout.contains("hunter22"), "{ended:?}");
+    let ended = project.test(&[&serve, &ONCE, &["--instances", "1"]], "get 'bash job'");
+    assert_says(&ended, 0, &["Passed", "all ran on one instance"]);
+}
+
+#[test]
+fn a_crash_kills_the_server_or_worker_and_starts_it_again() {
+    let verify = ["--verify", "test $(redis-cli -u $REDIS_URL get charges) = 1"];
+    let options = ["--crash", "--instances", "1", "--fail-fast"];
+    for (daemon, client) in [(SERVE, "get 'bash job'"), (WORKER, "queue; await")] {
+        let project =
+            Project::new(r#"lock; load; [ -n "$paid" ] || r incr charges; r set paid 1; unlock"#);
+        let ended = project.test(&[&daemon, &verify, &options], client);
+        assert_says(&ended, 1, &["[verify_failed]", "KILLED AT", "STARTS AGAIN"]);
+    }
+}
+
+#[test]
+fn a_key_of_a_server_gives_an_error_only_if_it_is_named_or_has_kept_a_copy_out() {
+    let project = Project::new("lock; load; pay; r del lock:job");
+    let test = |options: &[&str]| project.test(&[&SERVE, options], "get 'bash job'");
+    assert_says(&test(&[]), 0, &["[deleted_by_anothers_release]", "name it with --key"]);
+    assert_says(&test(&["--key", "lock:job"]), 1, &["[deleted_by_anothers_release]"]);
+    assert_says(
+        &test(&["--once", "charged", "--instances", "1"]),
+        1,
+        &["[deleted_by_anothers_release]"],
+    );
 }
 
 #[test]

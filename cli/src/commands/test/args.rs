@@ -79,11 +79,16 @@ pub(super) struct Settings {
     #[arg(long, value_name = "COMMAND", value_parser = parse_command, help_heading = RACES)]
     pub(super) worker: Option<String>,
 
+    /// How many instances of the server or worker run in production. With more than 1, each copy
+    /// also gets one of its own [default: 2]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..), help_heading = RACES)]
+    pub(super) instances: Option<u16>,
+
     /// Also remove the lock's key at each hold, to test fencing or idempotence
     #[arg(long, help_heading = RACES)]
     pub(super) lose_lock: bool,
 
-    /// Also kill a copy before and after each request, let its leases expire, and start it once more
+    /// Also kill a copy, or its server or worker, before and after each request, let its leases expire, and start it once more
     #[arg(long, help_heading = RACES)]
     pub(super) crash: bool,
 
@@ -165,6 +170,8 @@ impl Settings {
                 .map(|(it, _)| it)
                 .collect(),
             copies: self.copies.map(usize::from),
+            is_single_instance: self.instances == Some(1),
+            is_spread: false,
         }
     }
 
@@ -192,7 +199,6 @@ impl Settings {
             ("--for", self.service_time.is_some()),
             ("--work", self.work.is_some()),
             ("--explore", self.explore.is_some()),
-            ("--crash", self.crash),
         ];
         let options = harness.disturbances.iter().map(|disturbance| disturbance.words().option);
         let needs_check = options.chain(self.copies.map(|_| "copies")).next();
@@ -200,6 +206,8 @@ impl Settings {
             && let Some((option, _)) = not_for_servers.iter().find(|(_, is_given)| *is_given)
         {
             Some(format!("{daemon} excludes {option}; leave one of them out"))
+        } else if self.instances.is_some() && self.daemon_option().is_none() {
+            Some("--instances needs --serve or --worker; add one, or leave it out".to_owned())
         } else if self.lose_lock && self.service_time.is_some() {
             Some("--lose-lock excludes --for; test a single job of the service".to_owned())
         } else if let Some(option) = needs_check.filter(|_| !harness.has_check()) {
@@ -259,6 +267,7 @@ impl Settings {
             crash: self.crash || file.crash,
             fail_requests: self.fail_requests || file.fail_requests,
             copies: self.copies.or(file.copies),
+            instances: self.instances.or(file.instances),
             allow_server: [self.allow_server, file.allow_server].concat(),
             master_name: self.master_name.or(file.master_name),
             jobs: self.jobs.or(file.jobs),

@@ -1,4 +1,4 @@
-//! The server of `--serve` and the queue worker of `--worker`. Each lives through all runs.
+//! The server of `--serve` and the queue worker of `--worker`. Each lives through many runs.
 
 use std::cell::RefCell;
 use std::fs::File;
@@ -25,7 +25,7 @@ pub(super) enum Kind {
 }
 
 impl Kind {
-    /// That of its log, and of its temporary folder.
+    /// The name of its log.
     pub(super) fn name(self) -> &'static str {
         match self {
             Kind::Server => "server",
@@ -63,6 +63,8 @@ impl Kind {
 
 pub(super) struct Daemon {
     pub(super) kind: Kind,
+    /// The number of its instance, from 0.
+    pub(super) instance: usize,
     pub(super) job: Job,
     load: Load,
     output: Rc<RefCell<Output>>,
@@ -79,15 +81,16 @@ struct Output {
 
 impl Daemon {
     pub(super) fn start(
-        kind: Kind,
+        (kind, instance): (Kind, usize),
         line: &str,
         environment: &Environment,
         endpoints: &Endpoints,
     ) -> Result<Daemon, Failure> {
         let terminal = Terminal::open().map_err(system("opening a pseudo-terminal"))?;
         let launch = Launch {
-            name: kind.name(),
+            name: &format!("{}{}", kind.name(), instance + 1),
             command: &shell(line),
+            instance,
             endpoints,
             output: &terminal.theirs,
             exits: None,
@@ -95,22 +98,22 @@ impl Daemon {
         let job = environment.start(&launch).map_err(system("starting a shell"))?;
         let output = Rc::default();
         spawn_local(read(terminal, Rc::clone(&output)));
-        Ok(Daemon { kind, job, load: Load::default(), output })
+        Ok(Daemon { kind, instance, job, load: Load::default(), output })
     }
 
-    /// Waits until it `is_ready`, which may also return what stands in the way.
+    /// Waits until it `is_ready`, which may also return what stands in the way. Returns how long that has taken.
     pub(super) async fn await_start(
         &mut self,
         commands: &Commands,
         is_ready: impl AsyncFn(&Job) -> Result<bool, String>,
-    ) -> Result<(), Failure> {
+    ) -> Result<Duration, Failure> {
         let began = leasehold_rig::now();
         // Time without a sign that it is still starting.
         let mut idle = Duration::ZERO;
         loop {
             let before = leasehold_rig::now();
             if is_ready(&self.job).await.map_err(|text| self.failure(&text))? {
-                return Ok(());
+                return Ok(began.elapsed());
             }
             self.check_running().await?;
             if idle > commands.limit || began.elapsed() > commands.start_limit {

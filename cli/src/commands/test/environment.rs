@@ -1,5 +1,8 @@
 //! What all commands of a run are told: addresses, a port and two folders.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io;
@@ -29,8 +32,9 @@ pub(super) struct Environment {
     variables: Vec<String>,
     /// The servers of `--via`, in the order of their proxies.
     via: Vec<Via>,
-    /// That of the web server. Without one, each command gets a port of its own.
-    pub(super) port: Option<u16>,
+    /// The port of each instance of the web server. Without one, each command gets a port of its own.
+    ports: RefCell<BTreeMap<usize, u16>>,
+    has_web_server: bool,
 }
 
 /// One command to start.
@@ -38,6 +42,8 @@ pub(super) struct Launch<'a> {
     /// Differs between the commands of a run.
     pub(super) name: &'a str,
     pub(super) command: &'a [OsString],
+    /// The number of the web server whose port it gets.
+    pub(super) instance: usize,
     pub(super) endpoints: &'a Endpoints,
     pub(super) output: &'a File,
     /// For `--verify`: the exit codes of the copies.
@@ -62,8 +68,23 @@ impl Environment {
             harness: harness.clone(),
             variables: commands.variables.clone(),
             via: via.collect::<Result<_, _>>().map_err(io::Error::other)?,
-            port: commands.serve.is_some().then(free_port).transpose()?,
+            ports: RefCell::default(),
+            has_web_server: commands.serve.is_some(),
         })
+    }
+
+    /// The `$LEASEHOLD_PORT` of an instance. It is chosen only when it is needed, or another program might take it.
+    pub(super) fn port(&self, instance: usize) -> io::Result<u16> {
+        match self.ports.borrow_mut().entry(instance) {
+            _ if !self.has_web_server => free_port(),
+            Entry::Occupied(known) => Ok(*known.get()),
+            Entry::Vacant(place) => Ok(*place.insert(free_port()?)),
+        }
+    }
+
+    /// Gives up the port of an instance that has ended.
+    pub(super) fn forget_port(&self, instance: usize) {
+        self.ports.borrow_mut().remove(&instance);
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -82,8 +103,12 @@ impl Environment {
         File::create(self.path("logs").join(COPIES[copy]).with_extension("out"))
     }
 
+    /// The file in which `--verify` finds the output of all web servers, or of all workers.
     pub(super) fn log_of_daemon(&self, name: &str) -> io::Result<File> {
-        File::create(self.path("logs").join(name).with_extension("log"))
+        File::options()
+            .create(true)
+            .append(true)
+            .open(self.path("logs").join(name).with_extension("log"))
     }
 
     /// Sets the variables that repeat what `command` has been given so far.
@@ -117,7 +142,7 @@ impl Environment {
 
     pub(super) fn start(&self, launch: &Launch<'_>) -> io::Result<Job> {
         let Launch { name, endpoints, output, .. } = launch;
-        let port = self.port.map_or_else(free_port, Ok)?;
+        let port = self.port(launch.instance)?;
         fs::create_dir_all(self.path(name))?;
         let mark = self.harness.takes_turns().then(|| format!("{OWNER}={name}"));
         command::start(launch.command, &endpoints.redis, mark, |command| {

@@ -88,6 +88,7 @@ impl Hooks<'_> {
         let launch = Launch {
             name,
             command: &shell(line),
+            instance: 0,
             endpoints: &self.endpoints,
             output: &file,
             exits,

@@ -8,9 +8,10 @@ use std::process::ExitStatus;
 use std::rc::Rc;
 use std::time::Duration;
 
-use leasehold_adversary::{Control, CopyHandle};
+use leasehold_adversary::{Control, CopyHandle, Order};
 use rustix::process::Signal;
-use tokio::sync::mpsc::Sender;
+use tokio::sync::mpsc::{Sender, UnboundedSender};
+use tokio::sync::oneshot;
 use tokio::time::{Instant, MissedTickBehavior, interval, interval_at, timeout};
 
 use super::environment::{COPIES, Environment, Launch};
@@ -37,6 +38,17 @@ pub(super) struct Instance {
     terminal: Terminal,
     /// Gets its output, for `--verify`.
     log: Option<File>,
+    /// The number of the web server or worker that it uses.
+    server: usize,
+    /// Tells the session when that is to crash, and to start again.
+    crashes: UnboundedSender<Crash>,
+}
+
+/// A step of `--crash` that concerns the web server or worker.
+pub(super) enum Crash {
+    Kill,
+    /// The sender is to be told when they are ready.
+    Recover(oneshot::Sender<()>),
 }
 
 impl Instance {
@@ -44,20 +56,34 @@ impl Instance {
         number: usize,
         command: Vec<OsString>,
         environment: Rc<Environment>,
-        has_log: bool,
+        order: &Order,
+        crashes: UnboundedSender<Crash>,
     ) -> Result<Instance, Failure> {
         let terminal = Terminal::open().map_err(system("opening a pseudo-terminal"))?;
-        let log = has_log
+        let server = if order.harness.is_spread { number } else { 0 };
+        let log = order
+            .is_checked()
             .then(|| environment.log_of(number))
             .transpose()
             .map_err(system("creating a temporary file"))?;
-        Ok(Instance { job: None, status: None, number, command, environment, terminal, log })
+        Ok(Instance {
+            job: None,
+            status: None,
+            number,
+            command,
+            environment,
+            terminal,
+            log,
+            server,
+            crashes,
+        })
     }
 
     pub(super) fn start(&mut self, handle: &CopyHandle) -> Result<(), Failure> {
         let launch = Launch {
             name: COPIES[self.number],
             command: &self.command,
+            instance: self.server,
             endpoints: handle.endpoints(),
             output: &self.terminal.theirs,
             exits: None,
@@ -104,6 +130,7 @@ impl Instance {
         let mut idle = interval_at(Instant::from_std(leasehold_rig::now() + IDLE), IDLE);
         idle.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut cpu_ticks = 0;
+        let mut has_crashed_server = false;
         let mut termination: Option<Termination> = None;
         let mut poll = interval(POLL);
         poll.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -140,6 +167,11 @@ impl Instance {
                     Control::Stop => self.send(Signal::STOP),
                     Control::Continue => self.send(Signal::CONT),
                     Control::Kill => self.send(Signal::KILL),
+                    Control::Crash => {
+                        // Without a web server or worker, nobody listens.
+                        has_crashed_server = self.crashes.send(Crash::Kill).is_ok();
+                        self.send(Signal::KILL);
+                    }
                     Control::Term => {
                         match &self.job {
                             Some(job) if termination.is_some() => job.send_to_command(Signal::TERM),
@@ -151,6 +183,14 @@ impl Instance {
                     }
                     Control::Restart => {
                         self.send(Signal::KILL);
+                        if std::mem::take(&mut has_crashed_server) {
+                            let (ready, is_ready) = oneshot::channel();
+                            // If they do not start, the session ends the run.
+                            if self.crashes.send(Crash::Recover(ready)).is_err() || is_ready.await.is_err() {
+                                continue;
+                            }
+                            handle.recovered();
+                        }
                         // If that fails, no other copy works, and the run proves nothing.
                         if self.start(&handle).is_ok() {
                             termination = None;

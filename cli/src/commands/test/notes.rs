@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use leasehold_adversary::{Deployment, Disturbance, Verdict};
+use leasehold_adversary::{Deployment, Verdict};
 use leasehold_history::words::list;
 use leasehold_world::counted;
 
@@ -27,6 +27,10 @@ impl Summary<'_> {
             list(coverage.servers.iter().cloned(), usize::MAX)
         );
         held.extend(settings.via.is_empty().then_some(" only (--via adds a database)"));
+        held.extend(coverage.instances.map(|count| match count {
+            1 => "; all ran on one instance".to_owned(),
+            _ => format!("; they ran on one instance and on {count}"),
+        }));
         let disturbed = coverage.disturbed.iter().filter(|(_, count)| **count > 0);
         held.extend(disturbed.map(|(by, count)| format!("; {count} had {}", by.words().event)));
         held.extend((coverage.unreached > 0).then(|| {
@@ -57,9 +61,6 @@ impl Summary<'_> {
             format!("the check can fail: it did when the lock let every copy in ({schedule})")
         });
         let untried = coverage.disturbed.iter().filter(|(_, count)| **count == 0);
-        // A server or worker cannot be restarted for one copy.
-        let is_possible = |by| by != Disturbance::Crash || settings.daemon_option().is_none();
-        let untried = untried.filter(|(by, _)| is_possible(**by));
         let untried = untried.map(|(by, _)| format!("--{}", by.words().option));
         let untried = list(
             untried.chain((settings.harness().copies() == 2).then(|| "--copies 3".to_owned())),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use leasehold_adversary::{Disturbance, Hazard, PlanFile, Results, Scope};
+use leasehold_adversary::{Hazard, PlanFile, Results, Scope};
 
 use super::args::Settings;
 use super::selection::Test;
@@ -34,25 +34,23 @@ impl SavedPlan {
             );
             return Err(Failure::Input { path: self.path.clone(), reason });
         }
-        let disturbance = self.file.plan().schedule.and_then(|schedule| schedule.disturbance());
+        let is_spread = self.file.plan().schedule.is_some_and(|schedule| schedule.is_spread);
         let reason = match settings.nodes {
             Some(other) if usize::from(other) != nodes => {
                 format!("--nodes {other} differs from the plan, which has {nodes}; leave it out")
             }
             _ if settings.copies.is_some_and(|other| usize::from(other) != copies)
-                && self.file.hazard.is_users_check() =>
+                && self.file.is_race() =>
             {
                 format!(
                     "the plan has {copies} copies, unlike --copies; give that number, or leave it out"
                 )
             }
-            _ if settings.daemon_option().is_some() && disturbance == Some(Disturbance::Crash) => {
-                let option = settings.daemon_option().unwrap_or_default();
-                format!(
-                    "the plan kills a copy, which {option} excludes; replay it with the options of its test"
-                )
+            _ if is_spread && settings.instances == Some(1) => {
+                "the plan needs two instances, which --instances 1 rules out; delete the plan, or leave that out"
+                    .to_owned()
             }
-            _ if copies > settings.jobs() && !self.file.hazard.is_users_check() => {
+            _ if copies > settings.jobs() && !self.file.is_race() => {
                 let option = settings
                     .port
                     .map_or(format!("--jobs {}", settings.jobs()), |_| "--port".to_owned());

@@ -146,7 +146,7 @@ impl Test {
             let saved_time =
                 plan.file.service_time.filter(|_| self.settings.daemon_option().is_none());
             let service_time = self.settings.service_time.or(saved_time);
-            let has_more = plan.file.hazard.is_users_check() && plan.file.copies > 2;
+            let has_more = plan.file.is_race() && plan.file.copies > 2;
             let copies = self.settings.copies.or(has_more.then_some(plan.file.copies as u8));
             let key = (nodes, work.clone(), service_time, copies);
             let test = tests.entry(key).or_insert_with(|| Test {

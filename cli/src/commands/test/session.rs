@@ -9,12 +9,12 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
-use leasehold_adversary::{End, Endpoints, Log, Order, Runtime};
+use leasehold_adversary::{CopyHandle, End, Endpoints, Log, Order, Runtime};
 use rustix::process::Signal;
 use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_local;
 
-use super::daemon::{Daemon, Kind};
+use super::daemon::Kind;
 use super::environment::{Environment, shell};
 use super::hooks::{Commands, Hooks};
 use super::instance::Instance;
@@ -22,7 +22,7 @@ use super::worker::{Message, send, system};
 use crate::exit::Failure;
 use crate::servers::command;
 use crate::servers::job::Job;
-use daemons::watch_daemons;
+use daemons::Daemons;
 
 /// The time between SIGTERM and SIGKILL.
 const GRACE: Duration = Duration::from_millis(300);
@@ -39,7 +39,7 @@ pub(super) struct Session {
     environment: Rc<Environment>,
     /// Changes when the user ends the test.
     interruption: watch::Receiver<()>,
-    daemons: Vec<Daemon>,
+    daemons: Daemons,
     copies: Vec<Instance>,
     /// Those of `--setup` and `--verify`, and copies that run outside a run.
     hooks: Vec<Job>,
@@ -56,23 +56,36 @@ impl Session {
     ) -> Result<Session, Failure> {
         let environment = Environment::new(&order.harness, &commands)
             .map_err(system("creating a temporary directory"))?;
+        let environment = Rc::new(environment);
         Ok(Session {
             command: command.to_vec(),
+            daemons: Daemons::new(commands.clone(), Rc::clone(&environment)),
             commands,
-            environment: Rc::new(environment),
+            environment,
             interruption,
-            daemons: Vec::new(),
             copies: Vec::new(),
             hooks: Vec::new(),
             was_cut_short: false,
         })
     }
 
+    /// Plays one run. The user's commands have worked on one instance, so if they fail on several, the test goes on.
     pub(super) async fn play(
         &mut self,
         runtime: &mut Runtime,
         order: &Order,
     ) -> Result<Log, Failure> {
+        match self.try_to_play(runtime, order).await {
+            Err(Failure::Command(text)) if order.harness.is_spread => {
+                self.daemons.stop(|daemon| daemon.instance > 0).await?;
+                let failure_of_instances = Some(in_one_line(&text));
+                Ok(Log { end: End::CutOff, failure_of_instances, ..Log::default() })
+            }
+            result => result,
+        }
+    }
+
+    async fn try_to_play(&mut self, runtime: &mut Runtime, order: &Order) -> Result<Log, Failure> {
         let mut interruption = self.interruption.clone();
         let interrupted = Log { end: End::Interrupted, ..Log::default() };
         let passed_before = tokio::select! {
@@ -95,33 +108,55 @@ impl Session {
 
     /// These commands reach the servers of `--via` directly.
     fn hooks(&mut self, runtime: &Runtime) -> (Hooks<'_>, &mut Vec<Job>) {
-        let endpoints = Endpoints { backends: Vec::new(), ..runtime.endpoints().clone() };
+        let endpoints = Endpoints { backends: Vec::new(), ..runtime.endpoints(0).clone() };
         (
             Hooks { commands: &self.commands, environment: &self.environment, endpoints },
             &mut self.hooks,
         )
     }
 
-    /// Brings the programs and the data to the state in which each run begins.
-    async fn restore(&mut self, runtime: &Runtime) -> Result<(), Failure> {
-        if std::mem::take(&mut self.was_cut_short) && !self.daemons.is_empty() {
+    /// Brings the data to the state in which each run begins, with so many instances of the web server and worker.
+    async fn restore(&mut self, runtime: &Runtime, instances: usize) -> Result<(), Failure> {
+        self.daemons.stop(|daemon| daemon.instance >= instances).await?;
+        if std::mem::take(&mut self.was_cut_short) && !self.daemons.all.is_empty() {
             runtime.flush().await?;
             tokio::time::sleep(DRAINING).await;
         }
-        self.start_daemons(runtime).await?;
-        // A server closes its port while it reloads.
-        if let (Some(port), Some(server)) = (self.port(), self.daemon(Kind::Server)) {
-            port.check_owner(&server.job).map_err(|text| server.failure(&text))?;
+        for instance in 0..instances {
+            self.start_instance(instance, runtime).await?;
         }
-        if !self.daemons.is_empty() {
+        self.daemons.check_ports()?;
+        if !self.daemons.all.is_empty() {
             runtime.flush().await?;
         }
         self.reset(runtime, MUST_SUCCEED).await
     }
 
+    /// Starts the web server and the worker of an instance, unless they run.
+    async fn start_instance(&mut self, instance: usize, runtime: &Runtime) -> Result<(), Failure> {
+        let missing = self.daemons.missing(instance);
+        let Some((first, _)) = missing.first() else { return Ok(()) };
+        let port = self.daemons.port(instance)?;
+        let reserved = (*first == Kind::Server).then(|| port.reserve()).transpose()?;
+        runtime.flush().await?;
+        // They may need its data, but it may also need their API.
+        let early_setup = self.reset(runtime, "").await;
+        drop(reserved);
+        match (self.daemons.start(instance, runtime).await, early_setup) {
+            (Err(Failure::Command(text)), Err(earlier)) => {
+                Err(Failure::Command(format!("{text}\nBefore its start, {earlier}")))
+            }
+            (result, _) => result,
+        }
+    }
+
+    async fn stop_workers(&mut self) -> Result<(), Failure> {
+        self.daemons.stop(|daemon| daemon.kind == Kind::Worker).await
+    }
+
     /// Returns whether `--verify` passes already, if the order asks for that.
     async fn prepare(&mut self, runtime: &Runtime, order: &Order) -> Result<Option<bool>, Failure> {
-        self.restore(runtime).await?;
+        self.restore(runtime, if order.harness.is_spread { order.copies() } else { 1 }).await?;
         if !order.verifies_first() {
             return Ok(None);
         }
@@ -145,11 +180,9 @@ impl Session {
 
     async fn run_copies(&mut self, runtime: &mut Runtime, order: &Order) -> Result<(), Failure> {
         let handles = runtime.begin(order).await?;
-        for daemon in &mut self.daemons {
-            let file = self.environment.log_of_daemon(daemon.kind.name());
-            let file = file.map_err(system("creating a temporary file"))?;
-            daemon.report_to(Some((handles[0].for_server(), file)));
-        }
+        let for_daemons = Vec::from_iter(handles.iter().map(CopyHandle::for_server));
+        self.daemons.report_to(&for_daemons)?;
+        let (crash, crashes) = mpsc::unbounded_channel();
         // While it is learned, a program may be waiting for a download.
         let may_idle = order.play.is_some() && !order.harness.takes_turns();
         let (started, mut starting) = mpsc::channel::<()>(1);
@@ -158,7 +191,7 @@ impl Session {
             let other = self.commands.other.as_deref().filter(|_| number == 1);
             let command = other.map_or_else(|| self.command.clone(), shell);
             let mut copy =
-                Instance::new(number, command, Rc::clone(&self.environment), order.is_checked())?;
+                Instance::new(number, command, Rc::clone(&self.environment), order, crash.clone())?;
             if !order.defers(number) {
                 copy.start(&handle)?;
             }
@@ -178,12 +211,13 @@ impl Session {
             Ok(())
         });
         let needs_daemons = order.is_checked() || order.play.is_none();
-        tokio::select! {
+        let (end, watched) = tokio::select! {
             result = &mut ended => return result,
-            () = watch_daemons(&mut self.daemons, order), if needs_daemons => runtime.end(End::CutOff),
-            _ = self.interruption.changed() => runtime.end(End::Interrupted),
-        }
-        ended.await
+            watched = self.daemons.watch((runtime, order), &for_daemons, crashes), if needs_daemons => (End::CutOff, watched),
+            _ = self.interruption.changed() => (End::Interrupted, Ok(())),
+        };
+        runtime.end(end);
+        ended.await.and(watched)
     }
 
     async fn conclude(
@@ -194,8 +228,8 @@ impl Session {
     ) -> Result<(), Failure> {
         let is_complete = order.is_checked() && log.end == End::Decided;
         self.was_cut_short = !is_complete && !matches!(log.end, End::Exited(_));
-        for daemon in &mut self.daemons {
-            daemon.report_to(None);
+        self.daemons.all.iter_mut().for_each(|daemon| daemon.report_to(None));
+        for daemon in &mut self.daemons.all {
             // One that needs a pose is started again, and judged then.
             let may_need_pose =
                 order.may_need_other_pose(log) && !log.has_succeeded() && log.expects().is_some();
@@ -204,7 +238,7 @@ impl Session {
             }
         }
         let may_have_open_job = self.commands.worker.is_some() && !self.copies_succeed().await;
-        if is_complete || !self.daemons.is_empty() {
+        if is_complete || order.harness.has_server {
             for job in self.copies.iter_mut().filter_map(|copy| copy.job.as_mut()) {
                 stop(job).await?;
             }
@@ -224,7 +258,7 @@ impl Session {
         }
         // Such a job could go on in the next run.
         if may_have_open_job {
-            self.stop_worker().await?;
+            self.stop_workers().await?;
         }
         Ok(())
     }
@@ -242,17 +276,28 @@ impl Session {
     /// Ends every child of this process. Call it once the runtime and its tasks are gone.
     pub(super) async fn close(mut self) -> Result<(), Failure> {
         // Their handles would keep the Redis servers alive.
-        self.daemons.iter_mut().for_each(|daemon| daemon.report_to(None));
+        self.daemons.all.iter_mut().for_each(|daemon| daemon.report_to(None));
         let copies = self.copies.iter_mut().filter_map(|copy| copy.job.as_mut());
         let mut result = Ok(());
         for job in copies
-            .chain(self.daemons.iter_mut().map(|daemon| &mut daemon.job))
+            .chain(self.daemons.all.iter_mut().map(|daemon| &mut daemon.job))
             .chain(&mut self.hooks)
         {
             job.claim_all_children();
             result = result.and(stop(job).await);
         }
         result
+    }
+}
+
+/// The first clause of an error about one of the user's commands, and the last line of its output. Whoever reads the log
+/// hides the secrets in that.
+fn in_one_line(error: &str) -> String {
+    let what = error.split([';', '\n']).next().unwrap_or_default();
+    let what = what.trim_end_matches(". Its output ends with:");
+    match error.rsplit_once("\n  | ") {
+        Some((_, last)) => format!("{what} ({})", last.trim()),
+        None => what.to_owned(),
     }
 }
 

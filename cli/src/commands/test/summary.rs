@@ -270,6 +270,7 @@ impl<'a> Summary<'a> {
             ),
             ("description", settings.description.as_deref().map(shell_word)),
             ("for", settings.service_time.map(time)),
+            ("instances", settings.instances.filter(|it| *it == 1).map(|it| it.to_string())),
             ("port", settings.port.map(|port| port.to_string())),
             ("jobs", settings.jobs.filter(|jobs| *jobs == 1).map(|jobs| jobs.to_string())),
             ("server", settings.server.as_deref().map(shell_word)),

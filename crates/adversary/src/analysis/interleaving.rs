@@ -11,8 +11,8 @@ use super::ledger::Lease;
 use crate::Disturbance;
 use crate::guesses::template::digest;
 use crate::log::{
-    Admission, Effect, Entry, Event, Events, Held, HoldEnd, Key, KeyUse, Micros, NEVER, Operation,
-    REDIS, Scheduling, Until, calls,
+    Admission, Call, Effect, Entry, Event, Events, Held, HoldEnd, Key, KeyUse, Micros, NEVER,
+    Operation, REDIS, Scheduling, Until, calls,
 };
 use crate::profile::marks::Marks;
 
@@ -28,7 +28,7 @@ pub(crate) struct Interleaving<'a> {
     /// The index at which the first hold ended, and why.
     pub(crate) hold_end: Option<(usize, HoldEnd)>,
     /// The index at which the first follower was let in.
-    follower_admitted: Option<usize>,
+    pub(crate) follower_admitted: Option<usize>,
     /// If a server of `--via` had blocked a follower: the index of the first request to such a server after the hold,
     /// which may have freed the follower.
     unblocked: Option<usize>,
@@ -177,13 +177,14 @@ impl<'a> Interleaving<'a> {
     /// followers must have finished while the leader was held, the requests must be interleaved, or a copy must have
     /// been denied the lock.
     pub(crate) fn have_copies_overlapped(&self) -> bool {
-        if !self.run.profile.harness.shares_proxy() {
+        if self.run.profile.harness.has_gates() {
             return self.has_follower_acted()
                 || self.admission == Admission::Lockstep && self.is_reached;
         }
         let have_followers_finished_first = self.has_hold_ended(HoldEnd::Ended)
             && self.hold().zip(self.exit(self.leader)).is_some_and(|((_, end), (at, _))| at > end);
         have_followers_finished_first
+            || self.has_hold_ended(HoldEnd::Blocked) && self.run.profile.harness.is_spread
             || self.are_requests_interleaved()
             || self.run.log.requests().any(|(_, request)| request.is_denied())
     }
@@ -273,18 +274,28 @@ impl<'a> Interleaving<'a> {
 
     /// Whether the leader has gone on without waiting for its held message, as after a forgotten `await`, rather than
     /// after a timeout. Its next request must come at its usual pace. A timeout would have come later, printed
-    /// something new during the hold, or skipped or repeated a request.
+    /// something new during the hold, or skipped or repeated a request. But if the leader has meanwhile changed the very
+    /// data that its held request reads, the different reply explains why requests are missing.
     pub(crate) fn has_leader_run_ahead(&self) -> bool {
-        let Some((from, until)) = self.hold() else { return false };
+        let Some(((from, until), (_, held))) = self.hold().zip(self.held) else { return false };
         let usual = self.run.profile.baseline(self.leader);
         let own = self.entries_of(self.leader);
         let during = own.clone().filter(|entry| entry.at > from && entry.at < until);
         let next_request = during.clone().find(|entry| entry.event.call().is_some());
         let has_kept_pace = next_request.is_some_and(|it| it.at <= from + usual.longest_silence());
+        let changes_held_data = |call: &Call| {
+            let are_known = call.access.is_known && held.call.access.is_known;
+            are_known
+                && call.server == held.call.server
+                && call.access.conflicts_with(&held.call.access)
+        };
+        let has_outdated_read = !held.is_reply
+            && !held.call.access.may_write()
+            && during.clone().filter_map(|entry| entry.event.call()).any(changes_held_data);
         let mut lines = during.filter_map(|entry| entry.event.line());
         let has_usual_output = lines.all(|line| usual.marks.lines.contains(&digest(line)));
-        let has_usual_requests =
-            !self.has_leader_retried() && Marks::of(own).calls == usual.marks.calls;
+        let has_usual_requests = !self.has_leader_retried()
+            && (has_outdated_read || Marks::of(own).calls == usual.marks.calls);
         has_kept_pace && has_usual_output && has_usual_requests
     }
 

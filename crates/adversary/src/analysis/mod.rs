@@ -3,6 +3,7 @@
 pub(crate) mod activity;
 pub(crate) mod conflicts;
 pub(crate) mod contention;
+pub(crate) mod denied;
 pub(crate) mod footprint;
 pub(crate) mod interleaving;
 pub(crate) mod ledger;

@@ -114,7 +114,9 @@ impl<'a, P: Player> Campaign<'a, P> {
         let mut logs = self.learn(&mut results);
         // The user's checks come first: they need no proven lock, and they stand if there is none.
         let contended = self.schedules(&logs, &mut results);
+        let guesses = results.profile.locks.clone();
         self.settle_locks(&mut logs, &contended, &mut results);
+        proof::carry_over(&guesses, &mut results);
         self.play_faults(&logs, &mut results);
         self.add_unconditional_lock(&logs, &mut results);
         self.conclude(&mut results);

@@ -130,6 +130,22 @@ pub(super) fn unreleased_guess(guesses: &Profile, settled: &Profile) -> Option<(
     Some((Hazard::KeyLeft, Outcome { is_out_of_reach: true, ..doubt }))
 }
 
+/// Carries what the schedules have shown about the `guesses` over to the locks that were settled afterwards, which have
+/// other indices. A finding at a key that has turned out to be no lock is dropped.
+pub(super) fn carry_over(guesses: &[Lock], results: &mut Results) {
+    let locks = &mut results.profile.locks;
+    for lock in locks.iter_mut() {
+        lock.has_kept_copy_out =
+            guesses.iter().any(|guess| guess.pattern == lock.pattern && guess.has_kept_copy_out);
+    }
+    results.outcomes.retain(|(hazard, _), outcome| {
+        let is_about_lock = hazard.shows_in_races() && !hazard.is_users_check();
+        let Some(finding) = outcome.finding.as_mut().filter(|_| is_about_lock) else { return true };
+        let settled = locks.iter().position(|lock| lock.pattern == guesses[finding.lock].pattern);
+        settled.map(|index| finding.lock = index).is_some()
+    });
+}
+
 /// Takes back the findings at keys that are only guessed to be locks, since such a key may be ordinary data. If one of
 /// them would have failed the test, the program must not pass either. The test then ends with "Nothing checked", unless
 /// the user's own checks have judged it.

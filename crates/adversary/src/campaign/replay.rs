@@ -21,7 +21,7 @@ impl<P: Player> Campaign<'_, P> {
     pub(super) fn replay(&self, files: &[PlanFile], undisturbed: &Tally, results: &mut Results) {
         // The plans for the user's checks have been played already, with the schedules.
         let (indices, files): (Vec<usize>, Vec<&PlanFile>) =
-            files.iter().enumerate().filter(|(_, file)| !file.hazard.is_users_check()).unzip();
+            files.iter().enumerate().filter(|(_, file)| !file.is_race()).unzip();
         if files.is_empty() {
             return;
         }

@@ -64,7 +64,7 @@ pub(crate) struct Runner<'a, P: Player> {
 
 impl<'a, P: Player> Runner<'a, P> {
     /// A runner for up to `--jobs` copies at a time, or for one if runs may share data, as with `--setup`. Faults
-    /// are played against several copies only if each has its own proxy, which those behind one web server do not.
+    /// are played against several copies only if each can be kept back, which the clients of a web server cannot.
     pub(crate) fn new(player: &'a P, options: &Options) -> Self {
         let Options { jobs, timeout, service_time, .. } = *options;
         let harness = options.harness.clone();
@@ -78,7 +78,7 @@ impl<'a, P: Player> Runner<'a, P> {
             // The first run may have to build or install the program.
             starting: Semaphore::new(1),
             is_serial: AtomicBool::new(at_a_time == 1),
-            has_copies: AtomicBool::new(jobs > 1 && !harness.shares_proxy()),
+            has_copies: AtomicBool::new(jobs > 1 && harness.has_gates()),
             harness,
             is_stopped: AtomicBool::new(false),
             runs: AtomicUsize::new(0),
@@ -158,12 +158,13 @@ impl<'a, P: Player> Runner<'a, P> {
         let length = *locked(&self.length);
         let ttl = play.and_then(|play| play.target().ttl).unwrap_or(0);
         let service_time = length.map_or(0, |length| length + 4 * ttl.min(self.timeout));
+        let is_spread = play.is_some_and(|play| play.profile.harness.is_spread);
         Order {
             play: play.cloned(),
             length,
             timeout: self.timeout + service_time,
             keeps_traffic: false,
-            harness: self.harness.clone(),
+            harness: Harness { is_spread, ..self.harness.clone() },
             is_first: false,
             pose: locked(&self.pose).clone(),
         }

@@ -264,10 +264,15 @@ fn plays_to_confirm(
     for (&hazard, (finding, _)) in unconfirmed {
         match plays.iter_mut().find(|play| play.plan == finding.plan) {
             Some(play) => play.wanted.push(hazard),
-            None => plays.push(Play {
-                wanted: vec![hazard],
-                ..Play::new(profile, finding.lock, finding.plan.clone())
-            }),
+            None => {
+                let mut play = Play::new(profile, finding.lock, finding.plan.clone());
+                play.wanted.push(hazard);
+                // A rule of the lock was broken in a run for the user's checks, so those must judge its repetition too.
+                if play.plan.schedule.is_some() && hazard.shows_in_races() && !play.is_checked() {
+                    play.wanted.extend(profile.harness.hazards());
+                }
+                plays.push(play);
+            }
         }
     }
     plays

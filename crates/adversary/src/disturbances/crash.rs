@@ -1,4 +1,5 @@
-//! `--crash`: a copy is killed before or after a request, its leases expire, and it is started once more.
+//! `--crash`: a copy is killed before or after a request, its leases expire, and it is started once more. A web
+//! server or worker is killed with its client, and started again before it.
 
 use super::{Behaviour, Disturbance, Obstacle, Words, before_and_after};
 use crate::analysis::interleaving::Interleaving;
@@ -31,7 +32,7 @@ impl Behaviour for Crash {
     }
 
     fn strike(&self, copy: usize, _: &Schedule, run: &mut RunState) {
-        run.control(copy, Control::Kill);
+        run.control(copy, Control::Crash);
     }
 
     /// The copies run in turn, so every lease is the dead one's. A key without a TTL stays.

@@ -1,6 +1,6 @@
 //! Measures a [`Baseline`] in two runs of one command.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::analysis::ledger::Ledger;
 use crate::log::{Entry, Event, Log, Micros, calls};
@@ -26,6 +26,18 @@ fn active_times<'a>(entries: impl Iterator<Item = &'a Entry>) -> Vec<Micros> {
 
 fn longest_gap(times: &[Micros]) -> Micros {
     times.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or(0)
+}
+
+/// The longest time for which any one connection, or the output, is silent after the first request.
+fn longest_gap_of_thread(entries: &[Entry], first_request: Micros) -> Micros {
+    let mut latest = BTreeMap::new();
+    let active = entries.iter().filter(|it| it.event.call().is_some() || it.event.line().is_some());
+    let gaps =
+        active.filter(|entry| entry.at >= first_request).map(|Entry { at, event, .. }| {
+            let channel = event.call().map(|call| (&call.server, call.connection));
+            at - latest.insert(channel, *at).unwrap_or(first_request)
+        });
+    gaps.max().unwrap_or(0)
 }
 
 impl Baseline {
@@ -67,6 +79,7 @@ impl Baseline {
         self.lead = self.lead.max(*first);
         self.length = self.length.max(last - first);
         self.gap = self.gap.max(longest_gap(&times));
+        self.gap_of_thread = self.gap_of_thread.max(longest_gap_of_thread(entries, *first));
         self.tail = self.tail.max(exit.map_or(0, |exit| last - exit.at));
     }
 }

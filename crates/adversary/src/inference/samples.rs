@@ -107,6 +107,7 @@ fn sample(lease: &Lease, steps: &[Micros], end: Micros) -> Sample {
         renewals: lease.renewals.len() as u32,
         quiet: until - lease.last_grant(),
         is_released: lease.let_go.is_some(),
+        is_freed: lease.is_released,
         has_expired: lease.has_expired(end),
         steps: steps.len(),
         first_step: steps.first().map_or(0, |at| at - lease.from),

@@ -68,6 +68,9 @@ pub struct Log {
     pub has_waited_for_replicas: bool,
     /// A copy whose command succeeds while the queue's worker is stopped. Only in the first run.
     pub leaves_its_job: Option<usize>,
+    /// What has gone wrong with the user's commands, in a run in which each copy has an instance of its own.
+    #[serde(default)]
+    pub failure_of_instances: Option<String>,
 }
 
 /// An event, with its time and its copy.

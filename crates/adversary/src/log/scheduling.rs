@@ -77,8 +77,13 @@ pub enum HoldEnd {
     Denied(usize),
     /// A copy waits for the answer of a server of `--via`, as for a locked row.
     Blocked,
-    /// A copy is silent, or repeats a request.
+    /// A copy waits for Redis in another way: it repeats a request, or has sent one that blocks.
     Waits,
+    /// A copy gets no further, and neither a lock nor a database explains that. It may be queued behind the held message,
+    /// so the hold has not shown what happens if the copy overtakes that.
+    Stuck,
+    /// The message of the next rule has come, and is held in place of this one.
+    NextIsHeld,
     /// A copy has begun its locked section without the lock.
     GoesOn,
     /// The hold has had its time.

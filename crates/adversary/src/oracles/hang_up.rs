@@ -14,12 +14,12 @@ use crate::results::Outcome;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum HangUp {
     /// The work was over, or went on only for the renewer's sake. So the release has waited for the renewal.
-    AfterWork,
+    Late,
     /// The work was just ending, and the renewal had been awaited for this long. That is a cancellation, unless the
     /// client's timeout is just as long.
-    AtEndOfWork(Micros),
+    AtEnd(Micros),
     /// The work still went on, or was ended by the hang-up.
-    DuringWork,
+    Early,
 }
 
 /// The outcome of a run whose held renewal has timed out before the release could overtake it.
@@ -41,8 +41,8 @@ pub(super) fn hang_up(run: &Run<'_>, copy: &Activity<'_>) -> Option<HangUp> {
     let may_be_cancellation =
         *times.last()? <= times[0] + BEAT && !run.log.lines().any(is_complaint);
     let kinds = times.iter().map(|at| match kind_of(run, copy, *at) {
-        HangUp::AtEndOfWork(_) if !may_be_cancellation => HangUp::DuringWork,
-        kind => kind,
+        HangUp::AtEnd(_) if !may_be_cancellation => HangUp::Early,
+        kind @ (HangUp::Late | HangUp::AtEnd(_) | HangUp::Early) => kind,
     });
     kinds.min()
 }
@@ -64,12 +64,12 @@ fn hang_ups(log: &Log) -> impl Iterator<Item = Micros> {
 fn kind_of(run: &Run<'_>, copy: &Activity<'_>, at: Micros) -> HangUp {
     // A hang-up that was noticed at the end of a stall may have come at any time during it.
     if run.log.has_stalled(0, at - BEAT, at) {
-        return HangUp::DuringWork;
+        return HangUp::Early;
     }
     let releases = copy.requests.iter().filter(|request| request.role == Role::Release);
     let mut releases = releases.map(|release| release.request.arrived);
     // Without a release, other rules say that the run has missed.
-    let Some(release) = releases.find(|it| it + OUTPUT_LAG >= at) else { return HangUp::AfterWork };
+    let Some(release) = releases.find(|it| it + OUTPUT_LAG >= at) else { return HangUp::Late };
     let arrivals = held_renewals(run.log).map(|(_, held)| held.arrived);
     let sent = arrivals.filter(|sent| *sent <= at).max().unwrap_or(at);
     let usual_end = usual_end_of_work(run, copy, sent, release);
@@ -82,15 +82,15 @@ fn kind_of(run: &Run<'_>, copy: &Activity<'_>, at: Micros) -> HangUp {
     let is_cut_short =
         steps.is_some_and(|steps| run.lock.leases().all(|it| steps < it.steps && !it.is_cut_off));
     if has_worked_until_join {
-        HangUp::AfterWork
+        HangUp::Late
     } else if at + JOIN < release || at + BEAT < usual_end.min(release) {
-        HangUp::DuringWork
+        HangUp::Early
     } else if at > usual_end + OUTPUT_LAG + BEAT && !is_cut_short {
-        HangUp::AfterWork
+        HangUp::Late
     } else {
         // A stall just before the renewal was seen hides how much earlier it was sent.
         let hidden = run.log.stalls().filter(|(end, _)| (sent - BEAT..=sent).contains(end));
-        HangUp::AtEndOfWork(at - sent + hidden.map(|(_, length)| length).sum::<Micros>())
+        HangUp::AtEnd(at - sent + hidden.map(|(_, length)| length).sum::<Micros>())
     }
 }
 

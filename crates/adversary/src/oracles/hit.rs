@@ -51,7 +51,7 @@ fn miss_with_several_copies(run: &Run<'_>) -> Result<Option<Void>, Outcome> {
 /// program must have had time to react. Even then the run proves nothing if the work stood still only because its
 /// writes were queued behind an unanswered request on the lock, or if heavy stalls may have cost the lease.
 fn miss_with_one_copy(run: &Run<'_>, copy: &Activity<'_>) -> Result<Option<Void>, Outcome> {
-    if hang_up(run, copy) == Some(HangUp::DuringWork) {
+    if hang_up(run, copy) == Some(HangUp::Early) {
         return Err(timed_out_early());
     }
     if has_ended_before_renewal(run) {

@@ -1,5 +1,7 @@
 //! Asks all oracles about a run, and keeps the violations that count.
 
+use leasehold_history::Severity;
+
 use super::hang_up::{HangUp, hang_up, timed_out_early};
 use super::hit::escaped_pause;
 use super::void::{Void, why_void};
@@ -51,7 +53,7 @@ pub(crate) fn judge(play: &Play, log: &Log) -> Judgement {
         // The rival of `busy` leaves after one request, so the program rightly gets the lock afterwards.
         has_passed_rival: run.alone().is_some_and(has_passed_rival) && !play.plan.has(Fault::Busy),
         cancelled_after: match run.alone().and_then(|copy| hang_up(&run, copy)) {
-            Some(HangUp::AtEndOfWork(wait)) if void.is_none() => Some(wait),
+            Some(HangUp::AtEnd(wait)) if void.is_none() => Some(wait),
             Some(_) | None => None,
         },
     };
@@ -62,13 +64,13 @@ pub(crate) fn judge(play: &Play, log: &Log) -> Judgement {
 }
 
 /// What the oracles report about a run, before it is decided what counts. A schedule is played either for the user's
-/// checks or for a hazard of the lock, and reports only the kind that it is played for. A run without a schedule
+/// checks or for one hazard of the lock, and reports only the hazards of its kind. A run without a schedule
 /// reports nothing once a copy has wiped the keys of another, as the fixtures of tests do, since no lock survives that.
 pub(crate) fn violations(run: &Run<'_>) -> Vec<Violation> {
     if let Some(interleaving) = Interleaving::of(run) {
         let races = ORACLES.iter().filter_map(|oracle| oracle.race(&interleaving));
         return races
-            .filter(|race| race.hazard.is_users_check() == run.play.is_checked())
+            .filter(|race| race.hazard.shows_in_races() == run.play.is_checked())
             .collect();
     }
     let oracles = ORACLES.iter().filter(|_| !run.contention.has_wiped);
@@ -148,8 +150,20 @@ impl Judgement {
 
     /// Records a violation as a finding at this lock. A run keeps only the first finding of each defect, but one that
     /// the user has not allowed replaces one that is allowed, so that an allowance at one lock cannot hide another.
+    /// A finding at a key that may be a queue's own is only a warning.
     fn add_finding(&mut self, run: &Run<'_>, violation: Violation, lock: usize, is_allowed: bool) {
-        let Violation { hazard, at, key, text, remedy, severity, has_stored_key, .. } = violation;
+        let Violation { hazard, at, key, text, mut remedy, mut severity, has_stored_key, .. } =
+            violation;
+        if !hazard.is_users_check() && run.profile.locks[lock].may_be_foreign(&run.profile.harness)
+        {
+            if severity == Severity::Error {
+                remedy = format!(
+                    "If {} is your lock, name it with --key. {remedy}",
+                    run.profile.locks[lock].name()
+                );
+            }
+            severity = Severity::Warning;
+        }
         if !is_allowed {
             self.findings.retain(|(known, found)| !(found.is_allowed && known.is_like(hazard)));
         }
@@ -192,9 +206,10 @@ fn counts(run: &Run<'_>, hazard: Hazard, basis: Basis) -> bool {
 }
 
 /// The index of the lock at which a violation was seen. A job that holds two locks may mishandle one while we disturb
-/// the other. With several copies, or if the key has had no lease, we take the disturbed lock.
+/// the other. With faults against several copies, or if the key has had no lease, we take the disturbed lock.
 fn lock_of(run: &Run<'_>, violation: &Violation) -> usize {
-    let lease = run.alone().and_then(|copy| copy.ledger.latest(&violation.key));
+    let mut copies = run.copies.iter().filter(|_| run.alone().is_some() || run.play.is_checked());
+    let lease = copies.find_map(|copy| copy.ledger.latest(&violation.key));
     lease.map_or(run.play.lock, |lease| lease.lock)
 }
 

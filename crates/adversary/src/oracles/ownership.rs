@@ -1,6 +1,7 @@
 //! Nobody deletes or renews a key that another holder has.
 //!
-//! - **Violated** if a request has changed the key of a rival, or that of a copy which no fault had disturbed.
+//! - **Violated** if a request has changed the key of a rival, or that of a copy which no fault had disturbed. In a
+//!   schedule, that copy must have been denied the key, since another may be meant to release it.
 //! - **Held** if a rival had the key at a release or a renewal, and kept it unchanged.
 //! - **Unknown** if no release or renewal was seen, or if a result has replaced the rival's marker.
 
@@ -9,6 +10,8 @@ use super::{Basis, Oracle, Violation};
 use crate::analysis::Run;
 use crate::analysis::activity::LockRequest;
 use crate::analysis::contention::Intrusion;
+use crate::analysis::denied::change_by_denied_copy;
+use crate::analysis::interleaving::Interleaving;
 use crate::analysis::ledger::Anomaly;
 use crate::log::Effect;
 use crate::results::Outcome;
@@ -61,6 +64,18 @@ impl Oracle for Ownership {
             .filter_map(of_rival)
             .chain(run.contention.intrusion.map(of_copy))
             .collect()
+    }
+
+    /// Reports a denied copy that has deleted or renewed the holder's key, even if the user's check has not noticed.
+    fn race(&self, interleaving: &Interleaving<'_>) -> Option<Violation> {
+        let (at, request) = change_by_denied_copy(interleaving)?;
+        let (hazard, verb) = if request.effect() == Effect::Removed {
+            (Hazard::DeletedByAnothersRelease, "deleted")
+        } else {
+            (Hazard::RenewsAnothersLock, "renewed")
+        };
+        let text = format!("a copy that was denied the lock {verb} the key of its holder");
+        Some(Violation::new(hazard, at, &request.key, text).on(Basis::Requests))
     }
 }
 

@@ -20,6 +20,8 @@ const AWAIT_LOCK: &str = "One copy went on while its request for the lock was st
     acquisition, and work only if it succeeds.";
 const GAVE_UP: &str = "One copy was denied the lock, and never got it. Let it wait, or stop without any work. If \
     it may give up, let the check accept that; $LEASEHOLD_EXITS has the exit codes.";
+const TOO_LATE: &str = "What one copy sent after it was turned away came too late for the other. If it leaves \
+    work for the holder, send that before the attempt, and let the holder look again after its release.";
 const SAME_KEY: &str =
     "The copies locked different keys. Name the key after the data that they share.";
 const READ_AGAIN: &str = "Read again under the lock, in a new transaction: what was read or checked before it \
@@ -37,7 +39,7 @@ pub(super) fn one_request(key: &str) -> String {
 }
 
 /// The advice for a failed check, by the first cause that the run shows: a disturbance, no overlap at all, no lock, a
-/// waiter that does not respect the lock or gives up, different keys, a request under the lease that was not awaited,
+/// waiter that does not respect the lock, comes too late or gives up, different keys, a request under the lease that was not awaited,
 /// or work outside the lease. Returns `None` if the run shows none, since the hazard's general advice is better than a
 /// wrong one.
 pub(super) fn race_remedy(interleaving: &Interleaving<'_>) -> Option<String> {
@@ -53,6 +55,8 @@ pub(super) fn race_remedy(interleaving: &Interleaving<'_>) -> Option<String> {
     } else if interleaving.is_held_until(Until::WaitersGiveUp) || interleaving.has_ignored_denial()
     {
         ONLY_GRANTED
+    } else if was_denied && interleaving.has_hold_ended(HoldEnd::NextIsHeld) {
+        TOO_LATE
     } else if was_denied && interleaving.leases().count() == 1 {
         GAVE_UP
     } else if have_locked_different_keys(interleaving) {

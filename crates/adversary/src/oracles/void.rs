@@ -5,7 +5,7 @@ use super::hit::missed_faults;
 use crate::analysis::Run;
 use crate::analysis::interleaving::Interleaving;
 use crate::analysis::ledger::Lease;
-use crate::log::{Admission, End, Event, Events, HoldEnd, MS, Micros, Scheduling};
+use crate::log::{Admission, End, Entry, Event, Events, HoldEnd, MS, Micros, Scheduling};
 use crate::results::Outcome;
 
 /// Hardly any copy times out if a schedule keeps its first request back for less than this.
@@ -128,8 +128,21 @@ fn why_schedule_is_void(interleaving: &Interleaving<'_>) -> Option<Void> {
 /// over, or a client has closed its connection. The campaign finds the timeouts that do not show like this with a
 /// further run, in which no other copy meets the hold.
 fn has_timed_out(interleaving: &Interleaving<'_>) -> bool {
-    let exit = interleaving.exit(interleaving.leader).zip(interleaving.hold());
-    let has_failed_in_hold = exit.is_some_and(|((at, code), (_, end))| at < end && code != Some(0));
+    let mut held = None;
+    let mut failed = None;
+    let has_failed_in_hold =
+        interleaving.run.log.entries.iter().any(|Entry { at, copy, event }| {
+            match (event, event.scheduling()) {
+                (Event::Exited(None | Some(1..)), _) if held == Some(*copy) => failed = Some(*at),
+                (_, Some(Scheduling::Held(_))) => held = Some(*copy),
+                (_, Some(Scheduling::HoldEnded(_))) => {
+                    held = None;
+                    return failed.take().is_some_and(|failed| failed < *at);
+                }
+                _ => {}
+            }
+            false
+        });
     has_failed_in_hold || interleaving.run.log.time_of(|it| matches!(it, Event::GaveUp)).is_some()
 }
 

@@ -30,6 +30,12 @@ pub struct Harness {
     /// The value of `--copies`.
     #[serde(default)]
     pub copies: Option<usize>,
+    /// `--instances 1` says that there is only one web server or worker in production.
+    #[serde(default)]
+    pub is_single_instance: bool,
+    /// Whether each copy has a web server or worker of its own in this run. The run's schedule decides that.
+    #[serde(default)]
+    pub is_spread: bool,
 }
 
 impl Harness {
@@ -49,7 +55,7 @@ impl Harness {
         self.has_verify || self.once.is_some()
     }
 
-    /// What a message calls the program that works for all copies.
+    /// What a message calls the program that works for the copies.
     pub fn server_name(&self) -> &'static str {
         if self.has_worker { "worker" } else { "web server" }
     }
@@ -61,6 +67,22 @@ impl Harness {
 
     /// Whether the requests of all copies come through one proxy. They are then all logged for the first.
     pub fn shares_proxy(&self) -> bool {
-        self.has_server || self.has_fixed_port
+        self.has_server && !self.is_spread || self.has_fixed_port
+    }
+
+    /// Whether a copy can be started, and then kept back at its first request. The heartbeats of a web server would be
+    /// taken for that request, and behind a shared proxy a request does not show its copy.
+    pub(crate) fn has_gates(&self) -> bool {
+        !self.has_server && !self.has_fixed_port
+    }
+
+    /// Whether some runs are to give each copy a web server or worker of its own.
+    pub fn may_spread(&self) -> bool {
+        self.has_server && !self.is_single_instance
+    }
+
+    /// Whether this run must decide which of several workers gets each job.
+    pub(crate) fn steers_jobs(&self) -> bool {
+        self.has_worker && !self.shares_proxy()
     }
 }

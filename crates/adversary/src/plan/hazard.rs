@@ -158,6 +158,12 @@ impl Hazard {
         self.option().is_some() || self == Hazard::LockOrderDeadlock
     }
 
+    /// Whether the schedules for the user's checks report the hazard. Besides those checks, the lock's own rules apply.
+    pub(crate) fn shows_in_races(self) -> bool {
+        self.is_users_check()
+            || matches!(self, Hazard::DeletedByAnothersRelease | Hazard::RenewsAnothersLock)
+    }
+
     /// Whether both are one defect. After an expiry, chance decides whether another client comes.
     pub(crate) fn is_like(self, other: Hazard) -> bool {
         self == other || self.is_expiry() && other.is_expiry()

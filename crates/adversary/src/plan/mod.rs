@@ -18,7 +18,7 @@ use crate::schedule::file::Table;
 use crate::{Harness, Hazard, MAX_COPIES, MAX_NODES, MAX_SCHEDULED_COPIES, Schedule};
 
 /// The latest version of plan files. Each word and field names the version that added it, and a file has the highest of those.
-const VERSION: i64 = 4;
+const VERSION: i64 = 5;
 const MAX_STEPS: usize = 20;
 /// How much of what is left of a lease [`Fault::SlowReply`] takes.
 pub(crate) const SLOW_PERCENT: i64 = 60;
@@ -283,6 +283,7 @@ impl Plan {
     fn first_version(&self) -> i64 {
         let of_copies = if self.others > 0 { 2 } else { 1 };
         let of_schedule = match &self.schedule {
+            Some(schedule) if schedule.is_spread || schedule.overlaps_holds => 5,
             Some(schedule) if schedule.copies > 2 || Table::of(schedule).has_rules() => 4,
             Some(_) => 3,
             None => 1,
@@ -370,8 +371,11 @@ fn positive_time<'de, D: serde::Deserializer<'de>>(field: D) -> Result<Option<Du
 impl PlanFile {
     /// A file of the oldest version that can express the plan, so that earlier releases replay it if they can.
     pub fn new(hazard: Hazard, nodes: usize, lock: &str, work: Option<&str>, plan: &Plan) -> Self {
+        let is_rule_of_lock_in_race =
+            plan.schedule.is_some() && hazard.shows_in_races() && !hazard.is_users_check();
+        let of_hazard = if is_rule_of_lock_in_race { 5 } else { hazard.first_version() };
         PlanFile {
-            version: hazard.first_version().max(plan.first_version()),
+            version: of_hazard.max(plan.first_version()),
             hazard,
             nodes,
             lock: lock.to_owned(),
@@ -399,12 +403,16 @@ impl PlanFile {
         }
     }
 
+    /// Whether the plan is one of the schedules for the user's checks.
+    pub fn is_race(&self) -> bool {
+        self.schedule.is_some() && self.hazard.shows_in_races()
+    }
+
     /// An option that the plan was saved with, and cannot be replayed without. A plan has no commands.
     pub fn missing_option(&self, harness: &Harness) -> Option<String> {
         let check = self.hazard.option().filter(|_| !harness.hazards().contains(&self.hazard));
-        let check = check
-            .or((self.hazard.is_users_check() && !harness.has_check())
-                .then_some("--verify or --once"));
+        let check =
+            check.or((self.is_race() && !harness.has_check()).then_some("--verify or --once"));
         check.map(str::to_owned).or_else(|| self.plan().schedule?.missing_option(harness))
     }
 
@@ -512,6 +520,7 @@ mod tests {
         "two_holders key_per_instance key_left crash_blocks_lock release_fails_job",
         "read_before_lock verify_failed ran_twice",
         "lock_order_deadlock fails_after_waiting freed_by_inner_release",
+        "",
     ];
     const FAULTS: [&str; VERSION as usize] = [
         "steal busy amnesia scripts refusal reset reply_loss reply_delay hold late delay partition \
@@ -519,9 +528,10 @@ mod tests {
         "slow_reply outage blackout term lag linger",
         "",
         "",
+        "",
     ];
     const ROLES: [&str; VERSION as usize] =
-        ["acquire arm renew check release cleanup fixture other work", "start", "", ""];
+        ["acquire arm renew check release cleanup fixture other work", "start", "", "", ""];
 
     fn listed_version(lists: &[&str], word: &str) -> Option<i64> {
         let has_word = |list: &str| list.split(' ').any(|listed| listed == word);

@@ -19,6 +19,10 @@ pub(crate) struct Baseline {
     pub(crate) length: Micros,
     /// The longest silence after the first request.
     pub(crate) gap: Micros,
+    /// The longest silence on any one connection, or in the output. One thread may sleep for so long while the requests
+    /// of another leave no `gap`.
+    #[serde(default)]
+    pub(crate) gap_of_thread: Micros,
     /// How long a web server goes on after its client has ended.
     pub(crate) tail: Micros,
     /// How often the command sends each kind of request.
@@ -36,5 +40,11 @@ impl Baseline {
     /// A copy that has been silent for longer waits for something.
     pub(crate) fn longest_silence(&self) -> Micros {
         self.gap * 3 / 2 + JITTER
+    }
+
+    /// By when a thread that is only asleep has woken, in a copy that `began` its requests at the one time and has been
+    /// silent `since` the other. No thread sleeps beyond the usual end of the job.
+    pub(crate) fn end_of_sleep(&self, began: Micros, since: Micros) -> Micros {
+        (since + self.gap_of_thread).min(began + self.length) + JITTER
     }
 }

@@ -9,7 +9,7 @@ use crate::guesses::thresholds::{
     LONGEST_STALL_MARGIN, STALL_MARGIN, STEPS, TOLERATED_STALL,
 };
 use crate::log::{Hint, Micros};
-use crate::{Hazard, Role};
+use crate::{Harness, Hazard, Role};
 
 /// How a key is known to be a lock. The surest is last.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -98,6 +98,9 @@ pub struct Lock {
     /// Whether a pause has shown late work, but one beside a real successor has not. That suggests fencing tokens.
     #[serde(skip)]
     pub(crate) may_be_fenced: bool,
+    /// Whether a schedule has shown that the key turns a second copy away.
+    #[serde(skip)]
+    pub(crate) has_kept_copy_out: bool,
     /// What two copies have shown.
     #[serde(rename = "company")]
     pub(crate) exclusion: Exclusion,
@@ -182,7 +185,11 @@ pub(crate) struct Sample {
     pub(crate) longest_rest: Micros,
     /// From the last renewal to the end.
     pub(crate) quiet: Micros,
+    /// Whether the program has sent a release.
     pub(crate) is_released: bool,
+    /// Whether a release has really ended the lease.
+    #[serde(skip)]
+    pub(crate) is_freed: bool,
     pub(crate) has_expired: bool,
     /// Whether a service still had it at its shutdown.
     pub(crate) is_cut_off: bool,
@@ -208,6 +215,17 @@ impl Lock {
     /// Whether it is more than a guess that these keys are a lock.
     pub fn is_confirmed(&self) -> bool {
         self.source != Source::Guessed
+    }
+
+    /// Whether the key may be a queue's or a framework's own, which the user cannot change. Any that a web server or
+    /// worker uses may be, unless the user has named it or it was seen to keep a second copy out.
+    pub(crate) fn may_be_foreign(&self, harness: &Harness) -> bool {
+        harness.has_server && self.source != Source::Named && !self.has_kept_copy_out
+    }
+
+    /// Whether the key was seen to go away again, or has a TTL.
+    pub(crate) fn is_ever_free(&self) -> bool {
+        self.ttl.is_some() || self.leases().any(|lease| lease.is_freed)
     }
 
     /// Whether the lock's leases are known, and it is known to be a lock or is released. A key that stays may be a mark

@@ -19,7 +19,9 @@ pub struct Play {
 impl Play {
     /// A run in which all hazards count.
     pub(crate) fn new(profile: &Profile, lock: usize, plan: Plan) -> Play {
-        Play { profile: profile.clone(), lock, plan, wanted: Vec::new() }
+        let mut profile = profile.clone();
+        profile.harness.is_spread = plan.schedule.as_ref().is_some_and(|it| it.is_spread);
+        Play { profile, lock, plan, wanted: Vec::new() }
     }
 
     /// The lock under test.

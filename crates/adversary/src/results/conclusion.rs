@@ -147,6 +147,8 @@ fn assessment<'a>(
     let is_blind_spot = match outcome.verdict {
         Verdict::NotChecked | Verdict::Clean if outcome.is_in_doubt => !is_allowed,
         Verdict::NotChecked => is_central(results, hazard, outcome),
+        // The user's check has failed, even if that is only a warning.
+        Verdict::Found if hazard.is_users_check() => !is_allowed,
         Verdict::Found | Verdict::Inconclusive | Verdict::Clean | Verdict::NotApplicable => false,
     };
     Assessment {

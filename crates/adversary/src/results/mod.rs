@@ -209,6 +209,9 @@ pub struct Coverage {
     pub servers: BTreeSet<String>,
     /// The schedule in which the checks have failed once the lock let every copy in.
     pub control: Option<String>,
+    /// With a web server or a worker: the most instances of it that schedules were played on.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub instances: Option<usize>,
     /// What they have left open.
     #[serde(skip)]
     pub notes: BTreeSet<String>,

@@ -87,6 +87,11 @@ impl CopyHandle {
         self.proxy.update(|_, run, copy| run.copies[copy].busy += time.as_micros() as Micros);
     }
 
+    /// The web server or worker that has crashed with this copy is ready again.
+    pub fn recovered(&self) {
+        self.proxy.update(|_, run, copy| run.copies[copy].is_down = false);
+    }
+
     /// The copy's command has ended, with this code unless by a signal. Processes that it has left may still work.
     pub fn exited(&mut self, code: Option<i32>, has_left_processes: bool) {
         self.proxy.update(|_, run, copy| {

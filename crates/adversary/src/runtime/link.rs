@@ -8,6 +8,7 @@ mod call;
 mod inbox;
 mod observe;
 mod outlet;
+mod recall;
 mod scheduled;
 mod subjects;
 mod wire;
@@ -17,7 +18,7 @@ use std::rc::Rc;
 
 use tokio::net::TcpStream;
 use tokio::sync::watch;
-use tokio::task::{coop, spawn_local};
+use tokio::task::{JoinHandle, coop, spawn_local};
 
 use super::node::{Upstream, error_code};
 use super::proxy::Proxy;
@@ -25,6 +26,7 @@ use super::request::{Received, script_signature};
 use crate::log::{Call, Event, MS, Micros, Request};
 use crate::scheduler::{Decision, Outage, Point};
 use inbox::Inbox;
+use recall::Recall;
 use subjects::Access;
 use wire::Wire;
 
@@ -58,19 +60,22 @@ struct Subjects {
 
 /// Serves a client until either side ends the connection.
 pub(super) async fn serve(proxy: Rc<Proxy>, node: usize, id: u32, client: TcpStream) {
-    let Ok(upstream) = Upstream::open(&proxy.nodes[node].server.socket()).await else { return };
+    let Ok(mut upstream) = Upstream::open(&proxy.nodes[node].server.socket()).await else { return };
+    let recall = Recall::prepare(&proxy, node, &mut upstream).await;
     // Without it, small messages would wait for each other.
     let _ = client.set_nodelay(true);
     let (reader, writer) = client.into_split();
     let inbox = Rc::new(Inbox::default());
     let reading = spawn_local(inbox::read(Rc::clone(&proxy), Rc::clone(&inbox), reader));
     let wire = Wire::start(Rc::clone(&proxy), node, id, upstream, writer);
+    let recalling = recall.map(|recall| spawn_local(recall.follow_intake(Rc::clone(&wire))));
     let outages = proxy.watch_outages(node);
     let mut link =
         Link { proxy, node, id, inbox, wire, outages, blocked_since: None, has_quit: false };
     // An error is the end of the connection, which is all that the client learns.
     let _ = link.serve().await;
     link.proxy.update(|scheduler, _, copy| scheduler.disconnected(copy, id));
+    recalling.inspect(JoinHandle::abort);
     link.hold_close().await;
     link.wire.close().await;
     reading.abort();
@@ -149,6 +154,10 @@ impl Link {
         // The server would not run it before then, so it is not recorded before.
         if self.blocked_since.is_some() {
             self.await_turn().await?;
+        }
+        // The request may queue a job, which a worker must not get whose intake has just been closed.
+        while proxy.driver.recalls.get() > 0 {
+            proxy.driver.sleep_until(proxy.now() + MS).await;
         }
         let access = self.access(&received).await?;
         let Access { blocks, is_write, .. } = access;

@@ -27,10 +27,10 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex, mpsc, watch};
 use tokio::task::{JoinHandle, spawn_local};
 
-use crate::Fault;
 use crate::log::{End, Entry, Event, Log, Micros};
 use crate::profile::Profile;
 use crate::scheduler::{Idle, Order, RunState};
+use crate::{Fault, Harness};
 pub use backend::Backend;
 use driver::Driver;
 #[cfg(test)]
@@ -86,6 +86,9 @@ impl Runtime {
             nodes.push(Node { server, admin: Mutex::new(admin) });
         }
         let copies = if order.harness.has_server { order.harness.copies() } else { order.copies() };
+        // The proxies outlive a run, so they are ready for those in which each copy has an instance of its own.
+        let widest = Harness { is_spread: order.harness.may_spread(), ..order.harness.clone() };
+        let workers = if widest.steers_jobs() { copies } else { 0 };
         let driver = Rc::new(Driver {
             run: RefCell::new(RunState::new(copies, Vec::new())),
             scheduler: RefCell::new(Box::new(Idle)),
@@ -93,6 +96,8 @@ impl Runtime {
             outages: (0..copies)
                 .map(|_| nodes.iter().map(|_| watch::Sender::new(None)).collect())
                 .collect(),
+            intakes: (0..workers).map(|_| watch::Sender::new(false)).collect(),
+            recalls: Cell::new(0),
             began: Cell::new(leasehold_rig::now()),
             nodes: Rc::new(nodes),
             keys: RefCell::default(),
@@ -115,7 +120,7 @@ impl Runtime {
                 tap: tap.for_copy(id),
                 stand_in: stand_in::StandIn::default(),
             });
-            if id > 0 && order.harness.shares_proxy() {
+            if id > 0 && widest.shares_proxy() {
                 proxies.push((proxy, proxies[0].1.clone()));
                 continue;
             }
@@ -129,14 +134,15 @@ impl Runtime {
         Ok(Runtime { driver, proxies, ticker: None })
     }
 
-    /// Where the web server connects, and the commands before and after a run.
-    pub fn endpoints(&self) -> &Endpoints {
-        &self.proxies[0].1
+    /// Where the instance of a web server or worker with this number connects. The commands before and after a run use
+    /// those of the first.
+    pub fn endpoints(&self, instance: usize) -> &Endpoints {
+        &self.proxies[instance].1
     }
 
     /// How many connections to those endpoints have sent a request to Redis so far.
-    pub fn clients(&self) -> usize {
-        self.proxies[0].0.clients.get()
+    pub fn clients(&self, instance: usize) -> usize {
+        self.proxies[instance].0.clients.get()
     }
 
     /// Sends a command to all servers.
@@ -203,9 +209,10 @@ impl Runtime {
                 .monitor
                 .replace(profile.is_none().then(|| Monitor::new(driver.nodes.len(), epoch)));
             let keeps_long_lines = order.harness.once.is_some();
+            let shared = order.harness.shares_proxy().then(|| self.endpoints(0).clone());
             handles.push(CopyHandle {
                 proxy,
-                endpoints,
+                endpoints: shared.unwrap_or(endpoints),
                 keeps_long_lines,
                 controls,
                 partial_line: Vec::new(),
@@ -241,6 +248,7 @@ impl Runtime {
         let traffic = proxy.traffic().await.map(Box::new);
         let until = proxy.now();
         self.driver.scheduler.replace(Box::new(Idle));
+        self.driver.intakes.iter().for_each(|is_closed| _ = is_closed.send_replace(false));
         let mut entries = std::mem::take(&mut proxy.driver.run.borrow_mut().log.entries);
         if end == End::TooLong && proxy.profile.borrow().is_none() {
             shorten(&mut entries);

@@ -138,7 +138,7 @@ pub(super) async fn listen(
         let port = if first_port == 0 { 0 } else { first_port + node as u16 };
         let listener = bind(port).await?;
         addresses.push(listener.local_addr().map_err(system)?);
-        if order.play.is_none() || proxy.tap.needs_monitor() {
+        if order.play.is_none() && proxy.id == 0 || proxy.tap.needs_monitor() {
             let mut upstream = Upstream::open(&server.socket()).await.map_err(system)?;
             upstream.ask(&[b"MONITOR"]).await.map_err(system)?;
             spawn_local(follow(Rc::clone(proxy), node, upstream));

@@ -1,4 +1,5 @@
-//! A schedule in a plan file. Version 3 has a name for each kind of schedule, and version 4 adds a list of rules.
+//! A schedule in a plan file. Version 3 has a name for each kind of schedule, version 4 adds a list of rules,
+//! and version 5 several instances and holds that overlap.
 
 use std::fmt;
 
@@ -23,6 +24,10 @@ pub(crate) struct Table {
     starts_late: bool,
     #[serde(default)]
     outlasts_waiter: bool,
+    #[serde(default)]
+    own_instances: bool,
+    #[serde(default)]
+    overlaps_holds: bool,
     lost_keys: Option<Vec<String>>,
     /// These rules follow the hold in `order`, if that has one.
     #[serde(default)]
@@ -94,13 +99,16 @@ impl Table {
             other_leads: schedule.leader == 1,
             starts_late: schedule.admission == Admission::Late,
             outlasts_waiter: schedule.outlasts_waiters(),
+            own_instances: schedule.is_spread,
+            overlaps_holds: schedule.overlaps_holds,
             lost_keys: hold.and_then(|rule| rule.disturbance).map(|_| schedule.keys.clone()),
             rules: rules.filter_map(RuleTable::of).collect(),
         }
     }
 
     pub(crate) fn schedule(&self, copies: usize) -> Schedule {
-        let mut schedule = Schedule { copies, ..self.order() };
+        let (is_spread, overlaps_holds) = (self.own_instances, self.overlaps_holds);
+        let mut schedule = Schedule { copies, is_spread, overlaps_holds, ..self.order() };
         schedule.rules.extend(self.rules.iter().filter_map(RuleTable::rule));
         schedule
     }
@@ -128,11 +136,22 @@ impl Table {
         let rules: Option<Vec<Rule>> = self.rules.iter().map(RuleTable::rule).collect();
         let shows_in_lockstep = matches!(hazard, Hazard::TwoHolders | Hazard::FailsAfterWaiting);
         match (&self.order, rules.as_deref()) {
+            _ if self.own_instances && !hazard.shows_in_races() => false,
+            (Turns::HoldRequest(_) | Turns::HoldReply(_), Some([rule])) if self.overlaps_holds => {
+                hazard.shows_in_races()
+                    && rule.disturbance.is_none()
+                    && rule.copy < copies
+                    && copies > 1
+            }
+            _ if self.overlaps_holds => false,
             (Turns::HoldAttempt, Some([])) => hazard == Hazard::ReadBeforeLock && copies == 2,
             (Turns::Lockstep, Some([])) if shows_in_lockstep => copies == 2,
-            _ if !hazard.is_users_check() || copies < 2 => false,
+            _ if !hazard.shows_in_races() || copies < 2 => false,
+            (Turns::HoldAttempt, _) => false,
             (_, Some([])) => true,
-            (Turns::Serial, Some([rule])) => rule.until == Until::Lost && rule.copy == leader,
+            (Turns::Serial, Some([rule])) => {
+                rule.until == Until::Lost && rule.copy == leader && !self.own_instances
+            }
             (Turns::HoldRequest(_) | Turns::HoldReply(_), Some([rule])) => {
                 rule.disturbance.is_none() && rule.copy != leader && rule.copy < copies
             }
@@ -163,6 +182,8 @@ impl fmt::Display for Table {
             ("other_leads", self.other_leads),
             ("starts_late", self.starts_late),
             ("outlasts_waiter", self.outlasts_waiter),
+            ("own_instances", self.own_instances),
+            ("overlaps_holds", self.overlaps_holds),
         ];
         for (name, _) in flags.iter().filter(|(_, is_set)| *is_set) {
             writeln!(f, "{name} = true")?;
@@ -219,12 +240,33 @@ at_reply = true
 action = "crash"
 "#;
 
+    /// A plan of version 5, which later releases must still read.
+    const INSTANCES: &str = r#"# leasehold test --replay FILE -- COMMAND
+version = 5
+hazard = "verify_failed"
+nodes = 1
+lock = ""
+copies = 2
+faults = []
+
+[schedule]
+order.hold_request = { server = "Redis", request = "DEL a", number = 1 }
+own_instances = true
+overlaps_holds = true
+
+[[schedule.rules]]
+copy = 2
+request = { server = "Redis", request = "SET again", number = 1 }
+at_reply = false
+action = "hold"
+"#;
+
     #[test]
     fn rules_are_read_as_they_were_written_and_must_fit_their_order() {
         let hold = r#"order.hold_request = { server = "Redis", request = "DEL a", number = 1 }"#;
         let waiter = CRASH.replace("order = \"serial\"", hold).replace("copy = 1", "copy = 3");
         let waiter = waiter.replace("crash", "hold");
-        for plan in [CRASH, &CRASH.replace("crash", "fail-requests"), &waiter] {
+        for plan in [CRASH, &CRASH.replace("crash", "fail-requests"), &waiter, INSTANCES] {
             let file: PlanFile = plan.parse().unwrap();
             assert_eq!(PlanFile::new(file.hazard, 1, "", None, &file.plan()).to_string(), plan);
         }
@@ -237,6 +279,10 @@ action = "crash"
             (CRASH, "serial", "lockstep"),
             (CRASH, "ran_twice", "no_ttl"),
             (&waiter, "copy = 3", "copy = 5"),
+            (CRASH, "\"serial\"", "\"serial\"\nown_instances = true"),
+            (CRASH, "\"serial\"", "\"serial\"\noverlaps_holds = true"),
+            (INSTANCES, "copy = 2", "copy = 3"),
+            (INSTANCES, "verify_failed", "two_holders"),
         ] {
             assert!(plan.replace(right, wrong).parse::<PlanFile>().is_err(), "{wrong}");
         }

@@ -26,6 +26,12 @@ pub struct Schedule {
     /// A schedule with a survey has no rules, and is never saved as a plan.
     #[serde(default)]
     pub(crate) survey: Option<Survey>,
+    /// Whether each copy has a web server or worker of its own.
+    #[serde(default)]
+    pub is_spread: bool,
+    /// Whether the second rule applies as soon as the followers are let in. Its message then ends the first hold.
+    #[serde(default)]
+    pub(crate) overlaps_holds: bool,
 }
 
 /// What a run is to find out for the search.
@@ -102,6 +108,8 @@ impl Schedule {
             keys: Vec::new(),
             open_locks: Vec::new(),
             survey: None,
+            is_spread: false,
+            overlaps_holds: false,
         }
     }
 
@@ -122,12 +130,12 @@ impl Schedule {
         changed
     }
 
-    /// Whether a copy is started only when its turn comes. Behind a shared proxy, nothing else can keep it back.
+    /// Whether a copy is started only when its turn comes. Without gates, nothing else can keep it back.
     pub(crate) fn defers(&self, copy: usize, harness: &Harness) -> bool {
         (copy != self.leader || matches!(self.survey, Some(Survey::Idle(_))))
             && match self.admission {
                 Admission::Serial | Admission::Late => true,
-                Admission::Gated => harness.shares_proxy(),
+                Admission::Gated => !harness.has_gates(),
                 Admission::Lockstep | Admission::Free => false,
             }
     }
@@ -156,7 +164,9 @@ impl Schedule {
         let mut servers = self.rules.iter().filter_map(|rule| Some(&rule.target.call()?.server));
         let server = servers.find(|server| *server != REDIS && !harness.via.contains(server));
         let other = (self.leader == 1 && !harness.has_other).then(|| "--other".to_owned());
-        server.map(|variable| format!("--via {variable:.100}")).or(other)
+        let instances =
+            (self.is_spread && !harness.has_server).then(|| "--serve or --worker".to_owned());
+        server.map(|variable| format!("--via {variable:.100}")).or(other).or(instances)
     }
 
     /// See [`Plan::trigger`](crate::Plan::trigger).
@@ -185,7 +195,8 @@ impl fmt::Display for Schedule {
             (Admission::Lockstep, _) => f.write_str("lockstep"),
             (_, []) => f.write_str("one copy after the other"),
             _ => f.write_str(&rules.join(", then ")),
-        }
+        }?;
+        if self.is_spread { write!(f, ", on {} instances", self.copies) } else { Ok(()) }
     }
 }
 

@@ -19,6 +19,8 @@ pub enum Control {
     Continue,
     /// Send SIGKILL.
     Kill,
+    /// Send SIGKILL, also to the web server or worker. [`Control::Restart`] starts those again before the command.
+    Crash,
     /// Send SIGTERM to the program. When that has ended, kill the rest, as the end of a container does.
     Term,
     /// Kill what is left, and start the command again, or for the first time.
@@ -47,6 +49,7 @@ pub(crate) enum Outage {
 pub(crate) enum Action {
     Control { id: usize, control: Control },
     Outage { id: usize, node: usize, outage: Option<Outage> },
+    Intake { id: usize, is_closed: bool },
     Wake(Micros),
     RemoveKey(Key),
 }
@@ -79,6 +82,10 @@ pub(crate) struct CopyState {
     /// For how long one of its threads has been running or ready to run, if the system tells.
     pub(crate) busy: Micros,
     pub(crate) outages: [Option<Outage>; MAX_NODES],
+    /// Whether its worker is to get no job. See [`RunState::set_intake`].
+    pub(crate) is_intake_closed: bool,
+    /// Whether its web server or worker has crashed, and is not ready again yet.
+    pub(crate) is_down: bool,
 }
 
 impl CopyState {
@@ -120,7 +127,8 @@ impl RunState {
     /// The number that the copy with this [`CopyState::id`] has in the log. The two differ once copies have swapped
     /// their numbers.
     pub(crate) fn number_of(&self, id: usize) -> usize {
-        self.copies.iter().position(|copy| copy.id == id).unwrap_or(id)
+        // An instance that has no copy in this run may have left a connection behind.
+        self.copies.iter().position(|copy| copy.id == id).unwrap_or(0)
     }
 
     /// Adds an event to the log at the present time, keeps the leases of its copy up to date, and returns its index.
@@ -200,6 +208,15 @@ impl RunState {
     pub(crate) fn set_outage(&mut self, copy: usize, node: usize, outage: Option<Outage>) {
         self.copies[copy].outages[node] = outage;
         self.actions.push(Action::Outage { id: self.copies[copy].id, node, outage });
+    }
+
+    /// Closes or opens the intake of a copy's worker. While that is closed, the runtime takes back the commands with
+    /// which the worker is blocked at Redis, such as `BRPOP`. The scheduler must hold its new ones.
+    pub(crate) fn set_intake(&mut self, copy: usize, is_closed: bool) {
+        let state = &mut self.copies[copy];
+        if std::mem::replace(&mut state.is_intake_closed, is_closed) != is_closed {
+            self.actions.push(Action::Intake { id: state.id, is_closed });
+        }
     }
 
     /// Has a key deleted at all servers, and logs that for this copy, which ends the copy's lease on it.

@@ -11,14 +11,14 @@ impl Program {
         self.with(|program| program.options.harness.disturbances = vec![disturbance])
     }
 
-    fn charging_once(self) -> Program {
+    pub(super) fn charging_once(self) -> Program {
         self.with(|program| program.verify = |data, _| data.get("charges") == Some(&1))
     }
 }
 
 impl Tested {
     /// Faults are not simulated, so only the user's checks count.
-    fn headline(&self) -> Headline {
+    pub(super) fn headline(&self) -> Headline {
         let mut outcomes = self.results.outcomes.clone();
         outcomes.retain(|(hazard, _), _| hazard.is_users_check());
         Conclusion::of(&Results { outcomes, ..self.results.clone() }, Policy::default(), None)
@@ -32,7 +32,7 @@ impl Tested {
 
     /// The check is clean, so that `--require` is content, but the headline is not.
     #[track_caller]
-    fn is_in_doubt(&self, reason: &str) {
+    pub(super) fn is_in_doubt(&self, reason: &str) {
         assert_eq!(self.is(Verdict::Clean, reason).headline(), Headline::PartlyChecked);
     }
 }
@@ -135,6 +135,7 @@ fn a_heartbeat_does_not_pass_for_a_second_request() {
     let beating =
         |script| Program::new(script).served().with(|program| program.heartbeat = Some("db note"));
     beating("accept, load, lock, store, unlock")
+        .single_instance()
         .test("heartbeat")
         .is_refused("one request at a time");
     beating(CORRECT).test("heartbeat_of_threads").has_passed();

@@ -8,6 +8,7 @@
 //!   `seeds` draws both, and checks the verdicts.
 
 mod earned;
+mod instances;
 mod job;
 mod link;
 mod machine;

@@ -7,6 +7,7 @@
 //! | `db load`, `db store` | the same at the server of `--via` |
 //! | `db begin`, `db for update`, `db commit` | begins a transaction; waits for the row's lock; frees it |
 //! | `db look`, `db secret` | reads a table that nobody writes; sends a request that cannot be read |
+//! | `flag set`, `flag get` | stores the key `again`; loads whether it exists |
 //! | `file load`, `file store` | like `load` and `store`, without any request |
 //! | `repeat N ITEM` | runs an item so often |
 //! | `renew`, `break` | fails if the key is not its own; deletes the lock's key, whoever has it |
@@ -19,7 +20,7 @@
 //! | `port` | it fails if another copy is running |
 //! | `accept`, `leave` | a web server waits until it has finished the other request, or until that leaves |
 //! | `& ITEM`, `join`, `join MS` | runs an item, or several with `+` between them, on another thread and connection; waits for those, for ever or so long |
-//! | `if CONDITION ITEM` | `denied`, `waited`; `crowded`, in a control; `unset`, if it has loaded 0; `first`, `early` or a number, for that of the run |
+//! | `if CONDITION ITEM` | `denied`, `waited`; `crowded`, in a control; `elsewhere`, on a further instance; `unset`, if it has loaded 0; `first`, `early` or a number, for that of the run |
 
 use std::rc::Rc;
 
@@ -154,6 +155,7 @@ impl Thread {
                 }
             }
             "load" | "store" => self.on_count(REDIS, verb).await?,
+            "flag" => self.on_flag(rest).await?,
             "db" => self.on_count(DATABASE, rest).await?,
             "file" if rest == "load" => self.load(),
             "file" => self.store(),
@@ -172,7 +174,7 @@ impl Thread {
             "port" if !self.take("port") => return Err(1),
             "deadline" | "port" => {}
             "accept" => self.await_ownership("server").await,
-            "leave" => drop(self.world.owners.borrow_mut().remove("server")),
+            "leave" => drop(self.world.owners.borrow_mut().remove(&("server", self.proxy()))),
             "if" => {
                 let (condition, item) = rest.split_once(' ').unwrap();
                 if self.holds(condition) {
@@ -196,6 +198,7 @@ impl Thread {
         match condition {
             "denied" => self.is_denied,
             "crowded" => self.world.order.schedule().is_some_and(|it| !it.open_locks.is_empty()),
+            "elsewhere" => self.world.order.harness.is_spread && self.id > 0,
             "waited" => self.has_waited,
             "unset" => self.loaded == 0,
             "first" => self.world.number == 0,
@@ -214,7 +217,8 @@ impl Thread {
     }
 
     fn take(&self, resource: &'static str) -> bool {
-        *self.world.owners.borrow_mut().entry(resource).or_insert(self.id) == self.id
+        let instance = if resource == "server" { self.proxy() } else { 0 };
+        *self.world.owners.borrow_mut().entry((resource, instance)).or_insert(self.id) == self.id
     }
 
     async fn await_ownership(&self, resource: &'static str) {
@@ -265,8 +269,10 @@ impl Thread {
             request.after = change(request.before.clone(), own);
             self.world.put_key(0, &name, request.after.clone());
         }
-        self.is_denied = request.after.as_ref().is_some_and(|key| key.tokens != [token]);
-        self.has_key = request.after.is_some() && !self.is_denied;
+        self.has_key = request.after.as_ref().is_some_and(|key| key.tokens == [token]);
+        if signature == "SET NX" {
+            self.is_denied = !self.has_key;
+        }
         (request.replied, request.dump) = (Some(now), vec![1]);
         self.world.record(self.proxy(), Event::Request(Box::new(request)));
         self.receive(is_intercepted, &call, &requests).await
@@ -312,12 +318,29 @@ impl Thread {
             "charge once" => drop(self.world.data.borrow_mut().insert("charges".into(), 1)),
             "note" | "look" | "begin" | "secret" => {}
             "for update" => self.await_ownership("row").await,
-            _ => drop(self.world.owners.borrow_mut().remove("row")),
+            _ => drop(self.world.owners.borrow_mut().remove(&("row", 0))),
         }
         if let Some(Event::Call(logged)) =
             self.world.run.borrow_mut().log.entries.get_mut(entry).map(|entry| &mut entry.event)
         {
             logged.answer = Answer::Given;
+        }
+        self.receive(is_intercepted, &call, &[]).await
+    }
+
+    async fn on_flag(&mut self, verb: &str) -> Outcome {
+        let is_write = verb != "get";
+        let request = Request { is_write, ..self.request("again", &verb.to_uppercase()) };
+        let call =
+            call_to_redis(&request, if is_write { Operation::Update } else { Operation::Read });
+        let (is_intercepted, _) = self.send(&call, &[]).await?;
+        {
+            let mut data = self.world.data.borrow_mut();
+            if is_write {
+                data.insert("again".into(), 1);
+            } else {
+                self.loaded = usize::from(data.contains_key("again"));
+            }
         }
         self.receive(is_intercepted, &call, &[]).await
     }

@@ -54,6 +54,10 @@ impl Program {
         self.with(|program| program.options.harness.has_server = true)
     }
 
+    pub(super) fn single_instance(self) -> Program {
+        self.with(|program| program.options.harness.is_single_instance = true)
+    }
+
     pub(super) fn unreduced(self) -> Program {
         self.with(|program| program.options.plays_all_holds = true)
     }
@@ -101,7 +105,7 @@ fn verdicts(results: &Results) -> String {
     let mut lines = Vec::from_iter(results.refusal.iter().map(|it| format!("refused: {it:?}")));
     for ((hazard, _), outcome) in &results.outcomes {
         let is_asked = outcome.verdict != Verdict::NotApplicable && hazard.is_users_check();
-        if !is_asked && (*hazard != Hazard::ReadBeforeLock || outcome.finding.is_none()) {
+        if !is_asked && outcome.finding.as_ref().is_none_or(|it| it.plan.schedule.is_none()) {
             continue;
         }
         lines.push(format!("{hazard}: {}: {}", outcome.verdict.words(), outcome.reason));
@@ -286,6 +290,7 @@ fn the_requests_of_a_web_server_are_held() {
     Program::new(CORRECT).served().test("served_correctly").is(Verdict::Clean, "");
     Program::new("accept, load, lock, store, unlock")
         .served()
+        .single_instance()
         .test("served_in_turn")
         .is_refused("one request at a time");
 }
@@ -302,31 +307,18 @@ fn a_plan_is_replayed_until_the_race_is_fixed() {
     let plan = || Program::new(LATE_WRITE).test("late_write").plan();
     Program::new(LATE_WRITE).replaying(plan()).test("replayed").is(Verdict::Found, "");
     let fixed = Program::new(CORRECT).replaying(plan()).test("replayed_fix");
-    assert_eq!(fixed.is(Verdict::Clean, "").results.coverage.as_ref().unwrap().played, 2);
+    fixed.has_run("lockstep", &[]).has_passed();
     // The plan's message is gone, and the race is not.
     let other_key = "key lock:new, lock, load, unlock, store";
     Program::new(other_key).replaying(plan()).test("replayed_wrong_fix").is(Verdict::Found, "");
 }
 
 #[test]
-fn a_plan_passes_by_itself_only_if_it_leaves_no_order_to_chance() {
-    let plan = || Program::new("load, store").test("without_lock").plan();
-    // The plan holds the first write. Whether the waiter then comes before the second is up to chance.
-    let program = Program::new("lock, load, store, unlock, store").replaying(plan());
-    program.test("replayed_with_waiter").is(Verdict::Found, "");
-    let played = |copies| {
-        let gives_up = "try 1, if denied exit 1, load, store, unlock";
-        let mut plan = plan();
-        plan.copies = copies;
-        let program = Program::new(gives_up).replaying(plan).with(|program| {
-            program.options.harness.copies = Some(copies);
-            program.verify =
-                |data, exits| data["count"] == exits.iter().filter(|code| **code == 0).count();
-        });
-        program.test(&format!("replayed_with_{copies}_copies")).results.coverage.unwrap().played
-    };
-    assert_eq!(played(2), 2);
-    assert!(played(3) > 2);
+fn half_a_fix_fails_the_replay_although_the_plan_passes() {
+    let plan = Program::new("load, lock, unlock, store").test("two_mistakes").plan();
+    let tested = Program::new(LATE_WRITE).replaying(plan).test("replayed_half_fix");
+    assert!(!tested.runs.lines().nth(1).unwrap().contains("check fails"));
+    tested.is_found("hold the reply to \"script lock:job\" #1 at Redis", "Commit before");
 }
 
 #[test]

@@ -54,8 +54,8 @@ pub(super) struct World {
     /// The tokens that the proxy of each copy has seen in a key.
     pub(super) seen_tokens: RefCell<BTreeSet<(usize, Token)>>,
     pub(super) data: RefCell<Data>,
-    /// The copy that has each row lock, port or thread of a web server.
-    pub(super) owners: RefCell<BTreeMap<&'static str, usize>>,
+    /// The copy that has each row lock, port or thread of a web server, by its name and its instance.
+    pub(super) owners: RefCell<BTreeMap<(&'static str, usize), usize>>,
     connections: Cell<u32>,
     tokens: Cell<Token>,
     /// Some process has got SIGCONT.
@@ -259,9 +259,17 @@ impl World {
                     self.continued.notify_waiters();
                 }
                 Control::Kill => self.exit(id, None),
+                Control::Crash => {
+                    self.processes.borrow()[id].threads.iter().for_each(AbortHandle::abort);
+                    self.owners.borrow_mut().retain(|_, owner| *owner != id);
+                    self.exit(id, None);
+                }
                 // A job has no handler for the signal.
                 Control::Term => self.exit(id, self.job.is_none().then_some(0)),
-                Control::Restart => self.start(id),
+                Control::Restart => {
+                    self.update(|_, run| run.copies[id].is_down = false);
+                    self.start(id);
+                }
                 Control::Started | Control::End => {}
             },
             Action::RemoveKey(key) => self.locks.borrow_mut().retain(|(_, name), _| *name != key),
@@ -275,6 +283,8 @@ impl World {
             }
             // Each request looks at the outages of its copy when it connects.
             Action::Outage { .. } => {}
+            // No script blocks at Redis.
+            Action::Intake { .. } => {}
         }
     }
 

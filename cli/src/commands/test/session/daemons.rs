@@ -1,83 +1,145 @@
-//! Starts the web server and the queue's worker of a session, and watches them during a run.
+//! Starts and stops the instances of a session's web server and worker, and watches them during a run.
 
-use leasehold_adversary::{Order, Runtime};
+use std::rc::Rc;
+use std::time::Duration;
 
-use super::{Session, stop};
+use leasehold_adversary::{CopyHandle, Order, Runtime};
+use rustix::process::Signal;
+use tokio::sync::mpsc::UnboundedReceiver;
+
+use super::stop;
 use crate::commands::test::daemon::{Daemon, Kind};
+use crate::commands::test::environment::Environment;
+use crate::commands::test::hooks::Commands;
+use crate::commands::test::instance::Crash;
 use crate::commands::test::load;
 use crate::commands::test::port::Port;
+use crate::commands::test::worker::system;
 use crate::exit::Failure;
-use crate::servers::job::Job;
 
-impl Session {
-    pub(super) fn port(&self) -> Option<Port> {
-        let allows_any_owner = self.commands.allows_any_port;
-        self.environment.port.map(|number| Port { number, allows_any_owner })
-    }
+/// A further instance may be idle while it starts for this long, beside three times the start of the first. One that
+/// waits for a file of the first would otherwise hold the test up for a minute.
+const IDLE_START: Duration = Duration::from_secs(5);
 
-    pub(super) fn daemon(&mut self, kind: Kind) -> Option<&mut Daemon> {
-        self.daemons.iter_mut().find(|daemon| daemon.kind == kind)
-    }
-
-    /// Starts the server and the worker, unless they run. A fault may have crashed them.
-    pub(super) async fn start_daemons(&mut self, runtime: &Runtime) -> Result<(), Failure> {
-        self.daemons.retain_mut(|daemon| daemon.job.is_running());
-        let serve = self.commands.serve.clone().filter(|_| self.daemon(Kind::Server).is_none());
-        let worker = self.commands.worker.clone().filter(|_| self.daemon(Kind::Worker).is_none());
-        if serve.is_none() && worker.is_none() {
-            return Ok(());
-        }
-        let server = serve.zip(self.port());
-        let reserved = server.as_ref().map(|(_, port)| port.reserve()).transpose()?;
-        runtime.flush().await?;
-        // They may need its data, but it may also need their API.
-        let early_setup = self.reset(runtime, "").await;
-        drop(reserved);
-        let started = async {
-            if let Some((line, port)) = server {
-                self.start(Kind::Server, &line, runtime, async |job| port.is_open(job).await)
-                    .await?;
-            }
-            if let Some(line) = worker {
-                let before = runtime.clients();
-                self.start(Kind::Worker, &line, runtime, async |_| Ok(runtime.clients() > before))
-                    .await?;
-            }
-            Ok(())
-        };
-        match (started.await, early_setup) {
-            (Err(Failure::Command(text)), Err(earlier)) => {
-                Err(Failure::Command(format!("{text}\nBefore its start, {earlier}")))
-            }
-            (result, _) => result,
-        }
-    }
-
-    async fn start(
-        &mut self,
-        kind: Kind,
-        line: &str,
-        runtime: &Runtime,
-        is_ready: impl AsyncFn(&Job) -> Result<bool, String>,
-    ) -> Result<(), Failure> {
-        let index = self.daemons.len();
-        self.daemons.push(Daemon::start(kind, line, &self.environment, runtime.endpoints())?);
-        self.daemons[index].await_start(&self.commands, is_ready).await
-    }
-
-    pub(super) async fn stop_worker(&mut self) -> Result<(), Failure> {
-        let Some(worker) = self.daemon(Kind::Worker) else { return Ok(()) };
-        stop(&mut worker.job).await
-    }
+pub(super) struct Daemons {
+    commands: Commands,
+    environment: Rc<Environment>,
+    pub(super) all: Vec<Daemon>,
+    /// The longest start of a first instance.
+    usual_start: Duration,
 }
 
-/// Tells a checked run how busy they are. Returns if the worker ends, since the copies would wait for it in vain.
-pub(super) async fn watch_daemons(daemons: &mut [Daemon], order: &Order) {
-    if daemons.is_empty() {
-        return std::future::pending().await;
+impl Daemons {
+    pub(super) fn new(commands: Commands, environment: Rc<Environment>) -> Daemons {
+        Daemons { commands, environment, all: Vec::new(), usual_start: Duration::ZERO }
     }
-    while daemons.iter_mut().all(|daemon| daemon.kind == Kind::Server || daemon.job.is_running()) {
-        daemons.iter_mut().filter(|_| order.is_checked()).for_each(Daemon::report_load);
-        tokio::time::sleep(load::INTERVAL).await;
+
+    pub(super) fn port(&self, instance: usize) -> Result<Port, Failure> {
+        let number = self.environment.port(instance).map_err(system("choosing a port"))?;
+        Ok(Port { number, allows_any_owner: self.commands.allows_any_port })
+    }
+
+    /// The programs of an instance that do not run, each with its command. A fault may have crashed them.
+    pub(super) fn missing(&mut self, instance: usize) -> Vec<(Kind, String)> {
+        self.all.retain_mut(|daemon| daemon.job.is_running());
+        let runs = |kind| self.all.iter().any(|it| (it.kind, it.instance) == (kind, instance));
+        let wanted = [(Kind::Server, &self.commands.serve), (Kind::Worker, &self.commands.worker)];
+        let missing = wanted.into_iter().filter(|(kind, _)| !runs(*kind));
+        missing.filter_map(|(kind, line)| Some((kind, line.clone()?))).collect()
+    }
+
+    /// Starts what is missing of an instance, and waits until it is ready.
+    pub(super) async fn start(
+        &mut self,
+        instance: usize,
+        runtime: &Runtime,
+    ) -> Result<(), Failure> {
+        let mut limits = self.commands.clone();
+        if instance > 0 {
+            limits.limit = limits.limit.min(IDLE_START + 3 * self.usual_start);
+        }
+        for (kind, line) in self.missing(instance) {
+            let (port, clients) = (self.port(instance)?, runtime.clients(instance));
+            let index = self.all.len();
+            let endpoints = runtime.endpoints(instance);
+            self.all.push(Daemon::start((kind, instance), &line, &self.environment, endpoints)?);
+            let time = self.all[index]
+                .await_start(&limits, async |job| match kind {
+                    Kind::Server => port.is_open(job).await,
+                    Kind::Worker => Ok(runtime.clients(instance) > clients),
+                })
+                .await?;
+            if instance == 0 {
+                self.usual_start = self.usual_start.max(time);
+            }
+        }
+        Ok(())
+    }
+
+    /// Stops the programs that `is_meant` selects.
+    pub(super) async fn stop(&mut self, is_meant: impl Fn(&Daemon) -> bool) -> Result<(), Failure> {
+        while let Some(index) = self.all.iter().position(&is_meant) {
+            stop(&mut self.all[index].job).await?;
+            let mut daemon = self.all.remove(index);
+            daemon.report_to(None);
+            if daemon.kind == Kind::Server && daemon.instance > 0 {
+                self.environment.forget_port(daemon.instance);
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that no other program has taken the port of a web server, which closes it while it reloads.
+    pub(super) fn check_ports(&self) -> Result<(), Failure> {
+        for server in self.all.iter().filter(|daemon| daemon.kind == Kind::Server) {
+            self.port(server.instance)?
+                .check_owner(&server.job)
+                .map_err(|text| server.failure(&text))?;
+        }
+        Ok(())
+    }
+
+    /// From now on, the output and the load of each instance belong to the copy with its number.
+    pub(super) fn report_to(&mut self, copies: &[CopyHandle]) -> Result<(), Failure> {
+        for daemon in &mut self.all {
+            let file = self.environment.log_of_daemon(daemon.kind.name());
+            let file = file.map_err(system("creating a temporary file"))?;
+            daemon.report_to(Some((copies[daemon.instance].for_server(), file)));
+        }
+        Ok(())
+    }
+
+    /// Tells a checked run how busy they are, and carries out its crashes. Returns if a worker ends by itself, since the
+    /// copies would wait for it in vain.
+    pub(super) async fn watch(
+        &mut self,
+        (runtime, order): (&Runtime, &Order),
+        copies: &[CopyHandle],
+        mut crashes: UnboundedReceiver<Crash>,
+    ) -> Result<(), Failure> {
+        if self.all.is_empty() {
+            drop(crashes);
+            return std::future::pending().await;
+        }
+        while self.all.iter_mut().all(|it| it.kind == Kind::Server || it.job.is_running()) {
+            self.all.iter_mut().filter(|_| order.is_checked()).for_each(Daemon::report_load);
+            tokio::select! {
+                () = tokio::time::sleep(load::INTERVAL) => {}
+                Some(step) = crashes.recv() => match step {
+                    // Crashes are played on one instance.
+                    Crash::Kill => {
+                        self.all.iter().for_each(|daemon| daemon.job.send(Signal::KILL));
+                        self.stop(|_| true).await?;
+                    }
+                    Crash::Recover(ready) => {
+                        self.start(0, runtime).await?;
+                        self.report_to(copies)?;
+                        // The run may have ended meanwhile.
+                        let _ = ready.send(());
+                    }
+                },
+            }
+        }
+        Ok(())
     }
 }

@@ -49,24 +49,24 @@ impl Session {
         limits: Times,
         stops_worker: bool,
     ) -> Result<Option<Times>, Failure> {
-        self.restore(runtime).await?;
+        self.restore(runtime, 1).await?;
         // The worker may still be tidying up when the command ends.
         self.was_cut_short = true;
         let signal_worker = |daemons: &[Daemon], signal| {
             let workers = daemons.iter().filter(|it| stops_worker && it.kind == Kind::Worker);
             workers.for_each(|worker| worker.job.send(signal));
         };
-        signal_worker(&self.daemons, Signal::STOP);
+        signal_worker(&self.daemons.all, Signal::STOP);
         let index = self.hooks.len();
-        self.hooks.push(start(command, &self.environment, runtime.endpoints())?);
+        self.hooks.push(start(command, &self.environment, runtime.endpoints(0))?);
         let copy = &mut self.hooks[index];
-        let server = self.daemons.iter_mut().find(|daemon| daemon.kind == Kind::Server);
+        let server = self.daemons.all.iter_mut().find(|daemon| daemon.kind == Kind::Server);
         let ended = await_end(copy, server, limits).await;
-        signal_worker(&self.daemons, Signal::CONT);
+        signal_worker(&self.daemons.all, Signal::CONT);
         let finished = await_end(copy, None, Times::at_most(FINISHING)).await;
         stop(copy).await?;
         if !finished.is_some_and(|(status, _)| status.success()) {
-            self.stop_worker().await?;
+            self.stop_workers().await?;
         }
         Ok(ended.filter(|(status, _)| status.success()).map(|(_, times)| times))
     }
@@ -102,7 +102,7 @@ fn start(
     endpoints: &Endpoints,
 ) -> Result<Job, Failure> {
     let output = &tempfile::tempfile().map_err(system("creating a temporary file"))?;
-    let launch = Launch { name: COPIES[0], command, endpoints, output, exits: None };
+    let launch = Launch { name: COPIES[0], command, instance: 0, endpoints, output, exits: None };
     environment.start(&launch).map_err(|error| command::cannot_execute(command, &error.to_string()))
 }
 

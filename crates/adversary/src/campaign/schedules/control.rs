@@ -1,8 +1,10 @@
 //! The control: runs in which the lock lets every copy in. A check that passes even then proves nothing by passing.
 
+use super::execution::Execution;
 use super::reduction::Holds;
 use super::search::Search;
 use crate::campaign::runner::{Player, Progress};
+use crate::campaign::tally::ROUNDS;
 use crate::log::Admission;
 use crate::{Disturbance, Hazard, Schedule};
 
@@ -29,22 +31,34 @@ impl<P: Player> Search<'_, P> {
             self.partly_checked.insert(0, (None, (reason.to_owned(), hint)));
             return;
         }
-        let schedules = self.control_schedules(holds);
-        self.show(Progress::Phase("control runs", schedules.len()));
         let mut has_counted = false;
         let mut first_void = None;
-        for schedule in schedules {
-            if checks.is_empty() || self.is_over() {
+        // Several instances come first, since they are running, and no mutex of one keeps their copies apart.
+        let was_spread = self.is_spread;
+        for is_spread in [true, false].into_iter().filter(|is_spread| was_spread || !is_spread) {
+            if checks.is_empty() {
                 break;
             }
-            let execution = self.execute(Schedule { open_locks: open_locks.clone(), ..schedule });
-            self.show(Progress::Done);
-            first_void = first_void.or(execution.void);
-            if execution.void.is_none() {
-                has_counted = true;
-                checks.retain(|check| execution.failures.iter().all(|(failed, _)| failed != check));
+            self.is_spread = is_spread;
+            let schedules = self.control_schedules(holds);
+            self.show(Progress::Phase("control runs", schedules.len()));
+            for schedule in schedules {
+                if checks.is_empty() || self.is_over() {
+                    break;
+                }
+                let execution =
+                    self.execute(Schedule { open_locks: open_locks.clone(), ..schedule.clone() });
+                self.show(Progress::Done);
+                first_void = first_void.or(execution.void);
+                has_counted |= execution.void.is_none();
+                let has_failed = |check: &mut Hazard| {
+                    execution.void.is_none() && execution.failures.iter().any(|(it, _)| it == check)
+                };
+                if checks.extract_if(.., has_failed).count() > 0 {
+                    self.play_with_real_lock(schedule);
+                }
+                self.coverage.control = checks.is_empty().then(|| execution.schedule.to_string());
             }
-            self.coverage.control = checks.is_empty().then(|| execution.schedule.to_string());
         }
         for check in checks {
             let why = if let Some(void) = first_void.filter(|_| !has_counted) {
@@ -57,6 +71,23 @@ impl<P: Player> Search<'_, P> {
                 (format!("{option} also passed when the lock let every copy in"), hint)
             };
             self.partly_checked.insert(0, (Some(check), why));
+        }
+    }
+
+    /// Plays a schedule in which a check has failed in the control, unless the search has. That may have skipped it as
+    /// equivalent by mistake, and the failure would then be the program's own.
+    fn play_with_real_lock(&mut self, schedule: Schedule) {
+        let schedule = self.as_played(schedule);
+        let is_same = |played: &Schedule| {
+            (played.leader, played.is_spread, &played.rules)
+                == (schedule.leader, schedule.is_spread, &schedule.rules)
+                && (played.admission == Admission::Lockstep)
+                    == (schedule.admission == Admission::Lockstep)
+        };
+        if !self.played.iter().any(is_same) {
+            let mut execution = Execution { is_in_every_run: true, ..self.play(&schedule) };
+            self.confirm(&mut execution, ROUNDS);
+            self.as_extension(|search| search.account_for_void(&execution));
         }
     }
 
@@ -76,7 +107,10 @@ impl<P: Player> Search<'_, P> {
         });
         let holds = locked.into_iter().take(self.most_holds());
         let holds = holds.map(|point| self.admissions(&point.schedule)[0].clone());
-        let lockstep = |count| std::iter::repeat_n(Schedule::new(Admission::Lockstep, 0), count);
+        let lockstep = |count| {
+            std::iter::repeat_n(Schedule::new(Admission::Lockstep, 0), count)
+                .filter(|_| self.can_go_in_step())
+        };
         lockstep(1).chain(holds).chain(lockstep(MORE_LOCKSTEPS)).collect()
     }
 

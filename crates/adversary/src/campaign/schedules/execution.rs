@@ -1,6 +1,7 @@
 //! One run of a schedule, and what the search needs to know about it.
 
 use crate::analysis::Run;
+use crate::analysis::denied::{RareRequest, rare_requests};
 use crate::analysis::footprint::{Footprint, SentRequest, sent_requests};
 use crate::analysis::interleaving::Interleaving;
 use crate::campaign::tally::Tally;
@@ -39,6 +40,8 @@ pub(super) struct Execution {
     pub(super) footprints: [Footprint; 2],
     /// If the leader's lease kept the followers out for the whole hold: what was used during the hold.
     pub(super) footprint_while_denied: Option<Footprint>,
+    /// The requests that need holds of their own.
+    pub(super) rare_requests: Vec<RareRequest>,
 }
 
 impl Execution {
@@ -68,6 +71,7 @@ impl Execution {
         Execution {
             footprints: footprints(&interleaving, &sent),
             footprint_while_denied: while_denied,
+            rare_requests: rare_requests(&interleaving, &sent),
             void,
             tally,
             failures: failures.into_iter().flatten().collect(),

@@ -21,8 +21,7 @@ fn count_pending(statuses: &[Status]) -> usize {
 }
 
 impl<P: Player> Search<'_, P> {
-    /// Announces the phase of the holds. A replay may search once for each plan, so this forgets which holds were
-    /// played.
+    /// Announces the phase of the holds. Each pass of the search plays its own, so this forgets which were played.
     pub(super) fn begin_holds(&self, holds: &mut Holds) {
         holds.played.clear();
         let count = count_pending(&holds.statuses(&self.profile, self.reduces()));

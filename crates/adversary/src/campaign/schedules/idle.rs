@@ -47,7 +47,12 @@ impl<P: Player> Search<'_, P> {
     /// server is watched once more, for longer than `--patience`.
     pub(super) fn comes_from_timer(&mut self, execution: &Execution, call: &Call) -> bool {
         let is_missing = execution.is_in_every_run && execution.void == Some(Void::NotReached);
-        if !(self.profile.harness.has_server && is_missing) {
+        is_missing && self.is_sent_by_timer(call)
+    }
+
+    /// Whether the user's server, if there is one, sends this kind of request while it is idle for a long time.
+    pub(super) fn is_sent_by_timer(&mut self, call: &Call) -> bool {
+        if !self.profile.harness.has_server {
             return false;
         }
         let kinds = self.rare_idle.take();

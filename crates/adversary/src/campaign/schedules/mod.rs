@@ -12,19 +12,22 @@
 //! | conflict, commute | two requests conflict if one may write what the other uses; otherwise they commute |
 //! | equivalent | two holds are equivalent if the leader's requests between them commute with those of the followers |
 //! | representative | the one hold that is played for several equivalent ones |
+//! | spread | a run in which each copy has an *instance* of the user's web server or worker to itself |
 //! | control | a run in which the lock lets every copy in, to show that the checks can fail |
 //!
 //! Read the modules in this order: `serial` (what each command does alone), `points` (which holds there are),
 //! `reduction` (which of them are equivalent), `stages` (the order of the search), `play` (one schedule), `search`
-//! (the verdict) and `control`.
+//! (the verdict), `rare` (requests of other paths), `instances` and `control`.
 
 mod awaits;
 mod control;
 mod execution;
 mod holds;
 mod idle;
+mod instances;
 mod play;
 mod points;
+mod rare;
 mod reduction;
 mod repeatable;
 mod replay;
@@ -47,7 +50,7 @@ impl<P: Player> Campaign<'_, P> {
     /// they are locks.
     pub(super) fn schedules(&self, logs: &[Log], results: &mut Results) -> Vec<String> {
         let has_check = match &self.options.task {
-            Task::Replay(files) => files.iter().any(|file| file.hazard.is_users_check()),
+            Task::Replay(files) => files.iter().any(|file| file.is_race()),
             Task::Scenarios | Task::Explore(_) => self.options.harness.has_check(),
         };
         let ([first, .., last], true, None) = (logs, has_check, &results.refusal) else {
@@ -57,13 +60,22 @@ impl<P: Player> Campaign<'_, P> {
             // A schedule needs no lock, but each `Play` and `Finding` refers to one. So add a placeholder.
             results.profile.locks.push(Lock { is_opaque: true, ..Lock::default() });
         }
-        let mut search = Search::new(self, results.profile.clone());
+        let mut profile = results.profile.clone();
+        // Every script of a queue may name a key that stays for ever, such as its settings. Those are no attempts on a
+        // lock, and a copy that sends them is not being denied.
+        let is_data =
+            |lock: &&mut Lock| lock.may_be_foreign(&self.options.harness) && !lock.is_ever_free();
+        profile.locks.iter_mut().filter(is_data).for_each(Lock::make_opaque);
+        let mut search = Search::new(self, profile);
         let holds = search.serial_runs(first, last, &mut results.output);
         let searched = holds.and_then(|mut holds| match &self.options.task {
             Task::Replay(files) => search.replay_plans(files, &mut holds, results),
             Task::Scenarios | Task::Explore(_) => search.find_races(&mut holds, results),
         });
         results.refusal = searched.err();
+        for (lock, searched) in results.profile.locks.iter_mut().zip(&search.profile.locks) {
+            lock.has_kept_copy_out = searched.has_kept_copy_out;
+        }
         results.coverage = results.refusal.is_none().then_some(search.coverage);
         search.contended.iter().map(|lock| search.profile.locks[*lock].pattern.clone()).collect()
     }

@@ -4,7 +4,7 @@ use super::execution::Execution;
 use super::points::HoldPoint;
 use super::search::Search;
 use crate::campaign::runner::Player;
-use crate::log::{Admission, Events, HoldEnd, Log, Until};
+use crate::log::{Admission, Events, HoldEnd, Log, Until, tokens};
 use crate::oracles::void::Void;
 use crate::profile::play::Play;
 use crate::schedule::Survey;
@@ -38,6 +38,8 @@ impl<P: Player> Search<'_, P> {
         };
         if execution.void.is_none() {
             self.coverage.played += 1;
+            self.played.push(execution.schedule.clone());
+            self.rare.note(&execution);
             self.coverage.servers.extend(schedule.call().map(|id| id.server.clone()));
         }
         execution
@@ -97,9 +99,13 @@ impl<P: Player> Search<'_, P> {
     /// new one. A check that has failed without a finding is never forgotten: it makes a pass "Partly checked".
     pub(super) fn play_once(&mut self, schedule: Schedule) -> Execution {
         let mut execution = self.execute(schedule);
-        let has_new_finding = execution.tally.seen.keys().any(|hazard| !self.is_found(*hazard));
+        // A rule of the lock that is known to be broken must not keep the search from trying the variants of a void run.
+        execution.tally.seen.retain(|hazard, _| hazard.is_users_check() || !self.is_found(*hazard));
+        let mut found = execution.tally.seen.keys();
+        let has_new_finding =
+            found.any(|hazard| hazard.is_users_check() && !self.is_found(*hazard));
         if has_new_finding && self.is_due_to_delay(&execution) {
-            execution.tally.seen.clear();
+            execution.tally.seen.retain(|hazard, _| !hazard.is_users_check());
             execution.void = Some(Void::Timeout);
         }
         let Execution { schedule, void, tally, failures, .. } = &execution;
@@ -115,7 +121,8 @@ impl<P: Player> Search<'_, P> {
     /// need not show on the wire. A waiter that times out gives up, so that `--verify` misses its work. If the leader
     /// has not behaved as it does alone, we suspect that it has timed out, and test that with one more run.
     fn is_due_to_delay(&mut self, execution: &Execution) -> bool {
-        let has_only_failed_verify = execution.tally.seen.keys().eq([&Hazard::VerifyFailed]);
+        let failed_checks = execution.tally.seen.keys().filter(|hazard| hazard.is_users_check());
+        let has_only_failed_verify = failed_checks.eq([&Hazard::VerifyFailed]);
         if execution.schedule.awaits_all()
             && execution.has_waiter_given_up
             && has_only_failed_verify
@@ -143,25 +150,34 @@ impl<P: Player> Search<'_, P> {
         fails && !alone.is_leader_as_usual && !is_own_race
     }
 
-    /// Runs a schedule once and judges it. Also notes the locks that have denied a copy in that run.
+    /// Runs a schedule once and judges it. Also notes the locks that have denied a copy in that run. A script of a queue
+    /// may leave a list unchanged without denying anybody, so a key has kept a copy out only if it had a holder's token.
     pub(super) fn execute(&mut self, schedule: Schedule) -> Execution {
-        let schedule = Schedule { copies: self.profile.harness.copies(), ..schedule };
-        let (play, log) = self.run_unjudged(schedule.clone());
-        let denials = log.requests().filter(|(_, request)| request.is_denied());
-        self.contended.extend(denials.filter_map(|(_, request)| Some(request.part?.0)));
+        let schedule = self.as_played(schedule);
+        let (mut play, log) = self.run_unjudged(schedule.clone());
+        for (_, request) in log.requests().filter(|(_, request)| request.is_denied()) {
+            let Some((index, _)) = request.part else { continue };
+            self.contended.insert(index);
+            let lock = &mut self.profile.locks[index];
+            lock.has_kept_copy_out |= !tokens(&request.before).is_empty();
+            play.profile.locks[index].has_kept_copy_out = lock.has_kept_copy_out;
+        }
         Execution::new(&play, schedule, log)
+    }
+
+    /// A schedule with as many copies as the user's checks expect, on the instances of the present part of the search.
+    pub(super) fn as_played(&self, schedule: Schedule) -> Schedule {
+        Schedule { copies: self.profile.harness.copies(), is_spread: self.is_spread, ..schedule }
     }
 
     /// The log of a run that only observes the leader or the user's idle server. No check judges it.
     pub(super) fn survey(&self, leader: usize, survey: Survey) -> Log {
         let schedule =
             Schedule { survey: Some(survey), ..Schedule::new(Admission::Serial, leader) };
-        self.run_unjudged(schedule).1
+        self.run_unjudged(self.as_played(schedule)).1
     }
 
-    /// Runs a schedule once, with as many copies as the user's checks expect.
     fn run_unjudged(&self, schedule: Schedule) -> (Play, Log) {
-        let schedule = Schedule { copies: self.profile.harness.copies(), ..schedule };
         let wanted = self.profile.harness.hazards();
         let play = Play { wanted, ..Play::new(&self.profile, 0, Plan::scheduled(schedule)) };
         let log = self.campaign.runner.run(Some(&play));

@@ -38,6 +38,12 @@ impl HoldPoint {
     pub(super) fn is_reply(&self) -> bool {
         matches!(self.schedule.rules[0].target, Target::Reply(_))
     }
+
+    /// Whether both hold the same message of the same command.
+    pub(super) fn is_like(&self, other: &HoldPoint) -> bool {
+        let [own, other] = [self, other].map(|it| (it.schedule.leader, it.position, it.is_reply()));
+        own == other
+    }
 }
 
 /// The holds for a command that has logged the `earlier` and the `latest` entries in two runs: one at each request of

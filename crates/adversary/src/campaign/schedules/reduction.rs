@@ -119,7 +119,8 @@ impl Holds {
         let representative = Representative {
             index: Some(index),
             footprint_while_denied: execution.footprint_while_denied.clone(),
-            stuck_at: (execution.hold_end == Some(HoldEnd::Waits)).then(|| server.clone()),
+            stuck_at: matches!(execution.hold_end, Some(HoldEnd::Waits | HoldEnd::Stuck))
+                .then(|| server.clone()),
         };
         self.played.insert(index, execution.void.is_none().then_some(representative));
     }

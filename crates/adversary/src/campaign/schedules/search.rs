@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use leasehold_world::counted;
 
 use super::execution::Execution;
+use super::instances::Turns;
+use super::rare::RareHolds;
 use crate::campaign::Campaign;
 use crate::campaign::runner::{Player, Progress};
 use crate::campaign::tally::interrupted;
@@ -47,6 +49,17 @@ pub(super) struct Search<'a, P: Player> {
     pub(super) solo_runs: [Vec<Vec<Entry>>; 2],
     /// The kinds of requests that the idle server has sent in a long time, once it has been watched for that long.
     pub(super) rare_idle: Option<BTreeSet<String>>,
+    /// The schedules whose runs have counted.
+    pub(super) played: Vec<Schedule>,
+    pub(super) rare: RareHolds,
+    /// For each leader: how the serial run on one instance went.
+    pub(super) serial_runs: BTreeMap<usize, Turns>,
+    /// Whether the next schedules give each copy an instance of its own.
+    pub(super) is_spread: bool,
+    /// Whether that works, or else why not, once it has been tried.
+    pub(super) spreading: Option<Result<(), ReasonAndHint>>,
+    /// The locks, each with a leader, whose waiters have been held until they gave up.
+    pub(super) outlasted: BTreeSet<(usize, usize)>,
 }
 
 impl<'a, P: Player> Search<'a, P> {
@@ -66,6 +79,12 @@ impl<'a, P: Player> Search<'a, P> {
             never_rests: false,
             solo_runs: Default::default(),
             rare_idle: None,
+            played: Vec::new(),
+            rare: RareHolds::default(),
+            serial_runs: BTreeMap::new(),
+            is_spread: false,
+            spreading: None,
+            outlasted: BTreeSet::new(),
         }
     }
 
@@ -89,6 +108,19 @@ impl<'a, P: Player> Search<'a, P> {
         self.left_out.push((reason, "test a smaller part of the program"));
     }
 
+    /// Plays a further part of the search. What that leaves out makes a pass "Partly checked", but does not fail
+    /// `--require`, which asks only for the holds of the usual requests on one instance.
+    pub(super) fn as_extension<T>(&mut self, play: impl FnOnce(&mut Self) -> T) -> T {
+        let (left_out, not_checked) = (self.left_out.len(), self.not_checked.len());
+        let result = play(self);
+        let left_out = self.left_out.drain(left_out..);
+        let left_out =
+            left_out.map(|(why, hint)| (format!("a schedule was left out because {why}"), hint));
+        self.partly_checked
+            .extend(left_out.chain(self.not_checked.drain(not_checked..)).map(|it| (None, it)));
+        result
+    }
+
     /// Whether a hazard is confirmed: it was seen twice with the same schedule.
     pub(super) fn is_found(&self, hazard: Hazard) -> bool {
         self.seen.get(&hazard).is_some_and(|outcome| outcome.verdict == Verdict::Found)
@@ -109,6 +141,7 @@ impl<'a, P: Player> Search<'a, P> {
         self.campaign.confirm(&self.profile, &mut execution.tally, rounds, is_open);
         for (hazard, outcome) in execution.tally.findings() {
             if !self.is_found(hazard) {
+                let outcome = self.with_instances_named(hazard, outcome);
                 if let (Verdict::Found, Some(finding)) = (outcome.verdict, &outcome.finding) {
                     self.campaign.announce(hazard, finding);
                 }

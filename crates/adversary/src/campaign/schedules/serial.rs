@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::instances::Turns;
 use super::reduction::Holds;
 use super::repeatable;
 use super::search::Search;
@@ -56,6 +57,7 @@ impl<P: Player> Search<'_, P> {
                 let reason = format!("{} ({serial})", void.reason());
                 return Err(Refusal::NoSchedule(reason, void.hint()));
             }
+            self.serial_runs.insert(leader, Turns::of(&latest.log, &self.profile));
             self.confirm(&mut latest, ROUNDS);
             self.coverage.notes.extend(follower_failure(&latest.log));
             used_servers.extend(calls(&latest.log.entries).map(|call| call.server.clone()));

@@ -7,58 +7,107 @@ use super::reduction::{Holds, Priority};
 use super::search::Search;
 use crate::campaign::runner::{Player, Progress};
 use crate::campaign::tally::ROUNDS;
-use crate::log::{Admission, Until};
+use crate::log::{Admission, HoldEnd, Until};
 use crate::{Disturbance, Schedule};
 
+/// What the holds of the usual requests have shown, on one instance or on one for each copy.
+#[derive(Default)]
+struct Pass {
+    explored: Vec<ExploredHold>,
+    have_copies_overlapped: bool,
+    has_follower_acted: bool,
+}
+
 impl<P: Player> Search<'_, P> {
-    /// Plays the stages of the search, those likeliest to show a race first: the holds right before and after the
-    /// lease, lockstep, and all other holds. Variants of these holds follow: with a held waiter, with each disturbance,
-    /// and until the waiters give up. `keys` has the patterns of the keys that a disturbance may remove.
+    /// Plays the whole search. A web server or worker first gets all requests on one instance, which finds most races
+    /// without starting another, and also those of re-entrant locks. Then each copy gets an instance of its own. `keys`
+    /// has the patterns of the keys that a disturbance may remove.
     pub(super) fn play_all(
         &mut self,
         holds: &mut Holds,
         disturbances: &[Disturbance],
         keys: &[String],
     ) {
+        self.is_spread = false;
+        self.outlasted.clear();
         self.find_idle_requests();
+        let mut passes = vec![self.play_stages(holds, disturbances, keys)];
+        if !self.is_over() && self.spread() {
+            // A disturbance that loses a message lets the copies take turns, so their instances make no difference.
+            let mut disturbances = disturbances.to_vec();
+            disturbances.retain(|it| it.until() != Until::Lost);
+            passes.push(self.as_extension(|search| search.play_stages(holds, &disturbances, keys)));
+        }
+        if !self.is_over() {
+            self.require_overlap(&passes);
+            self.require_overtaking(&passes);
+            self.account_for_rare_requests();
+        }
+    }
+
+    /// Plays the stages of one pass, those likeliest to show a race first: the holds right before and after the lease,
+    /// lockstep, and all other holds. Variants of these holds follow: with a held waiter, with each disturbance, until
+    /// the waiters give up, and with the requests that have only appeared in these runs.
+    fn play_stages(
+        &mut self,
+        holds: &mut Holds,
+        disturbances: &[Disturbance],
+        keys: &[String],
+    ) -> Pass {
         self.begin_holds(holds);
         let mut executions = Vec::new();
         self.play_holds(holds, Priority::AroundLease, &mut executions);
         if self.is_over() {
-            return;
+            return Pass::default();
         }
-        let mut lockstep = self.play(&Schedule::new(Admission::Lockstep, 0));
-        // Lockstep need not be reached: copies cannot go in step if something other than Redis makes them take turns.
-        self.account_for_void(&lockstep);
-        holds.add_footprints(&lockstep);
+        let mut lockstep =
+            self.can_go_in_step().then(|| self.play(&Schedule::new(Admission::Lockstep, 0)));
+        if let Some(lockstep) = &lockstep {
+            // Lockstep need not be reached: copies cannot go in step if something other than Redis makes them take turns.
+            self.account_for_void(lockstep);
+            holds.add_footprints(lockstep);
+        }
         self.play_holds(holds, Priority::IfThereIsRoom, &mut executions);
         let explored = self.explored_holds(holds, &executions);
         let mut executions = Vec::from_iter(executions.into_iter().map(|(_, it)| it));
         // A finding of lockstep is confirmed only now, since a hold explains a race better and repeats it more surely.
-        for execution in [&mut lockstep].into_iter().chain(&mut executions) {
+        for execution in lockstep.iter_mut().chain(&mut executions) {
             self.confirm(execution, ROUNDS);
         }
         executions.retain(|execution| execution.void.is_none());
-        if !executions.is_empty() && !self.is_over() {
-            self.require_overlap(&lockstep, &executions);
-        }
         self.hold_one_waiter(&explored);
         for disturbance in disturbances {
             self.disturb(*disturbance, &explored, keys);
         }
         self.outlast_waiters(&explored);
+        self.as_extension(|search| search.hold_rare_requests(holds));
+        Pass {
+            have_copies_overlapped: executions
+                .iter()
+                .chain(&lockstep)
+                .any(|it| it.have_copies_overlapped),
+            has_follower_acted: executions.iter().any(|it| it.has_follower_acted),
+            explored,
+        }
     }
 
-    /// Withholds a pass if the copies never ran at the same time, as behind a web server with one thread: no race could
-    /// have shown. The server's requests may also share one connection, so that a hold stops them all. That hides no
-    /// race on the data behind that connection, but one on any other. So it is only a note if requests show some data.
-    fn require_overlap(&mut self, lockstep: &Execution, holds: &[Execution]) {
-        let has_server = self.profile.harness.has_server;
-        let have_overlapped = holds.iter().chain([lockstep]).any(|it| it.have_copies_overlapped);
-        if !have_overlapped && has_server {
+    /// Whether lockstep can be played. Jobs that are queued at the same moment cannot be steered to different workers.
+    pub(super) fn can_go_in_step(&self) -> bool {
+        !(self.is_spread && self.profile.harness.has_worker)
+    }
+
+    /// Withholds a pass if the copies never ran at the same time, as behind a single web server with one thread: no race
+    /// could have shown. If its requests share one connection, a hold stops them all, so some must show its data.
+    fn require_overlap(&mut self, passes: &[Pass]) {
+        let harness = &self.profile.harness;
+        if passes.iter().all(|pass| pass.explored.iter().all(|hold| !hold.was_played)) {
+            return;
+        }
+        let have_overlapped = passes.iter().any(|pass| pass.have_copies_overlapped);
+        let shows_data = !self.profile.baselines[0].marks.calls.is_empty();
+        if !have_overlapped && harness.has_server {
             // Without any server whose messages were held, the test is refused.
             self.coverage.servers.clear();
-            let harness = &self.profile.harness;
             let task = if harness.has_worker { "job" } else { "request" };
             let reason = format!("the {} handles one {task} at a time", harness.server_name());
             let hint =
@@ -67,15 +116,43 @@ impl<P: Player> Search<'_, P> {
         } else if !have_overlapped {
             let hint = "something other than Redis makes them take turns; let two run side by side";
             self.not_checked.push(("the copies never met".to_owned(), hint));
-        } else if has_server && !holds.iter().any(|execution| execution.has_follower_acted) {
+        } else if harness.has_server
+            && !shows_data
+            && !passes.iter().any(|it| it.has_follower_acted)
+        {
             let shared = "both requests share one connection, so a hold stops them both".to_owned();
-            if self.profile.baselines[0].marks.calls.is_empty() {
-                self.not_checked
-                    .push((shared, "hold the requests to its database too, with --via"));
-            } else {
-                self.coverage.notes.insert(shared);
-            }
+            self.not_checked.push((shared, "hold the requests to its database too, with --via"));
         }
+    }
+
+    /// Makes a pass "Partly checked" if the other copy was stuck during any hold, as behind the held message on a shared
+    /// connection. That hold has not changed the order, unless it was also played on two instances and went well there.
+    fn require_overtaking(&mut self, passes: &[Pass]) {
+        let is_stuck = |hold: &&ExploredHold| hold.hold_end == Some(HoldEnd::Stuck);
+        let on_instances = passes.get(1).map_or(&[][..], |pass| &pass.explored);
+        let is_made_up_for = |stuck: &ExploredHold| {
+            on_instances.iter().any(|hold| hold.point.is_like(&stuck.point) && !is_stuck(&hold))
+        };
+        let all = passes.iter().rev().flat_map(|pass| &pass.explored);
+        let Some(stuck) =
+            all.filter(is_stuck).find(|hold| hold.was_played && !is_made_up_for(hold))
+        else {
+            return;
+        };
+        let schedule = &stuck.point.schedule;
+        let gap = if self.profile.harness.has_server && !schedule.is_spread {
+            let server = self.profile.harness.server_name();
+            let reason = format!(
+                "the other copy only waited within the {server} during a hold ({schedule})"
+            );
+            (reason, "let two instances run, or give each request a connection of its own")
+        } else {
+            let reason = format!(
+                "the other copy waited during a hold, but not for a lock or a known database ({schedule})"
+            );
+            (reason, "if it waits for a database, name that with --via")
+        };
+        self.partly_checked.push((None, gap));
     }
 
     /// Plays the schedules of one stage, up to the limit. A finding is repeated once right away, and more often only at
@@ -126,7 +203,7 @@ impl<P: Player> Search<'_, P> {
         let phase = format!("schedules with {}", disturbance.words().event);
         let mut executions = self.play_and_confirm(&phase, &points);
         executions.retain(|execution| execution.void.is_none() && execution.disturbance.is_some());
-        self.coverage.disturbed.insert(disturbance, executions.len());
+        *self.coverage.disturbed.entry(disturbance).or_default() += executions.len();
         if executions.is_empty() {
             let (reason, hint) = behaviour.without_effect(keys);
             self.not_checked.push((reason.to_owned(), hint));

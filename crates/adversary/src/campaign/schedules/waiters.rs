@@ -19,7 +19,7 @@ impl<P: Player> Search<'_, P> {
     /// Looks for waiters that go on together once the lock is free, which takes more than two copies. The leader is
     /// held under its lease until all others wait, and then one waiter of each command is held, at one message per run,
     /// while the rest run. One run with only the first hold shows which messages a waiter sends after it. Nothing is
-    /// played if a schedule has already been left out, or if the copies share a proxy.
+    /// played if a schedule has already been left out, or if the copies have no gates.
     pub(super) fn hold_one_waiter(&mut self, explored: &[ExploredHold]) {
         let harness = self.profile.harness.clone();
         if harness.copies() == 2 || self.is_over() || !self.left_out.is_empty() {
@@ -33,9 +33,8 @@ impl<P: Player> Search<'_, P> {
             self.coverage.notes.insert(note.to_owned());
             return;
         };
-        if harness.shares_proxy() {
-            let note =
-                "no single waiter was held, since the requests of the copies cannot be told apart";
+        if !harness.has_gates() {
+            let note = "no single waiter was held, since the other waiters cannot be kept back";
             self.coverage.notes.insert(note.to_owned());
             return;
         }
@@ -85,7 +84,11 @@ impl<P: Player> Search<'_, P> {
             let note = "a copy waited, but not for a known lock; what it does when it gives up was not tested";
             self.coverage.notes.insert(note.to_owned());
         }
-        for ((lock, _), mut schedules) in groups {
+        for ((lock, leader), mut schedules) in groups {
+            // A waiter gives up in the same way on an instance of its own.
+            if !self.outlasted.insert((lock, leader)) {
+                continue;
+            }
             if self.profile.harness.has_server {
                 // A web server cannot be paused, so its timeouts run during the hold. Those of its queries tend to be
                 // longer than those of its requests to Redis, so the queries come first.

@@ -17,6 +17,9 @@ use crate::runtime::proxy::Proxy;
 use crate::runtime::request::Received;
 use crate::scheduler::Outage;
 
+/// The error of a command that `CLIENT UNBLOCK` has ended.
+const UNBLOCKED: &[u8] = b"-UNBLOCKED client unblocked via CLIENT UNBLOCK";
+
 pub(super) struct Wire {
     proxy: Rc<Proxy>,
     node: usize,
@@ -30,6 +33,10 @@ pub(super) struct Wire {
     /// See [`Handling::Keep`].
     kept: Cell<Option<Value>>,
     has_ended: Cell<bool>,
+    /// If several workers may run: the latest request, which may have to be sent again.
+    latest: RefCell<Vec<u8>>,
+    /// Whether the proxy has unblocked that request, and still owes it to the server.
+    is_recalled: Cell<bool>,
     /// Signals that the connection has become idle, or has ended.
     pub(super) changed: Notify,
 }
@@ -64,6 +71,8 @@ impl Wire {
             held: RefCell::default(),
             kept: Cell::default(),
             has_ended: Cell::default(),
+            latest: RefCell::default(),
+            is_recalled: Cell::default(),
             changed: Notify::new(),
         });
         spawn_local(Rc::clone(&wire).read(server.messages));
@@ -78,6 +87,18 @@ impl Wire {
     /// Whether the server has closed the connection.
     pub(super) fn has_ended(&self) -> bool {
         self.has_ended.get()
+    }
+
+    /// Whether the server has a request of this connection that it has not answered.
+    pub(super) fn may_be_blocked(&self) -> bool {
+        !self.is_idle() && !self.has_ended() && !self.is_recalled.get()
+    }
+
+    /// Sends the request again that the proxy has unblocked, if there is one.
+    pub(super) fn repeat_recalled(&self) {
+        if self.is_recalled.take() {
+            self.server.send(&self.latest.borrow());
+        }
     }
 
     /// Sends a request without waiting. `recorded` has the indices of its events.
@@ -154,6 +175,9 @@ impl Wire {
         let pairing = &mut *self.pairing.borrow_mut();
         pairing.sent(kind, (handling, number));
         while pairing.take_unanswered().is_some() {}
+        if !self.proxy.driver.intakes.is_empty() {
+            bytes.clone_into(&mut self.latest.borrow_mut());
+        }
         self.server.send(bytes);
     }
 
@@ -169,6 +193,9 @@ impl Wire {
     }
 
     fn receive(&self, bytes: &[u8]) {
+        if !self.proxy.driver.intakes.is_empty() && bytes.starts_with(UNBLOCKED) {
+            return self.is_recalled.set(true);
+        }
         // What the proxy cannot read, such as an error that is no UTF-8, is a reply all the same.
         let value = resp::parse(bytes).unwrap_or(Value::Nil);
         let pairing = &mut *self.pairing.borrow_mut();

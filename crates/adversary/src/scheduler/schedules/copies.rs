@@ -10,7 +10,7 @@ use crate::log::{
 };
 use crate::profile::play::Play;
 use crate::scheduler::undisturbed::SHUTDOWN;
-use crate::scheduler::{Control, RunState};
+use crate::scheduler::{Control, Message, RunState};
 use crate::{Disturbance, Harness, Role, Schedule};
 
 /// A web server may log a request this long after its response.
@@ -75,10 +75,19 @@ impl Copies {
         self.gates[copy].admitted
     }
 
-    /// Whether the requests of a copy may pass its gate. If all copies share one proxy, as behind a web server, a
-    /// request does not show its copy, so all pass.
+    /// The copy that was let in last.
+    pub(super) fn latest(&self) -> Option<usize> {
+        self.all().max_by_key(|copy| self.admitted(*copy))
+    }
+
+    /// Whether the requests of a copy may pass its gate, if there are [gates](Harness::has_gates).
     pub(super) fn may_pass(&self, copy: usize) -> bool {
-        self.gates[copy].is_open || self.harness().shares_proxy()
+        self.gates[copy].is_open || !self.harness().has_gates()
+    }
+
+    /// Whether a message may come from this copy. Behind a shared proxy, any may.
+    pub(super) fn may_send(&self, copy: usize, message: &Message<'_>) -> bool {
+        message.copy == copy || self.harness().shares_proxy()
     }
 
     /// Opens the gate of a copy, and starts its process if the schedule has deferred that. Returns the usual start-up
@@ -143,10 +152,14 @@ impl Copies {
     }
 
     /// How long the copies get for their jobs, from their start or from the end of a hold. That allows for a slow job,
-    /// a wait for the lock of up to `--patience`, and the shutdown of a service.
+    /// a wait for the lock of up to `--patience`, and the shutdown of a service. The first job of a new instance may
+    /// take much longer.
     pub(super) fn time_limit(&self) -> Micros {
         let profile = &self.play.profile;
-        SLOWDOWN * self.longest_job().max(profile.duration) + profile.patience + SHUTDOWN
+        let limit =
+            SLOWDOWN * self.longest_job().max(profile.duration) + profile.patience + SHUTDOWN;
+        let warms_up = self.schedule.is_spread && self.schedule.admission == Admission::Serial;
+        if warms_up { SLOWDOWN * limit } else { limit }
     }
 
     /// Whether a copy that has been free to act `since` this time is done; a service is shut down when its time is up.
@@ -161,6 +174,7 @@ impl Copies {
         }
         if let Some(exit) = state.exit {
             return !self.harness().has_server
+                || self.struck_by == Some(Disturbance::Crash)
                 || self.is_server_idle(copy, exit.at.max(since), run);
         }
         self.end_service_when_due(copy, since, run);
@@ -230,19 +244,28 @@ impl Copies {
     /// Runs the copies that have not been let in yet one after the other, and then returns how the run ends. A copy
     /// that `--crash` or `--fail-requests` has struck may first be started once more, as a queue would retry its job.
     pub(super) fn run_remaining(&mut self, since: Micros, run: &mut RunState) -> Option<End> {
-        let latest = self.all().max_by_key(|copy| self.admitted(*copy))?;
+        let latest = self.latest()?;
+        if run.copies[latest].is_down {
+            // The start of a web server is no part of the copy's time.
+            self.gates[latest].admitted = Some(run.now());
+            return None;
+        }
         let since = since.max(self.admitted(latest)?);
         let Some(next) = self.all().find(|copy| self.admitted(*copy).is_none()) else {
             return self.finish(since, run);
         };
         if !self.await_end(latest, since, run) {
-            // A serial run sets no limit before the exit: the first one does not know how long `--other` takes.
+            // The first serial run sets no limit before the exit, since it does not know how long `--other` takes.
             let exit = run.copies[latest].exit.map(|exit| exit.at.max(since));
-            let since = if self.schedule.rules.is_empty() { exit? } else { since };
+            let is_timed = !self.schedule.rules.is_empty() || self.schedule.is_spread;
+            let since = if is_timed { since } else { exit? };
             return (run.now() > since + self.time_limit()).then_some(End::CutOff);
         }
         let code = run.copies[latest].exit.and_then(|exit| exit.code);
-        if self.struck_by.take().is_some_and(|by| by.behaviour().prepare_restart(code, run)) {
+        let struck_by = self.struck_by.take();
+        if struck_by.is_some_and(|by| by.behaviour().prepare_restart(code, run)) {
+            run.copies[latest].is_down =
+                self.harness().has_server && struck_by == Some(Disturbance::Crash);
             self.gates[latest].admitted = Some(run.now());
             run.copies[latest].shutdown = None;
             run.note(latest, Scheduling::Restarted);

@@ -25,7 +25,7 @@ pub(super) struct Hold {
     /// Since when the rule has applied.
     since: Micros,
     /// How many requests of the target's kind the rule's copy has sent.
-    count: usize,
+    pub(super) count: usize,
     /// For each server, the connection that is held. A client may send one request to all servers at once, and go
     /// on with a majority.
     connections: BTreeMap<usize, u32>,
@@ -130,7 +130,7 @@ impl Hold {
     /// holds their connection. Until the other copies are let in, the same request to further servers is held too,
     /// since a client of Redlock would otherwise go on with a majority.
     fn is_target(&mut self, copies: &Copies, message: &Message<'_>, call: &Call) -> bool {
-        let may_be_own = message.copy == self.rule.copy || copies.harness().shares_proxy();
+        let may_be_own = copies.may_send(self.rule.copy, message);
         let Some(id) = self.rule.target.call() else {
             // The target is the first attempt on the lock, whichever copy sends it.
             let attempt = Some((copies.play.lock, Role::Acquire));
@@ -144,7 +144,7 @@ impl Hold {
             let connection = (message.node, message.connection);
             self.connections.extend((self.count >= id.number).then_some(connection));
         }
-        may_be_own && self.connections.get(&message.node) == Some(&message.connection)
+        self.holds(copies, message)
     }
 
     /// Starts the hold, and logs it. Any copy may send the first attempt on the lock, so for that target the `sender`
@@ -166,8 +166,8 @@ impl Hold {
     }
 
     /// Lets the other copies run during the hold, after the rule's disturbance, if any. A hold until the waiters give
-    /// up is long, so the held copy is paused to keep its timeouts from firing. A web server cannot be paused, since it
-    /// works for the other copies too.
+    /// up is long, so the held copy is paused to keep its timeouts from firing. Pausing the client of a web server
+    /// would not stop those.
     fn let_others_in(&mut self, copies: &mut Copies, run: &mut RunState) {
         let Rule { copy: held, until, disturbance, .. } = self.rule;
         self.others_admitted = Some(run.now());
@@ -179,6 +179,12 @@ impl Hold {
             let start_up = copies.admit(copy, run);
             self.others.insert(copy, WaitDetector::new(copies, copy, start_up, run));
         }
+    }
+
+    /// Whether a message is on a connection that is held.
+    pub(super) fn holds(&self, copies: &Copies, message: &Message<'_>) -> bool {
+        copies.may_send(self.rule.copy, message)
+            && self.connections.get(&message.node) == Some(&message.connection)
     }
 
     /// Shows a new entry of the log to the detector of each copy.
@@ -227,8 +233,8 @@ impl Hold {
 
     /// Why the hold should end now, if it should. Usually it ends when nothing more can happen without the held
     /// message: each copy that was `admitted` has ended or waits, and the held copy is done too. A service never ends,
-    /// so its first release counts as its end. If the copies wait for different reasons, that of the first is given. A
-    /// hold until the others have had the lock, or have given up, does not end because they wait.
+    /// so its first release counts as its end. If the copies wait for different reasons, that of the first is given,
+    /// unless one is stuck. A hold until the others have had the lock, or have given up, does not end because they wait.
     fn reason_to_end(
         &self,
         copies: &Copies,
@@ -253,7 +259,7 @@ impl Hold {
             let has_done_round = profile.is_service() && leases.any(|lease| lease.let_go.is_some());
             has_done_round.then_some(HoldEnd::Ended).or_else(|| detector.why_waiting(profile, run))
         });
-        reasons.collect::<Option<Vec<_>>>()?.first().copied()
+        reasons.collect::<Option<Vec<_>>>()?.into_iter().min_by_key(|why| *why != HoldEnd::Stuck)
     }
 
     /// Whether the held copy has done all that it can without its held message, such as a release after a forgotten

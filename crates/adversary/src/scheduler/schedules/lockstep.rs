@@ -68,7 +68,7 @@ impl Lockstep {
 
     /// Lets a held request wait for those of the other copies. The lockstep ends if its client hangs up, if the others
     /// do not come in time, or after too many rounds. The first round also waits for the start-up of the others, so the
-    /// copy is paused meanwhile, to keep its timeouts from firing, unless all copies share one proxy.
+    /// copy is paused meanwhile, to keep its timeouts from firing, unless a web server works for it.
     fn wait_for_round(&mut self, copies: &mut Copies, message: &Message<'_>, run: &mut RunState) {
         copies.arrive(message.copy, run);
         let since = *self.waiting.entry((message.copy, message.connection)).or_insert(run.now());
@@ -84,7 +84,7 @@ impl Lockstep {
         } else if is_overdue || self.rounds >= MOST_ROUNDS {
             copies.all().filter(|_| self.rounds == 0).for_each(|copy| copies.note_wait(copy, run));
             self.diverged = Some(run.now());
-        } else if self.rounds == 0 && !copies.harness().shares_proxy() {
+        } else if self.rounds == 0 && copies.harness().has_gates() {
             copies.stop(message.copy, run);
         }
     }
@@ -96,7 +96,8 @@ impl Lockstep {
     fn is_in_step(&self, play: &Play, message: &Message<'_>, call: &Call) -> bool {
         let keys = &play.profile.read_then_written;
         if play.is_checked() {
-            call.server == REDIS || self.rounds > 0
+            let is_heartbeat = play.profile.harness.is_spread && play.profile.is_idle(call);
+            (call.server == REDIS || self.rounds > 0) && !is_heartbeat
         } else if play.target().is_opaque {
             call.uses.iter().any(|used| keys.is_empty() || keys.contains(&mask(&used.key, '*')))
         } else {

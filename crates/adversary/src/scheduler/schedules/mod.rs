@@ -3,18 +3,19 @@
 //! invent one.
 //!
 //! `copies` lets the copies in and ends them, `hold` carries out one rule, and `waiting` tells when a copy waits.
-//! `lockstep` is the one order that no rules describe, and `survey` has a scheduler for runs that only observe.
+//! `intake` decides which worker gets a job. `lockstep` is the one order that no rules describe, and `survey` has a scheduler for runs that only observe.
 //! `campaign/schedules/mod.rs` defines the terms. Besides, a copy's *gate* keeps its requests back until it may run.
 
 mod copies;
 mod hold;
+mod intake;
 mod lockstep;
 mod survey;
 mod waiting;
 
-use super::{Decision, HEAD_START, Message, RunState, Scheduler};
+use super::{Decision, HEAD_START, Message, Point, RunState, Scheduler};
 use crate::Schedule;
-use crate::log::{Admission, End, Event, HoldEnd, MS, Micros, SECOND, Scheduling, Until};
+use crate::log::{Admission, Call, End, Event, HoldEnd, MS, Micros, SECOND, Scheduling, Until};
 use crate::profile::play::Play;
 use copies::Copies;
 use hold::Hold;
@@ -41,11 +42,17 @@ enum Phase {
 pub(super) struct Interleaver {
     copies: Copies,
     phase: Phase,
+    /// If holds overlap: how many requests of the second rule's kind have come during the first hold.
+    early_requests: usize,
 }
 
 impl Interleaver {
     pub(super) fn new(play: &Play, schedule: &Schedule) -> Interleaver {
-        Interleaver { copies: Copies::new(play.clone(), schedule.clone()), phase: Phase::Gathering }
+        Interleaver {
+            copies: Copies::new(play.clone(), schedule.clone()),
+            phase: Phase::Gathering,
+            early_requests: 0,
+        }
     }
 
     /// Lets the leader run, and applies the first rule. A serial run has no rule, so it has already reached its aim.
@@ -70,7 +77,26 @@ impl Interleaver {
         if let Some(before) = index.checked_sub(1).map(|index| rules[index].copy) {
             self.copies.close_gates_except([before, rule.copy]);
         }
-        self.phase = Phase::Rule(index, Box::new(Hold::new(rule, is_last, run.now())));
+        let mut hold = Hold::new(rule, is_last, run.now());
+        hold.count = self.early_requests;
+        self.phase = Phase::Rule(index, Box::new(hold));
+    }
+
+    /// If holds overlap, ends the first when the request of the second rule arrives, which is then held in its place.
+    fn hand_over_hold(&mut self, message: &Message<'_>, call: &Call, run: &mut RunState) {
+        let Schedule { overlaps_holds: true, rules, .. } = &self.copies.schedule else { return };
+        let (Phase::Rule(0, hold), [_, next]) = (&mut self.phase, &rules[..]) else { return };
+        let Some(id) = next.target.call().filter(|id| id.matches(call)) else { return };
+        let is_new = message.point == Point::Arrival && !hold.holds(&self.copies, message);
+        if !is_new || hold.others_admitted.is_none() || !self.copies.may_send(next.copy, message) {
+            return;
+        }
+        if self.early_requests + 1 < id.number {
+            self.early_requests += 1;
+        } else {
+            hold.end = Some(HoldEnd::NextIsHeld);
+            self.advance(run);
+        }
     }
 
     /// Holds a request of a copy that may not run yet, and lets the leader begin once all copies have sent their first.
@@ -107,35 +133,56 @@ impl Interleaver {
         self.follow_rule(index + 1, run);
     }
 
+    /// Lets the present phase act on the passing of time, and returns how the run ends, once it does. The run is cut
+    /// off if the schedule has become impossible: a copy has exited before it was let in, the copies do not all arrive,
+    /// or the message to hold does not come.
+    fn tick_phase(&mut self, run: &mut RunState, may_analyse: bool) -> Option<End> {
+        let limit = self.time_to_arrive();
+        let is_over = match &mut self.phase {
+            Phase::Lockstep(lockstep) => return lockstep.tick(&mut self.copies, run, may_analyse),
+            _ if self.copies.has_one_exited_at_gate(run) => true,
+            Phase::Gathering => run.now() > limit,
+            Phase::Rule(_, hold) => {
+                hold.tick(&mut self.copies, run, may_analyse);
+                hold.is_out_of_reach(&self.copies, limit, run)
+            }
+            Phase::Free(since) => return self.copies.run_remaining(*since, run),
+        };
+        self.advance(run);
+        is_over.then_some(End::CutOff)
+    }
+
     /// How long the copies get to come to their gates, and a copy to its held message. The limit is shorter if
     /// followers wait at their gates: one of them may have a lock of the database there, so that the leader never
     /// arrives.
     fn time_to_arrive(&self) -> Micros {
-        match (self.copies.schedule.admission, self.copies.harness().shares_proxy()) {
+        match (self.copies.schedule.admission, self.copies.harness().has_gates()) {
             (Admission::Free, _) => SLOWDOWN * self.copies.time_limit(),
-            (Admission::Gated, false) => SLOWDOWN * self.copies.longest_job() + SECOND,
+            (Admission::Gated, true) => SLOWDOWN * self.copies.longest_job() + SECOND,
             _ => self.copies.time_limit(),
         }
     }
 }
 
 impl Scheduler for Interleaver {
-    /// Chooses the first phase. Gated copies first gather at their gates. That is impossible if all copies share one
-    /// proxy, as behind a web server, since a request does not show its copy; the leader then begins at once.
+    /// Chooses the first phase. Gated copies first gather at their gates. Without gates, as behind a web server,
+    /// the leader begins at once.
     fn start(&mut self, run: &mut RunState) {
         let Schedule { admission, leader, .. } = self.copies.schedule;
         run.note(0, Scheduling::Began { admission, leader });
         match admission {
             Admission::Lockstep => self.phase = Phase::Lockstep(Lockstep::default()),
             Admission::Free => self.follow_rule(0, run),
-            Admission::Gated if !self.copies.harness().shares_proxy() => {}
+            Admission::Gated if self.copies.harness().has_gates() => {}
             Admission::Gated | Admission::Late | Admission::Serial => self.admit_leader(run),
         }
+        self.steer_jobs(run);
     }
 
     /// Lets the present phase decide on a request or reply. Messages that concern no data, such as logins, always pass.
     fn decide(&mut self, message: &Message<'_>, run: &mut RunState) -> Decision {
         let Some(call) = message.call else { return Decision::Deliver };
+        self.hand_over_hold(message, call, run);
         let decision = match &mut self.phase {
             Phase::Lockstep(lockstep) => lockstep.decide(&mut self.copies, message, call, run),
             Phase::Rule(_, hold) if self.copies.may_pass(message.copy) => {
@@ -145,7 +192,9 @@ impl Scheduler for Interleaver {
             Phase::Free(_) => Decision::Deliver,
         };
         self.advance(run);
-        decision
+        self.steer_jobs(run);
+        let would_pass = matches!(decision, Decision::Deliver | Decision::Intercept);
+        would_pass.then(|| intake::keep_from_job(message, call, run)).flatten().unwrap_or(decision)
     }
 
     fn logged(&mut self, entry: usize, run: &mut RunState) {
@@ -161,22 +210,9 @@ impl Scheduler for Interleaver {
         self.copies.resume(run);
     }
 
-    /// Lets the present phase act on the passing of time, and returns how the run ends, once it does. The run is cut
-    /// off if the schedule has become impossible: a copy has exited before it was let in, the copies do not all arrive,
-    /// or the message to hold does not come.
     fn tick(&mut self, run: &mut RunState, may_analyse: bool) -> Option<End> {
-        let limit = self.time_to_arrive();
-        let is_over = match &mut self.phase {
-            Phase::Lockstep(lockstep) => return lockstep.tick(&mut self.copies, run, may_analyse),
-            _ if self.copies.has_one_exited_at_gate(run) => true,
-            Phase::Gathering => run.now() > limit,
-            Phase::Rule(_, hold) => {
-                hold.tick(&mut self.copies, run, may_analyse);
-                hold.is_out_of_reach(&self.copies, limit, run)
-            }
-            Phase::Free(since) => return self.copies.run_remaining(*since, run),
-        };
-        self.advance(run);
-        is_over.then_some(End::CutOff)
+        let end = self.tick_phase(run, may_analyse);
+        self.steer_jobs(run);
+        end
     }
 }

@@ -27,6 +27,8 @@ pub(super) struct WaitDetector {
     /// If all copies share one proxy: their number. All their requests are then taken for those of this copy.
     sharing_copies: Option<usize>,
     since: Micros,
+    /// When the copy sent the first request of its job, or else when we began to follow it.
+    began: Micros,
     last_tick: Micros,
     /// The copy's [busy](crate::scheduler::CopyState::busy) time at the last tick.
     busy: Micros,
@@ -41,6 +43,8 @@ pub(super) struct WaitDetector {
     is_attempt_due: bool,
     /// Whether the copy has sent its latest request more often than usual. That is no progress.
     repeats_request: bool,
+    /// Whether Redis may keep the reply to the copy's latest request back, as for `BLPOP`.
+    blocks: bool,
     /// Whether a request is queued behind the held one.
     pub(super) is_queued: bool,
 }
@@ -63,7 +67,12 @@ impl WaitDetector {
             last_progress: now + SLOWDOWN * start_up,
             ..WaitDetector::default()
         };
-        WaitDetector { busy: detector.busy_time(run), ..detector }
+        let is_of_job = |entry: &&Entry| {
+            let call = entry.event.call().filter(|_| detector.is_own(entry.copy));
+            call.is_some_and(|call| !copies.play.profile.is_idle(call))
+        };
+        let began = run.log.entries.iter().find(is_of_job).map_or(now, |entry| entry.at);
+        WaitDetector { busy: detector.busy_time(run), began, ..detector }
     }
 
     /// Whether an entry that is logged for `copy` may be of the followed copy. Behind a shared proxy, any may.
@@ -129,6 +138,7 @@ impl WaitDetector {
         let is_from_waiter = self.sharing_copies.is_none() || call.role == Some(Role::Acquire);
         let follows_release = self.is_attempt_due && is_from_waiter;
         self.is_attempt_due &= !follows_release;
+        self.blocks = call.blocks;
         self.repeats_request = *count > limit && !follows_release;
         if !self.repeats_request {
             self.last_progress = at;
@@ -147,10 +157,14 @@ impl WaitDetector {
     }
 
     /// Whether the held copy has been silent for longer than it ever is alone. The hold explains its silence, so no
-    /// more evidence is needed. Only an unanswered query gets some more time.
+    /// more evidence is needed. Only an unanswered query gets some more time. Another thread of a job may also sleep
+    /// through what is usually the time of the held thread's requests, and is awaited too.
     pub(super) fn is_silent(&self, profile: &Profile, run: &RunState) -> bool {
         let margin = if self.awaits_answer(run) { QUIET } else { 0 };
-        run.now() > self.last_progress + profile.baseline(self.copy).longest_silence() + margin
+        let usual = profile.baseline(self.copy);
+        let may_be_asleep =
+            !profile.is_service() && run.now() < usual.end_of_sleep(self.began, self.last_progress);
+        !may_be_asleep && run.now() > self.last_progress + usual.longest_silence() + margin
     }
 
     /// Why a copy that runs during the hold gets no further, or `None` if it still may. It waits for the lock if it was
@@ -171,15 +185,19 @@ impl WaitDetector {
         }
         let is_blocked = self.awaits_answer(run);
         let polls = self.repeats_request && newly_locked.is_empty();
-        let is_explained = is_blocked || self.is_queued || polls;
+        // Behind a web server or worker, a client that polls or blocks may only be waiting for a job that is stuck.
+        let waits_for_redis = !profile.harness.has_server && (polls || self.blocks);
+        let is_explained = is_blocked || self.is_queued || polls && waits_for_redis;
         let margin = if is_explained { QUIET } else { UNEXPLAINED };
         let limit = profile.baseline(self.copy).longest_silence() + margin;
         // The client of a web server has ended, and nothing shows that its request still waits.
-        let is_done = run.copies[self.copy].exit.is_some() && !is_explained && denial.is_none();
+        let is_done =
+            run.copies[self.copy].exit.is_some() && !is_explained && !polls && denial.is_none();
         let why = match (is_blocked, is_done) {
             (true, _) => HoldEnd::Blocked,
             (false, true) => HoldEnd::Ended,
-            (false, false) => HoldEnd::Waits,
+            _ if waits_for_redis || denial.is_some() => HoldEnd::Waits,
+            (false, false) => HoldEnd::Stuck,
         };
         (silence > limit && !self.is_attempt_due).then_some(why)
     }

@@ -1,0 +1,93 @@
+//! Holds the requests that a copy does not send when it runs alone, such as a flag that it sets after a denial.
+//!
+//! Such a request comes only while, or after, another message is held. So the schedule that has shown it is played again
+//! with a second hold at that request, during which the first goes on.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::execution::Execution;
+use super::points::{HoldPoint, Rank};
+use super::reduction::Holds;
+use super::search::Search;
+use crate::Schedule;
+use crate::analysis::denied::RareRequest;
+use crate::campaign::runner::Player;
+use crate::log::quoting::shortened;
+use crate::log::{Admission, Call, Until};
+use crate::schedule::{CallId, Target};
+
+/// The rare requests that the search has seen.
+#[derive(Default)]
+pub(super) struct RareHolds {
+    /// Those that are still to be held, each with the schedule that has shown it.
+    pending: Vec<(Schedule, RareRequest)>,
+    /// By its kind, one of each that needs a hold, and the kinds that have had one.
+    needed: BTreeMap<String, Call>,
+    held: BTreeSet<String>,
+}
+
+impl RareHolds {
+    /// Takes in a run that has counted. Copies that take turns have no race, and a run has room for only two holds.
+    pub(super) fn note(&mut self, execution: &Execution) {
+        let schedule = &execution.schedule;
+        if schedule.admission != Admission::Serial && schedule.rules.len() < 2 {
+            let rare = execution.rare_requests.iter().cloned();
+            self.pending.extend(rare.map(|request| (schedule.clone(), request)));
+        }
+    }
+}
+
+impl<P: Player> Search<'_, P> {
+    /// Holds each rare request in each schedule with a hold that has shown it. Two kinds only look rare: a request whose
+    /// label is random, which has a usual hold under its verb, and one that a slow timer of the user's server sends.
+    pub(super) fn hold_rare_requests(&mut self, holds: &Holds) {
+        let mut points = Vec::new();
+        for (first, RareRequest { copy, call, number }) in std::mem::take(&mut self.rare.pending) {
+            let mut usual = holds.points.iter().filter_map(|point| point.schedule.call());
+            let has_random_label = call.label != call.verb()
+                && usual.any(|id| id.server == call.server && id.request == call.verb());
+            if self.is_over() || has_random_label || self.is_sent_by_timer(&call) {
+                continue;
+            }
+            let id = CallId { server: call.server.clone(), request: call.label.clone(), number };
+            self.rare.needed.insert(call.kind(), call);
+            // Lockstep has no hold that a second could follow.
+            if !first.rules.is_empty() {
+                let rules =
+                    [first.rules.clone(), Schedule::hold(Target::Request(id), copy).rules].concat();
+                let until = if self.has_shortened { Until::OthersWait } else { Until::AllWait };
+                let schedule =
+                    Schedule { rules, overlaps_holds: true, ..first }.with(|it| it.until = until);
+                points.push(HoldPoint {
+                    schedule,
+                    is_in_every_run: false,
+                    is_locked: false,
+                    rank: Rank::Other,
+                    position: 0,
+                });
+            }
+        }
+        if points.is_empty() {
+            return;
+        }
+        let executions =
+            self.play_and_confirm("holds of requests that a copy never sends alone", &points);
+        let counted =
+            executions.iter().filter(|it| it.void.is_none()).filter_map(|it| it.schedule.call());
+        self.rare.held.extend(counted.map(|id| format!("{} {}", id.server, id.request)));
+    }
+
+    /// Makes a pass "Partly checked" if a rare request has never been held.
+    pub(super) fn account_for_rare_requests(&mut self) {
+        let RareHolds { needed, held, .. } = &self.rare;
+        for (_, call) in needed.iter().filter(|(kind, _)| !held.contains(*kind)) {
+            let reason = format!(
+                "\"{}\" at {} was left out: it comes only in some orders, and could not be held",
+                shortened(&call.label),
+                call.server
+            );
+            let hint = "test the path that sends it with a command of its own, as --other";
+            self.partly_checked.push((None, (reason, hint)));
+        }
+    }
+}

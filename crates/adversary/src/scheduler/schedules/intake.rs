@@ -1,0 +1,46 @@
+//! Decides which of several workers gets each job. They share a queue, so the first to ask would take it.
+//!
+//! No request is recognised as a fetch. While a copy queues its job, the *intake* of every other worker is closed: its
+//! requests to Redis wait, as behind a slow network.
+
+use super::{Interleaver, Phase};
+use crate::Role;
+use crate::log::{Admission, Call, Event, REDIS};
+use crate::scheduler::{Decision, Message, Point, RunState};
+
+impl Interleaver {
+    /// Closes the intake of each worker whose turn it is not. The leader's turn lasts until the followers are let in,
+    /// and theirs until the first hold ends. Afterwards all workers must be free to finish their jobs, except that copies
+    /// which run one after the other go on taking turns.
+    pub(super) fn steer_jobs(&self, run: &mut RunState) {
+        let schedule = &self.copies.schedule;
+        for copy in self.copies.all().filter(|_| self.copies.harness().steers_jobs()) {
+            let is_closed = match &self.phase {
+                _ if schedule.admission == Admission::Serial => self.copies.latest() != Some(copy),
+                Phase::Rule(0, hold) => (copy == schedule.leader) == hold.others_admitted.is_some(),
+                Phase::Gathering | Phase::Lockstep(_) | Phase::Rule(..) | Phase::Free(_) => false,
+            };
+            run.set_intake(copy, is_closed);
+        }
+    }
+}
+
+/// What becomes of a request to Redis while the intake of its worker is closed, or `None` if it may pass. A renewal
+/// passes, so that no lease expires. If the client has given up, the request must not run later, since it could take a
+/// job that nobody then does. Giving up on a command that blocks is usual, but any other timeout makes the run void.
+pub(super) fn keep_from_job(
+    message: &Message<'_>,
+    call: &Call,
+    run: &mut RunState,
+) -> Option<Decision> {
+    let may_fetch =
+        message.point == Point::Arrival && call.server == REDIS && call.role != Some(Role::Renew);
+    if !may_fetch || !run.copies[message.copy].is_intake_closed {
+        return None;
+    } else if !message.has_hung_up {
+        return Some(Decision::Hold(run.soon()));
+    } else if !call.blocks {
+        run.record(message.copy, Event::GaveUp);
+    }
+    Some(Decision::Reset)
+}
