@@ -1,8 +1,6 @@
 //! Runs every example against real servers.
 #![allow(clippy::unwrap_used, clippy::panic, reason = "these are tests")]
 
-mod postgres;
-
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
@@ -10,7 +8,7 @@ use std::process::{Child, Command, Stdio};
 
 use leasehold_tests::{Server, binary, eventually, servers, signal, stored, urls};
 
-use postgres::Postgres;
+use leasehold_tests::postgres::Postgres;
 
 /// Returns the path of an example of this build.
 fn example(name: &str) -> PathBuf {

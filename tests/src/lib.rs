@@ -10,6 +10,7 @@ use leasehold_rig::libraries::Paths;
 use rustix::process::{Pid, Signal, kill_process};
 
 pub mod command;
+pub mod postgres;
 pub mod proxy;
 pub mod relay;
 pub mod tls;

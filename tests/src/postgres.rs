@@ -4,9 +4,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use leasehold_tests::{eventually, signal};
+use crate::{eventually, signal};
 
-pub(crate) struct Postgres {
+pub struct Postgres {
     process: Child,
     directory: String,
 }
@@ -14,12 +14,10 @@ pub(crate) struct Postgres {
 impl Postgres {
     /// Starts a server with an empty database. If none is installed, prints that the test is skipped,
     /// or panics with `REQUIRE_ALL=1`.
-    pub(crate) fn start() -> Option<Postgres> {
-        leasehold_tests::needs_external("PostgreSQL");
+    pub fn start() -> Option<Postgres> {
+        crate::needs_external("PostgreSQL");
         let Some(programs) = programs() else {
-            leasehold_tests::skip(
-                "PostgreSQL is missing; install it with apt-get install postgresql",
-            );
+            crate::skip("PostgreSQL is missing; install it with apt-get install postgresql");
             return None;
         };
         let created = unprivileged("mktemp").arg("-d").output().unwrap();
@@ -45,8 +43,12 @@ impl Postgres {
     }
 
     /// The variables with which `psql` finds the server.
-    pub(crate) fn environment(&self) -> [(&str, &str); 3] {
+    pub fn environment(&self) -> [(&str, &str); 3] {
         [("PGHOST", &self.directory), ("PGUSER", "test"), ("PGDATABASE", "postgres")]
+    }
+
+    pub fn socket(&self) -> PathBuf {
+        Path::new(&self.directory).join(".s.PGSQL.5432")
     }
 
     fn psql(&self, arguments: &[&str]) -> Command {
@@ -56,7 +58,7 @@ impl Postgres {
     }
 
     /// Runs `psql` and returns its output.
-    pub(crate) fn run(&self, arguments: &[&str]) -> String {
+    pub fn run(&self, arguments: &[&str]) -> String {
         let output = self.psql(arguments).output().unwrap();
         assert!(output.status.success(), "{output:?}");
         String::from_utf8(output.stdout).unwrap().trim_end().to_owned()
