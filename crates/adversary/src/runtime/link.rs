@@ -160,10 +160,10 @@ impl Link {
             proxy.driver.sleep_until(proxy.now() + MS).await;
         }
         let access = self.access(&received).await?;
-        let Access { blocks, is_write, .. } = access;
+        let Access { blocks, .. } = access;
         let mut subjects = self.subjects(&received, access);
         if proxy.logs_calls.get() {
-            subjects.call = self.call(&received, &subjects, is_write || blocks).map(Box::new);
+            subjects.call = self.call(&received, &subjects).await?.map(Box::new);
         }
         let decision = self.ask(Point::Arrival, &received, &mut subjects, &[]).await?;
         if let Some(call) = &subjects.call {

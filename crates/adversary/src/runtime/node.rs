@@ -181,7 +181,7 @@ impl Upstream {
         let has = |flag: &str| flags.iter().any(|known| known == flag);
         // Redis 6.2 has no flag for commands that block.
         let blocks = has("blocking")
-            || (has("noscript") && verb.starts_with('B'))
+            || (has("noscript") && verb.starts_with('B') && !verb.starts_with("BG"))
             || verb.starts_with("XREAD");
         Ok(Verb {
             first: if has("pubsub") { 0 } else { *first },
@@ -189,8 +189,35 @@ impl Upstream {
             step: *step,
             is_write: has("write"),
             blocks,
-            has_more_keys: has("movablekeys"),
+            has_movable_keys: has("movablekeys"),
+            // Redis 6.2 has no flag for these either, but modules put a dot into their names.
+            is_of_module: has("module") || verb.contains('.'),
         })
+    }
+
+    /// The keys that the server finds in a command, and whether the command may write each. There are none if the
+    /// server does not understand the command.
+    pub(super) async fn keys(
+        &mut self,
+        verb: Verb,
+        words: &[Vec<u8>],
+    ) -> io::Result<Vec<(Vec<u8>, bool)>> {
+        let mut question: Vec<&[u8]> = vec![b"COMMAND", b"GETKEYSANDFLAGS"];
+        question.extend(words.iter().map(Vec::as_slice));
+        if let Value::Array(keys) = self.ask(&question).await? {
+            let read = |key| {
+                let (key, flags): (Vec<u8>, Vec<String>) = redis::from_redis_value(key).ok()?;
+                // The flags of a key are not enough: they call that of `XREADGROUP` read-only. Nor is the command's,
+                // because `XGROUP` has none.
+                Some((key, verb.is_write || !flags.iter().any(|flag| flag == "RO")))
+            };
+            return Ok(keys.into_iter().map(read).collect::<Option<_>>().unwrap_or_default());
+        }
+        // Redis 6.2 tells only whether the whole command writes.
+        question[1] = b"GETKEYS";
+        let keys: Vec<Vec<u8>> =
+            redis::from_redis_value(self.ask(&question).await?).unwrap_or_default();
+        Ok(keys.into_iter().map(|key| (key, verb.is_write)).collect())
     }
 }
 
@@ -222,11 +249,18 @@ pub(super) struct Verb {
     step: i64,
     pub(super) is_write: bool,
     pub(super) blocks: bool,
-    /// Whether it may have keys at other places too.
-    pub(super) has_more_keys: bool,
+    /// Whether the arguments decide where the keys are, as the count in `ZUNION 2 a b` does.
+    has_movable_keys: bool,
+    /// A module's command may use keys that it does not name, as a search in an index does.
+    pub(super) is_of_module: bool,
 }
 
 impl Verb {
+    /// Whether [`Verb::all_keys`] finds every key. Since Redis 7, a command with subcommands has no first key.
+    pub(super) fn has_fixed_keys(self) -> bool {
+        self.first > 0 && !self.has_movable_keys
+    }
+
     /// The keys among the words of a command. A command that blocks counts as having none.
     pub(super) fn keys(self, words: &[Vec<u8>]) -> impl Iterator<Item = &Vec<u8>> {
         self.all_keys(words).filter(move |_| !self.blocks)

@@ -33,6 +33,8 @@ pub(super) struct Received {
     pub(super) signature: String,
     pub(super) database: u32,
     pub(super) is_conditional: bool,
+    /// Whether the server may split the request into other words than we do.
+    pub(super) may_be_misread: bool,
     pub(super) arrived: Micros,
 }
 
@@ -46,6 +48,8 @@ pub(super) struct Reader {
     /// Whether it has sent what is no request. The server then gets all bytes as they come, and refuses them in its
     /// own words.
     is_malformed: bool,
+    /// Whether an inline request has had quotes, which we do not interpret.
+    has_sent_quotes: bool,
     last_arrival: Micros,
     /// The clock starts anew with each run, and the connections of a web server outlive that.
     last_read: Micros,
@@ -97,6 +101,7 @@ impl Reader {
             return if unread.len() > MAX_INLINE { Err(NotResp) } else { Ok(None) };
         };
         let bytes = self.buffer.take(end + 1).to_vec();
+        self.has_sent_quotes |= bytes.iter().any(|byte| b"\"'".contains(byte));
         let value = Value::Array(inline_words(&bytes).into_iter().map(Value::BulkString).collect());
         Ok(Some(Message { bytes, value }))
     }
@@ -106,6 +111,7 @@ impl Reader {
         let mut received = Received::new(bytes, kind);
         received.arrived = self.last_arrival;
         received.database = self.database;
+        received.may_be_misread = self.has_sent_quotes;
         match (verb.as_str(), &mut self.transaction) {
             ("RESET", _) => {
                 self.transaction = None;
@@ -151,6 +157,7 @@ impl Received {
             signature: String::new(),
             database: 0,
             is_conditional: false,
+            may_be_misread: false,
             arrived: 0,
         }
     }
@@ -209,6 +216,11 @@ impl Received {
 
 fn is(word: &[u8], name: &str) -> bool {
     word.eq_ignore_ascii_case(name.as_bytes())
+}
+
+/// Whether a command may have this option. A key or a value with the same text counts too.
+pub(super) fn has_option(words: &[Vec<u8>], option: &str) -> bool {
+    words.iter().skip(1).any(|word| is(word, option))
 }
 
 fn begins(word: &[u8], prefix: &str) -> bool {

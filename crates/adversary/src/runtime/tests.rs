@@ -48,7 +48,7 @@ async fn count(mut copy: CopyHandle) {
     copy.output(&reply);
 }
 
-fn order() -> Order {
+pub(super) fn order() -> Order {
     let play = Some(Play::new(&Profile::default(), 0, Plan::together(&[])));
     Order {
         play,

@@ -18,7 +18,7 @@ pub(super) const MAX_KEYS: usize = 64;
 #[derive(Default)]
 pub(super) struct Access {
     keys: Vec<Vec<u8>>,
-    pub(super) is_write: bool,
+    is_write: bool,
     pub(super) blocks: bool,
 }
 
