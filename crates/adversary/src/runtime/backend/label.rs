@@ -3,10 +3,8 @@
 //! Only two things are ever copied from the wire: the start of an HTTP request line, and a statement at the place
 //! where PostgreSQL or MySQL has one. Everything else may be a login or a parameter, and is just "(binary)".
 
-use std::collections::BTreeMap;
-
 use super::mysql::MySql;
-use super::sql::statement;
+use super::postgres::{self, Postgres};
 use crate::log::{Access, ENCRYPTED};
 
 const METHODS: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"];
@@ -37,8 +35,10 @@ impl Piece {
         let Some(Label { text, access }) = label else {
             return Piece { length, label: None, access: Access::nothing() };
         };
-        let text = text.unwrap_or_else(|| UNREADABLE.to_owned());
-        Piece { length, label: Some(text).filter(|text| !text.is_empty()), access }
+        // An empty text is a ping, unless there is more to it: MySQL executes `/*! DELETE FROM a */`.
+        let is_ping = text.as_deref() == Some("") && access == Access::nothing();
+        let text = text.filter(|text| !text.is_empty()).unwrap_or_else(|| UNREADABLE.to_owned());
+        Piece { length, label: (!is_ping).then_some(text), access }
     }
 }
 
@@ -59,10 +59,8 @@ impl Label {
 
 #[derive(Default)]
 pub(super) struct Labeller {
-    /// PostgreSQL's prepared statements, by their names. Drivers send only the name after some uses.
-    statements: BTreeMap<Vec<u8>, Label>,
     /// Whether the connection has begun with the login of this database, or with a request of HTTP/1.
-    is_postgres: bool,
+    postgres: Option<Postgres>,
     mysql: Option<MySql>,
     is_http: bool,
     awaits_answer: bool,
@@ -97,7 +95,7 @@ impl Labeller {
 
     fn cut(&mut self, bytes: &[u8], may_continue: bool) -> Option<Piece> {
         if !std::mem::replace(&mut self.has_begun, true) {
-            self.is_postgres = is_postgres_start(bytes);
+            self.postgres = postgres::is_start(bytes).then(Postgres::default);
             self.mysql = MySql::after_login(bytes).filter(|_| self.has_greeted);
             self.is_http = http(bytes).is_some();
         }
@@ -108,19 +106,16 @@ impl Labeller {
         if self.is_encrypted || may_begin_tls && matches!(bytes, [20..=23, 3, 1..=4, ..]) {
             return self.record(bytes);
         }
-        let whole = |label| Some(Piece::new(bytes.len(), label));
-        let label = match (&mut self.mysql, bytes) {
+        let mut piece = match (&mut self.mysql, &mut self.postgres) {
             (Some(mysql), _) => return mysql.packet(bytes),
-            (_, [b'p' | b'X' | 0, ..]) if self.is_postgres => return whole(None),
+            (_, Some(postgres)) => postgres.messages(bytes, may_continue)?,
             // A body may come long after its head.
             _ if self.is_http && http(bytes).is_none() && self.awaits_answer => {
-                return whole(None);
+                return Some(Piece::new(bytes.len(), None));
             }
-            _ if self.is_postgres => self.postgres(bytes, may_continue),
-            _ => http(bytes).unwrap_or_default(),
+            _ => Piece::new(bytes.len(), Some(http(bytes).unwrap_or_default())),
         };
         self.awaits_answer = true;
-        let mut piece = Piece::new(bytes.len(), Some(label));
         piece.label.take_if(|_| may_continue && !self.is_http);
         Some(piece)
     }
@@ -145,58 +140,6 @@ impl Labeller {
         let label = Label { text: Some(ENCRYPTED.to_owned()), ..Label::default() };
         Some(Piece::new(TLS_HEADER + length, is_request.then_some(label)))
     }
-
-    /// Reads messages that each have a type and a length. The text is that of the last statement, since the first is
-    /// often just `BEGIN`.
-    fn postgres(&mut self, mut bytes: &[u8], may_continue: bool) -> Label {
-        let mut all = Label { text: None, access: Access::nothing() };
-        let mut has_subject = may_continue;
-        while let [kind, rest @ ..] = bytes
-            && let Some(length) = rest.first_chunk()
-        {
-            let length = u32::from_be_bytes(*length) as usize;
-            let (message, later) = rest.split_at(length.clamp(4, rest.len()));
-            bytes = later;
-            let mut texts = message[4..].split(|byte| *byte == 0);
-            let (first, second) =
-                (texts.next().unwrap_or_default(), texts.next().unwrap_or_default());
-            let is_whole = message.len() == length;
-            all.access.is_known &= is_whole;
-            let read = |text| {
-                let mut label = statement(text, '"');
-                label.access.is_known &= is_whole;
-                label
-            };
-            let label = match kind {
-                b'Q' => read(first),
-                b'P' => {
-                    if self.statements.len() >= MOST_STATEMENTS {
-                        self.statements.clear();
-                    }
-                    let statement = read(second);
-                    self.statements.insert(first.to_vec(), statement.clone());
-                    statement.prepared()
-                }
-                b'B' => self.statements.get(second).cloned().unwrap_or_default(),
-                _ => {
-                    // Execute, sync and flush belong to what comes before them. Close and describe touch no data.
-                    has_subject |= b"CD".contains(kind);
-                    all.access.is_known &= has_subject && b"ESHCD".contains(kind);
-                    continue;
-                }
-            };
-            has_subject = true;
-            all.access.join(&label.access);
-            all.text = label.text;
-        }
-        all.access.is_known &= bytes.is_empty();
-        all
-    }
-}
-
-/// Version 3 of the protocol, or the wish for encryption.
-fn is_postgres_start(bytes: &[u8]) -> bool {
-    matches!(bytes, [0, 0, _, _, 0, 3, 0, _, ..] | [0, 0, 0, _, 0x04, 0xd2, 0x16, _, ..])
 }
 
 /// Whether this is just the alert with which either side ends TLS.
@@ -285,6 +228,12 @@ mod tests {
     }
 
     #[test]
+    fn a_comment_that_mysql_executes_is_no_ping() {
+        let requests = [MYSQL, &packet(b"\x03/* ping */"), &packet(b"\x03/*! delete from a */")];
+        assert_eq!(labels(&requests), ["(binary)"]);
+    }
+
+    #[test]
     fn a_request_needs_no_answer_to_the_one_before_it() {
         assert_eq!(labels(&[b"note", b"put 1", b"+0"]), ["(binary)"; 2]);
         let record = b"\x17\x03\x03\0\x01x";
@@ -324,8 +273,11 @@ mod tests {
         let (bind, query) = (message(b'B', "\0s1\0"), message(b'Q', "select * from c\0"));
         let both = access(&[&bind[..], &message(b'E', "\0"), &query].concat());
         assert!(both.is_known && both.subjects == [("a".into(), true), ("c".into(), false)].into());
-        for unknown in [&query[..query.len() - 3], &message(b'B', "\0s2\0"), &message(b'E', "\0")] {
-            assert!(!access(unknown).is_known);
+        let fetch = [message(b'C', "Ss0\0"), message(b'E', "cursor\0")].concat();
+        let late_sync = [message(b'D', "Ss1\0"), message(b'S', "")].concat();
+        let long = message(b'Q', &format!("select 1{} from a\0", " ".repeat(1 << 16)));
+        for unknown in [message(b'B', "\0s2\0"), fetch, late_sync, long] {
+            assert!(!access(&unknown).is_known);
         }
     }
 

@@ -3,8 +3,11 @@
 
 mod label;
 mod mysql;
+mod postgres;
 mod sql;
 mod tables;
+#[cfg(test)]
+mod tests;
 
 use std::cell::{Cell, RefCell};
 use std::io;
@@ -218,10 +221,10 @@ impl Connection {
     async fn replies(&self, mut server: ReadHalf<'_>, mut client: WriteHalf<'_>) -> io::Result<()> {
         let mut bytes = Vec::with_capacity(CHUNK);
         while server.read_buf(&mut bytes).await? > 0 {
+            self.labeller.borrow_mut().answer(&bytes);
             // Whether an alert comes before the client has left is chance, and must not make a goodbye a request.
             if !is_tls_alert(&bytes) {
                 self.settle(Answer::Given);
-                self.labeller.borrow_mut().answer(&bytes);
                 if let Some(call) = self.intercepted.take() {
                     self.ask(Point::Reply, &call, || self.has_hung_up.get()).await?;
                 }
