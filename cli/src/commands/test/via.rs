@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::ops::Range;
 
-use super::address::{Address, Connection, Form, Written, connections, pair};
+use super::address::kinds::kind_of;
+use super::address::{Address, Connection, DATABASE_PORTS, Form, Written, connections, pair};
 use super::variables::RESERVED;
 
 type Variables = BTreeMap<String, String>;
 
+const MYSQL_PORT: u16 = 3306;
 const NO_ADDRESS: &str = "the variable has no address on this machine; write a host and a \
      port, as in 127.0.0.1:5432 or localhost:5432";
 
@@ -16,7 +18,8 @@ const NO_ADDRESS: &str = "the variable has no address on this machine; write a h
 pub(super) struct Via {
     /// Where it may listen.
     pub(super) sockets: Vec<SocketAddr>,
-    is_localhost: bool,
+    /// `localhost` stays if it can, because a certificate may name it.
+    keeps_host: bool,
     host: Place,
     port: Place,
 }
@@ -106,7 +109,8 @@ impl Via {
         let sockets =
             address.local_sockets().ok_or_else(|| not_local(&address, form, name, &port))?;
         let host = Place::new(name, value, server.host);
-        Ok(Via { sockets, is_localhost: address.is_localhost(), host, port })
+        let keeps_host = address.is_localhost() && !may_mean_socket(form, &host, &port);
+        Ok(Via { sockets, keeps_host, host, port })
     }
 
     /// That of one of its variables, with the address of the server itself.
@@ -115,9 +119,9 @@ impl Via {
         place.map(|place| place.value.clone())
     }
 
-    /// Its variables, for a proxy on 127.0.0.1. `localhost` stays, because a certificate may name it.
+    /// Its variables, for a proxy on 127.0.0.1.
     pub(super) fn redirected(&self, port: u16) -> Variables {
-        let host = if self.is_localhost { self.host.text() } else { "127.0.0.1" };
+        let host = if self.keeps_host { self.host.text() } else { "127.0.0.1" };
         let mut changes = [(&self.host, host.to_owned()), (&self.port, port.to_string())];
         changes.sort_by_key(|(place, _)| place.range.start);
         let mut variables = Variables::new();
@@ -127,6 +131,27 @@ impl Via {
             value.replace_range(place.range.clone(), &new);
         }
         variables
+    }
+}
+
+/// Whether the driver may take `localhost` for a Unix socket, and so bypass the proxy. MySQL's and MariaDB's C libraries
+/// do that, and so does PHP.
+fn may_mean_socket(form: Form<'_>, host: &Place, port: &Place) -> bool {
+    let names_mysql =
+        |text: &str| ["mysql", "maria"].iter().any(|it| text.to_lowercase().contains(it));
+    let number = port.text().parse().unwrap_or_default();
+    let is_mysql = number == MYSQL_PORT || names_mysql(&host.variable);
+    match form {
+        Form::Go => false,
+        Form::Url(scheme) => names_mysql(scheme) && !scheme.starts_with("jdbc:"),
+        Form::Keywords { .. } => is_mysql || names_mysql(&host.value),
+        // `DB_HOST` does not say which database it means, so MySQL is assumed unless the name or the port is another's.
+        Form::Plain => {
+            let kind = kind_of(&host.variable);
+            let may_be_database = kind.is_some() || host.variable != port.variable;
+            let is_other = kind.flatten().is_some() || DATABASE_PORTS.contains(&number);
+            is_mysql || may_be_database && !is_other
+        }
     }
 }
 
@@ -179,7 +204,12 @@ fn not_local(address: &Address, form: Form<'_>, name: &str, port: &Place) -> Str
 
 #[cfg(test)]
 mod tests {
+    use std::io::Read;
+    use std::net::TcpListener;
+    use std::process::{Command, Stdio};
+
     use proptest::prelude::*;
+    use proptest::test_runner::TestRunner;
 
     use super::*;
 
@@ -239,14 +269,14 @@ mod tests {
             ("DB", "DB=http://[::1]:80/", 80, "DB=http://127.0.0.1:9/"),
             ("DB", "DB=Server=.,80", 80, "DB=Server=127.0.0.1,9"),
             ("DB_HOST", "DB_HOST=::1 | DB_PORT=80", 80, "DB_HOST=127.0.0.1 | DB_PORT=9"),
-            ("DB_PORT", "DB_SERVER=localhost | DB_PORT=80", 80, "DB_SERVER=localhost | DB_PORT=9"),
+            ("DB_PORT", "DB_SERVER=localhost | DB_PORT=80", 80, "DB_SERVER=127.0.0.1 | DB_PORT=9"),
             (
                 "db_host",
                 "db_host=localhost | db_port=80 | DB_PORT=1",
                 80,
-                "db_host=localhost | db_port=9",
+                "db_host=127.0.0.1 | db_port=9",
             ),
-            ("DB_HOST", "DB_HOST=localhost:80 | DB_PORT=1", 80, "DB_HOST=localhost:9"),
+            ("DB_HOST", "DB_HOST=localhost:80 | DB_PORT=1", 80, "DB_HOST=127.0.0.1:9"),
             ("DB_PORT", "DB_PORT=tcp://localhost:80", 80, "DB_PORT=tcp://localhost:9"),
             ("PGHOST", "PGHOST=localhost", 5432, "PGHOST=localhost | PGPORT=9"),
             (
@@ -258,6 +288,28 @@ mod tests {
         ] {
             let via = Via::find(name, &variables(given)).expect(given);
             assert_eq!((via.sockets[0].port(), via.redirected(9)), (port, variables(expected)));
+        }
+    }
+
+    #[test]
+    fn localhost_is_replaced_only_where_a_driver_of_mysql_may_take_it_for_a_socket() {
+        for (given, stays) in [
+            ("DB=mysql+mysqldb://app@localhost:1/shop", false),
+            ("DB=mysql:host=localhost;port=1", false),
+            ("DB=Driver={MariaDB};Server=localhost;Port=1", false),
+            ("MYSQL=localhost:1", false),
+            ("SHOP=localhost:3306", false),
+            ("SQL_HOST=localhost | SQL_PORT=1", false),
+            ("DB_HOST=localhost | DB_PORT=5432", true),
+            ("POSTGRES_HOST=localhost | POSTGRES_PORT=1", true),
+            ("DB=host=localhost port=1 sslmode=verify-full", true),
+            ("DB=jdbc:mysql://localhost:3306/shop", true),
+            ("DB=app@tcp(localhost:3306)/shop", true),
+            ("MOCK=localhost:1", true),
+        ] {
+            let (name, _) = given.split_once('=').unwrap();
+            let redirected = Via::find(name, &variables(given)).expect(given).redirected(9);
+            assert_eq!(redirected[name].contains("localhost"), stays, "{given}");
         }
     }
 
@@ -298,7 +350,81 @@ mod tests {
         }
     }
 
+    /// A connection string of libpq with `PORT` for its port, and the value of its `application_name`.
+    fn libpq_string() -> impl Strategy<Value = (String, String)> {
+        const VALUE: &str = r#"(port=x|host=|postgres://|@tcp\(a\)|[a;&=:?,'"\\{} ]){1,5}"#;
+        let pair = |name: &'static str, value: &'static str| {
+            (value, any::<bool>(), " ?= ?", "[ \t\n]{1,2}").prop_map(
+                move |(value, quotes, is, gap)| {
+                    let escaped = value.replace('\\', r"\\").replace('\'', r"\'");
+                    let text =
+                        if quotes { format!("'{escaped}'") } else { escaped.replace(' ', r"\ ") };
+                    (format!("{name}{is}{text}{gap}"), value)
+                },
+            )
+        };
+        let others = [pair("password", VALUE), pair("host", r"127\.0\.0\.1"), pair("port", "PORT")];
+        (pair("application_name", VALUE), others).prop_flat_map(|((first, name), others)| {
+            let pairs = Vec::from_iter(others.into_iter().map(|(text, _)| text).chain([first]));
+            Just(pairs).prop_shuffle().prop_map(move |pairs| (pairs.concat(), name.clone()))
+        })
+    }
+
+    fn redirected(text: &str, from: u16, to: u16) -> String {
+        let given = Variables::from([("DB".to_owned(), text.replace("PORT", &from.to_string()))]);
+        Via::find("DB", &given).expect(text).redirected(to).remove("DB").unwrap()
+    }
+
+    #[test]
+    fn psql_reaches_the_proxy_with_its_other_settings_unchanged() {
+        leasehold_tests::needs_external("psql");
+        if Command::new("psql").arg("--version").output().is_err() {
+            return leasehold_tests::skip(
+                "psql is missing; install it with apt-get install postgresql",
+            );
+        }
+        let [server, proxy] = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+        let [from, to] = [&server, &proxy].map(|it| it.local_addr().unwrap().port());
+        proxy.set_nonblocking(true).unwrap();
+        let config = ProptestConfig {
+            cases: 16,
+            max_shrink_iters: 0,
+            failure_persistence: None,
+            ..ProptestConfig::default()
+        };
+        let result = TestRunner::new(config).run(&libpq_string(), |(text, name)| {
+            let mut psql = Command::new("psql")
+                .args(["-Xw", "-d", &redirected(&text, from, to)])
+                .env_remove("PGHOSTADDR")
+                .env_remove("PGSERVICE")
+                .envs([("PGSSLMODE", "disable"), ("PGGSSENCMODE", "disable")])
+                .stderr(Stdio::null())
+                .spawn()?;
+            let mut client = None;
+            leasehold_tests::eventually(|| {
+                client = proxy.accept().ok();
+                client.is_some()
+            });
+            let mut login = [0; 1024];
+            let length = client.map_or(Ok(0), |(mut client, _)| {
+                client.set_nonblocking(false)?;
+                client.read(&mut login)
+            });
+            psql.kill()?;
+            psql.wait()?;
+            let login = String::from_utf8_lossy(&login[..length?]);
+            prop_assert!(login.contains(&format!("\0application_name\0{name}\0")), "{login:?}");
+            Ok(())
+        });
+        result.unwrap();
+    }
+
     proptest! {
+        #[test]
+        fn only_the_port_of_a_libpq_string_changes((text, _) in libpq_string()) {
+            prop_assert_eq!(redirected(&text, 5432, 9), text.replace("PORT", "9"));
+        }
+
         #[test]
         fn a_redirected_value_has_the_address_of_the_proxy(
             value in r#"(postgres://|@tcp\(|host=|port=|localhost|localhost:7|[7ä@:/?;,= '"\\{}()&]){0,10}"#

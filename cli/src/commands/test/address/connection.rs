@@ -27,14 +27,19 @@ pub(crate) enum Form<'a> {
 
 /// At least one, in the order of the text.
 pub(crate) fn connections(text: &str) -> Vec<Connection<'_>> {
-    if let Some(connection) = of_go(text).or_else(|| of_oracle(text)) {
+    // libpq comes first, because its password may look like any of the other forms.
+    let libpq = Keywords::of_libpq(text);
+    if libpq.is_none()
+        && let Some(connection) = of_go(text).or_else(|| of_oracle(text))
+    {
         return vec![connection];
     }
     let bounds: Vec<usize> = starts_of_urls(text).chain([text.len()]).collect();
     let urls = bounds.windows(2).filter_map(|pair| text[pair[0]..pair[1]].split_once("://"));
     // The parameters of a URL are no connection string, but a connection string may have a URL as a value.
     let has_keywords = !Keywords::parse(&text[..bounds[0]]).hosts().is_empty();
-    let found = has_keywords.then(|| of_keywords(text)).into_iter();
+    let keywords = libpq.or_else(|| has_keywords.then(|| Keywords::parse(text)));
+    let found = keywords.map(of_keywords).into_iter();
     let mut found = Vec::from_iter(found.chain(urls.map(|(scheme, rest)| of_url(scheme, rest))));
     if found.is_empty() {
         // In `localhost:6379,password=a@b`, the `@` ends no login.
@@ -72,8 +77,7 @@ fn of_oracle(text: &str) -> Option<Connection<'_>> {
     Some(Connection { form: Form::Url("oracle"), servers: list(address) })
 }
 
-fn of_keywords(text: &str) -> Connection<'_> {
-    let keywords = Keywords::parse(text);
+fn of_keywords(keywords: Keywords<'_>) -> Connection<'_> {
     let servers = keywords.hosts().into_iter().flat_map(list).enumerate();
     let servers =
         servers.map(|(index, it)| Written { port: it.port.or(keywords.port(index)), ..it });

@@ -31,6 +31,28 @@ impl<'a> Keywords<'a> {
         Keywords(pairs)
     }
 
+    /// `None` unless the text follows libpq's grammar and has a host. Only white space ends a value there, so a password
+    /// may have `;` and `&`.
+    pub(super) fn of_libpq(text: &'a str) -> Option<Keywords<'a>> {
+        let mut text = text.strip_prefix("pgsql:").unwrap_or(text);
+        let mut pairs = Vec::new();
+        while !text.trim_ascii().is_empty() {
+            let (name, rest) = text.split_once('=')?;
+            let name = name.trim_ascii();
+            if !name.chars().all(|letter| letter.is_ascii_alphanumeric() || "_.".contains(letter)) {
+                return None;
+            }
+            let (value, rest) = libpq_value(rest.trim_ascii_start())?;
+            pairs.push((name.to_owned(), value));
+            text = rest;
+        }
+        let keywords = Keywords(pairs);
+        // `host=db;port=5432` follows that grammar too, as one long host.
+        let address = keywords.values("host hostaddr port");
+        let is_plain = !address.iter().any(|value| value.contains(SEPARATORS));
+        (is_plain && !keywords.values("host hostaddr").is_empty()).then_some(keywords)
+    }
+
     fn values(&self, names: &str) -> Vec<&'a str> {
         let pairs =
             self.0.iter().filter(|(name, value)| is_among(names, name) && !value.is_empty());
@@ -53,6 +75,22 @@ impl<'a> Keywords<'a> {
     pub(super) fn names_database(&self) -> bool {
         !self.values(DATABASES).is_empty()
     }
+}
+
+/// The value at the start of `text` as libpq reads it, and what follows it. A backslash escapes the next character.
+fn libpq_value(text: &str) -> Option<(&str, &str)> {
+    let inside = text.strip_prefix('\'');
+    let text = inside.unwrap_or(text);
+    let mut letters = text.char_indices();
+    while let Some((at, letter)) = letters.next() {
+        let is_end = if inside.is_some() { letter == '\'' } else { letter.is_ascii_whitespace() };
+        if is_end {
+            return Some((&text[..at], &text[at + 1..]));
+        } else if letter == '\\' {
+            letters.next();
+        }
+    }
+    inside.is_none().then_some((text, ""))
 }
 
 /// The value in quotes or braces at the start of `text`, and what follows it.

@@ -13,7 +13,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs};
 pub(super) use connection::{Connection, Form, connections};
 
 /// A variable such as `DB_HOST` may mean any of these.
-const DATABASE_PORTS: [u16; 5] = [1433, 1521, 3306, 5432, 27017];
+pub(super) const DATABASE_PORTS: [u16; 5] = [1433, 1521, 3306, 5432, 27017];
 
 /// A Unix socket, or an address that cannot be read, has an empty host.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
