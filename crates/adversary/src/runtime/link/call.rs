@@ -114,8 +114,8 @@ impl Link {
             }
         }
         // After `WATCH`, a transaction also depends on keys that it does not name.
-        access.is_known &=
-            !locks.is_empty() || !(received.verb == "EXEC" && received.is_conditional);
+        let is_watched = received.verb == "EXEC" && received.is_conditional;
+        access.is_known &= !is_watched || !locks.is_empty();
         Ok(access)
     }
 

@@ -77,7 +77,7 @@ return all";
 
 /// What the proxy logs for these inline commands.
 async fn call(runtime: &Runtime, commands: &str) -> Option<Call> {
-    let mut stream = TcpStream::connect(runtime.endpoints().redis[0]).await.unwrap();
+    let mut stream = TcpStream::connect(runtime.endpoints(0).redis[0]).await.unwrap();
     stream.write_all(format!("{commands}\r\nECHO done\r\n").as_bytes()).await.unwrap();
     let mut replies = BufReader::new(stream);
     let mut line = Vec::new();
