@@ -73,7 +73,7 @@ fn assert_says(ended: &Ended, code: i32, texts: &[&str]) {
 fn a_worker_starts_once_and_its_output_is_checked() {
     let project = Project::new(FAULTY);
     let verify = ["--verify", "grep -q charged $LEASEHOLD_LOGS/worker.log"];
-    let ended = project.test(&[&WORKER, &ONCE, &verify], "queue; await");
+    let ended = project.test(&[&WORKER, &ONCE, &verify, &["--instances", "1"]], "queue; await");
     assert_says(&ended, 1, &["[ran_twice]", "a running worker", "--worker 'bash worker'"]);
     assert!(!ended.stdout.contains("check of the data failed"), "{ended:?}");
     // The second start may follow the scenario that kills a copy while it waits for its job.

@@ -76,6 +76,17 @@ impl Daemons {
         Ok(())
     }
 
+    /// Starts the first instance again. The connections of a web server that was killed keep its port for a minute, so
+    /// one that does not ask for `SO_REUSEADDR` needs another.
+    async fn start_after_crash(&mut self, runtime: &Runtime) -> Result<(), Failure> {
+        let started = self.start(0, runtime).await;
+        if started.is_ok() || self.missing(0).iter().all(|(kind, _)| *kind != Kind::Server) {
+            return started;
+        }
+        self.environment.forget_port(0);
+        self.start(0, runtime).await
+    }
+
     /// Stops the programs that `is_meant` selects.
     pub(super) async fn stop(&mut self, is_meant: impl Fn(&Daemon) -> bool) -> Result<(), Failure> {
         while let Some(index) = self.all.iter().position(&is_meant) {
@@ -132,7 +143,7 @@ impl Daemons {
                         self.stop(|_| true).await?;
                     }
                     Crash::Recover(ready) => {
-                        self.start(0, runtime).await?;
+                        self.start_after_crash(runtime).await?;
                         self.report_to(copies)?;
                         // The run may have ended meanwhile.
                         let _ = ready.send(());

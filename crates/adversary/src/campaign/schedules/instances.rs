@@ -65,12 +65,10 @@ impl<P: Player> Search<'_, P> {
         let copies = harness.copies();
         self.is_spread = true;
         if self.spreading.is_none() {
-            let result = self.try_instances();
-            let gap = result
-                .clone()
-                .err()
-                .map(|(why, hint)| (format!("only one instance was tested, because {why}"), hint));
-            self.partly_checked.splice(..0, gap.map(|gap| (None, gap)));
+            let result = self.try_instances().map_err(|(why, hint)| {
+                (format!("only one instance was tested, because {why}"), hint)
+            });
+            self.partly_checked.splice(..0, result.clone().err().map(|gap| (None, gap)));
             self.coverage.instances = Some(if result.is_ok() { copies } else { 1 });
             self.spreading = Some(result);
         }

@@ -73,6 +73,12 @@ impl<P: Player> Campaign<'_, P> {
             Task::Scenarios | Task::Explore(_) => search.find_races(&mut holds, results),
         });
         results.refusal = searched.err();
+        // A result has room for one reason, and a weak check comes first.
+        if let Some(Err((reason, _))) = &search.spreading
+            && results.outcomes.values().all(|outcome| outcome.reason != *reason)
+        {
+            search.coverage.notes.insert(reason.clone());
+        }
         for (lock, searched) in results.profile.locks.iter_mut().zip(&search.profile.locks) {
             lock.has_kept_copy_out = searched.has_kept_copy_out;
         }

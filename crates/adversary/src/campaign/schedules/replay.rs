@@ -1,6 +1,8 @@
 //! Replays saved schedules. One run can convict, but only a search acquits: half a fix may only move the race to another
 //! message.
 
+use leasehold_history::Severity;
+
 use super::reduction::Holds;
 use super::search::Search;
 use crate::PlanFile;
@@ -77,10 +79,13 @@ impl<P: Player> Search<'_, P> {
             return None;
         }
         let mut execution = self.play(&schedule);
-        let outcome = execution.tally.replayed(file.hazard);
-        if outcome.is_none() {
+        let Some(outcome) = execution.tally.replayed(file.hazard) else {
             self.confirm(&mut execution, ROUNDS);
-        }
-        outcome.map(|outcome| self.with_instances_named(file.hazard, outcome))
+            return None;
+        };
+        // A race between workers is an error if their lock keeps a copy out on one instance. Only a search shows that.
+        let is_error = |it: &Outcome| it.finding.iter().all(|it| it.severity == Severity::Error);
+        Some(self.with_instances_named(file.hazard, outcome))
+            .filter(|it| !schedule.is_spread || is_error(it))
     }
 }
