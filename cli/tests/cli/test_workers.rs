@@ -11,9 +11,9 @@ use tempfile::TempDir;
 
 const FUNCTIONS: &str = r#"
 r() { redis-cli -u "$REDIS_URL" "$@"; }
-lock() { until r set lock:job$OWN "token-of-$$" nx px 600000 | grep -q OK; do sleep 0.05; done; }
+lock() { until r set lock:job$OWN "token-of-${PROCESS:-$$}" nx px 600000 | grep -q OK; do sleep 0.05; done; }
 unlock() {
-    r eval "if redis.call('get', KEYS[1]) == ARGV[1] then redis.call('del', KEYS[1]) end" 1 lock:job$OWN "token-of-$$" >/dev/null
+    r eval "if redis.call('get', KEYS[1]) == ARGV[1] then redis.call('del', KEYS[1]) end" 1 lock:job$OWN "token-of-${PROCESS:-$$}" >/dev/null
 }
 load() { paid=$(r get paid); }
 pay() { [ -n "$paid" ] || { echo charged; r set paid 1 >/dev/null; }; }
@@ -150,6 +150,13 @@ fn a_key_of_a_server_gives_an_error_only_if_it_is_named_or_has_kept_a_copy_out()
         1,
         &["[deleted_by_anothers_release]"],
     );
+}
+
+#[test]
+fn a_server_with_one_token_for_all_its_leases_is_not_accused_by_its_own_key() {
+    let project = Project::new(&format!("PROCESS=$LEASEHOLD_PORT; {CORRECT}"));
+    let ended = project.test(&[&SERVE, &["--key", "lock:job"]], "get 'bash job'");
+    assert_says(&ended, 0, &["have the same token"]);
 }
 
 #[test]

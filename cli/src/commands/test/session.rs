@@ -77,7 +77,11 @@ impl Session {
     ) -> Result<Log, Failure> {
         match self.try_to_play(runtime, order).await {
             Err(Failure::Command(text)) if order.harness.is_spread => {
+                self.stop_copies().await?;
                 self.daemons.stop(|daemon| daemon.instance > 0).await?;
+                // A job that is still open could go on in the next run.
+                self.stop_workers().await?;
+                self.was_cut_short = true;
                 let failure_of_instances = Some(in_one_line(&text));
                 Ok(Log { end: End::CutOff, failure_of_instances, ..Log::default() })
             }
@@ -148,6 +152,13 @@ impl Session {
             }
             (result, _) => result,
         }
+    }
+
+    async fn stop_copies(&mut self) -> Result<(), Failure> {
+        for job in self.copies.iter_mut().filter_map(|copy| copy.job.as_mut()) {
+            stop(job).await?;
+        }
+        Ok(())
     }
 
     async fn stop_workers(&mut self) -> Result<(), Failure> {
@@ -239,9 +250,7 @@ impl Session {
         }
         let may_have_open_job = self.commands.worker.is_some() && !self.copies_succeed().await;
         if is_complete || order.harness.has_server {
-            for job in self.copies.iter_mut().filter_map(|copy| copy.job.as_mut()) {
-                stop(job).await?;
-            }
+            self.stop_copies().await?;
         }
         if order.is_first && log.has_succeeded() && self.commands.worker.is_some() {
             log.leaves_its_job = self.copy_that_leaves_its_job(runtime, order).await?;

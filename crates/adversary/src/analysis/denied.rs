@@ -110,16 +110,23 @@ pub(crate) fn rare_requests(
     let follower = interleaving.followers().next().unwrap_or(0);
     let sender = |entry| interleaving.copy_of(entry).unwrap_or(follower);
     let mut denied = BTreeSet::new();
+    let mut holders = BTreeMap::new();
     let mut counts = BTreeMap::new();
     let mut listed = BTreeSet::new();
     let mut rare = Vec::new();
     let mut requests = sent.iter().enumerate().skip_while(|(_, it)| it.entry < admitted).peekable();
     for (index, entry) in interleaving.run.log.entries.iter().enumerate().skip(admitted) {
         let copy = sender(index);
-        match entry.event.request() {
-            Some(request) if request.is_denied() => _ = denied.insert(interleaving.copy_of(index)),
-            Some(request) if request.effect() == Effect::Added => denied.clear(),
-            Some(_) | None => {}
+        if let Some(request) = entry.event.request() {
+            let sender = interleaving.copy_of(index);
+            // The threads of one copy may deny each other, as they do when it runs alone.
+            if request.is_denied() && holders.get(&request.key) != Some(&sender) {
+                denied.insert(sender);
+            } else if request.effect() == Effect::Added {
+                holders.insert(&request.key, sender);
+                // A grant to an unknown copy may be that of any waiter.
+                denied.retain(|waiter| sender.is_some() && *waiter != sender);
+            }
         }
         let Some((position, request)) = requests.next_if(|(_, it)| it.entry == index) else {
             continue;

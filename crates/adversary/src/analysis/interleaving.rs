@@ -340,6 +340,16 @@ impl<'a> Interleaving<'a> {
         entries.any(is_final_denial) && !self.has_ignored_denial() && !self.has_broken_lock()
     }
 
+    /// Whether a copy was still being denied when the first hold ended: its next try was not yet overdue.
+    pub(crate) fn is_waiter_still_trying(&self) -> bool {
+        let Some((from, until)) = self.hold() else { return false };
+        let during = self.run.log.between(from, until).iter();
+        let denials = during.filter(|it| it.event.request().is_some_and(|it| it.is_denied()));
+        let times = Vec::from_iter(denials.map(|entry| entry.at));
+        let longest_pause = times.windows(2).map(|pair| pair[1] - pair[0]).max();
+        times.last().zip(longest_pause).is_some_and(|(last, pause)| until <= last + 2 * pause)
+    }
+
     /// Whether a follower has deleted or overwritten the key of the leader's lease during the hold, as a waiter does
     /// that takes a slow holder for dead. A key whose value is a deadline is exempt, since such a lock is meant to be
     /// taken over when that has passed.

@@ -3,7 +3,8 @@
 //! - **Violated** if a request has changed the key of a rival, or that of a copy which no fault had disturbed. In a
 //!   schedule, that copy must have been denied the key, since another may be meant to release it.
 //! - **Held** if a rival had the key at a release or a renewal, and kept it unchanged.
-//! - **Unknown** if no release or renewal was seen, or if a result has replaced the rival's marker.
+//! - **Unknown** if no release or renewal was seen, if a result has replaced the rival's marker, or if the rival has the
+//!   token of the program's own web server.
 
 use super::requirements::{Aim, Program};
 use super::{Basis, Oracle, Violation};
@@ -39,6 +40,10 @@ impl Oracle for Ownership {
     /// Some locks release by replacing their marker with the result of the work, as a cache does. If a late holder has
     /// overwritten a rival's marker that way, we cannot tell whether that does harm, so it is neither found nor clean.
     fn unknown(&self, _: Hazard, run: &Run<'_>) -> Option<Outcome> {
+        if run.first().requests.iter().any(|executed| has_met_own_instance(run, executed)) {
+            let reason = "all leases of one instance have the same token, so no other holder can be imitated";
+            return Some(Outcome::out_of_reach(reason));
+        }
         let has_overwritten_rival = run.first().requests.iter().any(|executed| {
             executed.role == Role::Release
                 && executed.follows_rival
@@ -54,7 +59,8 @@ impl Oracle for Ownership {
     fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
         let mut requests: Vec<&LockRequest<'_>> = Vec::new();
         let all = run.alone().into_iter().flat_map(|copy| &copy.requests);
-        for executed in all.filter(|executed| !clears_stale_key(run, executed)) {
+        let is_excused = |it| clears_stale_key(run, it) || has_met_own_instance(run, it);
+        for executed in all.filter(|executed| !is_excused(executed)) {
             if requests.iter().all(|known| kind(known) != kind(executed)) {
                 requests.push(executed);
             }
@@ -85,6 +91,15 @@ fn clears_stale_key(run: &Run<'_>, executed: &LockRequest<'_>) -> bool {
     executed.role == Role::Cleanup
         && run.profile.locks[executed.lock].has_deadline
         && executed.request.before.as_ref().is_some_and(|key| !key.is_deadline)
+}
+
+/// Whether a web server or worker has presented the very token of the rival's key. That key is from an earlier run of the
+/// same process, and some locks, such as Spring's `RedisLockRegistry`, have one token for each process.
+fn has_met_own_instance(run: &Run<'_>, executed: &LockRequest<'_>) -> bool {
+    let request = executed.request;
+    run.profile.harness.has_server
+        && executed.anomaly == Some(Anomaly::DeletedRival)
+        && request.removed().any(|token| request.token == Some(token))
 }
 
 /// What makes two requests the same mistake, so that only the first is reported. If a request has changed a rival's key

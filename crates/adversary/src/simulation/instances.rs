@@ -32,6 +32,28 @@ fn a_race_between_instances_is_found_and_says_that_it_needs_them() {
 }
 
 #[test]
+fn a_waiter_that_goes_on_into_a_mutex_of_its_instance_is_outlasted_on_two() {
+    let tested =
+        Program::new("try 12, accept, load, store, unlock").served().test("goes_on_into_mutex");
+    tested
+        .is(Verdict::Found, "needs two instances")
+        .has_run("hold", &["gives up, on 2", "check fails"]);
+}
+
+#[test]
+fn the_lock_of_a_worker_that_does_one_job_at_a_time_is_seen_before_its_race() {
+    let worker =
+        |script| Program::new(script).served().with(|it| it.options.harness.has_worker = true);
+    let late_write = "accept, lock, load, unlock, store";
+    let tested = worker(late_write).test("worker_in_turn");
+    assert_eq!(tested.severity(Hazard::VerifyFailed), Some(Severity::Error));
+    let replayed = worker(late_write).replaying(tested.plan()).test("worker_in_turn_replayed");
+    assert_eq!(replayed.severity(Hazard::VerifyFailed), Some(Severity::Error));
+    let unawaited = "accept, lock, db load, & db store, sleep 100, flag get, unlock, join";
+    worker(unawaited).test("worker_without_await").is(Verdict::Found, "needs two instances");
+}
+
+#[test]
 fn a_server_with_one_thread_passes_on_two_instances() {
     let tested = Program::new("accept, lock, load, store, unlock").served().test("one_thread");
     tested.has_run("hold", &["let go (Stuck)"]).has_passed();

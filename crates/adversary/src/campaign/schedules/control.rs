@@ -77,14 +77,7 @@ impl<P: Player> Search<'_, P> {
     /// Plays a schedule in which a check has failed in the control, unless the search has. That may have skipped it as
     /// equivalent by mistake, and the failure would then be the program's own.
     fn play_with_real_lock(&mut self, schedule: Schedule) {
-        let schedule = self.as_played(schedule);
-        let is_same = |played: &Schedule| {
-            (played.leader, played.is_spread, &played.rules)
-                == (schedule.leader, schedule.is_spread, &schedule.rules)
-                && (played.admission == Admission::Lockstep)
-                    == (schedule.admission == Admission::Lockstep)
-        };
-        if !self.played.iter().any(is_same) {
+        if !self.has_played(&schedule) {
             let mut execution = Execution { is_in_every_run: true, ..self.play(&schedule) };
             self.confirm(&mut execution, ROUNDS);
             self.as_extension(|search| search.account_for_void(&execution));

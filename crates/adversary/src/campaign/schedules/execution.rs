@@ -5,7 +5,7 @@ use crate::analysis::denied::{RareRequest, rare_requests};
 use crate::analysis::footprint::{Footprint, SentRequest, sent_requests};
 use crate::analysis::interleaving::Interleaving;
 use crate::campaign::tally::Tally;
-use crate::log::{HoldEnd, Log, Micros};
+use crate::log::{HoldEnd, Log, Micros, Scheduling};
 use crate::oracles::judgement::judge;
 use crate::oracles::once::printed_twice;
 use crate::oracles::verify;
@@ -26,12 +26,15 @@ pub(super) struct Execution {
     pub(super) is_in_every_run: bool,
     pub(super) hold_end: Option<HoldEnd>,
     pub(super) hold_length: Micros,
-    /// [`Interleaving`] explains this field and the next six.
+    /// Whether any of its holds has ended as [`HoldEnd::Stuck`].
+    pub(super) was_stuck: bool,
+    /// [`Interleaving`] explains this field and the next seven.
     pub(super) disturbance: Option<Disturbance>,
     pub(super) has_follower_acted: bool,
     pub(super) have_copies_overlapped: bool,
     pub(super) has_leader_run_ahead: bool,
     pub(super) has_waiter_given_up: bool,
+    pub(super) is_waiter_still_trying: bool,
     pub(super) is_held_under_lease: bool,
     pub(super) is_leader_as_usual: bool,
     /// Whether a denied follower has done any part of its critical section, or has broken the lock.
@@ -77,10 +80,14 @@ impl Execution {
             failures: failures.into_iter().flatten().collect(),
             is_in_every_run: false,
             has_waiter_given_up: interleaving.has_waiter_given_up(),
+            is_waiter_still_trying: interleaving.is_waiter_still_trying(),
             have_copies_overlapped: interleaving.have_copies_overlapped(),
             has_leader_run_ahead: interleaving.has_leader_run_ahead(),
             hold_end: interleaving.hold_end.map(|(_, why)| why),
             hold_length: interleaving.hold().map_or(0, |(from, until)| until - from),
+            was_stuck: log.entries.iter().any(|entry| {
+                matches!(entry.event.scheduling(), Some(Scheduling::HoldEnded(HoldEnd::Stuck)))
+            }),
             disturbance: interleaving.disturbed.map(|(_, disturbance)| disturbance),
             has_follower_acted: interleaving.has_follower_acted(),
             is_held_under_lease: interleaving.is_held_under_lease(),

@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 
 use leasehold_history::Severity;
 
+use super::points::HoldPoint;
+use super::reduction::Holds;
 use super::search::{ReasonAndHint, Search};
 use crate::campaign::runner::{Player, Progress};
 use crate::guesses::template::mask;
@@ -13,7 +15,7 @@ use crate::log::{Admission, Entry, Event, Log};
 use crate::results::Outcome;
 use crate::{Hazard, Lock, Profile, Role, Schedule};
 
-const ONLY_ONE: &str =
+pub(super) const ONLY_ONE: &str =
     "let two instances run side by side; if production has only one, add --instances 1";
 const ON_SEVERAL: &str = "What keeps the copies apart must work between instances: use the same key in each, and keep \
     nothing about the lock or the data in memory. If production has only one instance, add --instances 1.";
@@ -56,24 +58,51 @@ impl Turns {
 impl<P: Player> Search<'_, P> {
     /// Lets the next schedules give each copy an instance of its own, and returns whether they do. If that should work
     /// and does not, the search goes on with one instance, and a pass is "Partly checked".
-    pub(super) fn spread(&mut self) -> bool {
+    pub(super) fn spread(&mut self, holds: &Holds) -> bool {
         let harness = &self.profile.harness;
         self.coverage.instances = self.coverage.instances.or(harness.has_server.then_some(1));
         if !harness.may_spread() {
             return false;
         }
         let copies = harness.copies();
-        self.is_spread = true;
         if self.spreading.is_none() {
+            self.look_for_workers_lock(holds);
+            self.is_spread = true;
             let result = self.try_instances().map_err(|(why, hint)| {
                 (format!("only one instance was tested, because {why}"), hint)
             });
             self.partly_checked.splice(..0, result.clone().err().map(|gap| (None, gap)));
             self.coverage.instances = Some(if result.is_ok() { copies } else { 1 });
-            self.spreading = Some(result);
+            let have_started = self.spreading.insert(result).is_ok();
+            if have_started {
+                self.look_for_workers_lock(holds);
+            }
         }
         self.is_spread = self.spreading == Some(Ok(()));
         self.is_spread
+    }
+
+    /// Holds each release of a worker's job once, until a key is seen to keep the other copy out. That decides whether a
+    /// race between instances is an error, and the search may find such a race before it plays a hold under the lock.
+    fn look_for_workers_lock(&mut self, holds: &Holds) {
+        let is_release =
+            |it: &&HoldPoint| holds.call(it).role == Some(Role::Release) && !it.is_reply();
+        for point in holds.points.iter().filter(is_release).filter(|it| it.is_in_every_run) {
+            let is_open = self.profile.harness.has_worker && !self.has_lock();
+            if is_open && !self.has_played(&point.schedule) {
+                self.execute(point.schedule.clone());
+            }
+        }
+    }
+
+    /// Whether the program takes a lock in Redis. A queue has locks of its own, so that of a worker must be named, or
+    /// must have kept a copy out.
+    fn has_lock(&self) -> bool {
+        let harness = &self.profile.harness;
+        let is_programs_lock = |lock: &Lock| {
+            !lock.may_be_foreign(harness) || !harness.has_worker && lock.is_recognised()
+        };
+        !self.campaign.options.keys.is_empty() || self.profile.locks.iter().any(is_programs_lock)
     }
 
     /// Starts the further instances, and plays the serial runs on them, which must go as they have on one. An instance
@@ -126,23 +155,16 @@ impl<P: Player> Search<'_, P> {
     }
 
     /// Says in the outcome of a check that has failed only on several instances that it needs those. A program without a
-    /// lock in Redis may never have been meant for several, so it only gets a warning. A queue has locks of its own, so
-    /// that of a worker must be named, or must have kept a copy out.
+    /// lock in Redis may never have been meant for several, so it only gets a warning.
     pub(super) fn with_instances_named(&self, hazard: Hazard, mut outcome: Outcome) -> Outcome {
-        let harness = &self.profile.harness;
         let Some(finding) = outcome.finding.as_mut() else { return outcome };
         let spread =
             finding.plan.schedule.as_ref().filter(|it| it.is_spread && hazard.is_users_check());
         let Some(schedule) = spread else { return outcome };
         let count =
             if schedule.copies == 2 { "two".to_owned() } else { schedule.copies.to_string() };
-        let is_programs_lock = |lock: &Lock| {
-            !lock.may_be_foreign(harness) || !harness.has_worker && lock.is_recognised()
-        };
-        let has_lock = !self.campaign.options.keys.is_empty()
-            || self.profile.locks.iter().any(is_programs_lock);
         outcome.reason += &format!("; it needs {count} instances");
-        if !has_lock {
+        if !self.has_lock() {
             finding.severity = Severity::Warning;
             finding.remedy = WITHOUT_LOCK.to_owned();
         } else if finding.remedy == hazard.remedy() {

@@ -98,6 +98,7 @@ impl<P: Player> Search<'_, P> {
         if self.needs_control() {
             self.control(holds, options.harness.hazards());
         }
+        self.account_for_rare_requests(holds);
         for hazard in options.harness.hazards() {
             let outcome = self.outcome(hazard)?;
             if outcome.verdict == Verdict::Clean && !outcome.is_in_doubt {

@@ -1,10 +1,13 @@
 //! Plays one schedule. If the hold itself upsets the program, it tries variants until a run counts.
 
 use super::execution::Execution;
+use super::instances::ONLY_ONE;
 use super::points::HoldPoint;
 use super::search::Search;
 use crate::campaign::runner::Player;
-use crate::log::{Admission, Events, HoldEnd, Log, Until, tokens};
+use crate::guesses::template::mask;
+use crate::log::quoting::masked;
+use crate::log::{Admission, Events, HoldEnd, Log, REDIS, Until, tokens};
 use crate::oracles::void::Void;
 use crate::profile::play::Play;
 use crate::schedule::Survey;
@@ -150,23 +153,42 @@ impl<P: Player> Search<'_, P> {
         fails && !alone.is_leader_as_usual && !is_own_race
     }
 
-    /// Runs a schedule once and judges it. Also notes the locks that have denied a copy in that run. A script of a queue
-    /// may leave a list unchanged without denying anybody, so a key has kept a copy out only if it had a holder's token.
+    /// Runs a schedule once and judges it. Also notes the locks that have denied a copy in that run, and a failure of
+    /// instances that had worked before.
     pub(super) fn execute(&mut self, schedule: Schedule) -> Execution {
         let schedule = self.as_played(schedule);
         let (mut play, log) = self.run_unjudged(schedule.clone());
         for (_, request) in log.requests().filter(|(_, request)| request.is_denied()) {
             let Some((index, _)) = request.part else { continue };
             self.contended.insert(index);
-            let lock = &mut self.profile.locks[index];
-            lock.has_kept_copy_out |= !tokens(&request.before).is_empty();
-            play.profile.locks[index].has_kept_copy_out = lock.has_kept_copy_out;
+            // A script of a queue may leave a list unchanged without denying anybody, and idle workers may deny each
+            // other. Neither keeps a copy out.
+            let kind = format!("{REDIS} {} {}", request.signature, mask(&request.key, '*'));
+            let is_copy_kept_out = schedule.admission != Admission::Serial
+                && !tokens(&request.before).is_empty()
+                && !self.profile.idle.contains(&kind);
+            for profile in [&mut self.profile, &mut play.profile] {
+                profile.locks[index].has_kept_copy_out |= is_copy_kept_out;
+            }
+        }
+        if let Some(text) = log.failure_of_instances.as_ref().filter(|_| self.spreading.is_some()) {
+            let reason = format!("{:.300} ({schedule})", masked(text));
+            self.partly_checked.push((None, (reason, ONLY_ONE)));
         }
         Execution::new(&play, schedule, log)
     }
 
+    /// Whether a run of this schedule has counted on the present instances, in whichever way the followers were let in.
+    pub(super) fn has_played(&self, schedule: &Schedule) -> bool {
+        let is_in_step = |it: &Schedule| it.admission == Admission::Lockstep;
+        self.played.iter().any(|played| {
+            (played.leader, &played.rules, played.is_spread, is_in_step(played))
+                == (schedule.leader, &schedule.rules, self.is_spread, is_in_step(schedule))
+        })
+    }
+
     /// A schedule with as many copies as the user's checks expect, on the instances of the present part of the search.
-    pub(super) fn as_played(&self, schedule: Schedule) -> Schedule {
+    fn as_played(&self, schedule: Schedule) -> Schedule {
         Schedule { copies: self.profile.harness.copies(), is_spread: self.is_spread, ..schedule }
     }
 

@@ -21,38 +21,49 @@ use crate::schedule::{CallId, Target};
 pub(super) struct RareHolds {
     /// Those that are still to be held, each with the schedule that has shown it.
     pending: Vec<(Schedule, RareRequest)>,
-    /// By its kind, one of each that needs a hold, and the kinds that have had one.
+    /// In how many runs each kind has come.
+    runs: BTreeMap<String, usize>,
+    /// One request of each kind that needs a hold, and the kinds that have had one.
     needed: BTreeMap<String, Call>,
     held: BTreeSet<String>,
 }
 
 impl RareHolds {
-    /// Takes in a run that has counted. Copies that take turns have no race, and a run has room for only two holds.
+    /// Takes in a run that has counted. Copies that take turns have no race.
     pub(super) fn note(&mut self, execution: &Execution) {
         let schedule = &execution.schedule;
-        if schedule.admission != Admission::Serial && schedule.rules.len() < 2 {
-            let rare = execution.rare_requests.iter().cloned();
-            self.pending.extend(rare.map(|request| (schedule.clone(), request)));
+        for request in
+            execution.rare_requests.iter().filter(|_| schedule.admission != Admission::Serial)
+        {
+            *self.runs.entry(request.call.kind()).or_default() += 1;
+            self.pending.push((schedule.clone(), request.clone()));
         }
     }
 }
 
 impl<P: Player> Search<'_, P> {
-    /// Holds each rare request in each schedule with a hold that has shown it. Two kinds only look rare: a request whose
-    /// label is random, which has a usual hold under its verb, and one that a slow timer of the user's server sends.
+    /// Takes the pending requests that need a hold. Two kinds only look rare: one that a slow timer of the user's server
+    /// sends, and one with a random label, which never recurs and has a usual hold under its verb.
+    fn take_rare_requests(&mut self, holds: &Holds) -> Vec<(Schedule, RareRequest)> {
+        let mut pending = std::mem::take(&mut self.rare.pending);
+        pending.retain(|(_, RareRequest { call, .. })| {
+            let mut usual = holds.points.iter().filter_map(|point| point.schedule.call());
+            let has_random_label = self.rare.runs[&call.kind()] == 1
+                && call.label != call.verb()
+                && usual.any(|id| id.server == call.server && id.request == call.verb());
+            !self.is_over() && !has_random_label && !self.is_sent_by_timer(call)
+        });
+        self.rare.needed.extend(pending.iter().map(|(_, it)| (it.call.kind(), it.call.clone())));
+        pending
+    }
+
+    /// Holds each rare request in each schedule with a single hold that has shown it. Lockstep has no hold that another
+    /// could follow, and a run has room for only two.
     pub(super) fn hold_rare_requests(&mut self, holds: &Holds) {
         let mut points = Vec::new();
-        for (first, RareRequest { copy, call, number }) in std::mem::take(&mut self.rare.pending) {
-            let mut usual = holds.points.iter().filter_map(|point| point.schedule.call());
-            let has_random_label = call.label != call.verb()
-                && usual.any(|id| id.server == call.server && id.request == call.verb());
-            if self.is_over() || has_random_label || self.is_sent_by_timer(&call) {
-                continue;
-            }
-            let id = CallId { server: call.server.clone(), request: call.label.clone(), number };
-            self.rare.needed.insert(call.kind(), call);
-            // Lockstep has no hold that a second could follow.
-            if !first.rules.is_empty() {
+        for (first, RareRequest { copy, call, number }) in self.take_rare_requests(holds) {
+            let id = CallId { server: call.server, request: call.label, number };
+            if first.rules.len() == 1 {
                 let rules =
                     [first.rules.clone(), Schedule::hold(Target::Request(id), copy).rules].concat();
                 let until = if self.has_shortened { Until::OthersWait } else { Until::AllWait };
@@ -72,13 +83,16 @@ impl<P: Player> Search<'_, P> {
         }
         let executions =
             self.play_and_confirm("holds of requests that a copy never sends alone", &points);
-        let counted =
-            executions.iter().filter(|it| it.void.is_none()).filter_map(|it| it.schedule.call());
+        let counted = executions
+            .iter()
+            .filter(|it| it.void.is_none() && !it.was_stuck)
+            .filter_map(|it| it.schedule.call());
         self.rare.held.extend(counted.map(|id| format!("{} {}", id.server, id.request)));
     }
 
     /// Makes a pass "Partly checked" if a rare request has never been held.
-    pub(super) fn account_for_rare_requests(&mut self) {
+    pub(super) fn account_for_rare_requests(&mut self, holds: &Holds) {
+        self.take_rare_requests(holds);
         let RareHolds { needed, held, .. } = &self.rare;
         for (_, call) in needed.iter().filter(|(kind, _)| !held.contains(*kind)) {
             let reason = format!(

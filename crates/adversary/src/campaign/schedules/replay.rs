@@ -1,8 +1,6 @@
 //! Replays saved schedules. One run can convict, but only a search acquits: half a fix may only move the race to another
 //! message.
 
-use leasehold_history::Severity;
-
 use super::reduction::Holds;
 use super::search::Search;
 use crate::PlanFile;
@@ -57,6 +55,7 @@ impl<P: Player> Search<'_, P> {
         if self.needs_control() {
             self.control(holds, checks);
         }
+        self.account_for_rare_requests(holds);
         for key @ (hazard, _) in not_reproduced {
             results.outcomes.insert(key, self.outcome(hazard)?);
         }
@@ -75,7 +74,7 @@ impl<P: Player> Search<'_, P> {
             return None;
         }
         self.is_spread = false;
-        if schedule.is_spread && !self.spread() {
+        if schedule.is_spread && !self.spread(holds) {
             return None;
         }
         let mut execution = self.play(&schedule);
@@ -83,9 +82,6 @@ impl<P: Player> Search<'_, P> {
             self.confirm(&mut execution, ROUNDS);
             return None;
         };
-        // A race between workers is an error if their lock keeps a copy out on one instance. Only a search shows that.
-        let is_error = |it: &Outcome| it.finding.iter().all(|it| it.severity == Severity::Error);
         Some(self.with_instances_named(file.hazard, outcome))
-            .filter(|it| !schedule.is_spread || is_error(it))
     }
 }

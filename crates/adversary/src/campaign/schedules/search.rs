@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use leasehold_history::Severity;
 use leasehold_world::counted;
 
 use super::execution::Execution;
@@ -58,7 +59,7 @@ pub(super) struct Search<'a, P: Player> {
     pub(super) is_spread: bool,
     /// Whether that works, or else why not, once it has been tried.
     pub(super) spreading: Option<Result<(), ReasonAndHint>>,
-    /// The locks, each with a leader, whose waiters have been held until they gave up.
+    /// The locks, each with a leader, whose waiters need not be held again until they give up.
     pub(super) outlasted: BTreeSet<(usize, usize)>,
 }
 
@@ -140,13 +141,20 @@ impl<'a, P: Player> Search<'a, P> {
         let is_open = |hazard| !self.is_found(hazard);
         self.campaign.confirm(&self.profile, &mut execution.tally, rounds, is_open);
         for (hazard, outcome) in execution.tally.findings() {
-            if !self.is_found(hazard) {
-                let outcome = self.with_instances_named(hazard, outcome);
-                if let (Verdict::Found, Some(finding)) = (outcome.verdict, &outcome.finding) {
-                    self.campaign.announce(hazard, finding);
-                }
-                self.seen.insert(hazard, outcome);
+            if self.is_found(hazard) {
+                continue;
             }
+            let outcome = self.with_instances_named(hazard, outcome);
+            match (outcome.verdict, &outcome.finding) {
+                (Verdict::Found, Some(finding)) => self.campaign.announce(hazard, finding),
+                // What would pass as a warning must not fail the test as inconclusive.
+                (_, Some(finding)) if finding.severity == Severity::Warning => {
+                    self.partly_checked.push((None, (outcome.reason, "run the test again")));
+                    continue;
+                }
+                _ => {}
+            }
+            self.seen.insert(hazard, outcome);
         }
     }
 

@@ -32,7 +32,7 @@ impl<P: Player> Search<'_, P> {
         self.outlasted.clear();
         self.find_idle_requests();
         let mut passes = vec![self.play_stages(holds, disturbances, keys)];
-        if !self.is_over() && self.spread() {
+        if !self.is_over() && self.spread(holds) {
             // A disturbance that loses a message lets the copies take turns, so their instances make no difference.
             let mut disturbances = disturbances.to_vec();
             disturbances.retain(|it| it.until() != Until::Lost);
@@ -41,7 +41,6 @@ impl<P: Player> Search<'_, P> {
         if !self.is_over() {
             self.require_overlap(&passes);
             self.require_overtaking(&passes);
-            self.account_for_rare_requests();
         }
     }
 

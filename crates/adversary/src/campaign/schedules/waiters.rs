@@ -85,8 +85,7 @@ impl<P: Player> Search<'_, P> {
             self.coverage.notes.insert(note.to_owned());
         }
         for ((lock, leader), mut schedules) in groups {
-            // A waiter gives up in the same way on an instance of its own.
-            if !self.outlasted.insert((lock, leader)) {
+            if self.outlasted.contains(&(lock, leader)) {
                 continue;
             }
             if self.profile.harness.has_server {
@@ -101,7 +100,7 @@ impl<P: Player> Search<'_, P> {
                 } else if self.is_over() {
                     break;
                 } else {
-                    let may_have_gone_on = self.outlast_waiter(lock, schedule);
+                    let may_have_gone_on = self.outlast_waiter(lock, schedule, index == 0);
                     if index == 0 && !may_have_gone_on {
                         break;
                     }
@@ -113,11 +112,20 @@ impl<P: Player> Search<'_, P> {
     /// Plays a hold until the copy that waits for `lock` gives up, and returns whether that copy may then have gone on
     /// without the lock. Two limits are only noted: a waiter that never gives up, and a critical section that sends and
     /// prints nothing, so that we could not see a waiter enter it.
-    fn outlast_waiter(&mut self, lock: usize, schedule: &Schedule) -> bool {
+    fn outlast_waiter(&mut self, lock: usize, schedule: &Schedule, is_first: bool) -> bool {
         self.show(Progress::Phase("holds until the waiter gives up", 1));
         let long = schedule.with(|rule| rule.until = Until::WaitersGiveUp);
         let mut execution = Execution { is_in_every_run: true, ..self.play(&long) };
         self.confirm(&mut execution, ROUNDS);
+        // A waiter that is still trying, or has simply left, would do the same on an instance of its own. One that has
+        // fallen silent may have gone on without the lock, and wait for a mutex of the holder's instance.
+        let is_harmless = match execution.hold_end {
+            Some(HoldEnd::Ended) => !execution.may_have_ignored_denial,
+            Some(_) | None => execution.is_waiter_still_trying,
+        };
+        if is_first && is_harmless {
+            self.outlasted.insert((lock, schedule.leader));
+        }
         if execution.hold_end == Some(HoldEnd::TimeUp) {
             self.coverage.played += usize::from(execution.void != Some(Void::Timeout));
             let time = duration(rounded(execution.hold_length));

@@ -10,13 +10,14 @@ use crate::scheduler::{Decision, Message, Point, RunState};
 
 impl Interleaver {
     /// Closes the intake of each worker whose turn it is not. The leader's turn lasts until the followers are let in,
-    /// and theirs until the first hold ends. Afterwards all workers must be free to finish their jobs, except that copies
+    /// and theirs until one is denied the lock, and so has its job, or until the first hold ends. Afterwards all workers must be free to finish their jobs, except that copies
     /// which run one after the other go on taking turns.
     pub(super) fn steer_jobs(&self, run: &mut RunState) {
         let schedule = &self.copies.schedule;
         for copy in self.copies.all().filter(|_| self.copies.harness().steers_jobs()) {
             let is_closed = match &self.phase {
                 _ if schedule.admission == Admission::Serial => self.copies.latest() != Some(copy),
+                _ if self.was_follower_denied => false,
                 Phase::Rule(0, hold) => (copy == schedule.leader) == hold.others_admitted.is_some(),
                 Phase::Gathering | Phase::Lockstep(_) | Phase::Rule(..) | Phase::Free(_) => false,
             };

@@ -44,6 +44,7 @@ pub(super) struct Interleaver {
     phase: Phase,
     /// If holds overlap: how many requests of the second rule's kind have come during the first hold.
     early_requests: usize,
+    was_follower_denied: bool,
 }
 
 impl Interleaver {
@@ -52,6 +53,7 @@ impl Interleaver {
             copies: Copies::new(play.clone(), schedule.clone()),
             phase: Phase::Gathering,
             early_requests: 0,
+            was_follower_denied: false,
         }
     }
 
@@ -199,6 +201,8 @@ impl Scheduler for Interleaver {
 
     fn logged(&mut self, entry: usize, run: &mut RunState) {
         let entry = &run.log.entries[entry];
+        let is_denial = entry.event.request().is_some_and(|request| request.is_denied());
+        self.was_follower_denied |= is_denial && entry.copy != self.copies.schedule.leader;
         match &mut self.phase {
             Phase::Lockstep(lockstep) => lockstep.see(&self.copies, entry),
             Phase::Rule(_, hold) => hold.see(&self.copies, entry),

@@ -196,7 +196,7 @@ impl WaitDetector {
         let why = match (is_blocked, is_done) {
             (true, _) => HoldEnd::Blocked,
             (false, true) => HoldEnd::Ended,
-            _ if waits_for_redis || denial.is_some() => HoldEnd::Waits,
+            _ if waits_for_redis || !self.denials.is_empty() => HoldEnd::Waits,
             (false, false) => HoldEnd::Stuck,
         };
         (silence > limit && !self.is_attempt_due).then_some(why)
