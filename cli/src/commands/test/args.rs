@@ -43,7 +43,8 @@ pub(super) struct Settings {
     /// Also try every combination of up to so many faults; 2 takes some minutes
     #[arg(long, value_name = "DEPTH", value_parser = clap::value_parser!(u8).range(1..=4))]
     pub(super) explore: Option<u8>,
-    /// Play only these plans of earlier findings, or those in a directory
+    /// Play only these plans of earlier findings, or those in a directory. If a race is gone, all its
+    /// schedules are played
     #[arg(long, value_name = "FILE", conflicts_with = "explore", num_args = 1..)]
     pub(super) replay: Vec<PathBuf>,
     /// The description of the program's lock. Exit with 1 if the program has a failure that `check`

@@ -62,8 +62,9 @@ pub(crate) fn change_by_denied_copy<'a>(
 }
 
 /// Whether a `deletion` cannot be the holder's own release, although requests do not show their copies. The three
-/// indices are those of the grant, of a denial and of the deletion. The leader must have had the lock before any other
-/// copy came, the denial and the deletion must lie within its hold, and its own release must follow the hold.
+/// indices are those of the grant, of a denial and of the deletion. The deletion must lack the holder's token. The leader
+/// must have had the lock before any other copy came, the denial and the deletion must lie within its hold, and its own
+/// release must follow the hold.
 fn is_release_still_to_come(
     interleaving: &Interleaving<'_>,
     [grant, denial, index]: [usize; 3],
@@ -73,10 +74,14 @@ fn is_release_still_to_come(
     else {
         return false;
     };
+    let has_presented_token = deletion.removed().any(|token| deletion.token == Some(token));
     let is_leaders_release = |later: &Request| {
+        let lock = later.part.and_then(|(lock, _)| interleaving.run.profile.locks.get(lock));
+        let usage = lock.and_then(|lock| lock.usages.get(&later.signature));
+        // The token of a failed try was never stored, so its clean-up seems to have none, like a plain `DEL`.
         let is_for_deleted_key = match later.token {
             Some(token) => deletion.removed().any(|removed| removed == token),
-            None => later.before.is_none(),
+            None => later.before.is_none() && usage.is_some_and(|usage| !usage.has_token),
         };
         (later.node, &later.key) == (deletion.node, &deletion.key)
             && matches!(later.role(), Some(Role::Release | Role::Cleanup))
@@ -85,7 +90,9 @@ fn is_release_still_to_come(
     };
     let mut after_hold =
         interleaving.run.log.entries[end..].iter().filter_map(|it| it.event.request());
-    [grant, admitted, denial, index, end].is_sorted() && after_hold.any(is_leaders_release)
+    !has_presented_token
+        && [grant, admitted, denial, index, end].is_sorted()
+        && after_hold.any(is_leaders_release)
 }
 
 /// A request that no hold of a copy's usual requests covers.

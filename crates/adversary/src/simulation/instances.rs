@@ -134,6 +134,14 @@ fn a_denied_copy_that_deletes_the_key_is_an_error_even_if_the_check_passes() {
 }
 
 #[test]
+fn a_release_during_the_hold_of_another_thread_is_not_taken_for_that_of_the_denied_copy() {
+    // The holder releases twice, as with `defer` beside an early unlock. Its thread's write is held meanwhile.
+    let script = "lock, load, store, & db note, sleep 150, unlock, join, unlock";
+    let tested = Program::new(script).served().single_instance().unreduced().test("releases_twice");
+    assert!(tested.outcome(Hazard::DeletedByAnothersRelease).finding.is_none());
+}
+
+#[test]
 fn a_web_server_is_crashed_and_started_again() {
     let served =
         |script| Program::new(script).served().surviving(Disturbance::Crash).charging_once();
