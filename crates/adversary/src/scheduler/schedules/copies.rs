@@ -6,7 +6,7 @@ use std::ops::Range;
 use super::SLOWDOWN;
 use crate::analysis::ledger::Lease;
 use crate::log::{
-    Admission, Answer, Call, End, Event, MS, Micros, Request, SECOND, Scheduling, calls,
+    Admission, Answer, Call, Effect, End, Event, MS, Micros, Request, SECOND, Scheduling, calls,
 };
 use crate::profile::play::Play;
 use crate::scheduler::undisturbed::SHUTDOWN;
@@ -211,7 +211,16 @@ impl Copies {
         };
         let awaits_release = |lease: &Lease| {
             let is_held = lease.from >= admitted && lease.covers(now) && lease.let_go.is_none();
-            is_held && self.play.profile.locks[lease.lock].leases().all(|usual| usual.is_released)
+            // A client may take the lock, and the worker of another copy release it.
+            let removes_key = |it: &Request| it.key == lease.key && it.effect() == Effect::Removed;
+            let is_released_elsewhere = || {
+                let mut since_grant = run.log.between(lease.from + 1, now).iter();
+                self.harness().steers_jobs()
+                    && since_grant.any(|it| it.event.request().is_some_and(removes_key))
+            };
+            is_held
+                && !is_released_elsewhere()
+                && self.play.profile.locks[lease.lock].leases().all(|usual| usual.is_released)
         };
         has_had_usual_time
             && calls(run.log.between(admitted, now)).all(is_settled)
