@@ -1,11 +1,11 @@
 //! Decides which of several workers gets each job. They share a queue, so the first to ask would take it.
 //!
 //! No request is recognised as a fetch. While a copy queues its job, the *intake* of every other worker is closed: its
-//! requests to Redis wait, as behind a slow network.
+//! requests wait, as behind a slow network. That includes those to a server of `--via`, which may have the queue.
 
 use super::{Interleaver, Phase};
 use crate::Role;
-use crate::log::{Admission, Call, Event, REDIS};
+use crate::log::{Admission, Call, Event};
 use crate::scheduler::{Decision, Message, Point, RunState};
 
 impl Interleaver {
@@ -26,7 +26,7 @@ impl Interleaver {
     }
 }
 
-/// What becomes of a request to Redis while the intake of its worker is closed, or `None` if it may pass. A renewal
+/// What becomes of a request while the intake of its worker is closed, or `None` if it may pass. A renewal
 /// passes, so that no lease expires. If the client has given up, the request must not run later, since it could take a
 /// job that nobody then does. Giving up on a command that blocks is usual, but any other timeout makes the run void.
 pub(super) fn keep_from_job(
@@ -34,8 +34,7 @@ pub(super) fn keep_from_job(
     call: &Call,
     run: &mut RunState,
 ) -> Option<Decision> {
-    let may_fetch =
-        message.point == Point::Arrival && call.server == REDIS && call.role != Some(Role::Renew);
+    let may_fetch = message.point == Point::Arrival && call.role != Some(Role::Renew);
     if !may_fetch || !run.copies[message.copy].is_intake_closed {
         return None;
     } else if !message.has_hung_up {
