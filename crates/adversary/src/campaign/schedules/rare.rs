@@ -14,6 +14,7 @@ use crate::analysis::denied::RareRequest;
 use crate::campaign::runner::Player;
 use crate::log::quoting::shortened;
 use crate::log::{Admission, Call, Until};
+use crate::oracles::void::Void;
 use crate::schedule::{CallId, Target};
 
 /// The rare requests that the search has seen.
@@ -23,8 +24,10 @@ pub(super) struct RareHolds {
     pending: Vec<(Schedule, RareRequest)>,
     /// In how many runs each kind has come.
     runs: BTreeMap<String, usize>,
-    /// One request of each kind that needs a hold, and the kinds that have had one.
+    /// One request of each kind that needs a hold.
     needed: BTreeMap<String, Call>,
+    /// The kinds that have come again when their schedule was repeated, and those whose hold has also counted.
+    recurring: BTreeSet<String>,
     held: BTreeSet<String>,
 }
 
@@ -83,25 +86,32 @@ impl<P: Player> Search<'_, P> {
         }
         let executions =
             self.play_and_confirm("holds of requests that a copy never sends alone", &points);
-        let counted = executions
-            .iter()
-            .filter(|it| it.void.is_none() && !it.was_stuck)
-            .filter_map(|it| it.schedule.call());
-        self.rare.held.extend(counted.map(|id| format!("{} {}", id.server, id.request)));
+        for execution in executions.iter().filter(|it| it.void != Some(Void::NotReached)) {
+            let kind = execution.schedule.call().map(|id| format!("{} {}", id.server, id.request));
+            let has_counted = execution.void.is_none() && !execution.was_stuck;
+            self.rare.held.extend(kind.clone().filter(|_| has_counted));
+            self.rare.recurring.extend(kind);
+        }
     }
 
-    /// Makes a pass "Partly checked" if a rare request has never been held.
+    /// Lists the rare requests that have never been held, which make a pass "Partly checked". But a web server or worker
+    /// may have timers that are slower than we watch for, such as BullMQ's every 30 s. Its request only gets a note if it
+    /// has not recurred with its schedule.
     pub(super) fn account_for_rare_requests(&mut self, holds: &Holds) {
         self.take_rare_requests(holds);
-        let RareHolds { needed, held, .. } = &self.rare;
-        for (_, call) in needed.iter().filter(|(kind, _)| !held.contains(*kind)) {
+        let RareHolds { needed, recurring, held, .. } = &self.rare;
+        for (kind, call) in needed.iter().filter(|(kind, _)| !held.contains(*kind)) {
+            let label = shortened(&call.label);
             let reason = format!(
-                "\"{}\" at {} was left out: it comes only in some orders, and could not be held",
-                shortened(&call.label),
+                "\"{label}\" at {} was left out: it comes only in some runs, and could not be held",
                 call.server
             );
-            let hint = "test the path that sends it with a command of its own, as --other";
-            self.partly_checked.push((None, (reason, hint)));
+            if self.profile.harness.has_server && !recurring.contains(kind) {
+                self.coverage.notes.insert(reason);
+            } else {
+                let hint = "test the path that sends it with a command of its own, as --other";
+                self.partly_checked.push((None, (reason, hint)));
+            }
         }
     }
 }

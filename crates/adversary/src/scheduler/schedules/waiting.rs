@@ -185,8 +185,11 @@ impl WaitDetector {
         }
         let is_blocked = self.awaits_answer(run);
         let polls = self.repeats_request && newly_locked.is_empty();
-        // Behind a web server or worker, a client that polls or blocks may only be waiting for a job that is stuck.
-        let waits_for_redis = !profile.harness.has_server && (polls || self.blocks);
+        // A worker's client that polls or blocks may only be waiting for a job that is stuck. Behind a web server's shared
+        // proxy, such a request may be of another copy.
+        let harness = &profile.harness;
+        let is_sender_known = !harness.has_server || !harness.has_worker && !harness.shares_proxy();
+        let waits_for_redis = is_sender_known && (polls || self.blocks);
         let is_explained = is_blocked || self.is_queued || polls && waits_for_redis;
         let margin = if is_explained { QUIET } else { UNEXPLAINED };
         let limit = profile.baseline(self.copy).longest_silence() + margin;
