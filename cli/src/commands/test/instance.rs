@@ -47,7 +47,7 @@ pub(super) struct Instance {
 /// A step of `--crash` that concerns the web server or worker.
 pub(super) enum Crash {
     Kill,
-    /// The sender is to be told when they are ready.
+    /// Start the server or worker again, and tell the sender when it is ready.
     Recover(oneshot::Sender<()>),
 }
 
@@ -185,7 +185,7 @@ impl Instance {
                         self.send(Signal::KILL);
                         if std::mem::take(&mut has_crashed_server) {
                             let (ready, is_ready) = oneshot::channel();
-                            // If they do not start, the session ends the run.
+                            // If the server or worker does not start, the session ends the run.
                             if self.crashes.send(Crash::Recover(ready)).is_err() || is_ready.await.is_err() {
                                 continue;
                             }

@@ -143,7 +143,8 @@ impl Session {
         let port = self.daemons.port(instance)?;
         let reserved = (*first == Kind::Server).then(|| port.reserve()).transpose()?;
         runtime.flush().await?;
-        // They may need its data, but it may also need their API.
+        // The server or worker may need the data of `--setup` to start. But `--setup` may need the server's API, so it
+        // is allowed to fail here.
         let early_setup = self.reset(runtime, "").await;
         drop(reserved);
         match (self.daemons.start(instance, runtime).await, early_setup) {

@@ -119,7 +119,7 @@ impl Via {
         place.map(|place| place.value.clone())
     }
 
-    /// Its variables, for a proxy on 127.0.0.1.
+    /// The variables that hold this address, changed to point to the proxy at `port`.
     pub(super) fn redirected(&self, port: u16) -> Variables {
         let host = if self.keeps_host { self.host.text() } else { "127.0.0.1" };
         let mut changes = [(&self.host, host.to_owned()), (&self.port, port.to_string())];

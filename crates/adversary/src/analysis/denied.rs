@@ -74,7 +74,6 @@ fn is_release_still_to_come(
     else {
         return false;
     };
-    let has_presented_token = deletion.removed().any(|token| deletion.token == Some(token));
     let is_leaders_release = |later: &Request| {
         let lock = later.part.and_then(|(lock, _)| interleaving.run.profile.locks.get(lock));
         let usage = lock.and_then(|lock| lock.usages.get(&later.signature));
@@ -90,7 +89,7 @@ fn is_release_still_to_come(
     };
     let mut after_hold =
         interleaving.run.log.entries[end..].iter().filter_map(|it| it.event.request());
-    !has_presented_token
+    !deletion.removes_own_token()
         && [grant, admitted, denial, index, end].is_sorted()
         && after_hold.any(is_leaders_release)
 }
@@ -100,13 +99,13 @@ fn is_release_still_to_come(
 pub(crate) struct RareRequest {
     pub(crate) copy: usize,
     pub(crate) call: Call,
-    /// Its number among those of its kind that the copy has sent since the followers were let in.
+    /// The request's number among the requests of its kind that the copy has sent since the followers were let in.
     pub(crate) number: usize,
 }
 
 /// The requests on data whose order matters in this run, but that a copy does not send like this when it runs alone.
-/// Those are the kinds that it never sends alone, and all kinds that it sends while it is denied a lock. A worker's
-/// client may poll all the time, so there only the former count. The order of a request matters if another copy has later
+/// A request counts if the copy never sends its kind alone, or sends it while it is denied a lock. A worker's client
+/// may poll all the time, so there only the former counts. The order of a request matters if another copy has later
 /// sent one that conflicts with it.
 pub(crate) fn rare_requests(
     interleaving: &Interleaving<'_>,

@@ -100,8 +100,7 @@ impl<'a> Interleaving<'a> {
         })?;
         let copy = self.run.log.entries[index].copy;
         let may_be_leader = copy == self.leader || self.run.profile.harness.shares_proxy();
-        let removes_own_token = first.removed().any(|token| first.token == Some(token));
-        (may_be_leader && removes_own_token).then_some(index)
+        (may_be_leader && first.removes_own_token()).then_some(index)
     }
 
     pub(crate) fn followers(&self) -> impl Iterator<Item = usize> + Clone {

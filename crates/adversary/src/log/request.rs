@@ -96,11 +96,10 @@ impl Request {
             (Some(_), None) => return Effect::Removed,
             (Some(before), Some(after)) => (before, after),
         };
-        let removes_own = self.token.is_some_and(|own| self.removed().any(|token| token == own));
         let adds_own = self.token.is_some_and(|own| self.added().any(|token| token == own));
         let is_hash = before.tokens.len().max(after.tokens.len()) > 1;
         match (self.added().next().is_some(), self.removed().next().is_some()) {
-            (true, true) if is_hash && removes_own && !adds_own => Effect::Removed,
+            (true, true) if is_hash && self.removes_own_token() && !adds_own => Effect::Removed,
             (true, true) => Effect::Replaced,
             (true, false) => Effect::Added,
             (false, true) => Effect::Removed,
@@ -117,6 +116,11 @@ impl Request {
 
     pub(crate) fn removed(&self) -> impl Iterator<Item = Token> {
         tokens(&self.before).iter().copied().filter(|token| !tokens(&self.after).contains(token))
+    }
+
+    /// Whether the request has removed the very token that it presents.
+    pub(crate) fn removes_own_token(&self) -> bool {
+        self.removed().any(|token| self.token == Some(token))
     }
 
     pub(crate) fn role(&self) -> Option<Role> {

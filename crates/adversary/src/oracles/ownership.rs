@@ -1,7 +1,7 @@
 //! Nobody deletes or renews a key that another holder has.
 //!
 //! - **Violated** if a request has changed the key of a rival, or that of a copy which no fault had disturbed. In a
-//!   schedule, that copy must have been denied the key, since another may be meant to release it.
+//!   schedule, the sender must have been denied the key, since any other copy may be meant to release it.
 //! - **Held** if a rival had the key at a release or a renewal, and kept it unchanged.
 //! - **Unknown** if no release or renewal was seen, if a result has replaced the rival's marker, or if the rival has the
 //!   token of the program's own web server.
@@ -99,7 +99,7 @@ fn has_met_own_instance(run: &Run<'_>, executed: &LockRequest<'_>) -> bool {
     let request = executed.request;
     run.profile.harness.has_server
         && executed.anomaly == Some(Anomaly::DeletedRival)
-        && request.removed().any(|token| request.token == Some(token))
+        && request.removes_own_token()
 }
 
 /// What makes two requests the same mistake, so that only the first is reported. If a request has changed a rival's key

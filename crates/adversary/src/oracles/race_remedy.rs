@@ -39,9 +39,9 @@ pub(super) fn one_request(key: &str) -> String {
 }
 
 /// The advice for a failed check, by the first cause that the run shows: a disturbance, no overlap at all, no lock, a
-/// waiter that does not respect the lock, comes too late or gives up, different keys, a request under the lease that was not awaited,
-/// or work outside the lease. Returns `None` if the run shows none, since the hazard's general advice is better than a
-/// wrong one.
+/// waiter that does not respect the lock, comes too late or gives up, different keys, a request under the lease that was
+/// not awaited, or work outside the lease. Returns `None` if the run shows none, since the hazard's general advice is
+/// better than a wrong one.
 pub(super) fn race_remedy(interleaving: &Interleaving<'_>) -> Option<String> {
     let was_denied = interleaving.after_denials().next().is_some();
     let remedy = if let Some((_, disturbance)) = interleaving.disturbed {

@@ -120,8 +120,8 @@ impl Daemons {
         Ok(())
     }
 
-    /// Tells a checked run how busy they are, and carries out its crashes. Returns if a worker ends by itself, since the
-    /// copies would wait for it in vain.
+    /// Tells a checked run how busy the servers and workers are, and carries out its crashes. Returns if a worker ends
+    /// by itself, since the copies would wait for it in vain.
     pub(super) async fn watch(
         &mut self,
         (runtime, order): (&Runtime, &Order),

@@ -20,7 +20,7 @@ use crate::schedule::{CallId, Target};
 /// The rare requests that the search has seen.
 #[derive(Default)]
 pub(super) struct RareHolds {
-    /// Those that are still to be held, each with the schedule that has shown it.
+    /// The rare requests that are still to be held, each with the schedule that has shown it.
     pending: Vec<(Schedule, RareRequest)>,
     /// In how many runs each kind has come.
     runs: BTreeMap<String, usize>,

@@ -10,8 +10,8 @@ use crate::scheduler::{Decision, Message, Point, RunState};
 
 impl Interleaver {
     /// Closes the intake of each worker whose turn it is not. The leader's turn lasts until the followers are let in,
-    /// and theirs until one is denied the lock, and so has its job, or until the first hold ends. Afterwards all workers must be free to finish their jobs, except that copies
-    /// which run one after the other go on taking turns.
+    /// and theirs until one is denied the lock, and so has its job, or until the first hold ends. Afterwards all
+    /// workers must be free to finish their jobs, except that copies which run one after the other go on taking turns.
     pub(super) fn steer_jobs(&self, run: &mut RunState) {
         let schedule = &self.copies.schedule;
         for copy in self.copies.all().filter(|_| self.copies.harness().steers_jobs()) {

@@ -3,7 +3,8 @@
 //! invent one.
 //!
 //! `copies` lets the copies in and ends them, `hold` carries out one rule, and `waiting` tells when a copy waits.
-//! `intake` decides which worker gets a job. `lockstep` is the one order that no rules describe, and `survey` has a scheduler for runs that only observe.
+//! `intake` decides which worker gets a job. `lockstep` is the one order that no rules describe, and `survey`
+//! has a scheduler for runs that only observe.
 //! `campaign/schedules/mod.rs` defines the terms. Besides, a copy's *gate* keeps its requests back until it may run.
 
 mod copies;
