@@ -266,9 +266,17 @@ fn a_symptom_is_recognized_in_everyday_words() {
         "lost updates|the counter is wrong despite the lock|writes overwrite each other",
         "two pods hold the same lock|it runs twice at the same time|mutex obtained by 2 goroutines|\
          lock does not work, two clients acquire it|lock expired while the job was running",
-        "Lock isn't released after a crash|key never expires|stale lock|stays locked forever",
+        "Lock isn't released after a crash|key never expires|stale lock|stays locked forever|\
+         the lock is never released and nothing runs|the holder is gone but the lock is stuck|\
+         lock never expired and nothing runs",
         "can’t get a lock|tryLock always returns false|both workers wait forever for the lock|\
          not able to acquire the lock after a release",
+        "nobody holds the lock, yet no job starts|the key is gone but the workers still wait|\
+         the lock was released but the next job didn't run|scheduler hangs after a failover|\
+         cron no longer fires|never recovers from an outage|never reacquires the lock|\
+         it keeps renewing a lost lease|no instance becomes leader|\
+         the report hasn't run since the outage|consumers died after a failover|\
+         the lock's free, workers idle|never takes the lock again after an outage",
     ];
     let (symptoms, list) = (symptoms(), run(root(), "explain").stdout);
     assert_eq!(symptoms.len(), wordings.len());
@@ -282,6 +290,99 @@ fn a_symptom_is_recognized_in_everyday_words() {
         assert!(code == 0 && text.lines().count() < 24 && !text.contains("swordfish"), "{text}");
         assert!(symptom.causes.iter().all(|cause| text.contains(&cause.failure)), "{text}");
         assert!(symptom.next_steps.iter().all(|step| text.contains(&step.command)), "{text}");
+    }
+}
+
+fn causes(text: &str) -> Vec<String> {
+    entries(text).into_iter().map(|entry| entry.failure).collect()
+}
+
+#[test]
+fn every_server_error_in_an_article_leads_to_that_article() {
+    // Any other word in capitals counts as an error, so that a new one cannot be overlooked.
+    let no_errors = "ACL AND ARGV BLPOP CLIENT DEL DOCTOR EVAL EVALSHA EXPIRE FLUSH FLUSHALL FLUSHDB \
+                     GET GETSET INFO KEY KEYS LATENCY LIST MONITOR PEXPIRE PTTL SCRIPT SET SETNX \
+                     SETUSER SLOWLOG SWAPDB TIME TOKEN TTL TYPE UPDATE URL WAIT WHERE";
+    let mut checked = 0;
+    for Entry { failure, sentence, remedy, steps, code, .. } in entries("") {
+        let text = [sentence, remedy, steps.join(" "), code.unwrap_or_default()].join(" ");
+        for word in text.split(|letter: char| !letter.is_alphabetic()) {
+            let is_in_capitals = word.len() > 2 && word.chars().all(char::is_uppercase);
+            if is_in_capitals && !no_errors.split(' ').any(|known| known == word) {
+                assert!(causes(word).contains(&failure), "{failure} names {word}");
+                checked += 1;
+            }
+        }
+    }
+    assert!(checked >= 7);
+}
+
+#[test]
+fn a_server_error_is_explained_with_or_without_its_code() {
+    for (reply, expected) in [
+        ("NOSCRIPT No matching script. Please use EVAL.", "needs_script_cache"),
+        ("NOSCRIPT No matching script.", "needs_script_cache"),
+        ("OOM command not allowed when used memory > 'maxmemory'.", "write_refused"),
+        ("READONLY You can't write against a read only replica.", "write_refused"),
+        ("MISCONF Errors writing to the AOF file: No space left on device", "write_refused"),
+        ("NOREPLICAS Not enough good replicas to write.", "write_refused"),
+        ("BUSY Valkey is busy running a script.", "server_stalled"),
+        (
+            "WRONGTYPE Operation against a key holding the wrong kind of value",
+            "overwritten key_holds_data",
+        ),
+        ("CROSSSLOT Keys in request don't hash to the same slot", ""),
+        ("NOPERM this user has no permissions to run the 'evalsha' command", ""),
+        ("LOADING Redis is loading the dataset in memory", ""),
+    ] {
+        let (code, sentence) = reply.split_once(' ').unwrap();
+        for line in [
+            format!("ResponseError: {sentence}"),
+            format!("Failed to lock mutex at swordfish: {reply}"),
+        ] {
+            assert_eq!(explained(&line)["server_error"]["code"], code, "{line}");
+            assert_eq!(causes(&line).join(" "), expected, "{line}");
+            let text = leasehold(root(), &["explain", &line]).stdout;
+            assert!(text.lines().count() < 24 && !text.contains("swordfish"), "{text}");
+        }
+    }
+}
+
+#[test]
+fn a_redirection_is_known_by_its_slot_and_address() {
+    assert_eq!(explained("no lock: MOVED 866 10.0.0.3:6379")["server_error"]["code"], "MOVED");
+    assert!(explained("MOVED 866 files").is_null());
+}
+
+#[test]
+fn a_handled_server_error_hides_no_other_error() {
+    assert_eq!(causes("NoScriptError\nredis.exceptions.ReadOnlyError"), ["write_refused"]);
+    assert!(causes("NoScriptError\nLockNotOwnedError").contains(&"taken_after_expiry".to_owned()));
+}
+
+#[test]
+fn the_words_of_other_software_are_no_server_error() {
+    for text in [
+        "redis pod was OOM killed",
+        "java.lang.OutOfMemoryError",
+        "SQLITE_BUSY",
+        "SQLITE_READONLY",
+        "unexpected tag <noscript>",
+        "two meetings in the same slot",
+    ] {
+        assert_eq!(leasehold(root(), &["explain", text]).code, 2, "{text}");
+    }
+}
+
+#[test]
+fn lock_already_taken_suggests_a_test_with_several_servers() {
+    for (line, is_redlock) in [
+        ("lock already taken", true),
+        ("failed to acquire lock: lock already taken", true),
+        ("LockNotOwnedError", false),
+    ] {
+        let text = leasehold(root(), &["explain", line]).stdout;
+        assert_eq!(text.contains("leasehold test --nodes 3"), is_redlock, "{text}");
     }
 }
 
@@ -308,6 +409,7 @@ fn a_symptom_replaces_no_other_answer() {
     for text in [
         "never_releasd",
         "duplicate symbol",
+        "job never stops",
         "cannot get the clock",
         "job: java.util.concurrent.Oops",
         &log,
@@ -391,7 +493,7 @@ test data. [`diagnose`](diagnose.md) watches a real server, so the symptom must 
 
 const AFTER_SYMPTOMS: &str = "
 [Find races in transactions](races.md) explains `--once` and `--verify`, and the [recipes](recipes.md) are safe locks to copy.
-If you do have an error message, [start from that](diagnose.md#start-from-an-error-message).
+If you do have an error message, of your lock library or of Redis itself, [start from that](diagnose.md#start-from-an-error-message).
 ";
 
 #[test]

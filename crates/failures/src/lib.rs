@@ -56,6 +56,25 @@ impl LockFailure {
         LockFailure::ALL.iter().copied().filter(has_name)
     }
 
+    /// The known cause of a server's raw error reply to a command on a lock, such as
+    /// `NOSCRIPT No matching script. Please use EVAL.`
+    ///
+    /// The caller must know that the command was the lock's, and that the client did not recover:
+    /// most clients answer `NOSCRIPT` by sending the script.
+    pub fn of_error_reply(reply: &str) -> Option<LockFailure> {
+        let reply = reply.trim_start_matches('-');
+        // Before Redis 7, the error of a command in a script follows the place in that script.
+        let is_from_script = reply.starts_with("ERR Error running script");
+        let mut errors = reply.split(": ").take(if is_from_script { usize::MAX } else { 1 });
+        errors.find_map(|error| match error.split_whitespace().next()?.trim_start_matches('-') {
+            "NOSCRIPT" => Some(LockFailure::NeedsScriptCache),
+            "OOM" | "READONLY" | "MISCONF" | "NOREPLICAS" => Some(LockFailure::WriteRefused),
+            "WRONGTYPE" => Some(LockFailure::KeyHoldsData),
+            "BUSY" => Some(LockFailure::ServerStalled),
+            _ => None,
+        })
+    }
+
     /// Its identifier, and then its aliases.
     pub fn names(self) -> impl Iterator<Item = &'static str> {
         [self.id()].into_iter().chain(self.aliases().iter().copied())
@@ -91,6 +110,21 @@ mod tests {
         for &failure in LockFailure::ALL {
             assert_eq!(LockFailure::all_named(failure.id()).collect::<Vec<_>>(), [failure]);
             assert!(failure.sentence().ends_with('.') && failure.remedy().ends_with('.'));
+        }
+    }
+
+    #[test]
+    fn only_the_code_of_an_error_reply_names_a_cause() {
+        for (reply, cause) in [
+            ("NOSCRIPT No matching script. Please use EVAL.", Some("needs_script_cache")),
+            ("-MISCONF Errors writing to the AOF file: No space\r\n", Some("write_refused")),
+            ("ERR Error running script (call to f_1): @user_script:1: -OOM", Some("write_refused")),
+            ("ERR unknown command 'READONLY', with args beginning with: OOM", None),
+            ("BUSYKEY Target key name already exists.", None),
+            ("MOVED 3999 127.0.0.1:6381", None),
+            ("", None),
+        ] {
+            assert_eq!(LockFailure::of_error_reply(reply).map(LockFailure::id), cause, "{reply}");
         }
     }
 

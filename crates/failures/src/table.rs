@@ -222,8 +222,9 @@ failures! {
         "A call never returned, because half of the servers agreed and half did not."
         "Use an odd number of servers.";
     NeverRecovers "never_recovers" ["recovery"]
-        "All faults and all work had ended and every server answered, but the lock stayed blocked."
-        "Give every key a TTL, and end the renewer on every path.";
+        "After the fault had ended, nobody got the lock or worked again."
+        "After an error or a lost lease, stop the renewer, free your own mutexes and acquire \
+         again, or exit. Give every key a TTL, and every wait a timeout.";
     RecoversLate "recovers_late" ["timely recovery"]
         "The lock stayed blocked for more than one TTL after all faults and all work had ended."
         "Cancel the renewer as soon as the work ends, wait until it has ended, then release.";
@@ -300,7 +301,8 @@ failures! {
         REPORT_IT;
     NoWinner "no_winner" []
         "Several clients tried to get a free lock, and none got it."
-        REPORT_IT;
+        "If a try gets no majority, release it on every server at once, and try again after a \
+         random delay.";
     Starved "starved" []
         "A client did not get a lock that another one released again and again."
         REPORT_IT;

@@ -297,7 +297,7 @@ pub(super) fn article(failure: LockFailure) -> Article {
             fix: Some(LATE_REPLY),
         },
         LockFailure::ReleasedByFailedRenewal => Article {
-            found_by: MODEL,
+            found_by: &["diagnose", "check", "sim"],
             steps: include_str!("articles/released_by_failed_renewal.txt"),
             fix: Some(RENEW_BETWEEN_STEPS),
         },
@@ -327,9 +327,9 @@ pub(super) fn article(failure: LockFailure) -> Article {
             fix: Some(ODD_SERVERS),
         },
         LockFailure::NeverRecovers => Article {
-            found_by: SIM,
+            found_by: &["test", "diagnose", "sim"],
             steps: include_str!("articles/never_recovers.txt"),
-            fix: Some(FINALLY),
+            fix: Some(RECOVER),
         },
         LockFailure::RecoversLate => Article {
             found_by: SIM,
@@ -434,9 +434,11 @@ pub(super) fn article(failure: LockFailure) -> Article {
         LockFailure::CallStuck => {
             Article { found_by: CLIENT, steps: include_str!("articles/call_stuck.txt"), fix: None }
         }
-        LockFailure::NoWinner => {
-            Article { found_by: CLIENT, steps: include_str!("articles/no_winner.txt"), fix: None }
-        }
+        LockFailure::NoWinner => Article {
+            found_by: &["diagnose", "sim --client"],
+            steps: include_str!("articles/no_winner.txt"),
+            fix: Some(SPLIT_VOTE),
+        },
         LockFailure::Starved => {
             Article { found_by: CLIENT, steps: include_str!("articles/starved.txt"), fix: None }
         }

@@ -2,9 +2,7 @@
 //!
 //! Terms are written as in `wording`.
 
-use leasehold_failures::log::{
-    DENIED, LOST, NOT_RELEASED, NOT_RENEWED, Symptom, WRONG_TYPE, words_of,
-};
+use leasehold_failures::log::{DENIED, LOST, NOT_RELEASED, NOT_RENEWED, Symptom, words_of};
 
 use super::wording::{has_term, places};
 
@@ -57,11 +55,7 @@ const STATES: [(&Symptom, &str); 4] = [
 /// What some lines of a log seem to say about a lock. A lost lock matters more than a denied one.
 pub(super) fn failed_call_in(log: &str) -> Option<&'static Symptom> {
     let lines = Vec::from_iter(log.lines().map(words_of).map(in_plain_words));
-    let mut of_locks = lines.iter().filter(|line| has_term(line, LOCK)).peekable();
-    // Redis says this, and only the stack trace may name the lock.
-    if of_locks.peek().is_some() && lines.iter().any(|line| has_term(line, "wrongtype")) {
-        return Some(&WRONG_TYPE);
-    }
+    let of_locks = lines.iter().filter(|line| has_term(line, LOCK));
     of_locks.filter_map(|line| failed_call(line)).min_by_key(|symptom| **symptom == DENIED)
 }
 
@@ -129,8 +123,6 @@ mod tests {
             ("order 7 is locked by another process", Some(&DENIED)),
             ("{\"msg\":\"lease renewal failed\",\"key\":\"a\"}", Some(&NOT_RENEWED)),
             ("the lock has expired", Some(&LOST)),
-            ("WRONGTYPE Operation against a key\n\tat a.RedissonLock.unlock", Some(&WRONG_TYPE)),
-            ("WRONGTYPE Operation against a key", None),
             ("failed to release the block", None),
             ("acquired the lock\nfailed to get the invoice", None),
         ] {

@@ -60,6 +60,11 @@ pub(super) const ACQUIRE: Fix =
 
 pub(super) const TRIES: Fix = part_of_recipes(Kind::Acquire, include_str!("fixes/tries.txt"));
 
+pub(super) const RECOVER: Fix = fix(Kind::Errors, "pseudo-code", include_str!("fixes/recover.txt"));
+
+pub(super) const SPLIT_VOTE: Fix =
+    fix(Kind::Acquire, "pseudo-code", include_str!("fixes/split_vote.txt"));
+
 pub(super) const FENCE: Fix = fix(Kind::Failover, "SQL", include_str!("fixes/fence.txt"));
 
 pub(super) const FINALLY: Fix = part_of_recipes(Kind::Stop, include_str!("fixes/finally.txt"));

@@ -4,24 +4,40 @@ use leasehold_failures::log::{Message, Symptom};
 use serde_json::{Value, json};
 
 use super::recipes::RECIPES;
+use super::symptoms::TEST_NODES;
 use super::{Entry, add_briefly};
 use crate::report::Report;
 
 pub(super) fn report(message: Message) -> Report<Value> {
-    let Message { text, libraries, symptom, note } = message;
-    let recipe = RECIPES.iter().map(|recipe| recipe.library).find(|it| libraries.contains(it));
-    let mut report = Report::new(data(message, recipe));
+    let mut report = Report::new(data(message));
+    add(&mut report, message);
+    report
+}
+
+pub(super) fn add(report: &mut Report<Value>, Message { text, libraries, symptom, note }: Message) {
     report.heading(1, format!("\"{text}\", as in {}", libraries.join(" and ")));
-    add_causes(&mut report, symptom, note);
-    if let Some(library) = recipe {
+    add_causes(report, symptom, note);
+    if let Some((purpose, command)) = step_for_several_servers(libraries) {
+        report.text(purpose);
+        report.verbatim(command);
+    }
+    if let Some(library) = recipe(libraries) {
         report.text(format!("A safe lock to copy: leasehold explain {library}"));
     }
-    report
+}
+
+fn recipe(libraries: &[&str]) -> Option<&'static str> {
+    RECIPES.iter().map(|recipe| recipe.library).find(|it| libraries.contains(it))
+}
+
+/// One failed server of several can be behind the errors of go-redsync, even "lock already taken".
+fn step_for_several_servers(libraries: &[&str]) -> Option<(&'static str, &'static str)> {
+    libraries.contains(&"go-redsync").then_some(TEST_NODES)
 }
 
 /// For a line of no known library.
 pub(super) fn guess(symptom: &'static Symptom) -> Report<Value> {
-    let mut data = data(Message { text: "", libraries: &[], symptom, note: None }, None);
+    let mut data = data(Message { text: "", libraries: &[], symptom, note: None });
     data["guess"] = true.into();
     let mut report = Report::new(data);
     report.heading(1, "A guess from its words, if this is about a Redis lock");
@@ -33,13 +49,14 @@ fn causes(symptom: &Symptom) -> Vec<Entry> {
     symptom.causes.iter().copied().map(Entry::of).collect()
 }
 
-fn data(Message { text, libraries, symptom, note }: Message, recipe: Option<&str>) -> Value {
+pub(super) fn data(Message { text, libraries, symptom, note }: Message) -> Value {
     json!({
         "version": 1,
         "message": {
             "text": text, "libraries": libraries, "meaning": symptom.meaning, "note": note,
             "harmless": symptom.harmless, "next_step": symptom.next_step,
-            "command": symptom.command, "recipe": recipe,
+            "command": symptom.command, "recipe": recipe(libraries),
+            "command_for_several_servers": step_for_several_servers(libraries).map(|step| step.1),
         },
         "failures": causes(symptom),
     })

@@ -6,10 +6,11 @@ mod fixes;
 mod input;
 mod message;
 mod recipes;
+mod server_errors;
 mod symptoms;
 mod wording;
 
-use leasehold_failures::log::{Message, NOT_RELEASED, NOT_RENEWED, WRONG_TYPE, failures_in};
+use leasehold_failures::log::{Message, NOT_RELEASED, NOT_RENEWED, failures_in};
 use leasehold_failures::{LockFailure, is_same_name, letters};
 use leasehold_model::description::{Caution, Library};
 use serde::Serialize;
@@ -22,8 +23,8 @@ use articles::{Article, article};
 use failed_call::failed_call_in;
 pub(crate) use input::mark_words;
 use recipes::Recipe;
-use symptoms::{SYMPTOMS, Symptom};
-use wording::symptom_in;
+use symptoms::{NOTHING_RUNS, SYMPTOMS, Symptom};
+use wording::{is_complaint, symptom_in};
 
 /// So many similar names are suggested.
 const SUGGESTIONS: usize = 4;
@@ -157,6 +158,7 @@ fn answer(text: &str) -> Result<Report<Value>, Failure> {
         }));
     }
     caution(text)
+        .or_else(|| server_errors::report(text))
         .or_else(|| Message::find(text).map(message::report))
         .or_else(|| guess(text))
         .ok_or_else(|| unknown(text))
@@ -166,9 +168,15 @@ fn answer(text: &str) -> Result<Report<Value>, Failure> {
 fn guess(text: &str) -> Option<Report<Value>> {
     let call = failed_call_in(text);
     // Users describe a stuck lock with the same words, but a program that says them has mostly lost its lock.
-    let is_holders =
-        call.is_some_and(|it| [&NOT_RELEASED, &NOT_RENEWED, &WRONG_TYPE].contains(&it));
-    let Some(symptom) = symptom_in(text).filter(|_| !is_holders) else {
+    let is_holders = call.is_some_and(|it| [&NOT_RELEASED, &NOT_RENEWED].contains(&it));
+    let fits = |symptom: &&Symptom| {
+        if symptom.name == NOTHING_RUNS.name {
+            call.is_none() || is_complaint(text)
+        } else {
+            !is_holders
+        }
+    };
+    let Some(symptom) = symptom_in(text).filter(fits) else {
         return call.map(message::guess);
     };
     let entries = Vec::from_iter(symptom.failures().into_iter().map(Entry::of));

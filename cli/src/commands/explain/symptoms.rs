@@ -18,12 +18,15 @@ pub(super) struct Symptom {
     next_steps: &'static [(&'static str, &'static str)],
 }
 
-pub(super) const SYMPTOMS: [&Symptom; 5] =
-    [&RAN_TWICE, &LOST_UPDATE, &TWO_AT_ONCE, &STUCK, &NEVER_GRANTED];
+pub(super) const SYMPTOMS: [&Symptom; 6] =
+    [&RAN_TWICE, &LOST_UPDATE, &TWO_AT_ONCE, &STUCK, &NEVER_GRANTED, &NOTHING_RUNS];
 
 const DIAGNOSE: &str = "leasehold diagnose --node redis://HOST --key KEY --for 10m";
-const STATUS: &str = "leasehold status --node redis://HOST --key KEY";
-const TEST: &str = "leasehold test -- COMMAND";
+pub(super) const DOCTOR: &str = "leasehold doctor --node redis://HOST";
+pub(super) const STATUS: &str = "leasehold status --node redis://HOST --key KEY";
+pub(super) const TEST: &str = "leasehold test -- COMMAND";
+pub(super) const TEST_NODES: (&str, &str) =
+    ("With several servers, test the loss of one:", "leasehold test --nodes 3 -- COMMAND");
 
 pub(super) const RAN_TWICE: Symptom = Symptom {
     name: "it ran twice",
@@ -118,11 +121,29 @@ pub(super) const NEVER_GRANTED: Symptom = Symptom {
     next_steps: &[
         ("See whether the key will expire:", STATUS),
         ("Watch the server while a client tries:", DIAGNOSE),
+        ("If nothing denies it, check the connection and the permissions:", DOCTOR),
+        TEST_NODES,
+    ],
+};
+
+pub(super) const NOTHING_RUNS: Symptom = Symptom {
+    name: "the lock is free, but nothing runs",
+    wordings: &["jobs stopped after an outage", "no leader"],
+    causes: &[
         (
-            "If nothing denies it, check the connection and the permissions:",
-            "leasehold doctor --node redis://HOST",
+            F::NeverRecovers,
+            "After an error, the program never asks for the lock again, or keeps renewing a lease \
+             that it has lost.",
         ),
-        ("With several servers, test the loss of one:", "leasehold test --nodes 3 -- COMMAND"),
+        (F::NeedsScriptCache, "Redis has forgotten the lock's scripts in a restart."),
+        (F::NoWinner, "Clients split several servers, so that none has a majority."),
+        (F::NeedsAllNodes, "One of several servers is down, and the client needs all."),
+    ],
+    next_steps: &[
+        ("Make sure that the lock is free. If not, see \"the lock is stuck\":", STATUS),
+        ("Before you restart the program, watch what it still sends:", DIAGNOSE),
+        ("See whether it works again after a fault:", TEST),
+        TEST_NODES,
     ],
 };
 

@@ -4,7 +4,11 @@
 //! may have any ending, and a word that begins with `!` must closely follow a negation. A rule
 //! applies if the text has each of its terms, in any order.
 
-use super::symptoms::{LOST_UPDATE, NEVER_GRANTED, RAN_TWICE, STUCK, Symptom, TWO_AT_ONCE};
+use leasehold_failures::log::words_of;
+
+use super::symptoms::{
+    LOST_UPDATE, NEVER_GRANTED, NOTHING_RUNS, RAN_TWICE, STUCK, Symptom, TWO_AT_ONCE,
+};
 
 /// A longer text is a log, in which the terms of a rule would meet by chance.
 const MOST_WORDS: usize = 30;
@@ -12,8 +16,9 @@ const MOST_WORDS: usize = 30;
 const NEGATED_WORDS: usize = 3;
 
 const LOCK: &str = "lock|locks|locked|locking|mutex*|lease|leases|redlock|rlock|trylock|setnx";
+const LOCK_OR_KEY: &str = "lock*|unlocked|mutex*|lease*|redlock|semaphore*|key|keys|redis";
 const NOT: &str = "not|never|no|nobody|none|cannot|cant|couldnt|wont|doesnt|dont|didnt|isnt|arent|\
-                   wasnt|unable|fail|fails|failed|failing";
+                   wasnt|unable|fail|fails|failed|failing|hasnt|havent|werent";
 const GET: &str = "acqui*|obtain*|grant*|get|gets|getting|got|take|takes|taken|took";
 const HOLD: &str = "hold*|held|own|owns|leader*|owner*|same lock|have the lock|had the lock";
 const WORK: &str = "run|runs|running|ran|execut*|process*|job*|task*|cron*|work*|schedul*|fire*|\
@@ -27,6 +32,33 @@ const AGAIN: &str = "twice|double*|duplicat*|more than once|two times|2 times|mu
                      several times|repeated";
 const DATA: &str = "update*|write|writes|change*|increment*|count|counter*|balance*|stock|\
                     inventory|total*|data";
+const FREE: &str = "is free|was free|are free|as free|looks free|lock free|free lock|is available|\
+                    lock available|is unlocked|is released|was released|been released|\
+                    lock released|expired|gone|is empty|no lock|no locks|no key|no keys|no holder|\
+                    no owner|!exist*|!hold*|!held|!owns|!locked|nobody has|no one has|not there|\
+                    isnt there|not taken|not set|nil|missing|absent|cleared|deleted";
+const BUT: &str =
+    "but|yet|although|though|despite|still|and nothing|and nobody|and no|why|even|however";
+const WORKER: &str = "job*|task*|cron*|worker*|schedul*|consumer*|service*|leader*|processing|\
+                      queue*|poll*|loop|daemon*|instance*|pod*|thread*|client*|waiter*|nothing|\
+                      everything|work";
+const IDLE: &str = "nothing|idle*|stall*|halt*|silent|quiet|froze*|freez*|stop|stopped|stops|\
+                    ceased|skip*|backlog|piling up|pile up|piles up|growing|!run|!runs|!running|\
+                    !ran|!start*|!execut*|!process*|!pick*|!fire*|!firing|!trigger*|!resum*|\
+                    !progress*|!wake*|!schedul*|!consum*|!proceed*|any work|anything|no work|\
+                    no job*|no task*|died|dies|dead|quit|quits|dormant|inactive|!happen*|!begin*";
+const WAITS: &str = "hang*|hung|stuck|block*|wait*";
+const FAULT: &str = "outage*|failover*|fail over|failed over|reconnect*|disconnect*|blip|hiccup|\
+                     downtime|redis|valkey|sentinel|connection|network";
+const AFTER: &str = "after|afterwards|since|following|once|when|then|now";
+const FOR_GOOD: &str = "anymore|any more|no longer|never|for good|forever|for ever|until|\
+                        permanent*|silently|stopped running|stops running|alive|healthy|\
+                        ever again|just stop*|stopped doing|suddenly";
+/// With these words, the lock is not free or the work goes on, whatever else a text says.
+const HELD_OR_WORKING: &str = "!releas*|!unlock*|!expir*|!free*|never stop*|not stop*|didnt stop|\
+                               doesnt stop|wont stop|lock is stuck|stuck lock|stale lock|\
+                               still held|still locked|lock is held|lock is still there|\
+                               lock remains|lock stays";
 
 /// The first rule that applies decides, so the more specific ones come first.
 const RULES: &[(&Symptom, &[&str])] = &[
@@ -39,8 +71,26 @@ const RULES: &[(&Symptom, &[&str])] = &[
     (&TWO_AT_ONCE, &["overlap*|mutual exclusion|not exclusive|two leaders|split brain"]),
     (&TWO_AT_ONCE, &[SEVERAL, "critical section"]),
     (&RAN_TWICE, &[WORK, AGAIN]),
+    (&NOTHING_RUNS, &[LOCK_OR_KEY, FREE, BUT, IDLE]),
+    (&NOTHING_RUNS, &[LOCK_OR_KEY, FREE, BUT, WORKER, WAITS]),
+    (&NOTHING_RUNS, &[LOCK_OR_KEY, FREE, BUT, "!acqui*|!obtain*|!get*|!take*"]),
     (&STUCK, &[LOCK, "!freed|!delet*|!remov*|!clear*|release fail*|always locked|still locked"]),
     (&STUCK, &["!releas*|!unlock*|!expir*|!ttl|deadlock*|dead lock*"]),
+    (
+        &NOTHING_RUNS,
+        &["no leader|leaderless|without a leader|without any leader|no new leader|split vote*"],
+    ),
+    (
+        &NOTHING_RUNS,
+        &[
+            "leader*|follower*|standby",
+            "!elect*|!reelect*|!becom*|!regain*|!over|nobody is|no one is",
+        ],
+    ),
+    (&NOTHING_RUNS, &[LOCK, "never|doesnt|does not", "!reacqui*|!re|!tries|!try|!retries|!ask*"]),
+    (&NOTHING_RUNS, &[LOCK, "never", "!acqui*|!take*|!get*", "again", FAULT]),
+    (&NOTHING_RUNS, &[LOCK, "stops trying|stopped trying|stops asking|stopped asking"]),
+    (&NOTHING_RUNS, &["keeps renewing|keeps extending|still renew*", "lost|gone|expired"]),
     (&NEVER_GRANTED, &[LOCK, "!acqui*|!obtain*|!grant*|!get*|!got|!take*|cannot lock|cant lock"]),
     (&NEVER_GRANTED, &["acqui*|trylock", "always|never|hang*|forever|timeout|times out|timed out"]),
     (&NEVER_GRANTED, &[LOCK, "always|every time", "fail*|false|denied|busy|taken|null|nil"]),
@@ -56,11 +106,20 @@ const RULES: &[(&Symptom, &[&str])] = &[
     (&TWO_AT_ONCE, &[LOCK, "!work|!working|!prevent*|!block*|!effect"]),
     (&RAN_TWICE, &[SEVERAL, CLIENTS, WORK, "same|run|runs|running|ran|execut*"]),
     (&RAN_TWICE, &[WORK, "on every|on each|on all|on both"]),
+    (&NOTHING_RUNS, &[LOCK, FREE, WORKER, IDLE]),
+    // Work also stops if its lock is stuck, so these rules come last: they do not say that it is free.
+    (&NOTHING_RUNS, &[WORKER, IDLE, FAULT, AFTER]),
+    (&NOTHING_RUNS, &[WORKER, WAITS, FAULT, AFTER]),
+    (&NOTHING_RUNS, &["!run|!runs|!ran|!execut*|!fire*", FAULT, AFTER]),
+    (&NOTHING_RUNS, &[WORKER, IDLE, FOR_GOOD]),
+    (&NOTHING_RUNS, &[FAULT, "!recover*|!resum*"]),
+    (&NOTHING_RUNS, &[WORKER, "have to|had to|must|need*|requir*|only", "restart*|redeploy*"]),
+    (&NOTHING_RUNS, &["nothing runs|nothing is running"]),
 ];
 
 /// The symptom that `text` describes.
 pub(super) fn symptom_in(text: &str) -> Option<&'static Symptom> {
-    let text = text.to_lowercase().replace(['\'', '’'], "");
+    let text = text.to_lowercase().replace('’', "'").replace("'s ", " is ").replace('\'', "");
     let words = text.split(|letter: char| !letter.is_alphanumeric() && !"_.".contains(letter));
     // An identifier, such as `never_releasd` or `java.util.concurrent`, describes nothing.
     let words: Vec<&str> = words
@@ -75,7 +134,18 @@ pub(super) fn symptom_in(text: &str) -> Option<&'static Symptom> {
         clauses.flat_map(|it| it.iter().take(NEGATED_WORDS)).copied().collect();
     let text = format!(" {} !{} ", words.join(" "), negated.join(" !"));
     let applies = |terms: &[&str]| terms.iter().all(|term| has_term(&text, term));
-    RULES.iter().find(|(_, terms)| applies(terms)).map(|(symptom, _)| *symptom)
+    let is_ruled_out =
+        |symptom: &Symptom| symptom.name == NOTHING_RUNS.name && has_term(&text, HELD_OR_WORKING);
+    RULES
+        .iter()
+        .find(|(symptom, terms)| applies(terms) && !is_ruled_out(symptom))
+        .map(|(symptom, _)| *symptom)
+}
+
+/// Whether `text` says that a state lasts or is surprising, which the log line of one failed call does not.
+pub(super) fn is_complaint(text: &str) -> bool {
+    let words = words_of(text);
+    has_term(&words, BUT) || has_term(&words, "never|keeps|until|since|for good")
 }
 
 /// `words` are in lower case, each between two spaces.

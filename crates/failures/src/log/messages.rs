@@ -283,7 +283,6 @@ pub(super) const MESSAGES: &[Messages] = &[
     of(&["rueidislock"], &DENIED, &["not locked: key … is held by others"]),
     of(&["rueidislock"], &DENIED, &["failed to acquire the majority of keys"]).noting(OR_NO_ANSWER),
     of(&["redis-py"], &DENIED, &["Unable to acquire lock within the time specified"]),
-    of(&["python-redis-lock"], &DENIED, &["Failed to acquire Lock('lock:"]),
     of(&["pottery"], &DENIED, &["QuorumNotAchieved"]).noting(OR_NO_ANSWER),
     of(
         &["redis-semaphore"],
@@ -347,6 +346,8 @@ pub(super) const MESSAGES: &[Messages] = &[
         .noting(OR_NO_ANSWER),
     of(&["go-redsync"], &REFUSED, &["lock already taken", "ErrTaken", "ErrNodeTaken"])
         .noting("A renewal says \"taken\" even if the key is only missing."),
+    // Without punctuation, these words also begin Go's "failed to acquire lock: lock already taken".
+    of(&["python-redis-lock"], &DENIED, &["Failed to acquire Lock('lock:"]),
     of(&["bsm-redislock"], &REFUSED, &["redislock: not obtained", "ErrNotObtained"])
         .or_alone(&["not obtained"]),
     of(

@@ -9,7 +9,7 @@ mod symptoms;
 mod tests;
 mod words;
 
-pub use symptoms::{DENIED, LOST, NOT_RELEASED, NOT_RENEWED, Symptom, WRONG_TYPE};
+pub use symptoms::{DENIED, LOST, NOT_RELEASED, NOT_RENEWED, Symptom};
 
 use crate::LockFailure;
 use crate::table::REPORT_IT;

@@ -2,10 +2,9 @@
 
 use crate::LockFailure::{
     self, BlockedByOwnKey, Contention, ExpiredNobodyHolds, GoneEarly, KeyHoldsData,
-    LateOrRepeatedCommand, LongHold, NeedsAllNodes, NeverReleased, NoTtl, Overwritten,
-    ReleaseFailsJob, ReleaseRefused, RenewalAfterOwnRelease, RenewerNeverStops, RestartedEmpty,
-    ServerStalled, TakenAfterExpiry, UnbalancedReentry, WaitsForAllNodes, WorksAfterDenial,
-    WriteRefused,
+    LateOrRepeatedCommand, LongHold, NeedsAllNodes, NeverReleased, NoTtl, ReleaseFailsJob,
+    ReleaseRefused, RenewalAfterOwnRelease, RenewerNeverStops, RestartedEmpty, ServerStalled,
+    TakenAfterExpiry, UnbalancedReentry, WaitsForAllNodes, WorksAfterDenial, WriteRefused,
 };
 
 /// What a client can tell about a failure. Several causes look the same to it.
@@ -87,12 +86,6 @@ pub const NOT_RELEASED: Symptom = seen_in_traffic(
 pub const LOST: Symptom = seen_in_traffic(
     "The client no longer had its lock, so another may have worked at the same time.",
     &[ExpiredNobodyHolds, TakenAfterExpiry, GoneEarly],
-);
-
-/// The server has answered a command on a lock with `WRONGTYPE`.
-pub const WRONG_TYPE: Symptom = seen_in_traffic(
-    "The lock's key holds another type of value than the lock stores.",
-    &[Overwritten, KeyHoldsData],
 );
 
 pub(super) const RAN_OUT: Symptom = seen_in_traffic(
