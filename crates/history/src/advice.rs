@@ -39,7 +39,7 @@ pub fn advice(cause: Cause, findings: &[&Finding]) -> String {
     } else if evidence.any(|line| line.meaning == Meaning::StoredAgain) {
         text += " Do not let a renewal create a missing key: that hides a loss, and after a release \
                  it blocks others for a TTL.";
-    } else if cause == Cause::RenewalAfterOwnRelease {
+    } else if cause == Cause::RenewalAfterOwnRelease && clues.is_empty() {
         text += " If it is the library's own harmless watchdog, as in Redisson: \
                  `--allow renewal_after_own_release`.";
     }
@@ -54,6 +54,8 @@ fn has_remedy(clue: &Clue) -> bool {
             | Clue::ReleasedAfterDenial
             | Clue::OwnWrite
             | Clue::Unattended
+            | Clue::RefusedRenewals(..)
+            | Clue::SplitVote(_)
             | Clue::OtherKeys { is_free: true, .. }
     )
 }
@@ -81,6 +83,20 @@ fn hint(clue: &Clue) -> String {
             names.dedup();
             &format!("Each silence of the server came with {}.", names.join(" and "))
         }
+        Clue::RefusedRenewals(count, time) => &format!(
+            "Nobody held the lock for {}, while {count} renewals of a lost lease were refused. When a renewal is \
+             refused, stop the work and the renewer, and acquire the lock again.",
+            duration(*time)
+        ),
+        Clue::SplitVote(time) => &format!(
+            "The vote was split: no client got a majority of the servers, and nobody held the lock for at least {}. \
+             After a failed attempt, release on every server and try again after a random delay.",
+            duration(*time)
+        ),
+        Clue::LeftoverKey(time) => &format!(
+            "The key denied other clients, and nobody held the lock for at least {}.",
+            duration(*time)
+        ),
         Clue::ReleasedBefore => {
             "The lease had been released before, and nothing shows that this release was sent again. Any work \
              between the two had no lock. Release once, after the work; if the lock is re-entered, count that."

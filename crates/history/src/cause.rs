@@ -45,6 +45,7 @@ causes! {
     DeletedByAnothersRelease Error,
     DeletedByLateCleanup Error,
     FreedByInnerRelease Error,
+    ReleasedByFailedRenewal Error,
     RenewsAnothersLock Error,
     TwoPrimaries Error,
     DeletedByThirdParty Error,
@@ -58,6 +59,9 @@ causes! {
     ExpiresDespiteRenewals Error,
     ExpiredNobodyHolds Error,
     RenewalAfterOwnRelease Error,
+    NeverRecovers Warning,
+    NoWinner Warning,
+    KeyLeft Warning,
     NoTtl Warning,
     RenewedByWaiters Warning,
     UnbalancedReentry Warning,
@@ -84,12 +88,15 @@ impl Cause {
         self.failure().sentence()
     }
 
-    /// Whether a key blocks the lock for longer than any holder needs it.
+    /// Whether clients ask for the lock in vain although no holder needs it.
     pub fn is_stuck(self) -> bool {
         use Cause::*;
         matches!(
             self,
-            NoTtl
+            NeverRecovers
+                | NoWinner
+                | KeyLeft
+                | NoTtl
                 | RenewedByWaiters
                 | UnbalancedReentry
                 | KeyHoldsData
@@ -159,6 +166,12 @@ pub enum Clue {
     RisingTtl(i64, i64),
     /// The names of the commands that came right before or after each silence of the server.
     SlowCommand(Vec<String>),
+    /// So many renewals were refused in this time, in which nobody held the lock.
+    RefusedRenewals(u32, i64),
+    /// Attempts have divided the servers among them, and nobody held the lock for at least this time.
+    SplitVote(i64),
+    /// A key without a holder has denied attempts, and nobody held the lock for at least this time.
+    LeftoverKey(i64),
 }
 
 impl Clue {
@@ -184,6 +197,9 @@ impl Clue {
             Clue::OtherKeys { .. } => "other_keys",
             Clue::RisingTtl(..) => "rising_ttl",
             Clue::SlowCommand(_) => "slow_command",
+            Clue::RefusedRenewals(..) => "refused_renewals",
+            Clue::SplitVote(_) => "split_vote",
+            Clue::LeftoverKey(_) => "leftover_key",
         }
     }
 }

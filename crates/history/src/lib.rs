@@ -31,6 +31,7 @@
 //! | loss | what removed a key before its TTL ended |
 //! | failure | a holder has come back and not found its token |
 //! | problems | what only few copies have, such as a loss or a failure |
+//! | vacancy | a period in which clients ask for the lock and nobody holds it |
 //! | gap | a place in a log where commands may be missing |
 //! | incident, finding | one cause in one lease, and all incidents of one cause and key |
 //!

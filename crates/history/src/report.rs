@@ -118,7 +118,7 @@ pub struct Incident {
     pub silence: Option<i64>,
     /// The connection that deleted, overwrote or flushed the key.
     pub culprit: Option<String>,
-    /// Another client that got the lock before the holder could know of its loss.
+    /// Another client that got the lock before the holder could know of its loss, or while it ignored the loss.
     pub second_holder: Option<Token>,
     /// What points to the mistake.
     pub clue: Option<Clue>,
@@ -169,6 +169,8 @@ pub enum Meaning {
     Inspected,
     /// The server is silent right after this command, or right before it.
     Stalled,
+    /// A server stores the token of an attempt that gets no majority.
+    StoredAtMinority,
 }
 
 impl Meaning {
@@ -193,6 +195,7 @@ impl Meaning {
             Meaning::DataStored => "data is stored in the key",
             Meaning::Inspected => "the capture asks for its TTL",
             Meaning::Stalled => "the server is silent at this command",
+            Meaning::StoredAtMinority => "an attempt gets this server, but no majority",
         }
     }
 }

@@ -273,7 +273,16 @@ fn add_stats(stats: &mut KeyStats, judge: &Judge<'_>, incidents: &[Incident]) {
     stats.unknown_outcomes += u64::from(copy.unknown_outcomes);
     let copies = || lease.copies.iter();
     stats.renewal_creates_key |= copies().any(|it| it.problems().is_stored_again);
-    let is_reported = incidents.iter().any(|it| it.cause == Cause::RenewalAfterOwnRelease);
+    // A release in the middle of the work explains the renewals after it, so they are no race.
+    let is_reported = incidents.iter().any(|it| {
+        matches!(
+            it.cause,
+            Cause::RenewalAfterOwnRelease
+                | Cause::ReleasedByFailedRenewal
+                | Cause::FreedByInnerRelease
+                | Cause::DeletedByAnothersRelease
+        )
+    });
     stats.late_renewals_at_minority +=
         u64::from(!is_reported && copies().any(|it| judge.late_renewal_at(it).is_some()));
     let has_lost_key = copies().any(|it| {

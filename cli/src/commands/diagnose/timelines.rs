@@ -95,6 +95,7 @@ fn class_of_line(meaning: Meaning) -> Option<&'static str> {
         | Meaning::RenewedAnother
         | Meaning::DeletedAnother
         | Meaning::DataStored
+        | Meaning::StoredAtMinority
         | Meaning::StoredAgain => None,
     }
 }

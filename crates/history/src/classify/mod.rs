@@ -102,6 +102,7 @@ pub(crate) enum Operation<'a> {
     Expire(i64),
     /// Another value is stored, if `always` or if the key exists.
     Overwrite {
+        value: &'a [u8],
         ttl: Option<i64>,
         always: bool,
     },
@@ -250,7 +251,9 @@ fn plain_store<'a>(
             }
             // Storing the value that the key already has changes only its TTL.
             Some(known) if known.is_stored => Operation::Expire(ttl?),
-            Some(_) | None => Operation::Overwrite { ttl, always: condition == Condition::Always },
+            Some(_) | None => {
+                Operation::Overwrite { value, ttl, always: condition == Condition::Always }
+            }
         },
     })
 }

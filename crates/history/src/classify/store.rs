@@ -100,7 +100,7 @@ impl<'a> ScriptRun<'a, '_> {
             return if is_hand_over {
                 Operation::Exchange(claim)
             } else {
-                Operation::Overwrite { ttl: claim.ttl, always: true }
+                Operation::Overwrite { value: claim.token, ttl: claim.ttl, always: true }
             };
         }
         // At the start of a log, this may also be the renewal of an earlier lease. That role is learned later.

@@ -3,11 +3,10 @@
 //! release sent again. Any other command is unexplained.
 
 use super::Judge;
-use super::blocked::MIN_STUCK;
 use crate::cause::Cause;
 use crate::classify::roles::Role;
 use crate::report::{BlindSpot, LeaseEnd, Mark, Meaning, Reason};
-use crate::shadow::state::{CLEAN_UP_WITHIN, Certainty, HolderCommand, Key, NodeLease};
+use crate::shadow::state::{CLEAN_UP_WITHIN, Certainty, HolderCommand, Key, MIN_STUCK, NodeLease};
 
 impl Judge<'_> {
     /// For a lease without a finding: a command that does not fit a healthy lease, so that the report does not pass it

@@ -6,12 +6,10 @@ use crate::cause::{Cause, Clue};
 use crate::classify::roles::Role;
 use crate::names::deadline;
 use crate::report::{Incident, LeaseEnd, Mark, Meaning};
-use crate::shadow::state::{CLEAN_UP_WITHIN, Certainty, Growth, NodeLease};
+use crate::shadow::state::{CLEAN_UP_WITHIN, Certainty, Growth, MIN_STUCK, NodeLease};
 
 /// This many denials show that someone waits.
 pub(super) const MIN_DENIALS: u32 = 3;
-/// A key without a TTL that blocks for a shorter time may just be held.
-pub(super) const MIN_STUCK: i64 = 1_000_000;
 /// A hold is long if it lasts this many TTLs or, without a TTL, this many times the longest released hold.
 const LONG_HOLD: i64 = 3;
 /// A silent holder counts as crashed after this multiple of the longest hold, but not before [`MIN_ABANDONED`].

@@ -93,9 +93,13 @@ impl Judge<'_> {
     /// if a renewal checks no token, as with a plain `PEXPIRE`, or if both holders have the same token.
     pub(super) fn renewal_of_another(&self) -> Option<Incident> {
         self.at_enough_nodes(|copy| {
-            let mut lines = vec![(copy.problems().renewed_another?, Meaning::RenewedAnother)];
-            lines.extend(self.line_of_successor());
-            Some(self.incident(Cause::RenewsAnothersLock, copy, &lines))
+            let renewal = copy.problems().renewed_another?;
+            let incident = self.incident(
+                Cause::RenewsAnothersLock,
+                copy,
+                &[(renewal, Meaning::RenewedAnother)],
+            );
+            Some(incident.with_second_holder(self.second_holder(renewal.at)))
         })
     }
 

@@ -4,7 +4,7 @@ use super::Judge;
 use super::ending::{Ending, Expiry};
 use crate::cause::{Cause, Clue};
 use crate::classify::roles::Role;
-use crate::report::{Incident, Mark, Meaning};
+use crate::report::{Incident, Mark, Meaning, SecondHolder};
 use crate::shadow::node::Loss;
 use crate::shadow::silence::Neighbour;
 use crate::shadow::state::{Certainty, Failure, HolderCommand, NodeLease, TOLERANCE};
@@ -66,7 +66,8 @@ impl Judge<'_> {
         lines.extend(slow_commands.into_iter().flatten().map(|slow| (slow.mark, Meaning::Stalled)));
         let slow_clue =
             slow_commands.map(|slow| Clue::SlowCommand(slow.iter().map(Neighbour::name).collect()));
-        Some(Incident {
+        let later = self.overwriter(copy).or_else(|| self.holder_during_refusals(copy).cloned());
+        let incident = Incident {
             is_seen: self.is_failure_proved(copy, failure)
                 && self.is_cause_proved(copy, failure, cause),
             silence: (has_expired && renewal_clue.is_none()).then_some(at - last_write.at),
@@ -74,12 +75,26 @@ impl Judge<'_> {
             culprit: removal.and_then(|removal| removal.culprit.clone()),
             second_holder: second.map(|second| second.token.clone()),
             ..self.incident(cause, copy, &lines)
-        })
+        };
+        Some(incident.with_second_holder(later.as_ref().filter(|_| second.is_none())))
+    }
+
+    /// The client whose `SET` without `NX` has replaced this copy's token, if its value was presented as a token too.
+    pub(super) fn overwriter(&self, copy: &NodeLease) -> Option<SecondHolder> {
+        let replaced = copy.problems().replaced.as_deref()?;
+        let next = &replaced.next;
+        let is_token = replaced.is_next_presented
+            || self.leases.latest(self.lease.key, next.value.reveal()).is_some();
+        is_token.then(|| SecondHolder { token: next.value.clone(), mark: next.mark })
     }
 
     /// How the evidence describes a command that has not found its token. Returns `None` if the command shows no loss:
     /// it has turned out to be a new attempt, or it is a read that may not be the holder's.
-    fn meaning_of_failure(&self, copy: &NodeLease, command: &HolderCommand) -> Option<Meaning> {
+    pub(super) fn meaning_of_failure(
+        &self,
+        copy: &NodeLease,
+        command: &HolderCommand,
+    ) -> Option<Meaning> {
         Some(match self.role(command) {
             Role::Renew if copy.problems().is_stored_again => Meaning::StoredAgain,
             Role::Renew => Meaning::RenewalFailed,

@@ -17,7 +17,10 @@ impl Judge<'_> {
     /// without a grant in the log can have been lost too, because only a holder renews.
     pub(super) fn loss(&self) -> Option<Incident> {
         if !self.is_held {
-            return self.loss_of_earlier_lease().or_else(|| self.loss_after_hidden_grant());
+            return self
+                .loss_of_plain_store()
+                .or_else(|| self.loss_of_earlier_lease())
+                .or_else(|| self.loss_after_hidden_grant());
         }
         if self.lease.is_lost {
             let at_node = |copy: &NodeLease| self.failure(copy, copy.problems().failure.as_ref()?);
@@ -167,6 +170,30 @@ impl Judge<'_> {
             || matches!(loss.cause, Cause::GoneEarly | Cause::RestartedEmpty | Cause::ClockJumped)
     }
 
+    /// Reports a client that has stored its token without `NX`, and has missed it after another such write.
+    fn loss_of_plain_store(&self) -> Option<Incident> {
+        self.at_majority(self.lease.copies.iter(), |copy| {
+            let replaced = copy.problems().replaced.as_deref()?;
+            let (own, next) = (replaced.own.as_ref()?, &replaced.next);
+            let is_token = self.overwriter(copy).is_some();
+            let cause = match (next.mark.at <= own.expires, is_token) {
+                (true, _) => Cause::Overwritten,
+                (false, true) => Cause::TakenAfterExpiry,
+                (false, false) => Cause::ExpiredNobodyHolds,
+            };
+            let lines = [
+                (own.mark, Meaning::Acquired),
+                (next.mark, if is_token { Meaning::TakenByAnother } else { Meaning::Removed }),
+                (replaced.command.mark, self.meaning_of_failure(copy, &replaced.command)?),
+            ];
+            Some(Incident {
+                clue: Some(Clue::WithoutNx),
+                second_holder: is_token.then(|| next.value.clone()),
+                ..self.incident(cause, copy, &lines)
+            })
+        })
+    }
+
     /// Reports the loss of a lease whose `SET NX` we took for denied. Its client has sent a renewal, which only a
     /// holder does, so the attempt was granted after all, and the failure of that renewal is a loss. This does not
     /// apply if the denial is certain, or if the renewal may belong to an earlier lease with the same token.
@@ -201,7 +228,11 @@ impl Judge<'_> {
                 .filter(|renewal| renewal.is_proved && self.has_known_role(renewal, Role::Renew))?;
             let lines = [(renewal.mark, Meaning::RenewalFailed)];
             self.node(copy).has_complete_log_for(renewal.mark.at, ttl).then(|| {
-                self.incident(self.cause(copy, Ending::Expired(Expiry::default())), copy, &lines)
+                let second =
+                    copy.problems().refusals.as_ref().and_then(|refusals| refusals.rival.as_ref());
+                let ending =
+                    Ending::Expired(Expiry { was_taken: second.is_some(), ..Expiry::default() });
+                self.incident(self.cause(copy, ending), copy, &lines).with_second_holder(second)
             })
         })
     }

@@ -23,11 +23,12 @@ mod failure;
 mod loss;
 mod second_release;
 mod summary;
+mod vacancy;
 
 use crate::NEVER;
-use crate::cause::Cause;
+use crate::cause::{Cause, Severity};
 use crate::classify::roles::{PLAIN, Role, Roles};
-use crate::report::{Evidence, Incident, Mark, Meaning};
+use crate::report::{Evidence, Incident, Mark, Meaning, SecondHolder};
 use crate::shadow::node::Node;
 use crate::shadow::state::{Certainty, HolderCommand, Key, Lease, LeaseId, Leases, NodeLease};
 
@@ -68,36 +69,56 @@ impl<'a> Judge<'a> {
         Judge { id, lease, key, leases, nodes, roles, quorum, is_held }
     }
 
-    /// All that went wrong with the lease. A loss and several kinds of failed or late commands may be reported
-    /// together. The other checks run only if nothing was found before them, because what they find is often a mere
-    /// consequence. Without `is_lock`, the key is only assumed to be a lock and may be meant to expire, so a harmless
-    /// expiry, a key that stays too long and a denial do not count.
+    /// All that went wrong with the lease. A check is skipped only if what it finds would be a mere consequence of an
+    /// earlier incident, so a warning never hides an error. Without `is_lock`, the key is only assumed to be a lock and
+    /// may be meant to expire, so a harmless expiry, a key that stays too long and a denial do not count.
     pub(crate) fn incidents(&self, is_lock: bool) -> Vec<Incident> {
         let mut incidents = Vec::new();
-        let is_unusual = |copy: &NodeLease| copy.has_problems() || copy.is_acquired_late;
-        if self.lease.copies.iter().any(is_unusual) {
+        let has_error =
+            |found: &[Incident]| found.iter().any(|it| it.cause.severity() == Severity::Error);
+        let is_unusual =
+            self.lease.copies.iter().any(|copy| copy.has_problems() || copy.is_acquired_late);
+        if is_unusual {
             let loss = self.loss().filter(|it| is_lock || it.cause != Cause::ExpiredNobodyHolds);
+            let is_lost = loss.is_some();
             incidents.extend(loss.or_else(|| self.refused_write()));
             incidents.extend(self.renewal_of_another());
             incidents.extend(self.rejection());
-            incidents.extend(self.late_renewal());
+            if is_lost {
+                incidents.extend(self.late_renewal());
+            } else {
+                incidents.extend(self.commands_after_release());
+            }
             incidents.extend(self.late_acquisition());
-            if incidents.is_empty() {
-                incidents.extend(self.early_release().or_else(|| self.unchecked_store()));
+            if !has_error(&incidents) {
+                incidents.extend(self.unchecked_store());
             }
         }
-        if incidents.is_empty() {
+        if !self.lease.is_lost && incidents.iter().all(|it| it.second_holder.is_none()) {
             incidents.extend(self.two_primaries());
         }
-        if is_lock && incidents.is_empty() {
-            incidents.extend(if self.is_held {
-                let stuck = self.stuck().or_else(|| self.rising_ttl());
-                stuck.or_else(|| self.never_released()).or_else(|| self.long_hold())
-            } else {
-                self.denial()
-            });
+        if !is_lock {
+            return incidents;
+        }
+        if incidents.is_empty() && !self.is_held {
+            incidents.extend(self.denial());
+        } else if incidents.is_empty() {
+            let stuck = self.stuck().or_else(|| self.rising_ttl());
+            incidents.extend(stuck.or_else(|| self.never_released()).or_else(|| self.long_hold()));
+        } else if self.is_held && self.has_outlived(&incidents) {
+            incidents.extend(self.stuck().or_else(|| self.never_released()));
+        }
+        if is_unusual {
+            incidents.extend(self.endless_renewals());
+            incidents.extend(self.vacancies());
         }
         incidents
+    }
+
+    /// Whether the holder has renewed its key after these incidents, so that they do not explain how the lease ended.
+    fn has_outlived(&self, incidents: &[Incident]) -> bool {
+        let last = incidents.iter().flat_map(|it| &it.evidence).map(|line| line.mark.at).max();
+        self.lease.stored_copies().filter(|copy| copy.last_renewal >= last).count() >= self.quorum
     }
 
     /// Runs a check at each node that has stored the lease. Returns one combined incident if the nodes without an
@@ -221,5 +242,18 @@ impl<'a> Judge<'a> {
         let mut nodes: Vec<usize> = incidents.iter().flat_map(|it| it.nodes.clone()).collect();
         nodes.sort_unstable();
         Some(Incident { is_seen, nodes, ..incidents.swap_remove(best) })
+    }
+}
+
+impl Incident {
+    /// Names the second holder, if there is one, and adds its grant to the evidence.
+    fn with_second_holder(mut self, second: Option<&SecondHolder>) -> Incident {
+        let Some(SecondHolder { token, mark }) = second else { return self };
+        self.second_holder = Some(token.clone());
+        if self.evidence.iter().all(|line| line.mark != *mark) {
+            let place = self.evidence.partition_point(|line| line.mark.at <= mark.at);
+            self.evidence.insert(place, Evidence { mark: *mark, meaning: Meaning::TakenByAnother });
+        }
+        self
     }
 }

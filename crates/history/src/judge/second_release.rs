@@ -50,9 +50,54 @@ impl Judge<'_> {
         (copy.is_reentered || copy.has_met_own_key()) && copy.problems().counted_down.is_none()
     }
 
+    /// Reports the renewals and releases that came after the lease's release. A late renewal is put down to a race with
+    /// the end of the work, unless a second release shows that the work had not ended.
+    pub(super) fn commands_after_release(&self) -> Vec<Incident> {
+        let release = self.early_release();
+        if release.as_ref().is_some_and(|release| release.cause != Cause::ReleaseRefused) {
+            return Vec::from_iter(release);
+        }
+        if let Some(incident) = self.at_enough_nodes(|copy| self.release_by_renewal(copy)) {
+            return vec![incident];
+        }
+        match (self.late_renewal(), release) {
+            (Some(renewal), Some(release)) => {
+                let Some(end) = self.lease.stored_copies().find_map(end_of_continued_work) else {
+                    return vec![renewal];
+                };
+                let renewal = Incident { clue: release.clue.clone(), ..renewal };
+                vec![renewal.with_second_holder(end.next_holder.as_ref()), release]
+            }
+            (renewal, release) => Vec::from_iter(renewal.or(release)),
+        }
+    }
+
+    /// Reports a library that has released the lock because a renewal did not succeed at every node, as go-redsync 4.12
+    /// does. The release follows that renewal, and the holder, who knows nothing of it, renews and releases later.
+    fn release_by_renewal(&self, copy: &NodeLease) -> Option<Incident> {
+        let end = end_of_continued_work(copy)?;
+        let (release, late_renewal) = self.late_renewal_at(copy)?;
+        let round = copy.last_renewal? - CLEAN_UP_WITHIN..=release.mark.at;
+        let is_renewed =
+            |copy: &&NodeLease| copy.last_renewal.is_some_and(|at| round.contains(&at));
+        let has_missed_node = self.quorum > 1
+            && self.lease.copies.iter().filter(is_renewed).count() < self.nodes.len();
+        let lines = [
+            (copy.last_write, Meaning::Renewed),
+            (release.mark, Meaning::Removed),
+            (late_renewal.mark, Meaning::RenewalFailed),
+            (end.command.mark, Meaning::ReleaseFailed),
+        ];
+        let is_next_round = late_renewal.mark.at - release.mark.at > ROUND;
+        (has_missed_node && is_next_round).then(|| {
+            self.incident(Cause::ReleasedByFailedRenewal, copy, &lines)
+                .with_second_holder(end.next_holder.as_ref())
+        })
+    }
+
     /// Reports a lease that was released twice at a majority of the nodes. Any work between the two releases had no
     /// lock.
-    pub(super) fn early_release(&self) -> Option<Incident> {
+    fn early_release(&self) -> Option<Incident> {
         self.at_majority(self.lease.stored_copies(), |copy| self.early_release_at(copy))
     }
 
@@ -66,7 +111,8 @@ impl Judge<'_> {
         }
         let (cause, clue, denial) = self.explain_first_release(copy, first, second);
         let is_own = cause == Cause::FreedByInnerRelease || clue == Some(Clue::ReleasedBefore);
-        let next = second.next_holder.as_ref().filter(|_| cause != Cause::ReleaseRefused);
+        let next =
+            second.next_holder.as_ref().filter(|_| second.command.mark.at - first.at > ROUND);
         let mut lines = vec![(second.command.mark, Meaning::ReleaseFailed)];
         lines.extend(denial.map(|denial| (denial, Meaning::Denied)));
         lines.push((first, if is_own { Meaning::Released } else { Meaning::Removed }));
@@ -110,6 +156,13 @@ impl Judge<'_> {
             (Cause::ReleaseRefused, Some(Clue::ReleasedBefore), None)
         }
     }
+}
+
+/// The second release of a lease, if it came too long after the first to be part of the same clean-up. The holder's work
+/// has then gone on after the first.
+fn end_of_continued_work(copy: &NodeLease) -> Option<&SecondRelease> {
+    let second = copy.problems().second_release.as_ref()?;
+    (second.command.mark.at - copy.release?.mark.at > CLEAN_UP_WITHIN).then_some(second)
 }
 
 /// For a lease that was released twice: the last attempt that its key denied, if that came on the connection of the

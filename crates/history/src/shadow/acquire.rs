@@ -288,6 +288,6 @@ impl NodeLease {
 }
 
 /// How long a waiter may pause between attempts with this TTL. It may sleep for a whole TTL, until the key expires.
-fn max_retry_delay(ttl: i64) -> i64 {
+pub(super) fn max_retry_delay(ttl: i64) -> i64 {
     if ttl < NEVER { ttl.max(MAX_RETRY_DELAY) } else { MAX_RETRY_DELAY }
 }

@@ -55,7 +55,9 @@ impl KeyView<'_> {
             Operation::Arrive => self.arrive(),
             Operation::Delete => self.delete(source),
             Operation::Expire(ttl) => self.plain_expire(ttl, source),
-            Operation::Overwrite { ttl, always } => self.overwrite(ttl, always, source),
+            Operation::Overwrite { value, ttl, always } => {
+                self.overwrite(value, ttl, always, source)
+            }
             Operation::Rewrite(claim) => self.rewrite(claim, source),
             Operation::Count => {
                 self.key.signs.is_data = true;

@@ -59,7 +59,10 @@ impl KeyView<'_> {
             }
             _ if claim.outcome == Outcome::Rejected => claim.outcome = Outcome::Unknown,
             Some(id) if !is_stored && claim.outcome != Outcome::Done => {
-                self.judge_suspect(id, role, source)
+                if self.apply_if_from_earlier_victim(id, role, source) {
+                    return None;
+                }
+                self.judge_suspect(id, role, source);
             }
             Some(id) if role == Role::Release && claim.outcome != Outcome::Refused => {
                 self.suspect_release(id, source);

@@ -84,6 +84,9 @@ impl KeyView<'_> {
             }
             return self.note_denial_by_occupant(id, claim.ttl.or(source.stated_ttl));
         };
+        if self.quorum > 1 {
+            self.note_vacant_denial(id, holder);
+        }
         let is_own = self.leases.all[holder].token.reveal() == claim.token;
         if !is_own {
             self.note_sign(Sign::RivalDenied(claim.token));

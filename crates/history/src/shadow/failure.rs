@@ -12,6 +12,10 @@ impl KeyView<'_> {
         if command.role != Role::Query {
             copy.forget_failed_query();
         }
+        self.note_replaced_store(id, command);
+        if command.role == Role::Renew {
+            self.note_refusal(id, command);
+        }
         if self.is_failure_expected(id, command.role) {
             self.remove(id, Certainty::Guessed);
         } else if command.role == Role::Release && self.is_clean_up_of_denial(id) {
@@ -115,6 +119,7 @@ impl NodeLease {
         let has_failed = self.has_failed();
         if has_failed {
             let problems = self.problems_mut();
+            problems.refusals = None;
             let failure = problems.failure.take().map(|failure| (failure, success));
             problems.refused_write = problems.refused_write.take().or(failure);
         }

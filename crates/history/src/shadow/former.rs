@@ -62,7 +62,10 @@ impl KeyView<'_> {
     }
 
     /// The latest lease that has lost this key and that `fits`, including leases that seem to have been released.
-    fn former_lease(&self, fits: impl Fn(&Lease, &NodeLease) -> bool) -> Option<LeaseId> {
+    pub(super) fn former_lease(
+        &self,
+        fits: impl Fn(&Lease, &NodeLease) -> bool,
+    ) -> Option<LeaseId> {
         self.key.slots[self.slot].former.iter().rev().copied().find(|id| {
             let lease = self.leases.all.get(*id);
             let both = lease.and_then(|lease| Some((lease, lease.at(self.mark.node)?)));

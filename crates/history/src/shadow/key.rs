@@ -7,6 +7,7 @@ use smallvec::SmallVec;
 
 use super::signs::Signs;
 use super::state::{LeaseId, Occupant, Slot};
+use super::vacancy::OpenVacancy;
 use crate::report::{Mark, Reason};
 
 #[derive(Clone, Debug, Default)]
@@ -17,6 +18,8 @@ pub(crate) struct Key {
     pub(crate) slots: SmallVec<[Slot; 1]>,
     /// The last lease with a majority.
     pub(crate) holder: Option<LeaseId>,
+    /// The attempts that the nodes of a Redlock have denied since the lock was last held.
+    pub(crate) vacancy: Option<Box<OpenVacancy>>,
     /// How many leases refer to the key.
     pub(crate) leases: usize,
     pub(crate) signs: Signs,

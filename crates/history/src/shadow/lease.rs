@@ -3,9 +3,12 @@
 use smallvec::SmallVec;
 
 use super::node::{Gap, Loss};
+use super::refusals::Refusals;
+use super::replaced::Replaced;
 use super::second_release::SecondRelease;
 use super::silence::SilencePattern;
 use super::state::{Certainty, KeyId, LeaseId, ROUND};
+use super::vacancy::Vacancy;
 use crate::cause::{Cause, Clue};
 use crate::classify::roles::{Role, ScriptId};
 use crate::client::Client;
@@ -251,6 +254,11 @@ pub(crate) struct Problems {
     pub(crate) own_write: Option<Loss>,
     /// The `SET` without `NX` that has stored the token.
     pub(crate) unchecked_store: Option<Mark>,
+    /// Set if a `SET` without `NX` has stored the token, and another has replaced it before its first use.
+    pub(crate) replaced: Option<Box<Replaced>>,
+    pub(crate) refusals: Option<Box<Refusals>>,
+    /// The periods without a holder in which this copy has denied attempts.
+    pub(crate) vacancies: Vec<Vacancy>,
 }
 
 /// See [`Problems::suspect`].
@@ -327,6 +335,9 @@ static NO_PROBLEMS: Problems = Problems {
     second_release: None,
     own_write: None,
     unchecked_store: None,
+    replaced: None,
+    refusals: None,
+    vacancies: Vec::new(),
 };
 
 impl NodeLease {

@@ -43,6 +43,8 @@ mod plain_write;
 mod poll;
 mod present;
 mod read;
+mod refusals;
+mod replaced;
 mod retire;
 mod retry;
 mod scripts;
@@ -54,6 +56,7 @@ mod slot;
 pub(crate) mod state;
 mod suspect;
 mod tokenless;
+pub(crate) mod vacancy;
 
 use std::collections::VecDeque;
 
@@ -302,6 +305,7 @@ impl History {
             leases: &mut self.leases,
             node,
             quorum,
+            voters,
             mark,
             leeway: 0,
         });

@@ -171,8 +171,8 @@ impl KeyView<'_> {
                 ..Occupant::new(mark, Meaning::DataStored, NEVER)
             });
         }
-        // A script that is denied sets no TTL, but we need one to tell when the key has blocked for too long.
-        let sets_no_ttl = matches!(operation, Operation::Acquire(claim) if claim.ttl.is_none());
+        // A script that is refused sets no TTL, but we need one to tell when the refusals have lasted too long.
+        let sets_no_ttl = matches!(operation, Operation::Acquire(claim) | Operation::Renew(claim) if claim.ttl.is_none());
         if sets_no_ttl && self.key.finite_ttl.is_none() {
             source.stated_ttl = stated_ttl(request);
         }
@@ -191,7 +191,7 @@ impl KeyView<'_> {
 /// The TTL with which a command stores ordinary data, as `SET` without `NX`, `HSET` and `RPUSH` do. It is [`NEVER`] if
 /// the command sets none, and `None` if the command stores no data.
 fn ttl_of_data(operation: Operation<'_>, mark: Mark) -> Option<i64> {
-    if let Operation::Overwrite { ttl, always: true } = operation {
+    if let Operation::Overwrite { ttl, always: true, .. } = operation {
         return Some(ttl.unwrap_or(NEVER));
     }
     let adds_to_collection = match mark.verbs[0] {

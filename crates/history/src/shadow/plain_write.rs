@@ -126,11 +126,15 @@ impl KeyView<'_> {
         }
     }
 
+    /// Whether the key is likely enough to be a lock. Recording every write to a cache would be too slow.
+    pub(super) fn records_plain_writes(&self) -> bool {
+        self.key.signs.is_chosen || self.key.signs.is_proved() || says_lock(&self.key.name)
+    }
+
     /// Reports a `SET` without `NX` on a key that may be a lock as unexplained, since it may have let a second holder
     /// in. The report drops it again if a finding of the key is about such writes.
     pub(super) fn note_plain_write(&mut self) {
-        // Recording every write to a cache would be too slow.
-        if self.key.signs.is_chosen || self.key.signs.is_proved() || says_lock(&self.key.name) {
+        if self.records_plain_writes() {
             self.key.cannot_explain(Reason::PlainWrite, self.mark.command(), self.mark);
         }
     }
@@ -138,7 +142,13 @@ impl KeyView<'_> {
     /// Applies a `SET` of a value that is no known token: `always`, or with `XX` only if the key exists. Any holder
     /// loses its key, and the value then denies attempts. There are two exceptions: a holder that only updates its
     /// status, and `XX` on a key that seems to be free, whose effect is unknown.
-    pub(super) fn overwrite(&mut self, ttl: Option<i64>, always: bool, source: Source<'_>) {
+    pub(super) fn overwrite(
+        &mut self,
+        value: &[u8],
+        ttl: Option<i64>,
+        always: bool,
+        source: Source<'_>,
+    ) {
         let mark = self.mark;
         self.key.signs.is_data = true;
         if self.is_status_update(source) {
@@ -163,6 +173,7 @@ impl KeyView<'_> {
         };
         self.clear_key(&self.loss(Cause::Overwritten, source));
         let until = ttl.map(|ttl| mark.at + ttl).or(expires).unwrap_or(NEVER);
+        self.remember_store(value, until);
         let occupant = Occupant::new(mark, Meaning::DataStored, until);
         // A write just after an attempt on another key may be guarded by that lock.
         self.set_occupant(Occupant { is_free: was_free && !source.follows_attempt, ..occupant });
@@ -180,7 +191,7 @@ impl KeyView<'_> {
 
     /// Applies a `GETSET` on a lock whose value is its deadline. The holder renews like that. A rival takes the lock
     /// like that once the deadline has passed on its own clock, which counts as an expiry. If the deadline is still
-    /// ahead on the server's clock, the rival has overwritten a valid lease.
+    /// ahead on the server's clock, the rival has overwritten a valid lease. Only then may a clock be to blame.
     pub(super) fn take_over(&mut self, claim: Claim<'_>, source: Source<'_>) {
         let now = self.mark.at;
         let holder = self.slot().holders.first().copied();
@@ -196,12 +207,12 @@ impl KeyView<'_> {
         }
         let until = deadline(self.leases.all[holder].token.reveal(), now);
         let loss = if until.is_some_and(|until| until > now + ROUND) {
-            self.loss(Cause::Overwritten, source)
+            Loss { clue: Some(Clue::StoredDeadline), ..self.loss(Cause::Overwritten, source) }
         } else {
             Loss::new(Cause::TakenAfterExpiry, self.mark)
         };
         self.note_sign(Sign::DeadlineTakenOver);
-        self.clear_key(&Loss { clue: Some(Clue::StoredDeadline), ..loss });
+        self.clear_key(&loss);
         self.acquire(Claim { outcome: Outcome::Done, ..claim }, source);
     }
 }

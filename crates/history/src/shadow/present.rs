@@ -37,7 +37,9 @@ impl KeyView<'_> {
             problems.late_renewal.get_or_insert(HolderCommand { is_proved: !has_gap, ..command });
             problems.late_renewals += 1;
         } else if !command.has_succeeded && !copy.was_stored {
-            copy.problems_mut().renewal_without_grant.get_or_insert(command);
+            let problems = copy.problems_mut();
+            problems.renewal_without_grant.get_or_insert(command);
+            problems.refusals.iter_mut().for_each(|it| it.stated_ttl = source.stated_ttl);
             if let Some(&holder) = self.slot().holders.first() {
                 self.copy(holder).blocked.iter_mut().for_each(|blocked| blocked.renewer = Some(id));
             }
@@ -269,6 +271,10 @@ impl KeyView<'_> {
             .and_then(|blocked| blocked.renewer.take_if(|_| command.is_proved));
         if let Some(rival) = rival.and_then(|id| self.leases.all.get_mut(id)) {
             rival.was_denied = true;
+        }
+        if command.role == Role::Renew {
+            // Only a holder renews, even if an incomplete log does not show its majority.
+            self.key.vacancy = None;
         }
         self.note_own_read(client);
         self.key.has_had_holder = true;

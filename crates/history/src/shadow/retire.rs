@@ -109,6 +109,9 @@ impl History {
     fn retire(&mut self, id: LeaseId) {
         let key_id = self.leases.all[id].key;
         self.remove_from_slots(id, key_id);
+        let voters = self.voters();
+        let end_of_log = || self.nodes.iter().map(|node| node.stats.last).max().unwrap_or(0);
+        self.keys[key_id].end_vacancy_with(id, &mut self.leases, voters, end_of_log);
         self.judge_lease(id, key_id);
         self.leases.remove(id);
         let key = &mut self.keys[key_id];

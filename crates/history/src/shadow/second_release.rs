@@ -69,9 +69,11 @@ impl KeyView<'_> {
             |copy: &NodeLease| copy.release.is_none() || copy.problems().has_deleted_another;
         let former = self.former_holder(|other, former| {
             let owes_release = other.had_majority && other.stored_copies().all(is_unreleased);
-            let is_earlier_task = other.token != lease.token
-                && former.first.at < copy.first.at
-                && former.first_client.shares_host(copy.first_client);
+            // A process may have several addresses, so the connection of the first release counts too.
+            let may_share_process = former.first_client.shares_host(copy.first_client)
+                || former.has_used(copy.last_client);
+            let is_earlier_task =
+                other.token != lease.token && former.first.at < copy.first.at && may_share_process;
             let may_be_at_work = former.may_come_back(first.mark.at)
                 && !former.has_failed()
                 && !self.node.has_gap_after(former.last_write);

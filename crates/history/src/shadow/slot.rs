@@ -23,6 +23,8 @@ pub(crate) struct KeyView<'a> {
     pub(crate) leases: &'a mut Leases,
     pub(crate) node: &'a mut Node,
     pub(crate) quorum: usize,
+    /// The number of Redlock's nodes, or 1.
+    pub(crate) voters: usize,
     /// The line of the current command.
     pub(crate) mark: Mark,
     /// See [`Request::leeway`](crate::Request::leeway).
@@ -129,6 +131,7 @@ impl KeyView<'_> {
     /// Notes that commands on the key may be missing, so that nothing about its state is proved any more. A holder
     /// keeps an earlier gap that may have been a restart, because that would explain a missing key.
     pub(super) fn gap(&mut self, gap: Gap) {
+        self.end_vacancy(gap.mark.at);
         self.slot().certainty = Certainty::Guessed;
         self.slot().occupant.iter_mut().for_each(|occupant| occupant.denials = 0);
         for id in self.slot().holders.clone() {
@@ -295,6 +298,7 @@ impl KeyView<'_> {
             let second = SecondHolder { token: lease.token.clone(), mark };
             before.successor.get_or_insert_with(|| Box::new((id, second)));
         }
+        self.end_vacancy(mark.at);
     }
 
     /// Records afterwards that `successor` got the lock while the lease `id` was unreleased. That was missed at the

@@ -9,6 +9,7 @@ pub(crate) use super::lease::{
 };
 pub(crate) use super::leases::Leases;
 use super::poll::Polling;
+use super::replaced::PlainStore;
 pub(crate) use super::second_release::SecondRelease;
 use crate::client::Client;
 use crate::report::{Mark, Meaning};
@@ -24,6 +25,8 @@ pub(crate) const TOLERANCE: i64 = 2_000;
 pub(crate) const ROUND: i64 = 20_000;
 /// Clients clean up a denied attempt within this time. A later release comes from a holder.
 pub(crate) const CLEAN_UP_WITHIN: i64 = 250_000;
+/// A lock that denies clients for a shorter time may just be held or contested.
+pub(crate) const MIN_STUCK: i64 = 1_000_000;
 
 /// How sure it is that a node stores a token, or that a key is free.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -61,6 +64,8 @@ pub(crate) struct Slot {
     /// How many of the node's events have been applied to the key.
     pub(crate) known_events: usize,
     pub(crate) waiters: Vec<Waiter>,
+    /// The latest values that were stored without `NX`, oldest first.
+    pub(crate) plain_stores: Vec<PlainStore>,
 }
 
 impl Slot {

@@ -86,6 +86,52 @@ impl KeyView<'_> {
         }
     }
 
+    /// Before a renewal or release that finds no key, although `latest`, the last lease with its token, is released:
+    /// looks for an earlier lease with that token whose key a denied client seems to have deleted. If this command or
+    /// the release of `latest` came on that lease's connection, its holder was still at work. Returns whether the
+    /// command was that holder's, and has been applied.
+    pub(super) fn apply_if_from_earlier_victim(
+        &mut self,
+        latest: LeaseId,
+        role: Role,
+        source: Source<'_>,
+    ) -> bool {
+        let mark = self.mark;
+        let lease = &self.leases.all[latest];
+        let Some(copy) = lease.at(mark.node).filter(|_| lease.reuses_token()) else { return false };
+        let Some(release) = copy.release.filter(|release| release.has_succeeded) else {
+            return false;
+        };
+        let may_be_race = role == Role::Renew && mark.at - release.mark.at < CLEAN_UP_WITHIN;
+        if may_be_race || self.follows_denial(Some(source.client)) {
+            return false;
+        }
+        let [acquirer, releaser] = copy.clients();
+        // A connection that has acquired again has moved on to the later lease.
+        let owner = if source.client == acquirer { releaser } else { source.client };
+        let victim = self.former_lease(|other, earlier| {
+            let is_deleted_by_denied = earlier.problems().suspect.as_ref().is_some_and(|suspect| {
+                suspect.sender == Sender::DeniedClient && suspect.loss.client != owner
+            });
+            let is_owners = earlier.first_client == owner && other.token == lease.token;
+            is_deleted_by_denied && is_owners && earlier.may_come_back(mark.at)
+        });
+        let Some(victim) = victim.filter(|_| owner != acquirer) else { return false };
+        self.key.habits.shares_token = true;
+        if owner == source.client {
+            self.come_back(victim, role, mark);
+            return true;
+        }
+        let loss = Loss {
+            clue: Some(Clue::SharedToken),
+            client: releaser,
+            ..Loss::new(Cause::DeletedByAnothersRelease, release.mark)
+        };
+        self.copy(latest).problems_mut().suspect =
+            Some(Suspect { sender: Sender::FormerHolder(victim), loss });
+        false
+    }
+
     /// Whether a holder's command after the release of its lease shows that the holder had not sent that release. The
     /// harmless alternatives are a renewal that races with the holder's own release, and a release that is sent twice.
     fn shows_suspect_released(
@@ -117,12 +163,10 @@ impl KeyView<'_> {
     /// Charges the release of this lease to its suspect. The lease was then never released, so the next holder has
     /// overlapped with it. If the suspect is a former holder, that one has overlapped with this lease too.
     pub(super) fn reassign_release(&mut self, id: LeaseId) {
-        let successor = self.key.holder.filter(|holder| *holder != id);
         if let Some((former, mark)) = self.confirm_suspect(id) {
             self.note_second_holder(former, id);
             self.come_back(former, Role::Release, mark);
         }
-        successor.into_iter().for_each(|successor| self.note_second_holder(id, successor));
     }
 
     /// Turns what seemed to be the release of this lease into a loss that its suspect has caused, because the holder
@@ -142,6 +186,9 @@ impl KeyView<'_> {
         copy.release = None;
         copy.problems_mut().loss =
             Some(Loss { cause, clue, is_own: false, is_from_non_holder: true, ..loss });
+        if let Some(successor) = self.key.holder.filter(|holder| *holder != id) {
+            self.note_second_holder(id, successor);
+        }
         let Sender::FormerHolder(former) = sender else { return None };
         self.leases.all.get_mut(former)?.at_mut(mark).problems_mut().has_deleted_another = true;
         Some((former, mark))

@@ -3,7 +3,7 @@
 use leasehold_history::Cause::*;
 use leasehold_history::{Clue, Options, Report, advice};
 
-use super::{HEALTHY, clue, expect, found, log, read, report};
+use super::{HEALTHY, at, clue, expect, found, log, named, read, report};
 
 /// All connections use the token of `a`. `enter` is a script that lets its holder in again.
 fn one_token(steps: &str) -> String {
@@ -14,17 +14,8 @@ fn one_token(steps: &str) -> String {
         .replace("free", "EVALSHA u 1 k token-of-a | GET k | DEL k")
 }
 
-fn named(steps: &str) -> Report {
-    read(&[log(steps)], Options { keys: vec!["k".to_owned()], ..Options::default() })
-}
-
 fn first_advice(report: &Report) -> String {
     advice(report.findings[0].cause, &[&report.findings[0]])
-}
-
-/// `step` at each of these times.
-fn at(times: impl Iterator<Item = u64>, step: impl Fn(u64) -> String) -> String {
-    Vec::from_iter(times.map(|ms| format!("{ms} {}", step(ms)))).join("; ")
 }
 
 #[test]

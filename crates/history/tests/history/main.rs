@@ -15,11 +15,13 @@ mod parser;
 mod primaries;
 mod redacted;
 mod replies;
+mod second_holders;
 mod several_nodes;
 mod simulated;
 mod styles;
 mod symptoms;
 mod tokenless;
+mod vacancies;
 
 use leasehold_history::monitor::Logs;
 use leasehold_history::{Cause, Options, Report};
@@ -93,6 +95,21 @@ fn expect(start: &str, cases: &[(&str, &[Cause])]) {
         assert!(report.unexplained.is_empty(), "{steps}: {:?}", report.unexplained);
         assert_eq!(report.keys.len(), 1, "{steps}");
     }
+}
+
+/// `step` at each of these times.
+fn at(times: impl Iterator<Item = u64>, step: impl Fn(u64) -> String) -> String {
+    Vec::from_iter(times.map(|ms| format!("{ms} {}", step(ms)))).join("; ")
+}
+
+/// The report if the user names `k` as a lock.
+fn named(steps: &str) -> Report {
+    read(&[log(steps)], Options { keys: vec!["k".to_owned()], ..Options::default() })
+}
+
+/// The report of a Redlock whose nodes run these steps after a healthy lease.
+fn redlock(steps: [impl std::fmt::Display; 3]) -> Report {
+    read(&steps.map(|steps| log(&format!("{HEALTHY}; {steps}"))), Options::default())
 }
 
 /// The clue of the first finding.

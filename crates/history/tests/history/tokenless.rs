@@ -102,6 +102,8 @@ fn a_stored_deadline_may_be_replaced_only_when_it_has_passed() {
         ],
     );
     assert_eq!(clue(&format!("{start}; {}", takeover(500))), Some(Clue::StoredDeadline));
+    // Work that outlasts its deadline is not the fault of a clock.
+    assert_eq!(clue(&format!("{start}; {}; 1300 a DEL job", takeover(1200))), None);
 }
 
 #[test]

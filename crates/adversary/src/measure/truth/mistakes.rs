@@ -47,6 +47,7 @@ impl Scene<'_> {
         }));
         facts.extend(self.holders().into_iter().flat_map(|holder| self.of_holder(holder)));
         facts.extend(self.without_ttl());
+        facts.extend(self.vacancies());
 
         let is_idle = |ran: &&Ran<'_>| ran.request.effect() == Effect::None;
         let refused = self.requests().filter(is_idle).find(|ran| ran.role == Role::Cleanup);
@@ -56,6 +57,34 @@ impl Scene<'_> {
         let denied = self.requests().find(|ran| ran.is_denied() && Some(ran.at) > last_grant);
         facts.extend(denied.map(|ran| Fact::new(Cause::Contention, self.key, ran.at, false)));
         facts
+    }
+
+    /// What has stood in the way of requests while nobody held the lock. These facts need no finding, because a short
+    /// period without a holder is usual.
+    fn vacancies(&self) -> Vec<Fact> {
+        let holders = self.holders();
+        let holds = |holder: Owner, at: Micros| {
+            let stays = self.stays_of(holder).filter(|stay| (stay.from..stay.until).contains(&at));
+            self.is_majority(stays.map(|stay| stay.node))
+                && self.let_go(holder).is_none_or(|let_go| at < let_go)
+        };
+        let first = |cause, is_such: &dyn Fn(&Ran<'_>) -> bool| {
+            let mut such = self.requests().filter(|ran| is_such(ran));
+            let ran = such.find(|ran| !holders.iter().any(|holder| holds(*holder, ran.at)))?;
+            Some(Fact::new(cause, self.key, ran.at, false))
+        };
+        let facts = [
+            first(Cause::NeverRecovers, &|ran| {
+                ran.role == Role::Renew && ran.request.effect() == Effect::None
+            }),
+            first(Cause::NoWinner, &|ran| {
+                ran.is_denied() && self.met(ran).any(|stay| !holders.contains(&stay.owner))
+            }),
+            first(Cause::KeyLeft, &|ran| {
+                ran.is_denied() && self.met(ran).any(|stay| stay.ending == Ending::Expiry)
+            }),
+        ];
+        facts.into_iter().flatten().collect()
     }
 
     /// A fact for each lease that has sent such requests.

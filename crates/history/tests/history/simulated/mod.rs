@@ -60,6 +60,15 @@ fn is_true(run: &Run, lease: &Lease, incident: &Incident) -> bool {
         let others = run.leases.iter().filter(|it| it.token != lease.token);
         others.flat_map(|it| &it.majorities).any(|at| absence.contains(at))
     };
+    let is_vacant = || {
+        let denial =
+            incident.evidence.iter().find(|it| it.meaning == Meaning::Denied).unwrap().mark;
+        let at = run.nodes[usize::from(denial.node)].log[denial.line as usize - 1].0;
+        let so_far = |times: &[i64]| times.partition_point(|time| *time <= at);
+        let mut open =
+            run.leases.iter().filter(|it| it.first_release.is_none_or(|release| at < release));
+        open.all(|it| so_far(&it.majorities) == so_far(&it.ends))
+    };
     match incident.cause {
         TakenAfterExpiry => is_lost_to(ExpiredNobodyHolds) && is_taken(),
         ExpiredNobodyHolds => is_lost_to(ExpiredNobodyHolds) && !is_taken(),
@@ -69,12 +78,15 @@ fn is_true(run: &Run, lease: &Lease, incident: &Incident) -> bool {
         LongHold => lease.last_renewal - lease.start > 3 * TTL,
         NeverReleased => lease.is_lost && !lease.has_noticed,
         Contention => lease.majorities.is_empty(),
+        NoWinner | KeyLeft => is_vacant(),
+        NeverRecovers => lease.is_lost,
         DeletedByAnothersRelease
         | DeletedByLateCleanup
         | FreedByInnerRelease
         | RenewsAnothersLock
         | TwoPrimaries
         | Evicted
+        | ReleasedByFailedRenewal
         | ClockJumped
         | ServerStalled
         | ExpiresDespiteRenewals

@@ -19,6 +19,8 @@ pub(super) struct Lease {
     /// Each time that it has gained a majority.
     pub(super) majorities: Vec<i64>,
     has_majority: bool,
+    /// Each time that its majority has ended.
+    pub(super) ends: Vec<i64>,
     /// Why nodes have lost it. Any expiry is `ExpiredNobodyHolds`.
     pub(super) removals: Vec<Cause>,
     /// Whether it has lost a majority other than by its release.
@@ -30,6 +32,8 @@ pub(super) struct Lease {
     pub(super) has_late_renewal: bool,
     is_granted: bool,
     released_at: Vec<usize>,
+    /// When the first node got its release.
+    pub(super) first_release: Option<i64>,
     freed_nodes: usize,
     renewals_left: i64,
     answers: Vec<bool>,
@@ -202,6 +206,7 @@ impl Run {
         let succeeds = self.nodes[node].call(self.style, call, &client, &lease.token);
         lease.has_late_renewal |= call == Call::Renew && lease.released_at.contains(&node);
         lease.released_at.extend((call == Call::Release).then_some(node));
+        lease.first_release = lease.first_release.or((call == Call::Release).then_some(self.now));
         if succeeds && call == Call::Release {
             lease.freed_nodes += 1;
             self.stored[node] = None;
@@ -263,6 +268,7 @@ impl Run {
         lease.majorities.extend((has_majority && !lease.has_majority).then_some(self.now));
         lease.is_lost |= lease.has_majority && !has_majority;
         lease.is_lost_in_use |= lease.is_lost && lease.released_at.is_empty();
+        lease.ends.extend((lease.has_majority && !has_majority).then_some(self.now));
         lease.has_majority = has_majority;
     }
 }
