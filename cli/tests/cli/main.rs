@@ -86,6 +86,8 @@ mod test_other_servers;
 mod test_project;
 #[cfg(all(feature = "servers", target_os = "linux"))]
 mod test_races;
+#[cfg(all(feature = "servers", target_os = "linux"))]
+mod test_recovery;
 mod test_runners;
 #[cfg(all(feature = "servers", target_os = "linux"))]
 mod test_secrets;

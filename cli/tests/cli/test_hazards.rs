@@ -95,7 +95,7 @@ fn a_correct_lock_is_clean_although_another_thread_prints_all_the_time() {
     let tested = Tested::new(&["--nodes", "3", "--require", "all"], "heartbeat ttl=3000 steps=42");
     tested.assert("found", "");
     tested.assert("not_applicable", "needs_script_cache ran_twice verify_failed");
-    assert_eq!(tested.json["summary"], "Passed: 0 hazards found, 25 clean, 3 not applicable");
+    assert_eq!(tested.json["summary"], "Passed: 0 hazards found, 26 clean, 3 not applicable");
     assert_eq!(tested.json["work"]["lines"], serde_json::json!(["charging order #"]));
     assert_eq!((tested.code, tested.folder.path().read_dir().unwrap().count()), (0, 0));
 }

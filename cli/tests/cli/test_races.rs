@@ -440,7 +440,11 @@ fn a_test_without_work_checks_nothing() {
             "no schedule could be judged, because the second copy failed",
         ),
         (["--verify", "true"], "r ping", "no lock was seen, because no request"),
-        (["--verify", "true"], "lock; false", "a copy that ran alone ended with exit code 1"),
+        (
+            ["--verify", "true"],
+            "lock; unlock; false",
+            "a copy that ran alone ended with exit code 1",
+        ),
     ] {
         Project::new().test(&options, job).says(1, &format!("Nothing checked: {reason}"));
     }

@@ -15,7 +15,7 @@ fn test_script(options: &[&str], plan: Option<(&str, &str)>, script: &str) -> En
     let mut words = [&["test", "--patience", "2s"], options].concat();
     if let Some((hazard, fault)) = plan {
         let plan = format!(
-            "version = 2\nhazard = '{hazard}'\nnodes = 1\nlock = 'leader'\nfaults = ['{fault}']"
+            "version = 5\nhazard = '{hazard}'\nnodes = 1\nlock = 'leader'\nfaults = ['{fault}']"
         );
         fs::write(folder.path().join("plan.toml"), plan).unwrap();
         words.extend(["--replay", "plan.toml"]);
@@ -29,7 +29,7 @@ fn test_script(options: &[&str], plan: Option<(&str, &str)>, script: &str) -> En
 fn a_correct_worker_passes_whatever_its_framework_stores() {
     let tested = Tested::new(&["--for", "3s"], "serves framework json no_renewal steps=12");
     tested.assert("found", "");
-    tested.assert("not_checked", "release_fails_job");
+    tested.assert("not_checked", "release_fails_job never_recovers");
     let work = json!({"regex": null, "lines": ["charging customer=* level=info"], "writes": []});
     assert_eq!((tested.code, &tested.json["work"]), (0, &work));
     let notes = tested.json["notes"].to_string();
@@ -43,7 +43,7 @@ fn a_correct_worker_passes_whatever_its_framework_stores() {
 fn a_leader_is_watched_for_a_whole_ttl_and_findings_are_shown_at_once() {
     let script = format!("exec {} deaf ttl=6000 steps=9999", crate::test_hazards::homemade());
     let ended = test_script(&["--for", "1s"], None, &script);
-    for text in ["FAILED: 3 hazards found", "no release was seen", "--for 1s"] {
+    for text in ["FAILED: 4 hazards found", "[never_recovers]", "no release was seen", "--for 1s"] {
         assert!(ended.stdout.contains(text), "{text}: {ended:?}");
     }
     for text in ["s left", "runs that outlast the TTL", "[works_after_expiry]"] {
@@ -179,4 +179,24 @@ fn without_work_the_first_line_says_what_was_not_checked_and_the_next_what_to_ad
         code == 0 && next.starts_with("say what must hold") && !first.contains("orders"),
         "{text}"
     );
+}
+
+#[test]
+fn jobs_that_re_enter_a_leaked_lock_do_not_hide_it() {
+    let plan = ("renewer_never_stops", "overdue acquire#1");
+    let functions = r#"
+        enter() { timeout 1 redis-cli -u $REDIS_URL eval "
+            if redis.call('exists', KEYS[1]) > redis.call('hexists', KEYS[1], ARGV[1]) then return 0 end
+            redis.call('hincrby', KEYS[1], ARGV[1], 1) return redis.call('pexpire', KEYS[1], 2000)" 1 leader thread$$ | grep -qx 1; }
+        own() { ask eval "return redis.call('hexists', KEYS[1], ARGV[1]) == 1 and $1" 1 leader thread$$; }
+        leave() { own "redis.call('hincrby', KEYS[1], ARGV[1], -1) == 0 and redis.call('del', KEYS[1])"; }
+        work() { for step in 1 2 3; do echo step $step; sleep 0.2; own "redis.call('pexpire', KEYS[1], 2000)"; done; }"#;
+    for (after_timeout, text) in [("true", "only re-entered it"), ("leave", "no longer shows")] {
+        let script = format!(
+            "{functions}
+             while true; do if enter; then work; leave; else sleep 0.5; {after_timeout}; fi; sleep 0.2; done"
+        );
+        let ended = test_script(&["--for", "3s"], Some(plan), &script);
+        assert!(ended.stdout.contains(text), "{ended:?}");
+    }
 }

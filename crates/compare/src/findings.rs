@@ -112,7 +112,8 @@ fn missing_fault(fault: adversary::Fault, description: &Description) -> Option<&
         Scripts => Some("a server that forgets its scripts, which the model does not have"),
         // Other clients, and messages that are late or lost. To the servers, a killed client has lost all of them.
         Steal | Busy | Refusal | Reset | ReplyLoss | ReplyDelay | Hold | Late | Delay
-        | Partition | Down | Kill | SlowReply | Outage | Blackout | Lag | Linger => None,
+        | Partition | Down | Kill | SlowReply | Outage | Blackout | Lag | Linger | ShortOutage
+        | Overdue => None,
         // These end within the lease. They only make the work longer, which may take any time in the model.
         Stall | ShortStall => None,
     }

@@ -121,6 +121,9 @@ pub(crate) fn rule(
         Hazard::FailsAfterWaiting => {
             return Err("a description counts each lease from the attempt that was granted");
         }
+        Hazard::NeverRecovers => {
+            return Err("a description does not say when the program asks for its lock again");
+        }
         Hazard::ReleaseFailsJob => {
             return Err("a description does not say what follows an error of the release");
         }

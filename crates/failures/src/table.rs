@@ -183,7 +183,7 @@ failures! {
         "Something that must happen once was done twice."
         "Under the lock, check whether the work is done, and record that it is before the release.";
     LockOrderDeadlock "lock_order_deadlock" []
-        "Clients that each held a lock waited for each other's."
+        "Every client waited for a lock that none of them would release."
         "Take several locks in the same order everywhere, such as that of their sorted keys.";
 
     // Found in the model: `check`, `sim`, `replay` and `shrink`.

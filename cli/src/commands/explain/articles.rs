@@ -337,7 +337,7 @@ pub(super) fn article(failure: LockFailure) -> Article {
             fix: Some(JOIN),
         },
         LockFailure::KeyLeft => Article {
-            found_by: &["test", "fake", "check", "sim", "sim --client", "soak"],
+            found_by: &["test", "diagnose", "fake", "check", "sim", "sim --client", "soak"],
             steps: include_str!("articles/key_left.txt"),
             fix: Some(RELEASE_EVERYWHERE),
         },

@@ -1,7 +1,7 @@
 //! Says why nothing was checked, and what to do.
 
 use leasehold_adversary::{
-    CommandWords, Deployment, End, MAX_EVENTS, Refusal, SECOND, Verdict, shortened,
+    CommandWords, Deployment, End, Hazard, MAX_EVENTS, Refusal, SECOND, Verdict, shortened,
 };
 use leasehold_history::words::list;
 
@@ -11,6 +11,11 @@ impl Summary<'_> {
     fn has_failed_in_pytest(&self) -> bool {
         CommandWords::new(&self.test.command_line()).of_pytest().is_some()
             || self.results.output.iter().any(|line| line.contains("= short test summary info ="))
+    }
+
+    /// Whether a finding may explain why the undisturbed run has failed. A key that is left is only a consequence.
+    fn may_have_found_cause(&self) -> bool {
+        self.with(Verdict::Found).any(|entry| entry.hazard != Hazard::KeyLeft)
     }
 
     /// Why no scenario was played, and what to do.
@@ -26,6 +31,15 @@ impl Summary<'_> {
         } else {
             "name the lock with --key, or say what must hold with --once or --verify"
         };
+        if let Some((code, cause)) =
+            self.results.error_reply.as_ref().filter(|_| !self.may_have_found_cause())
+        {
+            let reason = format!(
+                "the undisturbed run failed after Redis had answered {code} [{}]",
+                cause.id()
+            );
+            return self.results.refusal.as_ref().map(|_| (reason, cause.remedy()));
+        }
         let (reason, advice) = match self.results.refusal.as_ref()? {
             Refusal::Failed(End::Exited(code)) => {
                 let end = super::hooks::ending(*code);
@@ -38,7 +52,7 @@ impl Summary<'_> {
                         "fix that first; faults are played once the command succeeds",
                     ));
                 }
-                if self.with(Verdict::Found).next().is_some() {
+                if self.may_have_found_cause() {
                     let reason = format!("without any fault, the job ended with {end}");
                     return Some((
                         reason,

@@ -171,13 +171,14 @@ impl<'a> Keys<'a> {
         let takes_existing_key = role == Role::Acquire
             && (request.effect() == Effect::Replaced
                 || request.effect() == Effect::Added && holder.is_none());
+        let claims_placeholder = role == Role::Arm && request.effect() == Effect::Replaced;
         self.databases.insert(&request.key, request.database);
         if request.after.is_none() || removes_own_field {
             self.holders.remove(&key);
         } else if request.before.is_none() {
             self.holders.insert(key, copy);
             self.exclusive.remove(&key);
-        } else if takes_existing_key {
+        } else if takes_existing_key || claims_placeholder {
             self.holders.insert(key, copy);
         }
         if role == Role::Acquire {

@@ -9,6 +9,7 @@ pub(crate) mod interleaving;
 pub(crate) mod ledger;
 pub(crate) mod overlap;
 mod promises;
+pub(crate) mod recovery;
 mod side_by_side;
 pub(crate) mod timeline;
 pub(crate) mod unprotected;

@@ -17,7 +17,7 @@ impl<P: Player> Campaign<'_, P> {
         if judgement.cancelled_after.is_some_and(|wait| !self.awaits_renewal_beyond(wait, play)) {
             judgement.void_as_timed_out(play);
         }
-        judgement
+        self.with_earlier_grant(play, log, judgement)
     }
 
     /// Whether the client is seen to await a renewal for clearly longer than `wait`, if that comes early in its job.

@@ -150,6 +150,8 @@ fn can_happen(lock: &Lock, step: &Step) -> bool {
     match step.fault {
         Fault::Pause | Fault::Stall | Fault::ShortStall | Fault::Delay => false,
         Fault::Blackout | Fault::Term | Fault::Lag | Fault::Linger => false,
+        // These only serve the scenarios of recovery.
+        Fault::ShortOutage | Fault::Overdue => false,
         _ if step.role == Role::Fixture => false,
         Fault::Hold => step.role == Role::Renew,
         Fault::Late => matches!(step.role, Role::Acquire | Role::Cleanup),

@@ -3,6 +3,7 @@
 use super::Campaign;
 use super::parallel::{both, in_parallel};
 use super::progress::News;
+use super::recovery::without_failing_the_test;
 use super::rivals::{refute_rivals, rests_on_rival, stale_rival};
 use super::runner::{Player, Progress};
 use super::scenarios::{Scenario, agenda};
@@ -244,7 +245,13 @@ impl<P: Player> Campaign<'_, P> {
             (*hazard, self.outcome_if_unseen(*hazard, if_hit, tally, scenario.hits))
         };
         let missed = hazard_hidden_by_stalls(scenario, tally).map(|it| (it, Outcome::clean()));
-        tally.findings().chain(scenario.aims.iter().chain(&missed).map(unseen)).collect()
+        let outcomes = tally.findings().chain(scenario.aims.iter().chain(&missed).map(unseen));
+        if scenario.tests_recovery() && !self.runner.is_stopped() {
+            return outcomes
+                .map(|(hazard, outcome)| (hazard, without_failing_the_test(outcome)))
+                .collect();
+        }
+        outcomes.collect()
     }
 }
 

@@ -107,7 +107,7 @@ impl<'a, P: Player> News<'a, P> {
     /// out fencing. A finding against an imitated rival must wait until that rival is known to keep the program out.
     pub(super) fn tell(&self, scenario: Option<&Scenario>, tally: &Tally) {
         let State { announced, real_rivals, is_unfenced, found } = &mut *locked(&self.state);
-        if let Some(scenario) = scenario {
+        if let Some(scenario) = scenario.filter(|it| !it.tests_recovery()) {
             *is_unfenced |= self.rules_out_fencing(scenario, tally);
             // The scenario for this hazard is the one in which a rival has the lock from the start.
             if scenario.aims_at(Hazard::RetriesWithoutPause) && !tally.has_passed_rival {

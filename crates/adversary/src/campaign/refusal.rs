@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use leasehold_history::LockFailure;
+
 use crate::log::{End, Events, Log};
 use crate::results::Refusal;
 
@@ -54,6 +56,19 @@ pub(super) fn telling_output(logs: &[Log]) -> Vec<String> {
         output.extend((index < tail && !shown.contains(&(index + 1))).then(|| "…".to_owned()));
     }
     output
+}
+
+/// The last error with a known cause that a server has answered in a failed run. An error is ignored if the same request
+/// has later succeeded, as after the `NOSCRIPT` with which most clients begin. Only scripts and conditional requests count,
+/// since the causes are those of locks.
+pub(super) fn error_reply(logs: &[Log]) -> Option<(String, LockFailure)> {
+    let mut sent_later = BTreeSet::new();
+    let requests = logs.iter().find(|log| !log.has_succeeded())?.requests().rev();
+    let mut last_tries = requests.filter(|(_, it)| sent_later.insert((&it.signature, &it.key)));
+    last_tries.find_map(|(_, request)| {
+        let code = request.error.as_ref().filter(|_| request.is_conditional)?;
+        Some((code.clone(), LockFailure::of_error_reply(code)?))
+    })
 }
 
 #[cfg(test)]

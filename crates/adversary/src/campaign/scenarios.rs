@@ -1,7 +1,7 @@
 //! Which plans to play against a lock, for the hazards that their oracles can look for.
 //!
 //! This file plans the faults at an acquisition and at a step of work. `renewals` has those at a renewal, `together`
-//! the plans for several copies, and `optional` the scenarios that aim at no hazard.
+//! the plans for several copies, `recovery` the faults that end, and `optional` the scenarios that aim at no hazard.
 
 use super::choice::{Choice, at_work, choose, first};
 use super::without_work::restrict;
@@ -37,6 +37,11 @@ impl Scenario {
         self.aims.iter().any(|(aim, _)| *aim == hazard)
     }
 
+    /// Whether the scenario only asks if the work goes on. Its runs say nothing about work without a lease.
+    pub(super) fn tests_recovery(&self) -> bool {
+        self.aims_at(Hazard::NeverRecovers) || self.plans[0].has(Fault::Overdue)
+    }
+
     /// The key by which scenarios are sorted before they start, lowest first. Only a few can start at a time, so the
     /// test ends soonest if those begin that tend to take longest, counting the run that confirms a finding. For
     /// example, a denied attempt waits for all of `--patience`, while a kill shows its result at once.
@@ -53,7 +58,7 @@ impl Scenario {
                 (Fault::Steal, Role::Release, _)
                 | (Fault::Down | Fault::Steal, Role::Acquire, false),
             ) => 0,
-            _ if self.aims_at(Hazard::ReadBeforeLock) => 0,
+            _ if self.aims_at(Hazard::ReadBeforeLock) || plan.has(Fault::Overdue) => 0,
             _ if waits_for_long_ttl && plan.has(Fault::SlowReply) => 0,
             Some((_, Role::Start, _)) if plan.others == 0 || !profile.is_service() => 1,
             _ if self.is_slow || waits_for_long_ttl => 1,
@@ -105,6 +110,7 @@ pub(crate) fn agenda(profile: &Profile, index: usize, longest_ttl: Micros) -> Ag
     planner.fail_one_server();
     planner.with_copies();
     planner.optional_scenarios();
+    planner.demand_recovery();
     if profile.ignores_work {
         restrict(&mut planner.agenda, &profile.harness);
     }

@@ -112,9 +112,12 @@ impl Player for FirstRuns<'_> {
     type Error = String;
 
     fn play(&self, order: &Order, _: &mut dyn FnMut()) -> Result<Log, String> {
-        let ordered = order.play.as_ref().map(|play| (play.lock, &play.plan));
-        let is_ordered =
-            |run: &&StoredRun| run.play.as_ref().map(|play| (play.lock, &play.plan)) == ordered;
+        // A pause is played both with a rival and, to see the recovery, without one.
+        let lacks_rival = |wanted: &[Hazard]| wanted.contains(&Hazard::NeverRecovers);
+        let ordered = order.play.as_ref().map(|it| (it.lock, &it.plan, lacks_rival(&it.wanted)));
+        let is_ordered = |run: &&StoredRun| {
+            run.play.as_ref().map(|it| (it.lock, &it.plan, lacks_rival(&it.wanted))) == ordered
+        };
         Ok(self.0.iter().find(is_ordered).map(|run| run.log.clone()).unwrap_or_default())
     }
 

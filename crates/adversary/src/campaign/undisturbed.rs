@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::exclusion::ExclusionTest;
+use super::next_run::locks_with_left_keys;
 use super::parallel::{both, in_parallel};
 use super::proof::unreleased_guess;
 use super::refusal::{self, telling_output};
@@ -52,6 +53,7 @@ impl<P: Player> Campaign<'_, P> {
             hidden_output(&self.options.command, &results.profile, logs);
         if results.refusal.is_some() && results.output.is_empty() {
             results.output = telling_output(logs);
+            results.error_reply = refusal::error_reply(logs);
         }
     }
 
@@ -213,6 +215,9 @@ impl<P: Player> Campaign<'_, P> {
     fn may_have_failed_by_lock(&self, log: &Log) -> bool {
         let profile = learn(std::slice::from_ref(log), self.hints(), &BTreeSet::new());
         let has_exited = matches!(log.end, End::Exited(_));
+        if !locks_with_left_keys(&profile, log).is_empty() {
+            return true;
+        }
         let log = with_roles(&profile, log);
         let has_violation = || {
             profile.locks.iter().any(|lock| lock.lease_count() > 0)

@@ -9,7 +9,7 @@ use super::by_request;
 use crate::Hazard;
 use crate::guesses::template::mask;
 use crate::guesses::words::names_lock;
-use crate::log::{Effect, End, Hint, Log, Logged, NEVER, Request, Token, tokens};
+use crate::log::{Effect, End, Hint, Log, Logged, NEVER, Request, Stored, Token, tokens};
 use crate::profile::{Lock, Source, Usage};
 
 /// The requests on one key in one run, from the one that created it on a condition.
@@ -142,6 +142,11 @@ fn lock(pattern: &str, group: &Group<'_>, logs: &[Log], scripts: &[&String]) -> 
             );
         }
     }
+    for signature in claim_signatures(group) {
+        usages.entry(signature.to_owned()).and_modify(|usage| {
+            usage.arms |= std::mem::take(&mut usage.renews);
+        });
+    }
     let does = |wanted: fn(&Usage) -> bool| usages.values().any(wanted);
     let is_named = names_lock(pattern);
     let is_released = does(|usage| usage.releases);
@@ -190,8 +195,13 @@ fn lock(pattern: &str, group: &Group<'_>, logs: &[Log], scripts: &[&String]) -> 
     let joins = |request: &&Request| request.before.is_some() && request.effect() == Effect::Added;
     let shared: BTreeSet<&str> =
         requests().filter(joins).map(|request| &*request.signature).collect();
-    let dumped = requests().filter(|request| !request.dump.is_empty());
-    let rival = dumped.min_by_key(|request| shared.contains(&*request.signature))?;
+    // Nor would a placeholder, so a value that the holder has put in place of the first one is preferred.
+    let is_held = |request: &&Request| {
+        let usage = usages[&request.signature];
+        request.before.is_none() || !usage.releases && (usage.arms || usage.renews)
+    };
+    let dumped = requests().filter(|request| !request.dump.is_empty()).filter(is_held);
+    let rival = dumped.min_by_key(|it| (shared.contains(&*it.signature), it.before.is_none()))?;
     let nodes =
         group.keys.iter().map(|(_, uses)| uses.iter().map(|request| request.node).collect());
     let is_one_key = requests().all(|request| request.key == rival.key);
@@ -225,6 +235,33 @@ fn result_signatures<'a>(group: &Group<'a>) -> BTreeSet<&'a str> {
         }
     }
     &last - &others
+}
+
+/// The requests that complete an acquisition in two steps, and are no renewals. Every key is created with the same
+/// placeholder, and all that such a request ever does is to replace that with a value of its holder's own.
+fn claim_signatures<'a>(group: &Group<'a>) -> BTreeSet<&'a str> {
+    let content = |key: &Option<Stored>| key.as_ref().map(|key| key.content);
+    let changes = group
+        .keys
+        .iter()
+        .flat_map(|(_, uses)| uses.iter().copied())
+        .filter(|it| it.effect() != Effect::None);
+    let created = changes.clone().filter(|it| it.before.is_none());
+    let placeholders = BTreeSet::from_iter(created.map(|it| content(&it.after)));
+    let (claims, others): (Vec<&Request>, _) = changes.partition(|it| {
+        it.is_conditional
+            && it.effect() == Effect::Replaced
+            && placeholders.contains(&content(&it.before))
+    });
+    let owners = BTreeSet::from_iter(claims.iter().map(|it| content(&it.after)));
+    let signatures = |requests: Vec<&'a Request>| {
+        BTreeSet::from_iter(requests.into_iter().map(|it| &*it.signature))
+    };
+    if placeholders.len() == 1 && owners.len() > 1 {
+        &signatures(claims) - &signatures(others)
+    } else {
+        BTreeSet::new()
+    }
 }
 
 /// The releases that only shorten the TTL: each is the last request with its token at its server.

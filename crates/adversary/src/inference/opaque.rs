@@ -7,7 +7,7 @@ use super::work::repeated;
 use super::{Hints, connected, learn, with_roles};
 use crate::guesses::template::counted_lines;
 use crate::guesses::thresholds::{EXIT_LAG, GAP_SPREAD, PACES_AT_WORK};
-use crate::log::{End, Event, Events, Log, Micros};
+use crate::log::{End, Event, Events, Key, Log, Micros};
 use crate::profile::work::{Recogniser, beats};
 use crate::profile::{Lock, Profile, Sample, Source};
 
@@ -18,6 +18,7 @@ pub(crate) fn learn_blindly(
     background: &BTreeSet<String>,
 ) -> Option<Profile> {
     let mut profile = learn(logs, hints, background);
+    let with_all_keys = logs;
     let logs: Vec<Log> = logs.iter().map(|log| with_roles(&profile, log)).collect();
     profile.work = repeated(&logs, hints.work, background)?;
     let recogniser = Recogniser::new(&profile.work);
@@ -50,6 +51,7 @@ pub(crate) fn learn_blindly(
         is_chosen: true,
         source: Source::Observed,
         is_opaque: true,
+        outlasted_key: with_all_keys.iter().find_map(|log| outlasted_key(log, &recogniser)),
         is_given_back: logs.iter().all(|log| is_given_back(log, &recogniser)),
         samples,
         ..Lock::default()
@@ -75,6 +77,24 @@ pub(crate) fn printed_by_waiter(profile: &Profile, log: &Log) -> BTreeSet<String
         *at < done.unwrap_or(exit - EXIT_LAG)
     });
     meanwhile.map(|(_, kind)| kind).collect()
+}
+
+/// A key that is created on a condition before the first step, and expires unrenewed before the last. Returns its TTL
+/// too. Such a key is not recognised as a lock if the job never gets to release it.
+fn outlasted_key(log: &Log, recogniser: &Recogniser) -> Option<(Key, Micros)> {
+    let mut steps = log.events().filter(|(_, event)| recogniser.step(event).is_some());
+    let work = steps.next()?.0..steps.next_back()?.0;
+    let mut claims = log
+        .requests()
+        .filter(|(at, it)| *at <= work.start && it.is_conditional && it.before.is_none());
+    claims.find_map(|(at, claim)| {
+        let (_, last) =
+            log.requests().rfind(|(at, it)| *at <= work.start && it.key == claim.key)?;
+        let expires = last.after.as_ref().map(|key| key.expires).filter(|at| work.contains(at))?;
+        let mut later = log.between(work.start, expires).iter().filter_map(|it| it.event.request());
+        let is_written_again = later.any(|it| it.key == claim.key && it.is_write);
+        (!is_written_again).then(|| (claim.key.clone(), expires - at))
+    })
 }
 
 /// Whether a key that is written before the first step gets another kind of write later.

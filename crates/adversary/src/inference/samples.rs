@@ -85,6 +85,11 @@ pub(super) fn measure(
         keys.collect::<Vec<_>>().windows(2).all(|runs| runs[0].is_disjoint(&runs[1]));
     if logs.iter().any(|log| log.end == End::Stopped) {
         service::keep_comparable_leases(lock);
+        let periods = logs
+            .iter()
+            .zip(runs)
+            .map(|(log, run)| service::period(&Vec::from_iter(run.leases(index)), log.until));
+        lock.period = periods.collect::<Option<Vec<_>>>().into_iter().flatten().max();
     }
     lock.has_late_output = lock.has_work() && has_late_output(logs, runs, work);
     lock.interval = median(intervals);

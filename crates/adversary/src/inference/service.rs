@@ -1,8 +1,9 @@
 //! What differs for a command that never exits: its undisturbed runs are cut off, in the middle of a job or not.
 
+use crate::analysis::ledger::Lease;
 use crate::guesses::thresholds::{
-    LENGTH_SPREAD, PACES_BETWEEN_JOBS, SLOWER_ALONE, STEP_SPREAD, STEPS, TIME_BETWEEN_JOBS,
-    TTL_ROUNDING, TTLS_IN_A_RUN,
+    LENGTH_NOISE, LENGTH_SPREAD, PACES_BETWEEN_JOBS, SLOW_START, SLOWER_ALONE, STEP_SPREAD, STEPS,
+    TIME_BETWEEN_JOBS, TTL_ROUNDING, TTLS_IN_A_RUN,
 };
 use crate::log::{Event, Events, Log, Micros, SECOND};
 use crate::profile::work::Recogniser;
@@ -17,6 +18,18 @@ pub(super) fn keep_comparable_leases(lock: &mut Lock) {
     }
     let fewest = lock.samples.iter().map(Vec::len).filter(|count| *count > 0).min().unwrap_or(0);
     lock.samples.iter_mut().for_each(|run| run.truncate(fewest));
+}
+
+/// The longest time from the start of one lease to that of the next, if a service has kept taking them until the `end`
+/// of its run. A worker that has emptied its queue has no period, since the next lease is overdue by then.
+pub(super) fn period(leases: &[&Lease], end: Micros) -> Option<Micros> {
+    let period = leases.windows(2).map(|pair| pair[1].from - pair[0].from).max()?;
+    let longest_break =
+        leases.windows(2).map(|pair| pair[1].from - pair[0].until).fold(0, Micros::max);
+    let last = leases.last()?;
+    let is_usual = |time: Micros, usual: Micros| time <= SLOW_START * usual + LENGTH_NOISE;
+    (is_usual(end - last.from, period) && is_usual(end - last.until, longest_break))
+        .then_some(period)
 }
 
 /// Whether the first of two copies has done more steps than it does alone. Then the second was idle only because

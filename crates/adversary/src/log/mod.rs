@@ -64,6 +64,9 @@ pub struct Log {
     pub has_expired_keys: bool,
     /// Whether keys are left, and none has a TTL or what may be a time. Only in runs of copies with a crash.
     pub are_keys_permanent: bool,
+    /// What the copies were waiting for at the servers. Only in a schedule that was cut off.
+    #[serde(default)]
+    pub standstill: Option<Standstill>,
     /// Whether the proxy has confirmed a `WAIT`.
     pub has_waited_for_replicas: bool,
     /// A copy whose command succeeds while the queue's worker is stopped. Only in the first run.
@@ -114,6 +117,17 @@ impl End {
     pub(crate) fn is_complete(self) -> bool {
         self.has_command_ended() || self == End::CutOff
     }
+}
+
+/// The state of the servers at the end of a run whose copies have not ended.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Standstill {
+    /// The connections whose latest request is unanswered, each after the number of its copy.
+    pub blocked: Vec<(usize, u32)>,
+    /// The copy of each connection that listens on a channel.
+    pub subscribers: Vec<usize>,
+    /// The time until the next key expires, if any has a TTL.
+    pub shortest_ttl: Option<Micros>,
 }
 
 /// A finding of the lock history.

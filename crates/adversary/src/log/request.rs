@@ -36,7 +36,7 @@ pub struct Request {
     pub before: Option<Stored>,
     /// The key after the request ran.
     pub after: Option<Stored>,
-    /// The `DUMP` of a key that it has created, while the program is learned.
+    /// The `DUMP` of a key that it has created or overwritten on a condition, while the program is learned.
     pub dump: Vec<u8>,
     /// When the request reached the proxy.
     pub arrived: Micros,

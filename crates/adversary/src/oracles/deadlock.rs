@@ -49,7 +49,7 @@ impl Oracle for Deadlock {
 }
 
 /// Whether we were holding a message at this time. A copy may then wait because of us, and not because of a deadlock.
-fn is_message_held(log: &Log, at: Micros) -> bool {
+pub(super) fn is_message_held(log: &Log, at: Micros) -> bool {
     let mut steps = log.between(0, at).iter().filter_map(|entry| entry.event.scheduling());
     let last = steps.rfind(|it| matches!(it, Scheduling::Held(_) | Scheduling::HoldEnded(_)));
     matches!(last, Some(Scheduling::Held(_)))

@@ -1,6 +1,7 @@
 //! A renewer ends with its job.
 //!
-//! - **Violated** if renewals go on for a TTL after the work has ended, after the release, or after SIGTERM.
+//! - **Violated** if renewals go on for a TTL after the work has ended, after the release, after SIGTERM, or after
+//!   a grant whose caller had given up.
 //! - **Held** if undisturbed runs have renewed and released the lock without that.
 //! - **Unknown** if no renewal or no release was seen.
 
@@ -10,11 +11,13 @@ use leasehold_world::counted;
 use super::requirements::{Aim, Program};
 use super::{Basis, Oracle, Violation};
 use crate::analysis::Run;
-use crate::analysis::activity::Activity;
+use crate::analysis::activity::{Activity, WorkDone};
+use crate::analysis::ledger::Lease;
+use crate::analysis::recovery::end_of_faults;
 use crate::guesses::thresholds::{ENDLESS_RENEWALS, HIDDEN_WORK};
-use crate::log::{Events, Log, Request};
+use crate::log::{Effect, Events, Log, Request};
 use crate::profile::{Lock, Profile};
-use crate::{Fault, Hazard};
+use crate::{Fault, Hazard, Role};
 
 pub(super) struct EndlessRenewer;
 
@@ -32,9 +35,29 @@ impl Oracle for EndlessRenewer {
     /// renewals after SIGTERM, because the scenario with that fault has two copies.
     fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
         Vec::from_iter(match run.alone() {
+            Some(_) if run.play.tests_recovery() => after_late_grant(run),
             Some(copy) => after_work(run, copy).or_else(|| after_release(run.profile, copy)),
             None => after_sigterm(run),
         })
+    }
+
+    /// Without steps of work, a leader that uses a late grant looks like a renewer whose caller has given up.
+    fn remark(&self, _: Hazard, run: &Run<'_>) -> Option<String> {
+        late_lease(run)
+            .filter(|lease| is_silent_leader(run.lock) && lease.covers(run.log.until))?;
+        Some("no work was seen, so it is not checked whether anybody uses a late grant".to_owned())
+    }
+
+    /// A delayed attempt has done no harm if it got no lease, if that has ended, or if a leader works under it.
+    fn has_held(&self, run: &Run<'_>) -> bool {
+        let is_harmless = |lease: &Lease| {
+            let has_work = run.first().steps.last().is_some_and(|step| step.at > lease.from);
+            !lease.covers(run.log.until)
+                || run.lock.is_kept() && has_work
+                || is_silent_leader(run.lock)
+        };
+        let has_run = run.play.tests_recovery() && end_of_faults(run.play, run.log).is_some();
+        has_run && late_lease(run).is_none_or(is_harmless)
     }
 }
 
@@ -108,6 +131,73 @@ fn after_sigterm(run: &Run<'_>) -> Option<Violation> {
         let idle = duration(renewed - last_step);
         let text = format!("after SIGTERM, it still renewed the lock {idle} after its last step");
         Violation::new(Hazard::RenewerNeverStops, renewed, &lease.key, text).on(Basis::Copies)
+    })
+}
+
+fn is_silent_leader(lock: &Lock) -> bool {
+    lock.is_kept() && !lock.has_work()
+}
+
+/// The lease that an attempt has got after [`Fault::Overdue`] had delayed it.
+fn late_lease<'a>(run: &'a Run<'_>) -> Option<&'a Lease> {
+    let copy = run.first();
+    let mut late = copy.attempts().filter(|it| {
+        it.request.fault == Some(Fault::Overdue) && it.request.effect() != Effect::None
+    });
+    late.find_map(|grant| {
+        copy.leases(grant.lock)
+            .find(|lease| lease.key == grant.request.key && lease.covers(grant.at))
+    })
+}
+
+/// Reports a watchdog that renews a late grant although its caller has given up: the lease is still renewed a TTL after
+/// its last step, and after any job would have ended or a leader would have begun.
+fn after_late_grant(run: &Run<'_>) -> Option<Violation> {
+    let Run { profile, lock, .. } = run;
+    let lease = late_lease(run).filter(|lease| !lease.is_released && !is_silent_leader(lock))?;
+    let job = lock.longest(|usual| usual.length);
+    let usual = match (lock.is_kept(), lock.has_work()) {
+        (true, _) => profile.time_to_work(lock),
+        (false, true) => job,
+        (false, false) => HIDDEN_WORK.of(job),
+    };
+    let leases = &run.first().ledger.leases;
+    let may_use_lease = |step: &&WorkDone<'_>| {
+        !profile.can_attribute(lock)
+            || step.lease.is_none_or(|index| leases[index].key == lease.key)
+    };
+    // Later jobs of the same thread may re-enter a leaked lock. Their steps are under holds of their own.
+    let has_extra_hold = !lock.is_reentered
+        && run.first().requests.iter().any(|it| {
+            let is_inner_release =
+                it.role == Role::Release && it.request.effect() == Effect::Counted;
+            is_inner_release && it.request.key == lease.key && lease.covers(it.at)
+        });
+    let last_step = run
+        .first()
+        .steps
+        .iter()
+        .rfind(may_use_lease)
+        .filter(|_| !has_extra_hold)
+        .map_or(0, |step| step.at);
+    let renewed = lease.last_grant();
+    let idle =
+        renewed - last_step.max(lease.from + usual) - run.log.stalled_between(lease.from, renewed);
+    (idle > lease.ttl?).then(|| {
+        let sign = if has_extra_hold {
+            "and later jobs only re-entered it"
+        } else {
+            "although no job used it"
+        };
+        let text = format!(
+            "a late grant was still renewed after {}, {sign}",
+            duration(renewed - lease.from)
+        );
+        let remedy =
+            "If the caller gives up on an acquisition, release the lock when its grant arrives.";
+        Violation::new(Hazard::RenewerNeverStops, renewed, &lease.key, text)
+            .advising(Some(remedy.to_owned()))
+            .on(Basis::Requests)
     })
 }
 

@@ -61,6 +61,8 @@ fn is_explained(run: &Run<'_>, logged @ Logged { hazard, key, .. }: &Logged) -> 
                 | Hazard::RenewerNeverStops
                 | Hazard::NoTtl
                 | Hazard::ExpiresDespiteRenewals
+                | Hazard::NeverRecovers
+                | Hazard::KeyLeft
         );
     };
     if matches!(cause, TakenAfterExpiry | ExpiredNobodyHolds | NeverReleased | WriteRefused) {
@@ -71,7 +73,7 @@ fn is_explained(run: &Run<'_>, logged @ Logged { hazard, key, .. }: &Logged) -> 
     } else if *cause == Cause::GoneEarly {
         stores_new_values(key, run.log)
     } else {
-        matches!(cause, Cause::LongHold | Cause::Contention)
+        matches!(cause, Cause::LongHold | Cause::Contention | Cause::NoWinner)
     }
 }
 
@@ -86,14 +88,14 @@ fn is_due_to_stored_result(run: &Run<'_>, Logged { hazard, key, .. }: &Logged) -
     stores_result && may_be_intended
 }
 
-/// Whether the renewals of a key store new values, such as the progress of the job. To the rules of `diagnose`, that
-/// looks like a key that was gone early. But we read the key around each request, and so see that it was there for
-/// every renewal and release.
+/// Whether the renewals of a key store new values, such as the progress of the job, or a token replaces a placeholder.
+/// To the rules of `diagnose`, that looks like a key that was gone early. But we read the key around each request, and
+/// so see that it was there for every renewal and release.
 fn stores_new_values(key: &str, log: &Log) -> bool {
     let of_holders = log.requests().map(|(_, request)| request).filter(|request| {
         request.key == key
             && request.error.is_none()
-            && matches!(request.role(), Some(Role::Renew | Role::Release))
+            && matches!(request.role(), Some(Role::Arm | Role::Renew | Role::Release))
     });
     let effects: Vec<Effect> = of_holders.map(Request::effect).collect();
     effects.contains(&Effect::Replaced)

@@ -20,7 +20,8 @@ pub(super) fn missed_faults(run: &Run<'_>) -> Result<Option<Void>, Outcome> {
         return Err(Outcome::without_copies(Apart::Wipes));
     }
     // Stalls are looked at first, because one can delay a pause for so long that the program seems to escape it.
-    let unclear_work = stalls::unclear_late_work(run);
+    let is_about_work = !run.play.tests_recovery() || escaped_pause(run.log).is_some();
+    let unclear_work = stalls::unclear_late_work(run).filter(|_| is_about_work);
     if unclear_work == Some(Void::Stalled) {
         return Ok(unclear_work);
     }

@@ -74,7 +74,12 @@ pub(crate) fn violations(run: &Run<'_>) -> Vec<Violation> {
             .collect();
     }
     let oracles = ORACLES.iter().filter(|_| !run.contention.has_wiped);
-    oracles.flat_map(|oracle| oracle.violations(run)).collect()
+    let mut violations = Vec::from_iter(oracles.flat_map(|oracle| oracle.violations(run)));
+    if run.play.tests_recovery() {
+        // The replay of any other hazard would have a rival, and so could not repeat this run.
+        violations.retain(|violation| run.play.wanted.contains(&violation.hazard));
+    }
+    violations
 }
 
 /// Whether a run that still goes on has already shown or ruled out each hazard that it aims at, so that it can end

@@ -29,13 +29,16 @@ pub(crate) mod history;
 mod key_left;
 mod key_per_instance;
 mod late_cleanup;
+pub(crate) mod lockout;
 mod lost_grant;
 mod no_ttl;
 pub(crate) mod once;
 mod ownership;
+pub(crate) mod recovery;
 mod recreated_key;
 mod script_cache;
 mod stale_read;
+mod standstill;
 mod stray_renewal;
 mod two_holders;
 pub(crate) mod verify;
@@ -67,7 +70,9 @@ pub(crate) const ORACLES: &[&dyn Oracle] = &[
     &futile_renewal::FutileRenewal,
     &expired_lease::ExpiredLease,
     &endless_renewer::EndlessRenewer,
+    &recovery::Recovery,
     &key_left::KeyLeft,
+    &lockout::Lockout,
     &futile_release::FutileRelease,
     &crash_recovery::CrashRecovery,
     &failed_release::FailedRelease,
@@ -78,6 +83,7 @@ pub(crate) const ORACLES: &[&dyn Oracle] = &[
     &verify::Verify,
     &once::Once,
     &deadlock::Deadlock,
+    &standstill::AllWait,
 ];
 
 /// Judges one property, such as "no two copies work at once". The property has held if a run hits, and the oracle

@@ -6,9 +6,10 @@
 //!   it later prints something new that may be one.
 
 use super::requirements::{Aim, Program};
+use super::two_holders::RELEASE_LAST;
 use super::{Oracle, Violation};
 use crate::analysis::Run;
-use crate::analysis::activity::{Activity, LockRequest};
+use crate::analysis::activity::{Activity, LockRequest, WorkDone};
 use crate::guesses::thresholds::{OUTPUT_LAG, PROMPT_COMPLAINT};
 use crate::guesses::words::{COMPLAINTS, TIMEOUTS, is_about_lease};
 use crate::log::quoting::{masked, shortened};
@@ -34,7 +35,8 @@ impl Oracle for StrayRenewal {
     /// program has complained about its reply, at once or later.
     fn violations(&self, run: &Run<'_>) -> Vec<Violation> {
         let Some(copy) = run.alone() else { return Vec::new() };
-        Vec::from_iter(prompt_harm(run.profile, copy).or_else(|| late_complaint(run, copy)))
+        let harm = prompt_harm(run.profile, copy).or_else(|| late_complaint(run, copy));
+        Vec::from_iter(harm.map(|found| with_early_release(run.profile, copy, found)))
     }
 
     /// Says why a run in which a renewal was delayed does not rule the hazard out. Either the program has exited
@@ -201,6 +203,24 @@ fn has_left_without_release(log: &Log) -> bool {
         && later.all(|(_, request)| request.role() != Some(Role::Release))
 }
 
+/// Blames the release, and not a race with the renewer, if the work has gone on after it. No join would help then.
+fn with_early_release(profile: &Profile, copy: &Activity<'_>, found: Violation) -> Violation {
+    let mut leases = copy.ledger.leases.iter().filter(|lease| lease.key == found.key);
+    let Some(lease) = leases.rfind(|lease| lease.is_released && lease.until <= found.at) else {
+        return found;
+    };
+    let later = copy.steps.iter().skip_while(|step| step.at <= lease.until + OUTPUT_LAG);
+    let next_job = copy.attempts().find(|it| it.at > lease.until).map_or(Micros::MAX, |it| it.at);
+    let is_of_this_job = |step: &&WorkDone<'_>| {
+        step.at < next_job && step.lease.is_none_or(|it| copy.ledger.leases[it].key == lease.key)
+    };
+    if later.take_while(is_of_this_job).count() < profile.work.steps_to_notice() {
+        return found;
+    }
+    let text = format!("the lock was released before the work had ended; {}", found.text);
+    Violation { text, remedy: RELEASE_LAST.to_owned(), ..found }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -232,6 +252,13 @@ mod tests {
         for error in ["1015 print Error: Unavailable", "1350 print the lock is lost"] {
             case.unknown(&format!("{race}, {error}"), "may be a complaint");
         }
+    }
+
+    #[test]
+    fn a_release_in_the_middle_of_the_work_is_no_race_with_the_renewer() {
+        let case = Case::new(Hazard::RenewalAfterOwnRelease);
+        let early = "0 acquire, 100..900 work, 310 release, 550 set";
+        case.violated(early, "released before the work had ended");
     }
 
     #[test]

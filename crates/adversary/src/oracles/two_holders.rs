@@ -26,7 +26,8 @@ use super::{Basis, Oracle, Violation};
 use crate::analysis::Run;
 use crate::analysis::interleaving::Interleaving;
 use crate::analysis::overlap::{Overlap, Overlaps, Stretch};
-use crate::log::{Admission, Events, Micros};
+use crate::guesses::thresholds::OUTPUT_LAG;
+use crate::log::{Admission, Event, Events, Key, Micros, rounded};
 use crate::profile::work::quoted;
 use crate::profile::{Apart, Exclusion, Profile, Sample};
 use crate::results::Outcome;
@@ -140,7 +141,12 @@ fn hidden_overlap(Program { profile, lock, .. }: Program<'_>) -> Option<Outcome>
 }
 
 const KEEP_KEY: &str = "remove that deletion, and let the TTL free the lock after a crash";
-const RELEASE_LAST: &str = "Release only when the work has ended: await it, also in a signal handler, and \
+const OUTLAST_WORK: &str =
+    "Renew the lock while the work goes on, or give it a TTL that the work cannot outlast.";
+/// The usual remedy of `two_holders` suspects the clocks, but all processes of a test share one.
+const FIND_CAUSE: &str = "Check that the lock is taken in one request, outlasts the work, and is released only by its \
+                          holder, after the work.";
+pub(super) const RELEASE_LAST: &str = "Release only when the work has ended: await it, also in a signal handler, and \
                             let only the outermost holder release.";
 const NAME_WORK: &str = " If these lines need no lock, name those that do with --work.";
 
@@ -179,10 +185,32 @@ fn violation(run: &Run<'_>, overlap: &Overlap<'_>) -> Violation {
             named(hazard).on(basis)
         }
         (None, None) => {
+            if let Some((key, ttl)) = expired_before(run, overlap) {
+                let ttl = duration(rounded(*ttl));
+                let text = format!(
+                    "{}; the job outlasts the TTL of {key}, which is {ttl}",
+                    describe(overlap)
+                );
+                return Violation {
+                    text,
+                    remedy: OUTLAST_WORK.to_owned(),
+                    ..named(Hazard::TwoHolders)
+                };
+            }
             let key = run.profile.checked_then_set.as_ref().filter(|_| run.lock.is_opaque);
-            named(Hazard::TwoHolders).advising(key.map(|key| one_request(key)))
+            named(Hazard::TwoHolders)
+                .advising(Some(key.map_or(FIND_CAUSE.to_owned(), |key| one_request(key))))
         }
     }
+}
+
+/// The key that the work of an opaque lock outlasts, with its TTL, if an overlap has begun only once that had expired.
+fn expired_before<'a>(run: &Run<'a>, overlap: &Overlap<'_>) -> Option<&'a (Key, Micros)> {
+    run.lock.outlasted_key.as_ref().filter(|(key, ttl)| {
+        let taken =
+            run.log.time_of(|it| matches!(it, Event::Write { key: written, .. } if written == key));
+        taken.is_some_and(|at| overlap.from + OUTPUT_LAG >= at + ttl)
+    })
 }
 
 /// Why a copy should not have done a stretch of steps that overlaps with another copy's. Returns `None` if the copy had

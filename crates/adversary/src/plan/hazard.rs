@@ -73,6 +73,7 @@ hazards! {
     KeyLeft Warning,
     CrashBlocksLock Warning,
     ReleaseFailsJob Warning,
+    NeverRecovers Warning,
     ReadBeforeLock Warning,
     VerifyFailed Error,
     RanTwice Error,

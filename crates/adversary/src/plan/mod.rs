@@ -14,6 +14,7 @@ use std::time::Duration;
 use leasehold_history::Cause;
 use serde::{Deserialize, Serialize};
 
+use crate::log::{Micros, SECOND};
 use crate::schedule::file::Table;
 use crate::{Harness, Hazard, MAX_COPIES, MAX_NODES, MAX_SCHEDULED_COPIES, Schedule};
 
@@ -22,6 +23,8 @@ const VERSION: i64 = 5;
 const MAX_STEPS: usize = 20;
 /// How much of what is left of a lease [`Fault::SlowReply`] takes.
 pub(crate) const SLOW_PERCENT: i64 = 60;
+/// How long [`Fault::ShortOutage`] lasts: about as long as a restart of the server.
+pub(crate) const SHORT_OUTAGE: Micros = 2 * SECOND;
 
 macro_rules! words {
     ($(#[$doc:meta])* $type:ident $what:literal { $($variant:ident $version:literal $word:literal $text:literal,)* }) => {
@@ -86,6 +89,8 @@ words! {
         Term 2 "term" "the program gets SIGTERM, as in a deployment",
         Lag 2 "lag" "all its requests are a little slow from now on",
         Linger 2 "linger" "the request is delayed until another copy has tried to get the lock",
+        ShortOutage 5 "short_outage" "the server refuses all connections for two seconds",
+        Overdue 5 "overdue" "the request is delayed for so long that its caller may give up",
     }
 }
 
@@ -326,6 +331,7 @@ impl Hazard {
             | Hazard::CrashBlocksLock
             | Hazard::ReleaseFailsJob => 2,
             Hazard::ReadBeforeLock | Hazard::VerifyFailed | Hazard::RanTwice => 3,
+            Hazard::NeverRecovers => 5,
         }
     }
 }
@@ -493,6 +499,12 @@ impl FromStr for PlanFile {
                 file.hazard
             ));
         }
+        if file.hazard == Hazard::NeverRecovers && (file.faults.is_empty() || file.copies > 1) {
+            return Err(format!(
+                "a plan for {} needs one copy and a fault, such as \"refusal acquire#1\"",
+                file.hazard
+            ));
+        }
         if file.faults.len() > MAX_STEPS {
             return Err(format!("the plan has {} faults; keep {MAX_STEPS}", file.faults.len()));
         }
@@ -520,7 +532,7 @@ mod tests {
         "two_holders key_per_instance key_left crash_blocks_lock release_fails_job",
         "read_before_lock verify_failed ran_twice",
         "lock_order_deadlock fails_after_waiting freed_by_inner_release",
-        "",
+        "never_recovers",
     ];
     const FAULTS: [&str; VERSION as usize] = [
         "steal busy amnesia scripts refusal reset reply_loss reply_delay hold late delay partition \
@@ -528,7 +540,7 @@ mod tests {
         "slow_reply outage blackout term lag linger",
         "",
         "",
-        "",
+        "short_outage overdue",
     ];
     const ROLES: [&str; VERSION as usize] =
         ["acquire arm renew check release cleanup fixture other work", "start", "", "", ""];

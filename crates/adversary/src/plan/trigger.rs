@@ -50,8 +50,12 @@ fn trigger(step: &Step) -> (Trigger, &'static str) {
         Fault::Kill => (Everyday, "a crash"),
         Fault::Reset | Fault::ReplyLoss => (Everyday, "a dropped connection"),
         Fault::Refusal => (Everyday, "an error from the server"),
-        Fault::Amnesia | Fault::Scripts => (Everyday, "a restart of the server"),
-        Fault::Hold | Fault::Late | Fault::Delay | Fault::SlowReply => (Everyday, "a slow request"),
+        Fault::Amnesia | Fault::Scripts | Fault::ShortOutage => {
+            (Everyday, "a restart of the server")
+        }
+        Fault::Hold | Fault::Late | Fault::Delay | Fault::SlowReply | Fault::Overdue => {
+            (Everyday, "a slow request")
+        }
         Fault::Stall | Fault::ShortStall => (Everyday, "a slow job"),
         Fault::Partition | Fault::Down | Fault::Outage if !has_lease || step.is_at_one_node() => {
             (Everyday, "an unreachable server")

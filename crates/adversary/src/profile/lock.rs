@@ -8,7 +8,7 @@ use crate::guesses::thresholds::{
     BRIEF_LEASE, HARMFUL_STALL, HARMLESS_STALL, LATEST_RENEWAL, LENGTH_NOISE, LENGTH_SPREAD,
     LONGEST_STALL_MARGIN, STALL_MARGIN, STEPS, TOLERATED_STALL,
 };
-use crate::log::{Hint, Micros};
+use crate::log::{Hint, Key, Micros};
 use crate::{Harness, Hazard, Role};
 
 /// How a key is known to be a lock. The surest is last.
@@ -58,6 +58,9 @@ pub struct Lock {
     pub ttl: Option<Micros>,
     /// The usual time between renewals, if there were any.
     pub interval: Option<Micros>,
+    /// If a service takes the lock again and again until its shutdown: the longest time from one lease to the next.
+    #[serde(default)]
+    pub(crate) period: Option<Micros>,
     /// Whether a renewal was seen only when we stalled the program, because the work is too short for one.
     pub renews_after_stall: bool,
     /// Whether we have stalled the program until a renewal was due, whether or not one came. If none came, that is
@@ -101,12 +104,27 @@ pub struct Lock {
     /// Whether a schedule has shown that the key turns a second copy away.
     #[serde(skip)]
     pub(crate) has_kept_copy_out: bool,
+    /// What has become of a second run that was denied by a key which the first had left.
+    #[serde(skip)]
+    pub(crate) locked_out: Option<LockedOut>,
+    /// For an opaque lock: a key that the program takes before its work, and its TTL, which the work outlasts.
+    #[serde(skip)]
+    pub(crate) outlasted_key: Option<(Key, Micros)>,
     /// What two copies have shown.
     #[serde(rename = "company")]
     pub(crate) exclusion: Exclusion,
     /// The hazards that the user accepts at this lock in particular.
     #[serde(default)]
     pub(crate) allowed: Vec<Hazard>,
+}
+
+/// How a run ends that never gets its lock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum LockedOut {
+    /// The run exits with 0, as it would at a marker of finished work.
+    Skips,
+    /// The run fails, or keeps waiting.
+    Fails,
 }
 
 /// What happens if a second copy comes while the first holds a lock.

@@ -19,7 +19,7 @@ use crate::guesses::thresholds::SLOW_START;
 use crate::log::Micros;
 use baseline::Baseline;
 pub use lock::Lock;
-pub(crate) use lock::{Apart, Exclusion, Sample, Source, Usage};
+pub(crate) use lock::{Apart, Exclusion, LockedOut, Sample, Source, Usage};
 use work::Work;
 
 /// What is known about a program.
@@ -69,7 +69,7 @@ pub struct Profile {
     /// Whether the reply to a release is held for less time after a late renewal, because of its timeout.
     #[serde(default)]
     pub(crate) listens_briefly: bool,
-    /// How long [`Fault::Delay`](crate::Fault::Delay) lasts, in a run that looks for the timeout of a renewal.
+    /// How long the faults `delay` and `overdue` last, in a run that is timed by a timeout of the program.
     #[serde(default)]
     pub(crate) delay: Option<Micros>,
     /// The database and the name of each key of a lock that `--setup` stores.

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::profile::{Lock, Profile};
-use crate::{Hazard, Plan};
+use crate::{Fault, Hazard, Plan};
 
 /// A run with faults, or with several copies.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -32,6 +32,14 @@ impl Play {
     /// Whether the user's own checks judge it.
     pub(crate) fn is_checked(&self) -> bool {
         self.wanted.iter().any(|hazard| hazard.is_users_check())
+    }
+
+    /// Whether the run is to show that the work goes on after its faults. No rival then takes an expired key, and only
+    /// the hazards that the run aims at are judged.
+    pub(crate) fn tests_recovery(&self) -> bool {
+        let is_wanted = |hazard| self.wanted.contains(&hazard);
+        let awaits_renewer = is_wanted(Hazard::RenewerNeverStops) && self.plan.has(Fault::Overdue);
+        self.plan.others == 0 && (is_wanted(Hazard::NeverRecovers) || awaits_renewer)
     }
 
     pub(crate) fn undisturbed(profile: &Profile) -> Play {

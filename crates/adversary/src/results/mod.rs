@@ -5,7 +5,7 @@ pub(crate) mod conclusion;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use leasehold_history::Severity;
+use leasehold_history::{LockFailure, Severity};
 use serde::Serialize;
 
 use crate::log::{Deployment, End, Micros};
@@ -136,10 +136,15 @@ impl Outcome {
         kept
     }
 
-    /// Of two equal verdicts, that with the likelier or shorter plan, or with a remark, says more.
+    /// Of two equal verdicts, that with an error, with the likelier or shorter plan, or with a remark, says more.
     fn rank(&self) -> impl Ord + use<> {
         let plan = self.finding.as_ref().map(|found| {
-            (found.plan.trigger().0, found.plan.steps.len(), found.plan.schedule.is_none())
+            (
+                found.severity != Severity::Error,
+                found.plan.trigger().0,
+                found.plan.steps.len(),
+                found.plan.schedule.is_none(),
+            )
         });
         (
             self.verdict,
@@ -251,6 +256,8 @@ pub struct Results {
     pub refusal: Option<Refusal>,
     /// The lines of the undisturbed run that tell most, after a refusal.
     pub output: Vec<String>,
+    /// The code of an error that a server has answered in a failed undisturbed run, and its known cause.
+    pub error_reply: Option<(String, LockFailure)>,
     /// Whether runs took turns, because two at a time disturbed each other.
     pub runs_collide: bool,
     /// What the servers have pretended to be.

@@ -28,7 +28,7 @@ use crate::scheduler::{Decision, Outage, Point};
 use inbox::Inbox;
 use recall::Recall;
 use subjects::Access;
-use wire::Wire;
+pub(super) use wire::Wire;
 
 /// A command that may block, and has no reply after so long, does block.
 const BLOCKED: Micros = 50 * MS;
@@ -70,11 +70,13 @@ pub(super) async fn serve(proxy: Rc<Proxy>, node: usize, id: u32, client: TcpStr
     let wire = Wire::start(Rc::clone(&proxy), node, id, upstream, writer);
     let recalling = recall.map(|recall| spawn_local(recall.follow_intake(Rc::clone(&wire))));
     let outages = proxy.watch_outages(node);
+    proxy.wires.borrow_mut().insert(id, Rc::downgrade(&wire));
     let mut link =
         Link { proxy, node, id, inbox, wire, outages, blocked_since: None, has_quit: false };
     // An error is the end of the connection, which is all that the client learns.
     let _ = link.serve().await;
     link.proxy.update(|scheduler, _, copy| scheduler.disconnected(copy, id));
+    link.proxy.wires.borrow_mut().remove(&id);
     recalling.inspect(JoinHandle::abort);
     link.hold_close().await;
     link.wire.close().await;

@@ -11,6 +11,7 @@ mod permanence;
 mod proxy;
 mod request;
 mod stand_in;
+mod standstill;
 mod tap;
 #[cfg(test)]
 mod tests;
@@ -113,6 +114,7 @@ impl Runtime {
                 logs_calls: Cell::new(false),
                 backend_connections: Cell::new(0),
                 clients: Cell::new(0),
+                wires: RefCell::default(),
                 nodes: Rc::clone(&driver.nodes),
                 seen: RefCell::default(),
                 epoch: Cell::new(0),
@@ -245,6 +247,8 @@ impl Runtime {
         if end.has_command_ended() {
             tokio::time::sleep(Duration::from_millis(60)).await;
         }
+        let is_unfinished_schedule = proxy.logs_calls.get() && end == End::CutOff;
+        let standstill = if is_unfinished_schedule { self.standstill().await } else { None };
         let traffic = proxy.traffic().await.map(Box::new);
         let until = proxy.now();
         self.driver.scheduler.replace(Box::new(Idle));
@@ -268,6 +272,7 @@ impl Runtime {
             scripts,
             traffic,
             has_expired_keys,
+            standstill,
             are_keys_permanent,
             has_waited_for_replicas: proxy.stand_in.has_confirmed.get(),
             ..history.unwrap_or_default()

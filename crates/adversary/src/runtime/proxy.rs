@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 
 use leasehold_rig::RigError;
 use tokio::net::{TcpListener, TcpSocket};
@@ -40,6 +40,8 @@ pub(super) struct Proxy {
     pub(super) backend_connections: Cell<u32>,
     /// How many connections to Redis have sent a request.
     pub(super) clients: Cell<usize>,
+    /// The open connections to Redis, by their numbers.
+    pub(super) wires: RefCell<BTreeMap<u32, Weak<link::Wire>>>,
     pub(super) nodes: Rc<Vec<Node>>,
     pub(super) seen: RefCell<Seen>,
     /// The start of the run, since 1970.

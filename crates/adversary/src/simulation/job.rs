@@ -7,6 +7,7 @@ use leasehold_protocol::round::quorum;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
+use super::caller::Caller;
 use super::link::{CONSTANT_TOKEN, Command, Failure, Reply, Verb, ask};
 use super::world::World;
 use crate::Hazard;
@@ -82,6 +83,8 @@ mistakes! {
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Job {
+    /// How the job is called. Seeds leave that at its default.
+    pub(super) caller: Caller,
     pub(super) mistake: Option<Mistake>,
     pub(super) ttl: Micros,
     pub(super) steps: usize,
@@ -109,9 +112,9 @@ pub(crate) struct Job {
 /// One copy of a job, as each of its threads sees it.
 #[derive(Clone)]
 pub(super) struct Worker {
-    world: Rc<World>,
-    id: usize,
-    job: Job,
+    pub(super) world: Rc<World>,
+    pub(super) id: usize,
+    pub(super) job: Job,
     key: String,
     token: Token,
     valid_until: Rc<Cell<Micros>>,
@@ -134,7 +137,7 @@ impl Worker {
             is_refused: Rc::default(),
         };
         worker.sleep(10 * MS + worker.world.machine.start_up()).await;
-        let is_done = worker.acquire().await && worker.work_and_release().await;
+        let is_done = job.caller.run(&mut worker).await;
         worker.world.exit_after_output(id, i32::from(!is_done));
     }
 
@@ -142,7 +145,7 @@ impl Worker {
         self.job.mistake == Some(mistake)
     }
 
-    async fn sleep(&self, time: Micros) {
+    pub(super) async fn sleep(&self, time: Micros) {
         self.world.sleep(time + self.world.machine.jitter()).await;
         self.world.await_core(self.id).await;
     }
@@ -154,7 +157,7 @@ impl Worker {
 
     /// Sends commands to all servers at once, each only if the one before was agreed to. Returns whether a majority
     /// has agreed; `None` if errors leave that open.
-    async fn vote(&self, verbs: &'static [Verb]) -> Option<bool> {
+    pub(super) async fn vote(&self, verbs: &'static [Verb]) -> Option<bool> {
         let nodes = self.world.nodes;
         let ask_one = |node| {
             let worker = self.clone();
@@ -183,7 +186,8 @@ impl Worker {
         (agreed >= needed || denied > nodes - needed).then_some(agreed >= needed)
     }
 
-    async fn acquire(&mut self) -> bool {
+    pub(super) async fn acquire(&mut self) -> bool {
+        self.is_refused.set(false);
         let first_try = self.world.now();
         let first_token = self.world.new_token();
         loop {
@@ -218,11 +222,15 @@ impl Worker {
         }
     }
 
+    pub(super) fn has_lost_lease(&self) -> bool {
+        !self.is_valid() || self.is_refused.get()
+    }
+
     fn is_valid(&self) -> bool {
         self.world.now() < self.valid_until.get()
     }
 
-    async fn work_and_release(&self) -> bool {
+    pub(super) async fn work_and_release(&self) -> bool {
         if self.has(Mistake::ReleasesFirst) {
             self.release().await;
         }
@@ -261,7 +269,7 @@ impl Worker {
         }
     }
 
-    async fn release(&self) -> bool {
+    pub(super) async fn release(&self) -> bool {
         let verbs: &[Verb] = match self.job.mistake {
             Some(Mistake::PlainDel) => &[Verb::Del],
             Some(Mistake::GetThenDel) => &[Verb::Get, Verb::Del],
@@ -270,7 +278,7 @@ impl Worker {
         self.vote(verbs).await == Some(true)
     }
 
-    async fn renew(self, stop: Rc<Notify>) {
+    pub(super) async fn renew(self, stop: Rc<Notify>) {
         let verbs: &[Verb] = match self.job.mistake {
             Some(Mistake::BlindExpire) => &[Verb::Pexpire],
             Some(Mistake::Recreates) => &[Verb::RenewOrCreate],

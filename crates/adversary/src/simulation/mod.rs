@@ -7,11 +7,13 @@
 //! - A `job` has a renewer and steps of work. Its requests meet faults on their `link`, and its `machine` stalls.
 //!   `seeds` draws both, and checks the verdicts.
 
+mod caller;
 mod earned;
 mod instances;
 mod job;
 mod link;
 mod machine;
+mod recovery;
 mod reduced;
 mod script;
 mod seeds;
@@ -26,9 +28,9 @@ use job::{Job, Mistake};
 use machine::Load;
 use world::{Data, World};
 
-/// Whether a simulated job has a mistake with this hazard. A test in `seeds` shows that each mistake is found.
+/// Whether a simulated job has a mistake with this hazard. Tests in `seeds` and `recovery` show that each is found.
 pub(crate) fn is_found_in_simulation(hazard: Hazard) -> bool {
-    Mistake::ALL.iter().any(|mistake| mistake.hazard() == hazard)
+    hazard == Hazard::NeverRecovers || Mistake::ALL.iter().any(|mistake| mistake.hazard() == hazard)
 }
 
 /// A program with the commands around it.

@@ -8,6 +8,8 @@
 //! | `db begin`, `db for update`, `db commit` | begins a transaction; waits for the row's lock; frees it |
 //! | `db look`, `db secret` | reads a table that nobody writes; sends a request that cannot be read |
 //! | `flag set`, `flag get` | stores the key `again`; loads whether it exists |
+//! | `pop NAME`, `poll NAME`, `push NAME` | takes the only element of a list with `BLPOP`, or with `LPOP` every 50 ms; puts it back |
+//! | `overwrite` | stores data in the lock's key |
 //! | `file load`, `file store` | like `load` and `store`, without any request |
 //! | `repeat N ITEM` | runs an item so often |
 //! | `renew`, `break` | fails if the key is not its own; deletes the lock's key, whoever has it |
@@ -28,8 +30,8 @@ use tokio::task::{JoinHandle, spawn_local};
 
 use super::world::{DATABASE, World};
 use crate::log::{
-    Access, Answer, Call, Event, KeyUse, MS, Micros, NEVER, Operation, REDIS, Request, Stored,
-    Token,
+    Access, Answer, Call, Event, Hint, KeyUse, MS, Micros, NEVER, Operation, REDIS, Request,
+    Stored, Token,
 };
 use crate::scheduler::{Decision, Message, Point};
 
@@ -37,6 +39,8 @@ const START_UP: Micros = 10 * MS;
 const POLL: Micros = 50 * MS;
 /// The undisturbed runs and the serial one.
 const EARLY_RUNS: usize = 3;
+/// A value in a lock's key that is no token of any thread.
+const DATA: Token = Token::MAX;
 
 /// An error ends the process with this exit code.
 type Outcome<T = ()> = Result<T, i32>;
@@ -156,6 +160,13 @@ impl Thread {
             }
             "load" | "store" => self.on_count(REDIS, verb).await?,
             "flag" => self.on_flag(rest).await?,
+            "pop" | "poll" | "push" => self.on_list(verb, rest).await?,
+            "overwrite" => {
+                self.on_lock("SET", |_, own| {
+                    Some(Stored { tokens: vec![DATA], content: DATA.into(), ..own })
+                })
+                .await?
+            }
             "db" => self.on_count(DATABASE, rest).await?,
             "file" if rest == "load" => self.load(),
             "file" => self.store(),
@@ -246,7 +257,11 @@ impl Thread {
         change: fn(Option<Stored>, Stored) -> Option<Stored>,
     ) -> Outcome {
         let mut request = self.request(self.key, signature);
-        (request.is_conditional, request.token) = (true, Some(self.token));
+        (request.is_conditional, request.token) =
+            (signature != "SET", Some(self.token).filter(|_| signature != "SET"));
+        if signature == "script" {
+            request.hint = Hint::Deletes;
+        }
         if let Some(play) = &self.world.order.play {
             let lock = play.profile.lock_acquired_by(self.key, "SET NX");
             let run = self.world.run.borrow();
@@ -343,6 +358,40 @@ impl Thread {
             }
         }
         self.receive(is_intercepted, &call, &[]).await
+    }
+
+    async fn on_list(&mut self, verb: &str, name: &str) -> Outcome {
+        let signature = match verb {
+            "pop" => "BLPOP",
+            "poll" => "LPOP",
+            _ => "LPUSH",
+        };
+        let call = call_to_redis(&self.request(name, signature), Operation::Update);
+        let call = Call { connection: self.connection, blocks: verb == "pop", ..call };
+        let empty = &self.world.empty_lists;
+        let run = || {
+            if verb == "push" {
+                empty.borrow_mut().remove(name)
+            } else {
+                empty.borrow_mut().insert(name.to_owned())
+            }
+        };
+        loop {
+            let (is_intercepted, _) = self.send(&call, &[]).await?;
+            let sender = (self.proxy(), self.connection);
+            self.world.blocked.borrow_mut().insert(sender);
+            let mut is_done = run();
+            while call.blocks && !is_done {
+                self.world.sleep(MS).await;
+                is_done = run();
+            }
+            self.world.blocked.borrow_mut().remove(&sender);
+            self.receive(is_intercepted, &call, &[]).await?;
+            if is_done {
+                return Ok(());
+            }
+            self.world.sleep(POLL).await;
+        }
     }
 
     fn request(&self, key: &str, signature: &str) -> Request {

@@ -14,6 +14,7 @@ use std::sync::Mutex;
 use leasehold::testing::rng::Rng;
 
 use super::Program;
+use super::caller::Caller;
 use super::job::{Job, Mistake};
 use super::machine::Load;
 use crate::campaign::parallel::{IS_SINGLE_THREADED, in_parallel};
@@ -146,6 +147,7 @@ fn draw_job(rng: &mut Rng, mistake: Option<Mistake>) -> Job {
     let timeout = if is_patient { 3_600_000 } else { rng.pick(&[150, 600]) } * MS;
     let logs_renewals = renews && rng.percent(30);
     Job {
+        caller: Caller::default(),
         mistake,
         ttl,
         steps: (length / pace) as usize,

@@ -14,7 +14,7 @@ use super::job::{Job, Worker};
 use super::machine::{Machine, Side};
 use super::script::Thread;
 use crate::Order;
-use crate::log::{End, Event, Key, Log, Micros, Stored, Token, Verified};
+use crate::log::{End, Event, Key, Log, Micros, NEVER, Standstill, Stored, Token, Verified};
 use crate::runtime::{ANALYSIS_INTERVAL, TICK, note_stall};
 use crate::scheduler::{Action, Control, Exit, RunState, Scheduler};
 
@@ -54,6 +54,9 @@ pub(super) struct World {
     /// The tokens that the proxy of each copy has seen in a key.
     pub(super) seen_tokens: RefCell<BTreeSet<(usize, Token)>>,
     pub(super) data: RefCell<Data>,
+    pub(super) empty_lists: RefCell<BTreeSet<Key>>,
+    /// The connections that wait in `BLPOP`, each after its copy.
+    pub(super) blocked: RefCell<BTreeSet<(usize, u32)>>,
     /// The copy that has each row lock, port or thread of a web server, by its name and its instance.
     pub(super) owners: RefCell<BTreeMap<(&'static str, usize), usize>>,
     connections: Cell<u32>,
@@ -86,6 +89,8 @@ impl World {
                 nodes_without_scripts: RefCell::default(),
                 seen_tokens: RefCell::default(),
                 data: RefCell::default(),
+                empty_lists: RefCell::default(),
+                blocked: RefCell::default(),
                 owners: RefCell::default(),
                 connections: Cell::new(0),
                 tokens: Cell::new(1),
@@ -127,6 +132,16 @@ impl World {
     fn finish(&self, program: &Program) -> Log {
         let mut log = self.run.borrow().log.clone();
         log.has_expired_keys = self.locks.borrow().values().any(|key| key.expires < log.until);
+        if self.order.logs_calls() && log.end == End::CutOff {
+            let keys = self.locks.borrow();
+            let expiries =
+                keys.values().map(|key| key.expires).filter(|at| (log.until..NEVER).contains(at));
+            log.standstill = Some(Standstill {
+                blocked: self.blocked.borrow().iter().copied().collect(),
+                subscribers: Vec::new(),
+                shortest_ttl: expiries.min().map(|at| at - log.until),
+            });
+        }
         if self.order.play.is_none() {
             let keys = log.entries.iter().filter_map(|entry| entry.event.request());
             log.sure_locks =
@@ -283,7 +298,7 @@ impl World {
             }
             // Each request looks at the outages of its copy when it connects.
             Action::Outage { .. } => {}
-            // No script blocks at Redis.
+            // No script takes a job from a queue.
             Action::Intake { .. } => {}
         }
     }

@@ -171,6 +171,11 @@ impl<T> Pairing<T> {
         self.waiting.is_empty()
     }
 
+    /// Whether the client listens on any channel.
+    pub fn is_subscribed(&self) -> bool {
+        self.subscriptions != [0; 3]
+    }
+
     /// Whether the client has sent `CLIENT REPLY OFF`.
     pub fn are_replies_off(&self) -> bool {
         self.are_replies_off
@@ -245,7 +250,7 @@ impl<T> Pairing<T> {
 
     /// In RESP 2, a subscriber can run no command whose reply looks like a push.
     fn is_resp2_subscriber(&self) -> bool {
-        !self.is_resp3 && self.subscriptions != [0; 3]
+        !self.is_resp3 && self.is_subscribed()
     }
 
     fn is_push(&self, message: &Value) -> bool {

@@ -61,10 +61,14 @@ impl<P: Player> Search<'_, P> {
         }
         let mut lockstep =
             self.can_go_in_step().then(|| self.play(&Schedule::new(Admission::Lockstep, 0)));
-        if let Some(lockstep) = &lockstep {
+        if let Some(lockstep) = &mut lockstep {
             // Lockstep need not be reached: copies cannot go in step if something other than Redis makes them take turns.
             self.account_for_void(lockstep);
             holds.add_footprints(lockstep);
+            // Each hold that came to the same standstill would use up its time limit too.
+            if lockstep.log.standstill.is_some() {
+                self.confirm(lockstep, 2);
+            }
         }
         self.play_holds(holds, Priority::IfThereIsRoom, &mut executions);
         let explored = self.explored_holds(holds, &executions);

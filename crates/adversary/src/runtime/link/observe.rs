@@ -70,7 +70,7 @@ impl Link {
                 received.arguments(),
                 &changed,
             );
-            if request.before.is_none() {
+            if request.before.is_none() || request.effect() == Effect::Replaced {
                 request.dump = after.map(|probed| probed.dump).unwrap_or_default();
             }
             request.is_abandoned |= self.inbox.is_closed.get();

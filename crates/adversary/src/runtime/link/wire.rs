@@ -20,7 +20,7 @@ use crate::scheduler::Outage;
 /// The error of a command that `CLIENT UNBLOCK` has ended.
 const UNBLOCKED: &[u8] = b"-UNBLOCKED client unblocked via CLIENT UNBLOCK";
 
-pub(super) struct Wire {
+pub(in crate::runtime) struct Wire {
     proxy: Rc<Proxy>,
     node: usize,
     link: u32,
@@ -90,8 +90,12 @@ impl Wire {
     }
 
     /// Whether the server has a request of this connection that it has not answered.
-    pub(super) fn may_be_blocked(&self) -> bool {
+    pub(in crate::runtime) fn may_be_blocked(&self) -> bool {
         !self.is_idle() && !self.has_ended() && !self.is_recalled.get()
+    }
+
+    pub(in crate::runtime) fn is_subscribed(&self) -> bool {
+        self.pairing.borrow().is_subscribed()
     }
 
     /// Sends the request again that the proxy has unblocked, if there is one.

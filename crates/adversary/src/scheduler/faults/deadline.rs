@@ -4,6 +4,7 @@ use super::goal::is_decided;
 use super::requests::Pending;
 use super::{Faults, PAST_EXPIRY};
 use crate::analysis::ledger::Ledger;
+use crate::analysis::recovery::has_had_time_to_recover;
 use crate::guesses::thresholds::{ASSUMED_TTL, GRACE, PACES_AT_WORK};
 use crate::log::{End, MS, Micros, SECOND};
 use crate::profile::play::Play;
@@ -30,7 +31,12 @@ impl Faults {
         if run.copies[0].shutdown.is_none() && self.awaits_shutdown(run) {
             run.shut_down(0);
         }
-        let is_time_up = self.is_time_up(run);
+        let has_had_all_faults = self.copies[0].cursor.upcoming(&self.play).is_none();
+        let is_time_up = if self.play.tests_recovery() && has_had_all_faults {
+            may_analyse && has_had_time_to_recover(&self.play, &run.log)
+        } else {
+            self.is_time_up(run)
+        };
         if let Some(exit) = run.copies[0].exit
             && (is_time_up || run.now() > self.end_of_leftover_work(exit.at))
         {
@@ -166,6 +172,7 @@ fn time_to_show_effect(play: &Play, step: Step, has_raced: bool) -> Micros {
         (Fault::Delay, _) => delay(play),
         (Fault::Stall | Fault::ShortStall, _) => ttl + PAST_EXPIRY,
         (Fault::Late, _) => longest_lateness(play) + SECOND,
+        (Fault::Overdue, _) => profile.patience + after_expiry,
         (Fault::Hold, _) => time_after_held_renewal(play, step, has_raced),
         // A majority is left, so the program gets several TTLs to show that it can still do a job.
         (Fault::Down | Fault::Partition, _) if step.is_at_one_node() => {

@@ -103,7 +103,7 @@ impl Faults {
     fn start_fault(
         &mut self,
         index: usize,
-        Step { fault, role, .. }: Step,
+        step @ Step { fault, role, .. }: Step,
         key: &Key,
         message: &Message<'_>,
         run: &mut RunState,
@@ -120,6 +120,9 @@ impl Faults {
             self.copies[copy].delayed_until = run.now() + delay(&self.play);
         } else if let Some(outage) = self.outage(fault, node) {
             run.set_outage(copy, node, Some(outage));
+        }
+        if fault == Fault::ShortOutage {
+            self.plan_end_of_outage(copy, step.at([node]), run);
         }
     }
 
@@ -171,7 +174,8 @@ impl Faults {
         let fault = pending.fault();
         let first = &self.copies[0];
         let is_disturbed_key = first.cursor.target.as_ref() == Some(&pending.place.1);
-        let rival_waits = self.is_alone() && first.rival_waits && is_disturbed_key;
+        let may_have_rival = self.is_alone() && !self.play.tests_recovery();
+        let rival_waits = may_have_rival && first.rival_waits && is_disturbed_key;
         let has_rival =
             rival_waits && has_lease_expired || matches!(fault, Some(Fault::Steal | Fault::Busy));
         Tampering {
@@ -211,6 +215,11 @@ impl Faults {
             }
             Some(Fault::Late) => {
                 self.awaits_next_try(&message.requests[pending.position], since, message, run)
+            }
+            Some(Fault::Overdue) => {
+                let profile = &self.play.profile;
+                !message.has_hung_up
+                    && run.now() < since + profile.delay.unwrap_or(profile.patience)
             }
             // The holder's request waits until another copy has asked for the lock.
             Some(Fault::Linger) => {

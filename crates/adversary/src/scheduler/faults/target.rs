@@ -71,7 +71,7 @@ impl Faults {
             // Any message may be about an opaque lock, so none can be spared.
             (Fault::Partition, _) if self.play.target().is_opaque => Some(Outage::Isolated),
             (Fault::Partition, _) => Some(Outage::Silent { publishes: has_data }),
-            (Fault::Outage | Fault::Blackout, _) => Some(Outage::Refuses),
+            (Fault::Outage | Fault::Blackout | Fault::ShortOutage, _) => Some(Outage::Refuses),
             (Fault::Down, true) => Some(Outage::Resets),
             (Fault::Down, false) => Some(Outage::Down),
             _ => None,

@@ -8,10 +8,11 @@ use super::{Faults, PAST_EXPIRY};
 use crate::analysis::ledger::Lease;
 use crate::guesses::thresholds::{RENEWAL_ROUND, STEPS};
 use crate::log::{Event, Key, Micros, NEVER};
+use crate::plan::SHORT_OUTAGE;
 use crate::scheduler::{Control, RunState};
 use crate::{Fault, Step};
 
-/// A pause, a stall or a blackout that has not ended.
+/// A pause, a stall or a temporary outage that has not ended.
 pub(super) struct Interruption {
     step: Step,
     /// The time at which the interruption ends at the latest.
@@ -66,6 +67,13 @@ impl Faults {
             self.copies[copy].rival_waits |= fault.cuts_off();
             run.wake_at(run.now());
         }
+    }
+
+    /// Lets a short outage, which has just begun at the servers of `step`, end after its time.
+    pub(super) fn plan_end_of_outage(&mut self, copy: usize, step: Step, run: &mut RunState) {
+        let limit = run.now() + SHORT_OUTAGE;
+        self.copies[copy].interruptions.push(Interruption { step, limit, awaits: None });
+        run.wake_at(limit);
     }
 
     /// Plans when a pause, a stall or a blackout of the holder of `lease` ends. Pauses and blackouts are to cost the
