@@ -215,12 +215,16 @@ pub(super) const TOPICS: &[Topic] = &[
     Topic {
         name: "init",
         page: Some("description.md"),
-        examples: &[(
-            "Write lock.toml, to edit and then check",
-            "leasehold init --library go-redsync",
-        )],
+        examples: &[
+            ("Write lock.toml, to edit and then check", "leasehold init --library go-redsync"),
+            ("Learn it from a program that connects to $REDIS_URL", "leasehold init -- ./job"),
+        ],
         notes: &[],
-        exit_codes: &[],
+        exit_codes: &[
+            ("0", "the file was written"),
+            ("1", "the program has failed, or no description can state its lock"),
+            ("3", "the runs were interrupted"),
+        ],
     },
     Topic {
         name: "check",

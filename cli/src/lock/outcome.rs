@@ -48,7 +48,7 @@ pub(crate) struct Outcome {
     #[serde(skip)]
     is_home_made: bool,
     #[serde(skip)]
-    assumes_end_of_work: bool,
+    has_assumptions: bool,
 }
 
 impl Outcome {
@@ -71,7 +71,7 @@ impl Outcome {
     /// The caller names the file, and adds to the scope.
     pub(crate) fn of_description(verdict: &Verdict, description: &Description) -> Outcome {
         let mut outcome = Outcome {
-            assumes_end_of_work: description.assumes_end_of_work(),
+            has_assumptions: description.has_assumptions(),
             lock: summary(description),
             assumption: description.assumption(),
             cautions: description.cautions(),
@@ -108,7 +108,7 @@ impl Outcome {
             Status::Fails => coloured(Level::Error, "FAILS"),
             Status::NotChecked => coloured(Level::Error, "NOT CHECKED"),
             Status::Incomplete => coloured(Level::Warning, "TRUNCATED"),
-            Status::Passes => pass_word(self.assumes_end_of_work),
+            Status::Passes => pass_word(self.has_assumptions),
         }
     }
 
@@ -194,8 +194,8 @@ impl Outcome {
 }
 
 /// The verdict on a lock without an error.
-pub(crate) fn pass_word(assumes_end_of_work: bool) -> String {
-    if assumes_end_of_work {
+pub(crate) fn pass_word(has_assumptions: bool) -> String {
+    if has_assumptions {
         coloured(Level::Warning, "partly checked")
     } else {
         coloured(Level::Ok, "passes")

@@ -77,6 +77,8 @@ mod test_description;
 #[cfg(all(feature = "servers", target_os = "linux"))]
 mod test_hazards;
 #[cfg(all(feature = "servers", target_os = "linux"))]
+mod test_init;
+#[cfg(all(feature = "servers", target_os = "linux"))]
 mod test_keys;
 #[cfg(all(feature = "servers", target_os = "linux"))]
 mod test_logs;

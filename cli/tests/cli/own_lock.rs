@@ -550,9 +550,9 @@ fn every_warning_has_a_name_that_can_be_allowed() {
         lines.map(|line| line.split(['[', ']']).nth(1).unwrap().to_owned()).collect::<Vec<_>>()
     };
     let names = annotations();
-    // A lock with its own renewer cannot have this one; `clock_skew` tests it.
+    // A lock with its own renewer cannot have the first; `clock_skew` tests it, and `test_init` the second.
     let kinds = leasehold_model::description::Caution::KINDS.into_iter();
-    for (id, _) in kinds.filter(|(id, _)| *id != "margin_not_kept") {
+    for (id, _) in kinds.filter(|(id, _)| !["margin_not_kept", "assumed_values"].contains(id)) {
         assert!(names.iter().any(|name| name == id), "{names:?}");
         folder.expect(&format!("explain {id}"), 0, "allow = ");
     }

@@ -121,13 +121,14 @@ fn a_description_that_fails_its_check_rules_nothing_out_and_does_not_pass() {
 }
 
 #[test]
-fn a_whole_test_observes_the_fields_of_a_true_description() {
+fn a_whole_test_observes_true_fields_and_warns_of_an_untrue_one_without_a_hazard() {
     let options = ["--description", "lock.toml", "--json", "--patience", "3s"];
-    let (code, json) = test_in(&folder(LOCK), &options, AS_DESCRIBED).quiet();
+    let file = format!("{LOCK}[calls]\ncleanup = 'each_try'");
+    let (code, json) = test_in(&folder(&file), &options, AS_DESCRIBED).quiet();
     let json: Value = serde_json::from_str(&json).unwrap();
-    let observed = "lifecycle.stop lifecycle.work_ends options.token options.acquire \
-                    options.renewal options.release nodes";
+    let observed = "lifecycle.stop lifecycle.on_failure lifecycle.work_ends options.token \
+                    options.acquire options.renewal options.release options.cancel nodes";
     assert_eq!((code, &*fields_with(&json, "observed").join(" ")), (0, observed), "{json:#}");
-    let unobservable = ["library", "lifecycle.on_failure", "options.cancel"];
-    assert_eq!(fields_with(&json, "not_observable"), unobservable);
+    assert_eq!(fields_with(&json, "differs"), ["ttl", "renew_every", "calls.cleanup"]);
+    assert_eq!(fields_with(&json, "not_observable"), ["library"]);
 }

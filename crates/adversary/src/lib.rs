@@ -68,8 +68,9 @@ mod scheduler;
 #[cfg(test)]
 mod simulation;
 
+pub use analysis::observed::{Experiment, Observed, Sent};
 pub use analysis::timeline::{Moment, MomentKind, Row, Timeline};
-pub use campaign::{Options, Player, Progress, Task, test};
+pub use campaign::{Options, Player, Progress, Task, test, test_with_experiments};
 pub use disturbances::Disturbance;
 pub use guesses::template::template;
 pub use inference::test_runner::{CommandWords, TestRunner};
@@ -83,6 +84,7 @@ pub use plan::pose::Pose;
 pub use plan::trigger::Trigger;
 pub use plan::{Fault, Plan, PlanFile, Role, Step};
 pub use profile::play::Play;
+pub use profile::shape::Shape;
 pub use profile::work::{Work, check_work_regex};
 pub use profile::{Lock, Profile};
 pub use results::allowance::Allowance;

@@ -5,6 +5,7 @@ use leasehold_model::description::format_duration;
 use leasehold_model::verdict::Status;
 use serde::Serialize;
 
+use crate::experiments::{Basis, Observation, observe};
 use crate::findings::is_predicted;
 use crate::rules::{
     ACQUIRE_TIMEOUT, CANCEL, LIBRARY, NODES, RENEW_EVERY, RENEWER, Rule, TTL, rule,
@@ -27,7 +28,7 @@ const SHORT_HOLD: &str =
 pub enum Standing {
     /// It is the likeliest reason for a contradiction.
     Contradicted,
-    /// The program has another number or duration. Tests often shorten those.
+    /// The program has another value, which contradicts no verdict of `check`. Tests often shorten durations.
     Differs,
     /// It was measured, or the hazards that would refute it were played and were clean.
     Observed,
@@ -51,6 +52,13 @@ pub struct Field {
     pub reason: String,
 }
 
+impl Field {
+    /// Whether the field is a number or a duration, which a test may rightly change.
+    pub fn is_quantity(&self) -> bool {
+        [NODES, TTL, RENEW_EVERY].contains(&&*self.name) || self.name.starts_with("timeouts.")
+    }
+}
+
 type Judged = (Standing, String);
 
 pub(crate) fn all(sides: Sides<'_>, findings: &[Finding]) -> Vec<Field> {
@@ -66,10 +74,13 @@ pub(crate) fn all(sides: Sides<'_>, findings: &[Finding]) -> Vec<Field> {
             names.push(name);
         }
     }
+    let observations = observe(sides.tested);
     let field = |name: &str| {
-        let (standing, reason) = contradicted(name, findings)
-            .or_else(|| measured(sides, name))
-            .unwrap_or_else(|| by_hazards(sides, name, &rules, findings));
+        let (standing, reason) =
+            contradicted(name, findings).or_else(|| measured(sides, name)).unwrap_or_else(|| {
+                let judged = by_hazards(sides, name, &rules, findings);
+                by_experiment(sides, name, &observations, judged.0).unwrap_or(judged)
+            });
         let written = file.get(name);
         Field {
             name: name.to_owned(),
@@ -148,6 +159,25 @@ fn measured(sides: Sides<'_>, name: &str) -> Option<Judged> {
         }
         None => (Standing::Observed, String::new()),
     })
+}
+
+/// For a field that the file sets and an experiment has observed. Another value need not cause any hazard, so it is
+/// no contradiction. The same value only adds to what the hazards have left `standing`.
+fn by_experiment(
+    sides: Sides<'_>,
+    name: &str,
+    observations: &[Observation],
+    standing: Standing,
+) -> Option<Judged> {
+    let written = &sides.file.get(name)?.value;
+    let seen = observations.iter().find(|it| it.field == name && it.basis == Basis::Observed)?;
+    if !seen.admits(written) {
+        let reason =
+            format!("{written} in the file, {} in the program: {}", seen.value, seen.comment);
+        return Some((Standing::Differs, reason));
+    }
+    (standing == Standing::NotObservable && seen.is(written))
+        .then(|| (Standing::Observed, String::new()))
 }
 
 /// For the fields that only faults can refute.

@@ -10,10 +10,15 @@
 //!
 //! `rules` has the properties and fields of each hazard, `findings` finds the contradictions, and `fields` says what
 //! is known about each field.
+//!
+//! `experiments` reads the value of each field from the program. [`learn`] writes a description from those values, for
+//! `leasehold init`.
 
+mod experiments;
 mod fields;
 mod file;
 mod findings;
+mod learned;
 mod rules;
 #[cfg(test)]
 mod tests;
@@ -22,9 +27,11 @@ use leasehold_adversary::Results;
 use leasehold_model::verdict::{Status, Verdict};
 use serde::Serialize;
 
+pub use experiments::{Basis, Observation, experiments_for};
 pub use fields::{Field, Standing};
 pub use file::DescriptionFile;
 pub use findings::{Finding, Relation};
+pub use learned::{Learned, learn, obstacle};
 
 /// What the test of a program says about its description.
 #[derive(Clone, Debug, Serialize)]

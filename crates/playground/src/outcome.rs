@@ -21,7 +21,7 @@ pub(crate) struct Outcome {
     /// The searches of the checker that have ended.
     searches: Vec<Searched>,
     /// Whether a pass is only partly checked.
-    assumes_end_of_work: bool,
+    has_assumptions: bool,
     /// What else the verdict covers and assumes.
     scope: Vec<String>,
     /// Of the simulator's runs, in hexadecimal.
@@ -79,7 +79,7 @@ impl Outcome {
         Outcome {
             status: if has_failed { Status::Fails } else { Status::Incomplete },
             lock: summary(description),
-            assumes_end_of_work: description.assumes_end_of_work(),
+            has_assumptions: description.has_assumptions(),
             findings: verdict.violations().iter().map(finding).collect(),
             cautions: description.assumption().into_iter().chain(description.cautions()).collect(),
             unchecked: verdict.unchecked.clone(),

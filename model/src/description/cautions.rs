@@ -3,6 +3,7 @@
 use leasehold_failures::is_same_name;
 use leasehold_protocol::Span;
 
+use super::fields::{Field, Result};
 use super::{Description, format_duration};
 
 /// A reply always has time if so much of the lease is left.
@@ -21,7 +22,7 @@ pub struct Caution {
 
 impl Caution {
     /// The identifier of each kind, and what it means.
-    pub const KINDS: [(&str, &str); 5] = [
+    pub const KINDS: [(&str, &str); 6] = [
         (
             "contradicting_fields",
             "Two fields of the description cannot both be true. The warning says which one was \
@@ -47,11 +48,39 @@ impl Caution {
             "The description has a margin, but a function of the library runs the work, and has no \
              option for one. The verdict is for the library's own margin. Remove clocks.margin.",
         ),
+        (
+            "assumed_values",
+            "`leasehold init` could not observe some values, and has listed their fields in `assumed`. \
+             Compare each with your code, correct it if necessary, and remove it from that list.",
+        ),
     ];
 
     /// Its name in text and in `allow`.
     pub fn id(&self) -> String {
         self.name.replace(' ', "_")
+    }
+
+    /// Reads the list `assumed`, which may only name fields that the file sets.
+    pub(super) fn of_assumed_values(file: &Field<'_>) -> Result<Option<Caution>> {
+        let list = file.get("assumed");
+        let mut values = Vec::new();
+        for item in list.items()?.unwrap_or_default() {
+            let is_set = |name: &&str| {
+                name.split('.').fold(file.clone(), |table, part| table.get(part)).is_set()
+            };
+            let rule =
+                "is no field of this file; write a name such as \"lifecycle.stop\", or remove it";
+            values.push(item.as_str().filter(is_set).ok_or_else(|| item.invalid(rule))?);
+        }
+        let text = format!(
+            "assumed: {}. Compare each with your code, and then remove it from `assumed`",
+            values.join(", ")
+        );
+        Ok((!values.is_empty()).then(|| Caution {
+            name: "assumed values",
+            line: list.line(),
+            text,
+        }))
     }
 
     /// The identifier for a name in any spelling.
@@ -66,9 +95,19 @@ impl Description {
         self.open_end().filter(|caution| !self.allows(caution))
     }
 
-    /// Whether the file leaves open when the work ends, so that a pass is only partly checked.
+    /// Whether the file leaves open when the work ends.
     pub fn assumes_end_of_work(&self) -> bool {
         self.scope.settings().work_ends.is_none()
+    }
+
+    /// Whether a pass rests on something that nobody has confirmed, so that it is only partly checked.
+    pub fn has_assumptions(&self) -> bool {
+        self.assumes_end_of_work() || self.has_assumed_values()
+    }
+
+    /// Whether the file lists any field as `assumed`.
+    pub fn has_assumed_values(&self) -> bool {
+        self.assumed_values.is_some()
     }
 
     /// All other cautions that the file does not allow.
@@ -100,8 +139,9 @@ impl Description {
             line: self.lines.library,
             text: format!("not checked, and can give two holders: {risk}"),
         });
-        self.contradictions
+        self.assumed_values
             .iter()
+            .chain(&self.contradictions)
             .cloned()
             .chain(self.late_renewal())
             .chain(self.margin_not_kept())

@@ -126,6 +126,8 @@ pub struct Description {
     /// The choices in the table `calls`, in words.
     changed_calls: Vec<String>,
     contradictions: Vec<Caution>,
+    /// Names the fields whose values nobody has confirmed yet.
+    assumed_values: Option<Caution>,
 }
 
 /// The lines of the fields that messages point to. A missing field has the line of its table.

@@ -22,13 +22,14 @@ const MAX_BYTES: usize = 64 << 10;
 /// The library's default for the restart guard.
 const MAX_TTL: Span = 30_000 * MS;
 
-pub(super) const FIELDS: [&str; 12] = [
+pub(super) const FIELDS: [&str; 13] = [
     "version",
     "library",
     "nodes",
     "ttl",
     "renew_every",
     "faults",
+    "assumed",
     "clocks",
     "lifecycle",
     "timeouts",
@@ -93,6 +94,7 @@ impl FromStr for Description {
             connection_faults: changes.connection_faults,
             changed_calls: changes.summary,
             contradictions,
+            assumed_values: Caution::of_assumed_values(&file)?,
             policy: policy(&file.get("properties"), preset)?,
             lines: Lines {
                 library: file.get("library").line(),

@@ -102,7 +102,14 @@ pub struct Preset {
     pub(super) drift_ppm: u32,
     pub(super) drift_floor_ms: Span,
     /// The fields of the table `options`.
-    pub(super) options: Vec<String>,
+    pub options: Vec<String>,
+}
+
+impl Preset {
+    /// Whether a user can renew and stop in a way of their own, which `[lifecycle]` then describes.
+    pub fn allows_own_renewer(&self) -> bool {
+        self.calls.is_some() && self.built_in.as_ref().is_none_or(|it| it.work != Work::Apart)
+    }
 }
 
 /// A library's own renewer.

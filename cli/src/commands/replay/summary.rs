@@ -41,7 +41,7 @@ pub(super) fn report(
 ) -> Report<()> {
     let mut report = Report::new(());
     let verdict = if findings.status() == ExitStatus::Success {
-        pass_word(run.lock.as_ref().is_some_and(Description::assumes_end_of_work))
+        pass_word(run.lock.as_ref().is_some_and(Description::has_assumptions))
     } else {
         coloured(Level::Error, "FAILS")
     };

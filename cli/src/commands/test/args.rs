@@ -21,7 +21,7 @@ pub(super) struct Settings {
     /// then gets SIGTERM
     #[arg(long = "for", value_name = "TIME", value_parser = positive_duration)]
     pub(super) service_time: Option<Duration>,
-    /// The number of servers: 3 or 5 for Redlock [default: 1]
+    /// The number of servers: 3 or 5 for Redlock [default: 1, or as in a description]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=MAX_NODES as i64))]
     pub(super) nodes: Option<u16>,
     /// Lines of output that are steps of work; a group may name the key [default: learned]
@@ -285,7 +285,7 @@ impl Settings {
 }
 
 /// Options of `leasehold test`.
-#[derive(clap::Args, Debug)]
+#[derive(clap::Args, Debug, Default)]
 pub(crate) struct TestArgs {
     /// Tests of the project file. Without a name or a command, all of them run
     #[arg(value_name = "NAME")]

@@ -23,18 +23,25 @@ use crate::report::Level;
 pub(super) struct Descriptions(BTreeMap<PathBuf, (DescriptionFile, Verdict)>);
 
 impl Descriptions {
-    /// Comes before the first run: a bad file must cost none, and a search beside the runs would stall them.
-    pub(super) fn check(
-        tests: &[Test],
-        stop: &Arc<AtomicBool>,
-        quiet: bool,
-    ) -> Result<Descriptions, Failure> {
+    /// Reads the file of each test that has one. Without `--nodes`, the test gets as many servers as its file names.
+    pub(super) fn read(tests: &mut [Test]) -> Result<BTreeMap<PathBuf, DescriptionFile>, Failure> {
         let mut files = BTreeMap::new();
-        for path in tests.iter().filter_map(|test| test.settings.description.as_ref()) {
+        for Test { settings, .. } in tests {
+            let Some(path) = &settings.description else { continue };
             if !files.contains_key(path) {
                 files.insert(path.clone(), read(path)?);
             }
+            settings.nodes.get_or_insert(files[path].description.scope.config.nodes().into());
         }
+        Ok(files)
+    }
+
+    /// Comes before the first run, because a search beside the runs would stall them.
+    pub(super) fn check(
+        files: BTreeMap<PathBuf, DescriptionFile>,
+        stop: &Arc<AtomicBool>,
+        quiet: bool,
+    ) -> Result<Descriptions, Failure> {
         let checked = files.into_iter().map(|(path, file)| {
             let verdict = crate::search::verdict_until(&file.description, stop, quiet)?;
             Ok((path, (file, verdict)))
@@ -53,6 +60,7 @@ impl Descriptions {
             path: path.clone(),
             is_replay: test.is_replay(),
             has_several_locks: locks.count() > 1,
+            has_assumed_values: file.description.has_assumed_values(),
         })
     }
 }
@@ -76,6 +84,8 @@ pub(super) struct Described {
     is_replay: bool,
     #[serde(skip)]
     has_several_locks: bool,
+    #[serde(skip)]
+    has_assumed_values: bool,
 }
 
 /// A level, a text, and what to do, which may be empty.
@@ -104,7 +114,8 @@ impl Described {
 
     /// Whether a field is open that another test might observe. Nobody expects that of a replay.
     fn has_gap(&self) -> bool {
-        !self.is_replay && self.comparison.fields_with(Standing::NotObserved).next().is_some()
+        let is_open = self.comparison.fields_with(Standing::NotObserved).next().is_some();
+        !self.is_replay && (is_open || self.has_assumed_values)
     }
 
     /// Its part of the first line.
@@ -126,8 +137,14 @@ impl Described {
         let with = |standing| self.comparison.fields_with(standing);
         let mut messages = Vec::from_iter(self.failed_check());
         messages.extend(with(Standing::Contradicted).map(|field| self.contradiction(field)));
+        let (quantities, untrue): (Vec<&Field>, _) =
+            with(Standing::Differs).partition(|it| it.is_quantity());
+        messages.extend(untrue.iter().map(|Field { line, name, reason, .. }| {
+            let advice = "Correct the field, and run `check` again.".to_owned();
+            (Level::Warning, format!("line {line}: {name} is {reason}."), advice)
+        }));
         let other: Vec<String> =
-            with(Standing::Differs).map(|it| format!("{} is {}", it.name, it.reason)).collect();
+            quantities.iter().map(|it| format!("{} is {}", it.name, it.reason)).collect();
         if !other.is_empty() {
             let text = format!("the test ran with other values: {}", other.join("; "));
             messages.push((Level::Warning, text, String::new()));
@@ -142,6 +159,9 @@ impl Described {
                 (level, format!("not observed: {} ({reason})", names.join(", ")), String::new())
             }));
         }
+        messages.extend(self.has_assumed_values.then(|| {
+            (gap, "the fields in `assumed` are not confirmed yet".to_owned(), String::new())
+        }));
         messages.extend(self.errors_beyond_the_check());
         let observed: Vec<&str> = with(Standing::Observed).map(|it| it.name.as_str()).collect();
         if !observed.is_empty() {

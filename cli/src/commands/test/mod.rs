@@ -8,6 +8,7 @@ mod environment;
 mod hooks;
 mod instance;
 mod json;
+mod learn;
 mod live_output;
 mod load;
 mod logs;
@@ -35,7 +36,8 @@ mod worker;
 use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
 
-use leasehold_adversary::{End, Headline, Options, Refusal, Results, Servers};
+use leasehold_adversary::{End, Experiment, Headline, Options, Profile, Refusal, Results, Servers};
+use leasehold_compare::experiments_for;
 use leasehold_world::counted;
 
 use crate::ci::publishing;
@@ -47,6 +49,7 @@ use crate::secrets::program;
 use crate::servers::command;
 pub(crate) use args::TestArgs;
 use description::Descriptions;
+pub(crate) use learn::ProgramArgs;
 use logs::Keeper;
 pub(crate) use logs::{LogsArgs, write_logs_again};
 use other_servers::{Consent, OtherServers};
@@ -69,7 +72,8 @@ pub(crate) fn run(args: &TestArgs) -> Result<ExitStatus, Failure> {
     let html = output(&args.html, |project| &project.html);
     let save = output(&args.save, |project| &project.save);
     publishing("test", junit.as_deref(), args.json, |cases| {
-        let tests = selection::select(args, project?.as_ref())?;
+        let mut tests = selection::select(args, project?.as_ref())?;
+        let descriptions = Descriptions::read(&mut tests)?;
         save.as_deref().map(check_folder).transpose()?;
         check_files(&[
             ("--junit", junit.as_deref(), Kind::Junit),
@@ -85,10 +89,14 @@ pub(crate) fn run(args: &TestArgs) -> Result<ExitStatus, Failure> {
             .collect();
         other_servers::warn_of_unknown_variables(&others);
         others.iter().try_for_each(|others| consent.obtain(&others.found))?;
-        let descriptions = Descriptions::check(&tests, &stop, args.quiet || args.json)?;
+        let descriptions = Descriptions::check(descriptions, &stop, args.quiet || args.json)?;
         let mut ended = Vec::new();
         for ((test, servers), mut others) in tests.iter().zip(&servers).zip(others) {
-            let results = play(args, test, servers, &stop, (&mut consent, &mut others))?;
+            let is_observed = test.settings.description.is_some() && !test.is_replay();
+            let choose = |profile: &Profile| {
+                Some(if is_observed { experiments_for(profile) } else { Vec::new() })
+            };
+            let results = play(args, test, servers, &stop, (&mut consent, &mut others), &choose)?;
             let plans = plans::save(test, save.as_deref(), &results)?;
             let described = descriptions.compare(test, &results);
             let summary =
@@ -129,13 +137,15 @@ fn play(
     servers: &Servers,
     stop: &AtomicBool,
     others: (&mut Consent, &mut OtherServers),
+    choose_experiments: &dyn Fn(&Profile) -> Option<Vec<Experiment>>,
 ) -> Result<Results, Failure> {
     let keeper =
         args.keep_logs.as_deref().map(|folder| Keeper::new(&test.folder_in(folder))).transpose()?;
     let workers = Workers::new(test, servers, keeper.as_ref(), stop, others, args.quiet)?;
     let options =
         Options { fails_fast: args.fail_fast, plays_all_holds: args.all_holds, ..test.options() };
-    let results = leasehold_adversary::test(&workers, &options);
+    let results =
+        leasehold_adversary::test_with_experiments(&workers, &options, choose_experiments);
     drop(workers);
     let mut results = results?;
     keeper.map(|keeper| keeper.finish(&results.profile)).transpose()?;

@@ -145,7 +145,7 @@ impl<'a> Workers<'a> {
                 Ok(Some(Message::Ended(log)))
                     if log.end == End::Interrupted && worker.child.stdin.is_none() =>
                 {
-                    break Some(Message::Ended(Log { end: End::TimedOut, ..log }));
+                    break Some(Message::Ended(Box::new(Log { end: End::TimedOut, ..*log })));
                 }
                 Ok(last) => break last,
                 Err(RecvTimeoutError::Disconnected) => break None,
@@ -195,7 +195,7 @@ impl Player for Workers<'_> {
                 if let Some(keeper) = self.keeper.filter(|_| order.harness.has_check()) {
                     keeper.keep_whole(&order, &log)?;
                 }
-                let run = KeptRun { play: order.play, log };
+                let run = KeptRun { play: order.play, log: *log };
                 keeper.map(|keeper| keeper.keep(&run)).transpose()?;
                 Ok(run.into_log())
             }

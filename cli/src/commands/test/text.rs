@@ -20,18 +20,7 @@ pub(super) fn report(summary: &Summary<'_>, is_one_of_several: bool) -> Report<(
     let (level, verdict) = summary.verdict();
     report.text(format!("{}: {}", coloured(level, verdict), shown(&summary.counts())));
     if let Some((_, advice)) = summary.refusal() {
-        report.text(format!("→ {advice}"));
-        if !summary.results.output.is_empty() {
-            report.text("Its output ends with:");
-            report.code(
-                summary
-                    .results
-                    .output
-                    .iter()
-                    .map(|line| format!("| {}\n", shown(line)))
-                    .collect::<String>(),
-            );
-        }
+        add_advice(&mut report, advice, &summary.results.output);
     } else {
         if let Some(gap) = summary.blind_spot().filter(|gap| !gap.hint.is_empty()) {
             let reason = if gap.is_in_doubt { format!("{}; ", gap.reason) } else { String::new() };
@@ -215,4 +204,13 @@ pub(super) fn timeline(timeline: &Timeline) -> Vec<String> {
         format!("{:7.3}s  {mark}{}", moment.at as f64 / 1e6, moment.sentence())
     });
     lines.collect()
+}
+
+/// Adds what to do after a refusal, and the `output` of the program that may explain it.
+pub(super) fn add_advice<T: Serialize>(report: &mut Report<T>, advice: &str, output: &[String]) {
+    report.text(format!("→ {advice}"));
+    if !output.is_empty() {
+        report.text("Its output ends with:");
+        report.code(output.iter().map(|line| format!("| {}\n", shown(line))).collect::<String>());
+    }
 }

@@ -34,7 +34,7 @@ pub(super) type Request = (Servers, Commands, Order);
 #[derive(Serialize, Deserialize)]
 pub(super) enum Message {
     Started,
-    Ended(Log),
+    Ended(Box<Log>),
     Failed(String),
     /// One of the user's commands is broken. The text may quote its output.
     Invalid(String),
@@ -52,7 +52,7 @@ pub(crate) fn play_one_run(args: &RunArgs) -> ExitCode {
         runtime.map_err(system("creating a tokio runtime"))?.block_on(play(args, request))
     });
     send(&match result {
-        Ok(log) => Message::Ended(log),
+        Ok(log) => Message::Ended(Box::new(log)),
         Err(Failure::Argument(text) | Failure::Command(text)) => Message::Invalid(text),
         Err(failure) => Message::Failed(failure.to_string()),
     });
@@ -100,7 +100,7 @@ async fn play(args: &RunArgs, (servers, commands, mut order): Request) -> Result
             if !order.harness.has_server || log.end == End::Interrupted {
                 return Ok(log);
             }
-            send(&Message::Ended(log));
+            send(&Message::Ended(Box::new(log)));
             tokio::select! {
                 Some((_, _, next)) = requests.recv() => order = next,
                 _ = interruption.changed() => return Ok(Log { end: End::Interrupted, ..Log::default() }),

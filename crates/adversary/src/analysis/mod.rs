@@ -7,6 +7,7 @@ pub(crate) mod denied;
 pub(crate) mod footprint;
 pub(crate) mod interleaving;
 pub(crate) mod ledger;
+pub(crate) mod observed;
 pub(crate) mod overlap;
 mod promises;
 pub(crate) mod recovery;

@@ -17,6 +17,9 @@ impl<P: Player> Campaign<'_, P> {
         if judgement.cancelled_after.is_some_and(|wait| !self.awaits_renewal_beyond(wait, play)) {
             judgement.void_as_timed_out(play);
         }
+        if judgement.void.is_none() {
+            self.keep_held_renewal(play, log);
+        }
         self.with_earlier_grant(play, log, judgement)
     }
 

@@ -6,6 +6,7 @@
 mod cancellation;
 mod choice;
 mod exclusion;
+mod experiments;
 mod explore;
 mod first_run;
 mod next_run;
@@ -32,13 +33,15 @@ mod unconditional;
 mod undisturbed;
 mod without_work;
 
+use std::sync::Mutex;
+
 use crate::inference::service::longest_ttl;
 use crate::inference::{Hints, with_roles};
 use crate::log::{Log, Micros};
 use crate::oracles::judgement::judge;
 use crate::profile::play::Play;
 use crate::results::{Outcome, Results, Scope, Verdict};
-use crate::{Allowance, Harness, Hazard, PlanFile, Profile};
+use crate::{Allowance, Experiment, Harness, Hazard, Observed, PlanFile, Profile};
 use explore::explore;
 use runner::Runner;
 pub use runner::{Player, Progress};
@@ -93,25 +96,42 @@ pub enum Task {
 /// # Errors
 /// The first error of `player`.
 pub fn test<P: Player>(player: &P, options: &Options) -> Result<Results, P::Error> {
+    test_with_experiments(player, options, &|_| Some(Vec::new()))
+}
+
+/// Like [`test()`], but also plays the experiments that `choose` names for the first tested lock, once the program is
+/// learned. If that returns `None`, no faults are played at all.
+///
+/// # Errors
+/// The first error of `player`.
+pub fn test_with_experiments<P: Player>(
+    player: &P,
+    options: &Options,
+    choose: Chooser<'_>,
+) -> Result<Results, P::Error> {
     let campaign = Campaign::new(player, options);
-    let results = campaign.run();
+    let results = campaign.run(choose);
     Ok(Results { runs: campaign.runner.finish()?, ..results })
 }
+
+type Chooser<'a> = &'a dyn Fn(&Profile) -> Option<Vec<Experiment>>;
 
 /// One test of one program, with all its runs.
 pub(crate) struct Campaign<'a, P: Player> {
     pub(crate) runner: Runner<'a, P>,
     pub(crate) options: &'a Options,
+    /// The runs of scenarios in which a held renewal has met the release.
+    held_renewals: Mutex<Vec<Observed>>,
 }
 
 impl<'a, P: Player> Campaign<'a, P> {
     fn new(player: &'a P, options: &'a Options) -> Self {
-        Campaign { runner: Runner::new(player, options), options }
+        Campaign { runner: Runner::new(player, options), options, held_renewals: Mutex::default() }
     }
 
     /// Plays the phases of a test. Undisturbed runs come first, because all else is planned from what they show. Faults
     /// come last, because the runs before decide which keys are tested as locks.
-    fn run(&self) -> Results {
+    fn run(&self, choose: Chooser<'_>) -> Results {
         let mut results = Results::default();
         let mut logs = self.learn(&mut results);
         // The user's checks come first: they need no proven lock, and they stand if there is none.
@@ -120,7 +140,9 @@ impl<'a, P: Player> Campaign<'a, P> {
         self.settle_locks(&mut logs, &contended, &mut results);
         proof::carry_over(&guesses, &mut results);
         self.try_next_run(&logs, &mut results.profile);
-        self.play_faults(&logs, &mut results);
+        if let Some(experiments) = choose(&results.profile) {
+            self.play_faults_and_experiments(&logs, &experiments, &mut results);
+        }
         self.add_unconditional_lock(&logs, &mut results);
         self.conclude(&mut results);
         results

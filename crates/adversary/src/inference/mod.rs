@@ -91,6 +91,16 @@ pub(crate) fn learn(logs: &[Log], hints: Hints<'_>, background: &BTreeSet<String
         if profile.harness.has_setup {
             profile.planted_keys.extend(keys.keys().filter_map(|key| planted(log, key)));
         }
+        for parts in by_request(log).filter(|parts| parts.len() > 1) {
+            let granted = parts
+                .iter()
+                .filter(|it| it.effect() == Effect::Added)
+                .find_map(|it| keys.get_key_value(&*it.key));
+            if let Some((key, lock)) = granted {
+                profile.locks[*lock].further_key =
+                    parts.iter().map(|it| it.key.clone()).find(|it| it != key);
+            }
+        }
         let of_locks = keys_of_locks(log, &keys);
         let data = log.requests().filter(|(_, request)| !of_locks.contains(&*request.key));
         data_times.push(data.clone().map(|(at, _)| at).collect());

@@ -167,7 +167,7 @@ impl Step {
     }
 
     /// This fault at these servers only.
-    pub(crate) fn at(self, nodes: impl IntoIterator<Item = usize>) -> Step {
+    pub fn at(self, nodes: impl IntoIterator<Item = usize>) -> Step {
         Step { nodes: nodes.into_iter().fold(0, |bits, node| bits | 1 << node), ..self }
     }
 
@@ -280,7 +280,8 @@ impl Plan {
         self.steps.is_empty() && self.others == 0
     }
 
-    pub(crate) fn has(&self, fault: Fault) -> bool {
+    /// Whether any step has this fault.
+    pub fn has(&self, fault: Fault) -> bool {
         self.steps.iter().any(|step| step.fault == fault)
     }
 

@@ -110,6 +110,9 @@ pub struct Lock {
     /// For an opaque lock: a key that the program takes before its work, and its TTL, which the work outlasts.
     #[serde(skip)]
     pub(crate) outlasted_key: Option<(Key, Micros)>,
+    /// Another key that the request which acquires the lock names too, such as a queue of waiters.
+    #[serde(skip)]
+    pub(crate) further_key: Option<Key>,
     /// What two copies have shown.
     #[serde(rename = "company")]
     pub(crate) exclusion: Exclusion,

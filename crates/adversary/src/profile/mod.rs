@@ -6,6 +6,7 @@ pub(crate) mod baseline;
 mod lock;
 pub(crate) mod marks;
 pub(crate) mod play;
+pub(crate) mod shape;
 pub(crate) mod work;
 
 use std::collections::BTreeSet;

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use leasehold_history::{LockFailure, Severity};
 use serde::Serialize;
 
+use crate::analysis::observed::Observed;
 use crate::log::{Deployment, End, Micros};
 use crate::profile::{Apart, Lock};
 use crate::{Disturbance, Hazard, Plan, Profile, Timeline};
@@ -264,6 +265,8 @@ pub struct Results {
     pub posed_as: Option<Deployment>,
     /// Whether the servers have confirmed a `WAIT`, although they have no replicas.
     pub has_waited_for_replicas: bool,
+    /// The runs of the experiments that were asked for. One that has never hit has none.
+    pub observed: Vec<Observed>,
     /// With `--explore`.
     pub explored: Option<Explored>,
     /// With `--verify` or `--once`.

@@ -9,6 +9,7 @@
 
 mod caller;
 mod earned;
+mod experiments;
 mod instances;
 mod job;
 mod link;

@@ -11,7 +11,7 @@ use crate::log::{MS, NEVER, SECOND};
 use crate::results::{Outcome, Scope, Verdict};
 use crate::{Harness, Hazard, PlanFile};
 
-fn job(caller: Caller) -> Job {
+pub(super) fn job(caller: Caller) -> Job {
     Job {
         caller,
         mistake: None,

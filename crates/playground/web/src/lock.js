@@ -186,7 +186,7 @@ async function search({ seedCount, fix }, ask) {
  * @param {number | undefined} seedCount
  * @returns {[headline: string, detail: string]}
  */
-function conclusion({ status, lock, unchecked, findings, assumes_end_of_work }, seedCount) {
+function conclusion({ status, lock, unchecked, findings, has_assumptions }, seedCount) {
   const warnings = findings.filter(({ severity }) => severity === "warning").length;
   const limits = warnings > 0 ? `, with ${counted(warnings, "known limit")} of the library (below)` : "";
   switch (status) {
@@ -205,7 +205,7 @@ function conclusion({ status, lock, unchecked, findings, assumes_end_of_work }, 
             `No failure in ${counted(seedCount, "seed")}${limits}.`,
             `Seeds are samples; Check tries every order of events. ${lock}`,
           ]
-        : [`${assumes_end_of_work ? "Partly checked" : "Passes"}${limits}.`, lock];
+        : [`${has_assumptions ? "Partly checked" : "Passes"}${limits}.`, lock];
   }
 }
 

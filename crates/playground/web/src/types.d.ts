@@ -35,7 +35,7 @@ export interface Progress {
 export interface Outcome {
   status: "fails" | "not_checked" | "incomplete" | "passes";
   lock: string;
-  assumes_end_of_work: boolean;
+  has_assumptions: boolean;
   findings: Finding[];
   cautions: { name: string; line: number; text: string }[];
   unchecked: string[];

@@ -172,7 +172,7 @@ fn time_to_show_effect(play: &Play, step: Step, has_raced: bool) -> Micros {
         (Fault::Delay, _) => delay(play),
         (Fault::Stall | Fault::ShortStall, _) => ttl + PAST_EXPIRY,
         (Fault::Late, _) => longest_lateness(play) + SECOND,
-        (Fault::Overdue, _) => profile.patience + after_expiry,
+        (Fault::Overdue, _) => profile.patience + notice + SECOND,
         (Fault::Hold, _) => time_after_held_renewal(play, step, has_raced),
         // A majority is left, so the program gets several TTLs to show that it can still do a job.
         (Fault::Down | Fault::Partition, _) if step.is_at_one_node() => {
@@ -189,7 +189,9 @@ fn time_to_show_effect(play: &Play, step: Step, has_raced: bool) -> Micros {
             after_expiry.min(RECOVERY)
         }
         // The time to try again after a failed try does not depend on the TTL.
-        (Fault::Busy | Fault::Reset, Role::Acquire) if ttl > RECOVERY || profile.ignores_work => {
+        (Fault::Busy | Fault::Reset | Fault::Refusal, Role::Acquire)
+            if ttl > RECOVERY || profile.ignores_work =>
+        {
             RECOVERY
         }
         _ => after_expiry,

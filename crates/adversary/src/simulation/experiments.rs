@@ -1,0 +1,171 @@
+//! The experiments of `leasehold init`: each trait of a simulated job must show in its field.
+
+use leasehold_adversary as linked;
+use leasehold_compare::{Basis, Learned, experiments_for, learn};
+use leasehold_model::description::Library;
+
+use super::Program;
+use super::caller::Caller;
+use super::job::{Job, Mistake};
+use super::machine::Load;
+use crate::log::{MS, SECOND};
+
+/// `leasehold-compare` links to a build of this crate without tests, whose types are others than ours. So orders and logs
+/// pass as JSON, as they do to the processes of a real test.
+impl linked::Player for Program {
+    type Error = serde_json::Error;
+
+    fn play(
+        &self,
+        order: &linked::Order,
+        started: &mut dyn FnMut(),
+    ) -> serde_json::Result<linked::Log> {
+        let order = serde_json::from_str(&serde_json::to_string(order)?)?;
+        let log = crate::Player::play(self, &order, started).unwrap();
+        serde_json::from_str(&serde_json::to_string(&log)?)
+    }
+
+    fn show(&self, _: linked::Progress<'_>) {}
+}
+
+fn correct() -> Job {
+    Job {
+        steps: 42,
+        timeout: 30 * SECOND,
+        tries_once: false,
+        ..super::recovery::job(Caller::default())
+    }
+}
+
+fn with(mistake: Mistake) -> Job {
+    Job { mistake: Some(mistake), ..correct() }
+}
+
+fn learned(job: Job, servers: usize, library: Library) -> Result<Learned, String> {
+    let options = linked::Options {
+        task: linked::Task::Scenarios,
+        keys: Vec::new(),
+        allowed: Vec::new(),
+        command: String::new(),
+        work: None,
+        patience: 3 * SECOND,
+        servers,
+        jobs: 3,
+        service_time: None,
+        timeout: 300 * SECOND,
+        harness: linked::Harness::default(),
+        pose: None,
+        fails_fast: false,
+        plays_all_holds: false,
+    };
+    let program = Program::of_job(job, servers, Load::default());
+    let results =
+        linked::test_with_experiments(&program, &options, &|it| Some(experiments_for(it)));
+    learn(&results.unwrap(), library).map_err(|(reason, _)| reason)
+}
+
+/// Asserts fields such as `stop=cancel,release`. An assumed value ends with `?`, and one that was not observed with `!`.
+#[track_caller]
+fn assert_fields(job: Job, servers: usize, expected: &str) {
+    let Learned { text, fields } = learned(job, servers, Library::Custom).unwrap();
+    let fields = Vec::from_iter(fields.iter().map(|it| {
+        let mark = match it.basis {
+            Basis::Observed => "",
+            Basis::Assumed => "?",
+            Basis::NotObserved => "!",
+        };
+        let name = it.field.rsplit('.').next().unwrap();
+        format!("{name}={}{mark}", it.value.replace(['"', ' ', '[', ']'], ""))
+    }));
+    let missing = Vec::from_iter(
+        expected.split_whitespace().filter(|it| !fields.contains(&(*it).to_owned())),
+    );
+    assert!(missing.is_empty(), "{missing:?} with {:?}:\n{text}", job.mistake);
+}
+
+#[test]
+fn a_correct_job_gets_the_safe_values_but_its_join_and_timeouts_are_only_assumed() {
+    let fields = "nodes=1 ttl=2s renew_every=500ms work_ends=at_expiry on_failure=continue
+        token=unique acquire=set_nx_px renewal=compare release=compare cancel=waits
+        retries=none cleanup=each_try late_reply=rejected renewal_releases=never on_disconnect=fail
+        stop=cancel,join,release? command=never? acquire=never?";
+    assert_fields(correct(), 1, fields);
+}
+
+#[test]
+fn each_mistake_in_a_command_shows_in_its_field() {
+    for (mistake, fields) in [
+        (Mistake::PlainDel, "release=del"),
+        (Mistake::GetThenDel, "release=get_then_del"),
+        (Mistake::ConstantToken, "token=constant release=del!"),
+        (Mistake::BlindExpire, "renewal=expire"),
+        (Mistake::Recreates, "renewal=acquire_again"),
+        (Mistake::SeparateTtl, "acquire=setnx_then_expire"),
+    ] {
+        assert_fields(with(mistake), 1, fields);
+    }
+}
+
+#[test]
+fn tries_and_their_clean_ups_are_observed() {
+    assert_fields(with(Mistake::ReusesToken), 1, "retries=acquire cleanup=each_try");
+    assert_fields(with(Mistake::NoCleanup), 1, "retries=none cleanup=none");
+    assert_fields(with(Mistake::CountsFromReply), 1, "late_reply=accepted");
+}
+
+#[test]
+fn work_without_a_lease_never_counts_as_ending_at_the_expiry() {
+    for (mistake, fields) in [
+        (Mistake::NeverChecks, "work_ends=never"),
+        (Mistake::IgnoresRefusal, "work_ends=never"),
+        (Mistake::WorksAnyway, "work_ends=never"),
+        (Mistake::TrustsErrors, "work_ends=never"),
+        (Mistake::NoDeadline, "work_ends=on_failure work_during_renewal=runs"),
+        (Mistake::ChecksBatches, "work_ends=on_failure"),
+    ] {
+        assert_fields(with(mistake), 1, fields);
+    }
+}
+
+#[test]
+fn unseen_or_fenced_work_gets_the_unsafe_value() {
+    assert_fields(Job { is_silent: true, ..correct() }, 1, "work_ends=never!");
+    let fenced = learned(Job { is_fenced: true, ..correct() }, 1, Library::Custom).unwrap();
+    assert!(fenced.text.contains("\nwork_ends = \"never\""), "{}", fenced.text);
+}
+
+#[test]
+fn a_stop_that_does_not_await_its_renewal_is_observed() {
+    assert_fields(
+        with(Mistake::Unjoined),
+        1,
+        "stop=cancel,release reports_loss=always connection=pool",
+    );
+    assert_fields(Job { cancels_renewal: true, ..correct() }, 1, "cancel=abandons");
+}
+
+#[test]
+fn short_timeouts_are_measured() {
+    let job = Job { timeout: 300 * MS, stops_at_error: true, ..correct() };
+    assert_fields(job, 1, "command=300ms acquire=300ms on_failure=stop");
+}
+
+#[test]
+fn a_redlock_shows_whose_replies_it_awaits() {
+    assert_fields(
+        correct(),
+        4,
+        "nodes=4 acquire_waits_for=all renewal_waits_for=all tied_vote=fails",
+    );
+}
+
+#[test]
+fn a_library_keeps_its_own_calls_unless_the_program_refutes_them() {
+    let text = learned(with(Mistake::Unjoined), 1, Library::GoRedsync).unwrap().text;
+    assert!(
+        text.contains(r#"stop = ["cancel", "release"]"#) && !text.contains("[calls]"),
+        "{text}"
+    );
+    let reason = learned(with(Mistake::PlainDel), 1, Library::GoRedsync).unwrap_err();
+    assert!(reason.contains("deleted_by_anothers_release"), "{reason}");
+}

@@ -1,0 +1,282 @@
+//! How the program renews its lock, and what it does when that fails.
+
+use leasehold_adversary::{Experiment, Fault, Hazard, Lock, Micros, Observed, Role};
+
+use super::{
+    Basis, Evidence, LOOK_UP_TIMEOUT, NOISE, Observation, RELEASES, at_servers, disturbed, first,
+    release, rounds, seconds, stop, work,
+};
+
+/// A rival has the key from the first renewal on.
+pub(super) fn refuse_renewals() -> Experiment {
+    first(Fault::Steal, Role::Renew)
+}
+
+fn fail_one_renewal() -> Experiment {
+    first(Fault::Refusal, Role::Renew)
+}
+
+fn lose_reply() -> Experiment {
+    first(Fault::ReplyLoss, Role::Renew)
+}
+
+pub(super) fn delay_one_renewal() -> Experiment {
+    first(Fault::Overdue, Role::Renew)
+}
+
+fn at_one_server(fault: Fault, lock: &Lock) -> Option<Experiment> {
+    (lock.nodes.len() > 2).then(|| at_servers(fault, Role::Renew, lock, 1))
+}
+
+pub(super) fn experiments(lock: &Lock) -> Vec<Experiment> {
+    let at_one =
+        [Fault::Overdue, Fault::Refusal].into_iter().filter_map(|fault| at_one_server(fault, lock));
+    [delay_one_renewal(), refuse_renewals(), fail_one_renewal(), lose_reply()]
+        .into_iter()
+        .chain(at_one)
+        .collect()
+}
+
+pub(super) fn fields(evidence: Evidence<'_>) -> Vec<Observation> {
+    if !evidence.renews() {
+        return Vec::new();
+    }
+    let command = command(evidence);
+    let may_store = evidence.has(Hazard::RenewalRecreatesKey) || command.basis != Basis::Observed;
+    let set_nx =
+        Observation::new("options.set_nx_on_extend", may_store, command.basis, &command.comment);
+    let others = [on_failure, timeout, releases, reports_loss].map(|field| field(evidence));
+    [command, set_nx].into_iter().chain(others).chain(waits_for(evidence)).collect()
+}
+
+fn command(evidence: Evidence<'_>) -> Observation {
+    const FIELD: &str = "options.renewal";
+    let look_for = "see whether a renewal compares the token, and whether it stores a missing key";
+    if stop::has_constant_token(evidence) == Some(true) {
+        // The rival has the same token, so no comparison could show.
+        Observation::unseen(FIELD, "expire", look_for)
+    } else if evidence.has(Hazard::RenewsAnothersLock) {
+        Observation::seen(FIELD, "expire", "a renewal changed a rival's key")
+    } else if !evidence.lacks(Hazard::RenewsAnothersLock) {
+        Observation::unseen(FIELD, "expire", look_for)
+    } else if evidence.has(Hazard::RenewalRecreatesKey) {
+        Observation::seen(FIELD, "acquire_again", "a renewal stored a key that was gone")
+    } else if evidence.lacks(Hazard::RenewalRecreatesKey) {
+        Observation::seen(
+            FIELD,
+            "compare",
+            "a renewal changed neither a rival's key nor a missing one",
+        )
+    } else {
+        Observation::unseen(FIELD, "acquire_again", look_for)
+    }
+}
+
+/// When the renewal after the disturbed one was sent. If the fault was at one server, the other servers get the disturbed
+/// one a moment later.
+fn next_renewal(run: &Observed, is_at_one_server: bool) -> Option<Micros> {
+    let renewals = rounds(run, &[Role::Renew]).filter(|it| !it.has_met_fault);
+    renewals.map(|it| it.sent).find(|sent| !is_at_one_server || *sent > NOISE)
+}
+
+/// Whether a refused renewal is repeated before the renewer's next turn.
+pub(super) fn is_retried(evidence: Evidence<'_>) -> Option<bool> {
+    if !evidence.renews() {
+        return Some(false);
+    }
+    let turn = evidence.lock.interval?;
+    let next = next_renewal(evidence.run(refuse_renewals())?, false);
+    Some(next.is_some_and(|sent| sent < turn - 2 * NOISE))
+}
+
+/// Whether no renewal is sent again after its connection has failed: the job ends, or the next one comes at its turn.
+pub(super) fn is_sent_once(evidence: Evidence<'_>) -> bool {
+    let is_once = |(run, turn): (&Observed, Micros)| match next_renewal(run, false) {
+        Some(sent) => (sent - turn).abs() < 2 * NOISE,
+        None => has_ended_work(run),
+    };
+    !evidence.renews()
+        || evidence.run(lose_reply()).zip(evidence.lock.interval).is_some_and(is_once)
+}
+
+/// Whether the failure of a renewal has ended the work, and not the expiry: the last step is closer to the failure.
+fn has_ended_work(run: &Observed) -> bool {
+    run.is_cut_short && run.steps.last().is_some_and(|step| 2 * step < run.expiry)
+}
+
+fn on_failure(evidence: Evidence<'_>) -> Observation {
+    const FIELD: &str = "lifecycle.on_failure";
+    // A program may stop at a refusal and go on after an error. A description has one value for both.
+    let stops_at_refusal = evidence.run(refuse_renewals()).is_none_or(|run| run.is_cut_short);
+    let has_missed_turn = |run: &Observed| {
+        evidence
+            .lock
+            .interval
+            .is_some_and(|turn| release(run).unwrap_or(run.until) > turn + 2 * NOISE)
+    };
+    let observation = match evidence.run(fail_one_renewal()) {
+        _ if work::ends(evidence).is("on_failure") => {
+            Observation::seen(FIELD, "stop", "a refused renewal ended the work")
+        }
+        Some(run) if next_renewal(run, false).is_some() => {
+            Observation::seen(FIELD, "continue", "it renewed again after an error")
+        }
+        Some(run) if has_ended_work(run) => {
+            Observation::seen(FIELD, "stop", "the error of a renewal ended the work")
+        }
+        Some(run) if has_missed_turn(run) => {
+            Observation::seen(FIELD, "quit", "after an error, the job went on without renewals")
+        }
+        Some(_) | None => Observation::unseen(
+            FIELD,
+            "quit",
+            "after an error, does the renewer \"continue\", or \"stop\" the work?",
+        ),
+    };
+    observation.or(stops_at_refusal.then_some("stop"))
+}
+
+/// A client that hangs up may resend, and one that gives up near the expiry may have been cancelled. So the timeout is only
+/// known if the call has visibly failed well before that.
+pub(super) fn timeout(evidence: Evidence<'_>) -> Observation {
+    const FIELD: &str = "timeouts.command";
+    let Some(run) = evidence.run(delay_one_renewal()) else {
+        return Observation::assumed(FIELD, "never", LOOK_UP_TIMEOUT);
+    };
+    let held = disturbed(run);
+    let is_before_exit =
+        |at: &Micros| run.exit.is_none_or(|exit| at + NOISE < exit) || run.is_cut_short;
+    let hang_up = held.filter(|held| held.is_abandoned).map(|held| held.ran).filter(is_before_exit);
+    let failure = release(run).filter(|_| run.is_cut_short).into_iter().chain(run.complaint).min();
+    let is_unanswered = |at: &Micros| held.is_none_or(|held| held.is_abandoned || held.ran > *at);
+    match (failure.filter(|at| 2 * at < run.expiry && is_unanswered(at)), hang_up) {
+        (Some(time), _) => Observation::seen(
+            FIELD,
+            &seconds(hang_up.unwrap_or(time).min(time)),
+            "a delayed renewal failed after this time",
+        ),
+        (None, Some(time)) => Observation::assumed(
+            FIELD,
+            &seconds(time),
+            &format!("it hung up on a delayed renewal after this time; {LOOK_UP_TIMEOUT}"),
+        ),
+        (None, None) => Observation::assumed(
+            FIELD,
+            "never",
+            &format!("no timeout of a delayed renewal was seen; {LOOK_UP_TIMEOUT}"),
+        ),
+    }
+}
+
+fn releases(evidence: Evidence<'_>) -> Observation {
+    const FIELD: &str = "calls.renewal_releases";
+    // The release of the stop is the last thing that a job does, so any other is the renewal's own. But a library may
+    // repeat a release that was refused.
+    let of_stop =
+        evidence.run(stop::replace_key()).map_or(1, |run| rounds(run, RELEASES).count().max(1));
+    let has_released = |run: &Observed| {
+        let Some(at) = release(run) else { return false };
+        let goes_on = run.steps.last().is_some_and(|step| *step > at + NOISE);
+        goes_on || rounds(run, RELEASES).count() > of_stop
+    };
+    let at_one =
+        at_one_server(Fault::Refusal, evidence.lock).map(|it| evidence.run(it).map(has_released));
+    let failed =
+        [refuse_renewals(), fail_one_renewal()].map(|it| evidence.run(it).map(has_released));
+    match (at_one, failed) {
+        (Some(Some(true)), _) | (None, [Some(false), Some(true)]) => Observation::seen(
+            FIELD,
+            "on_error",
+            "an error at one server was followed by a release before the stop",
+        ),
+        (Some(Some(false)) | None, [Some(true), _] | [_, Some(true)]) => Observation::seen(
+            FIELD,
+            "on_failure",
+            "a failed renewal was followed by a release before the stop",
+        ),
+        (Some(Some(false)) | None, [Some(false), Some(false)]) => {
+            let may_be_its_own =
+                evidence.run(refuse_renewals()).is_some_and(|run| run.is_cut_short);
+            Observation::seen(
+                FIELD,
+                "never",
+                "after a failed renewal, no release came before the work had ended",
+            )
+            .or(may_be_its_own.then_some("on_failure"))
+        }
+        _ => Observation::unseen(
+            FIELD,
+            "on_error",
+            "write \"never\" if a renewal that fails sends no release",
+        ),
+    }
+}
+
+fn reports_loss(evidence: Evidence<'_>) -> Observation {
+    const FIELD: &str = "calls.reports_loss";
+    let refused = evidence.run(refuse_renewals());
+    let prints_loss = refused
+        .is_some_and(|run| run.complaint.is_some_and(|at| release(run).is_none_or(|end| at < end)));
+    let is_stray_ignored =
+        evidence.lacks(Hazard::RenewalAfterOwnRelease) && stop::has_awaited_stray(evidence);
+    if evidence.has(Hazard::RenewalAfterOwnRelease) && !evidence.has(Hazard::RenewalRecreatesKey) {
+        Observation::seen(
+            FIELD,
+            "always",
+            "it complained about a renewal that ran after the release",
+        )
+    } else if prints_loss && is_stray_ignored {
+        Observation::seen(
+            FIELD,
+            "until_stop",
+            "it reported a refused renewal, but not one after the release",
+        )
+    } else if is_stray_ignored && refused.is_some_and(|run| !run.is_cut_short) {
+        Observation::assumed(
+            FIELD,
+            "never",
+            "no refused renewal was reported; write \"always\" if they go to a log file",
+        )
+    } else {
+        Observation::unseen(
+            FIELD,
+            "always",
+            "write \"until_stop\" if the renewer ignores a failure once it is cancelled",
+        )
+    }
+}
+
+fn waits_for(evidence: Evidence<'_>) -> Option<Observation> {
+    const FIELD: &str = "calls.renewal_waits_for";
+    let run = evidence.run(at_one_server(Fault::Overdue, evidence.lock)?);
+    let is_delayed = run.zip(evidence.lock.interval).and_then(|(run, turn)| {
+        let next = next_renewal(run, true);
+        if next.or(release(run)).unwrap_or(run.until) > turn + 2 * NOISE {
+            return Some(true);
+        }
+        // If the silent server has timed out before the next turn, both kinds of call look the same. A timeout
+        // need not close the connection, but it also shows when all servers are silent.
+        let all_silent = evidence.run(delay_one_renewal())?;
+        let timeouts = [
+            disturbed(run).map(|held| held.ran),
+            next_renewal(all_silent, false),
+            release(all_silent),
+            all_silent.complaint,
+        ];
+        (next? + NOISE < timeouts.into_iter().flatten().fold(run.until, Micros::min))
+            .then_some(false)
+    });
+    Some(match is_delayed {
+        Some(true) => Observation::seen(FIELD, "all", "one silent server delayed the next renewal"),
+        Some(false) => Observation::seen(
+            FIELD,
+            "majority",
+            "the next renewal came while one server was silent",
+        ),
+        None => Observation::assumed(
+            FIELD,
+            "all",
+            "see whether a renewal returns as soon as it has a majority",
+        ),
+    })
+}

@@ -1,0 +1,233 @@
+//! How the program stops its renewer and releases its lock, and what that shows about its token and its connections.
+
+use leasehold_adversary::{Experiment, Fault, Hazard, Micros, Observed, Role, Sent};
+
+use super::{
+    Basis, Evidence, NOISE, Observation, RELEASES, disturbed, first, renewal, rounds, seconds, work,
+};
+
+/// A renewal is held while the work ends, but only for as long as the lease allows.
+const HOLD_BRIEFLY: Experiment = Experiment::LastRenewal(Fault::Hold);
+/// The same renewal is held for all of `--patience`, which shows a wait with a timeout.
+const HOLD_LONG: Experiment = Experiment::LastRenewal(Fault::Overdue);
+
+/// The release meets the key of an earlier run.
+pub(super) fn replace_key() -> Experiment {
+    first(Fault::Steal, Role::Release)
+}
+
+fn lose_reply() -> Experiment {
+    first(Fault::ReplyLoss, Role::Release)
+}
+
+pub(super) fn experiments() -> Vec<Experiment> {
+    vec![HOLD_BRIEFLY, HOLD_LONG, replace_key(), lose_reply()]
+}
+
+pub(super) fn fields(evidence: Evidence<'_>) -> Vec<Observation> {
+    let mut fields = Vec::from(
+        [token, acquire, release, connection, on_disconnect].map(|field| field(evidence)),
+    );
+    if evidence.renews() {
+        fields.extend(stop(evidence));
+        fields.push(cancel(evidence));
+    }
+    fields
+}
+
+pub(super) fn has_constant_token(evidence: Evidence<'_>) -> Option<bool> {
+    let run = evidence.run(replace_key())?;
+    let of_rival = disturbed(run)?.value_before?;
+    Some(run.requests.iter().any(|own| own.ran < 0 && own.value_after == Some(of_rival)))
+}
+
+fn token(evidence: Evidence<'_>) -> Observation {
+    const FIELD: &str = "options.token";
+    match has_constant_token(evidence) {
+        Some(true) => Observation::seen(FIELD, "constant", "two processes stored the same value"),
+        Some(false) => Observation::seen(FIELD, "unique", "two processes stored different values"),
+        None => Observation::unseen(
+            FIELD,
+            "constant",
+            "write \"unique\" if each acquisition draws a random value",
+        ),
+    }
+}
+
+fn acquire(evidence: Evidence<'_>) -> Observation {
+    const FIELD: &str = "options.acquire";
+    if evidence.has(Hazard::NoTtl) {
+        Observation::seen(
+            FIELD,
+            "setnx_then_expire",
+            "a crash after the grant left a key without a TTL",
+        )
+    } else if evidence.lacks(Hazard::NoTtl) {
+        Observation::seen(FIELD, "set_nx_px", "a crash after the grant left a key with a TTL")
+    } else {
+        Observation::unseen(
+            FIELD,
+            "setnx_then_expire",
+            "write \"set_nx_px\" if one command stores the key and its TTL",
+        )
+    }
+}
+
+fn release(evidence: Evidence<'_>) -> Observation {
+    const FIELD: &str = "options.release";
+    let last_request = evidence
+        .run(replace_key())
+        .and_then(|run| run.requests.iter().take_while(|it| !it.has_met_fault).last());
+    if evidence.lacks(Hazard::DeletedByAnothersRelease) {
+        Observation::seen(FIELD, "compare", "the release left a rival's key alone")
+    } else if !evidence.has(Hazard::DeletedByAnothersRelease)
+        || has_constant_token(evidence) != Some(false)
+    {
+        Observation::unseen(
+            FIELD,
+            "del",
+            "write \"compare\" if a script compares the token before it deletes",
+        )
+    } else if last_request.is_some_and(|it| it.role == Role::Check) {
+        Observation::seen(FIELD, "get_then_del", "it read the key, and then deleted a rival's")
+    } else {
+        Observation::seen(FIELD, "del", "it deleted a rival's key")
+    }
+}
+
+fn on_disconnect(evidence: Evidence<'_>) -> Observation {
+    const FIELD: &str = "calls.on_disconnect";
+    let observation = match evidence.run(lose_reply()).map(|run| rounds(run, RELEASES).count() > 1)
+    {
+        Some(true) => {
+            Observation::seen(FIELD, "resend", "a release whose connection failed was sent again")
+        }
+        Some(false) if renewal::is_sent_once(evidence) => {
+            Observation::seen(FIELD, "fail", "a release whose connection failed was not sent again")
+        }
+        Some(false) | None => Observation::unseen(
+            FIELD,
+            "either",
+            "look up whether your client resends after a failed connection",
+        ),
+    };
+    observation.or(["either"])
+}
+
+/// A held renewal, and the release that was sent to its server while the client still awaited it.
+fn race(run: &Observed) -> Option<(&Sent, &Sent)> {
+    let mut held = run.requests.iter().filter(|it| it.has_met_fault);
+    held.find_map(|held| {
+        // A long hold ends when the client hangs up, and a brief one does not tell when that was.
+        let awaited_until = match (held.is_abandoned, run.experiment) {
+            (false, _) => held.ran,
+            (true, HOLD_LONG) => held.ran - NOISE,
+            (true, _) => return None,
+        };
+        let is_early = |it: &&Sent| {
+            it.role == Role::Release
+                && it.node == held.node
+                && (held.sent..awaited_until).contains(&it.sent)
+        };
+        Some((held, run.requests.iter().find(is_early)?))
+    })
+}
+
+fn races(evidence: Evidence<'_>) -> impl Iterator<Item = (&Sent, &Sent)> {
+    evidence.runs(HOLD_BRIEFLY).chain(evidence.runs(HOLD_LONG)).filter_map(race)
+}
+
+/// Whether the program has had the chance to hear that a renewal ran after its release.
+pub(super) fn has_awaited_stray(evidence: Evidence<'_>) -> bool {
+    evidence.runs(HOLD_BRIEFLY).filter_map(race).any(|(held, release)| release.ran < held.ran)
+}
+
+fn connection(evidence: Evidence<'_>) -> Observation {
+    const FIELD: &str = "calls.connection";
+    let has_late_command =
+        evidence.has(Hazard::RenewalAfterOwnRelease) || evidence.has(Hazard::DeletedByLateCleanup);
+    if has_late_command || races(evidence).any(|(held, release)| release.ran < held.ran) {
+        Observation::seen(FIELD, "pool", "a later command overtook a delayed one")
+    } else if races(evidence).next().is_some() {
+        Observation::seen(FIELD, "single", "the release queued behind a held renewal")
+    } else {
+        Observation::unseen(FIELD, "pool", "write \"single\" if all commands share one connection")
+    }
+}
+
+/// How long the stop waits between the end of the work and a release that has not awaited the renewal.
+fn sleep(evidence: Evidence<'_>) -> Option<Micros> {
+    let pace = evidence.pace()?;
+    let (_, usual) = evidence.results.profile.around_work(evidence.lock);
+    let with_hold =
+        evidence.run(HOLD_LONG).and_then(|run| Some(race(run)?.1.sent - run.steps.last()?));
+    let is_timeout = !evidence.runs(HOLD_BRIEFLY).any(|run| race(run).is_some());
+    let wait = if is_timeout { with_hold.or(usual) } else { usual };
+    Some(wait? - pace).filter(|sleep| *sleep > pace + NOISE)
+}
+
+fn stop(evidence: Evidence<'_>) -> Vec<Observation> {
+    let steps = |steps: &[&str], basis, comment| {
+        Observation::new("lifecycle.stop", format!("{steps:?}"), basis, comment)
+    };
+    // A join also ends when its renewal times out, which need not close the connection.
+    let timeout = renewal::timeout(evidence).measured().unwrap_or(Micros::MAX);
+    let is_awaited = |(held, release): &(&Sent, &Sent)| release.sent - held.sent + NOISE < timeout;
+    let has_overtaken = evidence.has(Hazard::RenewalAfterOwnRelease)
+        || races(evidence).filter(is_awaited).any(|(held, release)| release.ran < held.ran);
+    if has_overtaken || evidence.runs(HOLD_BRIEFLY).filter_map(race).any(|race| is_awaited(&race)) {
+        // A join ends at once if the cancel abandons the renewal, and early if the call times out without hanging up.
+        let may_be_join = !has_awaited_stray(evidence);
+        let without_join =
+            ["cancel, release", "sleep, release"].into_iter().chain(may_be_join.then_some("join"));
+        let comment = "the release was sent while a renewal was under way";
+        return match sleep(evidence) {
+            Some(time) => vec![
+                steps(&["cancel", "sleep", "release"], Basis::Observed, comment).or(without_join),
+                Observation::seen(
+                    "lifecycle.sleep",
+                    &seconds(time),
+                    "the time between the work and the release",
+                ),
+            ],
+            None => vec![steps(&["cancel", "release"], Basis::Observed, comment).or(without_join)],
+        };
+    }
+    let has_waited = evidence.run(HOLD_BRIEFLY).is_some() || work::waits_for_renewal(evidence);
+    vec![if has_waited {
+        let comment = "no release came during a renewal; make sure that it waits until the renewer has ended, without a timeout";
+        steps(&["cancel", "join", "release"], Basis::Assumed, comment)
+    } else {
+        steps(
+            &["cancel", "release"],
+            Basis::NotObserved,
+            "add \"join\" if the release waits until the renewer has ended",
+        )
+    }]
+}
+
+fn cancel(evidence: Evidence<'_>) -> Observation {
+    const FIELD: &str = "options.cancel";
+    let held = |experiment| evidence.run(experiment).and_then(disturbed);
+    let mut briefly = evidence.runs(HOLD_BRIEFLY).filter_map(disturbed).peekable();
+    if briefly.peek().is_some() && briefly.all(|held| !held.is_abandoned)
+        || work::waits_for_renewal(evidence)
+    {
+        return Observation::seen(
+            FIELD,
+            "waits",
+            "the end of the work did not abort a held renewal",
+        )
+        .or(races(evidence).next().map(|_| "abandons"));
+    }
+    match held(HOLD_LONG).zip(held(renewal::delay_one_renewal())) {
+        Some((last, early)) if last.is_abandoned && last.ran + 2 * NOISE < early.ran => {
+            Observation::seen(FIELD, "abandons", "it hung up on a held renewal when the work ended")
+        }
+        Some(_) | None => Observation::unseen(
+            FIELD,
+            "abandons",
+            "write \"waits\" if the cancel does not abort a renewal that has begun",
+        ),
+    }
+}
