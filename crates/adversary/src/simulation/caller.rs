@@ -23,6 +23,8 @@ pub(super) struct Caller {
     pub(super) deadline: Option<Micros>,
     /// Whether the library then renews a late grant, instead of releasing it.
     pub(super) leaks_late_grant: bool,
+    /// The release waits for the renewer for at most this time.
+    pub(super) join_timeout: Option<Micros>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]

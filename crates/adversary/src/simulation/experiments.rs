@@ -145,6 +145,13 @@ fn a_stop_that_does_not_await_its_renewal_is_observed() {
 }
 
 #[test]
+fn a_join_with_a_timeout_is_a_sleep_unless_the_renewal_times_out_first() {
+    let caller = Caller { join_timeout: Some(2 * SECOND), ..Caller::default() };
+    assert_fields(Job { caller, ..correct() }, 1, "stop=cancel,sleep,release sleep=2s");
+    assert_fields(Job { caller, timeout: 1_200 * MS, ..correct() }, 1, "stop=cancel,join,release?");
+}
+
+#[test]
 fn short_timeouts_are_measured() {
     let job = Job { timeout: 300 * MS, stops_at_error: true, ..correct() };
     assert_fields(job, 1, "command=300ms acquire=300ms on_failure=stop");

@@ -249,7 +249,14 @@ impl Worker {
         if self.job.cancels_renewal {
             self.world.end_other_threads(self.id);
         } else if let Some(renewer) = renewer.filter(|_| !self.has(Mistake::Unjoined)) {
-            renewer.await.unwrap();
+            match self.job.caller.join_timeout {
+                Some(time) => tokio::select! {
+                    biased;
+                    ended = renewer => ended.unwrap(),
+                    () = self.sleep(time) => {}
+                },
+                None => renewer.await.unwrap(),
+            }
         }
         self.has(Mistake::ReleasesFirst) || self.release().await || !self.has(Mistake::Raises)
     }

@@ -132,7 +132,7 @@ fn tries(evidence: Evidence<'_>) -> Option<Observation> {
     let (tries, comment) = if retries.is("none") {
         (1, retries.comment)
     } else {
-        (2, format!("or more: {}", retries.comment))
+        (2, format!("{}; 2 stands for any higher number", retries.comment))
     };
     Some(Observation::new("options.tries", tries, Basis::Observed, &comment))
 }

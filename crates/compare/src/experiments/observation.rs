@@ -76,9 +76,9 @@ impl Observation {
         self
     }
 
-    /// The value, if it is a time that was measured.
-    pub(super) fn measured(&self) -> Option<Micros> {
-        time(&self.value).filter(|_| self.basis == Basis::Observed)
+    /// The value, if it is a time.
+    pub(super) fn as_time(&self) -> Option<Micros> {
+        time(&self.value)
     }
 
     /// Whether this is the value, in any spelling. A measured time may be off by a tenth.

@@ -1,6 +1,6 @@
 //! How the program stops its renewer and releases its lock, and what that shows about its token and its connections.
 
-use leasehold_adversary::{Experiment, Fault, Hazard, Micros, Observed, Role, Sent};
+use leasehold_adversary::{Experiment, Fault, Hazard, Micros, Observed, Role, SECOND, Sent};
 
 use super::{
     Basis, Evidence, NOISE, Observation, RELEASES, disturbed, first, renewal, rounds, seconds, work,
@@ -121,6 +121,7 @@ fn race(run: &Observed) -> Option<(&Sent, &Sent)> {
         // A long hold ends when the client hangs up, and a brief one does not tell when that was.
         let awaited_until = match (held.is_abandoned, run.experiment) {
             (false, _) => held.ran,
+            (true, HOLD_LONG) if has_waited_until_exit(run, held) => held.ran + 1,
             (true, HOLD_LONG) => held.ran - NOISE,
             (true, _) => return None,
         };
@@ -131,6 +132,11 @@ fn race(run: &Observed) -> Option<(&Sent, &Sent)> {
         };
         Some((held, run.requests.iter().find(is_early)?))
     })
+}
+
+/// Whether only the exit of the program has ended a hold, well after a cancel at the end of the work would have.
+fn has_waited_until_exit(run: &Observed, held: &Sent) -> bool {
+    held.ran > SECOND && run.exit.is_some_and(|exit| exit < held.ran + NOISE)
 }
 
 fn races(evidence: Evidence<'_>) -> impl Iterator<Item = (&Sent, &Sent)> {
@@ -171,7 +177,7 @@ fn stop(evidence: Evidence<'_>) -> Vec<Observation> {
         Observation::new("lifecycle.stop", format!("{steps:?}"), basis, comment)
     };
     // A join also ends when its renewal times out, which need not close the connection.
-    let timeout = renewal::timeout(evidence).measured().unwrap_or(Micros::MAX);
+    let timeout = renewal::timeout(evidence).as_time().unwrap_or(Micros::MAX);
     let is_awaited = |(held, release): &(&Sent, &Sent)| release.sent - held.sent + NOISE < timeout;
     let has_overtaken = evidence.has(Hazard::RenewalAfterOwnRelease)
         || races(evidence).filter(is_awaited).any(|(held, release)| release.ran < held.ran);
