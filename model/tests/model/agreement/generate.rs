@@ -192,5 +192,7 @@ fn every_field_of_the_parser_is_generated() {
     generated.extend(["properties.allow", "properties.deny"].map(str::to_owned));
     // Leasehold refuses this table as a whole, so it looks like a field there.
     accepted.remove("calls");
+    // This list only changes what a pass is called.
+    accepted.remove("assumed");
     assert_eq!(generated, accepted);
 }
