@@ -38,7 +38,7 @@ pub(crate) struct Draft {
     pub(crate) text: String,
     /// What was learned from the program, if one has run.
     pub(crate) notes: Vec<String>,
-    /// The same as an object of JSON.
+    /// What was learned, as the fields that `--json` adds.
     pub(crate) json: serde_json::Value,
 }
 

@@ -15,13 +15,13 @@ pub enum Shape<'a> {
     /// Several of its keys are held at once.
     SeveralKeys,
     KeyPerInstance,
-    /// Its value is a deadline, or is replaced with the result of the work.
+    /// The key's value is a deadline, or is replaced with the result of the work.
     ValueIsData,
     WithoutTtl,
     NeverReleased,
     /// Several workers of one copy compete for it.
     Contended,
-    /// Its acquisition also names this key.
+    /// The request that acquires the lock also names this key.
     FurtherKey(&'a str),
 }
 

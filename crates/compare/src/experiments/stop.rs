@@ -8,7 +8,7 @@ use super::{
 
 /// A renewal is held while the work ends, but only for as long as the lease allows.
 const HOLD_BRIEFLY: Experiment = Experiment::LastRenewal(Fault::Hold);
-/// The same renewal is held for all of `--patience`, which shows a wait with a timeout.
+/// The last renewal of a job is held for all of `--patience`, which shows a wait with a timeout.
 const HOLD_LONG: Experiment = Experiment::LastRenewal(Fault::Overdue);
 
 /// The release meets the key of an earlier run.
