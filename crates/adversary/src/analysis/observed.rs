@@ -13,6 +13,8 @@ pub enum Experiment {
     /// This fault at a renewal that is sent just before the work ends. [`Fault::Hold`] needs no run of its own, because
     /// every test plays it.
     LastRenewal(Fault),
+    /// This fault, and then a delay of the next release, from which the times count. There is no run if no release follows.
+    SlowReleaseAfter(Step),
 }
 
 /// One run of an experiment. Times count from its fault.

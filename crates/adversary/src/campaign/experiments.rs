@@ -11,7 +11,7 @@ use crate::guesses::thresholds::ASSUMED_TTL;
 use crate::log::{End, Events, Log};
 use crate::oracles::stalls::has_heavy_stalls;
 use crate::profile::play::Play;
-use crate::{Experiment, Fault, Hazard, Observed, Plan, Profile, Results, Role};
+use crate::{Experiment, Fault, Hazard, Observed, Plan, Profile, Results, Role, Step};
 
 const HELD_RENEWAL: Experiment = Experiment::LastRenewal(Fault::Hold);
 
@@ -46,10 +46,15 @@ impl<P: Player> Campaign<'_, P> {
     /// Plays an experiment until its fault has happened, and the machine has kept up for a TTL after that.
     fn observe(&self, profile: &Profile, lock: usize, experiment: Experiment) -> Option<Observed> {
         let play = Play::new(profile, lock, self.plan_of(profile, lock, experiment)?);
+        // Some programs never release after a failed renewal, so another run would not help.
+        let needed = if matches!(experiment, Experiment::SlowReleaseAfter(_)) {
+            0
+        } else {
+            play.plan.steps.len() - 1
+        };
         let counts = |log: &Log| {
             let ttl = play.target().ttl.unwrap_or(ASSUMED_TTL);
-            let fault =
-                log.fired(play.plan.steps.len() - 1).filter(|_| log.end != End::Interrupted);
+            let fault = log.fired(needed).filter(|_| log.end != End::Interrupted);
             fault.is_some_and(|(at, _)| !has_heavy_stalls(log, play.target(), at, at + ttl))
         };
         let log = (0..ROUNDS).map(|_| self.runner.run(Some(&play))).find(counts)?;
@@ -66,6 +71,11 @@ impl<P: Player> Campaign<'_, P> {
                     |_| true,
                 )?;
                 Some(Plan::alone(choice.skip, &[step]))
+            }
+            Experiment::SlowReleaseAfter(step) => {
+                let mut plan = self.plan_of(profile, lock, Experiment::Fault(step))?;
+                plan.steps.push(Step::first(Fault::Delay, Role::Release));
+                Some(plan)
             }
             Experiment::LastRenewal(fault) => {
                 let mut scenarios =

@@ -25,6 +25,10 @@ pub(super) struct Caller {
     pub(super) leaks_late_grant: bool,
     /// The release waits for the renewer for at most this time.
     pub(super) join_timeout: Option<Micros>,
+    /// Whether a renewer that gives up releases the lock before it tells the work, which then sends no release.
+    pub(super) releases_in_renewer: bool,
+    /// Whether the renewer repeats a renewal at once after an error.
+    pub(super) retries_renewal: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default)]

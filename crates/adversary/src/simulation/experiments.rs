@@ -86,7 +86,7 @@ fn assert_fields(job: Job, servers: usize, expected: &str) {
 #[test]
 fn a_correct_job_gets_the_safe_values_but_its_join_and_timeouts_are_only_assumed() {
     let fields = "nodes=1 ttl=2s renew_every=500ms work_ends=at_expiry on_failure=continue
-        token=unique acquire=set_nx_px renewal=compare release=compare cancel=waits
+        token=unique? acquire=set_nx_px renewal=compare release=compare cancel=waits
         retries=none cleanup=each_try late_reply=rejected renewal_releases=never on_disconnect=fail
         stop=cancel,join,release? command=never? acquire=never?";
     assert_fields(correct(), 1, fields);
@@ -149,6 +149,23 @@ fn a_join_with_a_timeout_is_a_sleep_unless_the_renewal_times_out_first() {
     let caller = Caller { join_timeout: Some(2 * SECOND), ..Caller::default() };
     assert_fields(Job { caller, ..correct() }, 1, "stop=cancel,sleep,release sleep=2s");
     assert_fields(Job { caller, timeout: 1_200 * MS, ..correct() }, 1, "stop=cancel,join,release?");
+}
+
+#[test]
+fn a_release_before_the_work_is_told_shows_although_its_reply_is_fast() {
+    let caller = Caller { releases_in_renewer: true, ..Caller::default() };
+    let stops = Job { stops_at_error: true, ..correct() };
+    for servers in [1, 3] {
+        assert_fields(Job { caller, ..stops }, servers, "renewal_releases=on_failure");
+        assert_fields(stops, servers, "renewal_releases=never");
+    }
+    assert_fields(Job { timeout: 60 * MS, ..stops }, 1, "renewal_releases=never?");
+}
+
+#[test]
+fn a_retry_does_not_show_that_the_renewer_survives_a_failure() {
+    let caller = Caller { retries_renewal: true, ..Caller::default() };
+    assert_fields(Job { caller, stops_at_error: true, ..correct() }, 1, "on_failure=continue?");
 }
 
 #[test]

@@ -258,7 +258,9 @@ impl Worker {
                 None => renewer.await.unwrap(),
             }
         }
-        self.has(Mistake::ReleasesFirst) || self.release().await || !self.has(Mistake::Raises)
+        let is_released = self.has(Mistake::ReleasesFirst)
+            || self.job.caller.releases_in_renewer && self.is_refused.get();
+        is_released || self.release().await || !self.has(Mistake::Raises)
     }
 
     fn may_work(&self, step: usize) -> bool {
@@ -301,7 +303,12 @@ impl Worker {
                 () = self.sleep(sent + self.job.ttl / 4 - self.world.now()) => {}
             }
             sent = self.world.now();
-            match self.vote(verbs).await {
+            let mut vote = self.vote(verbs).await;
+            if vote.is_none() && self.job.caller.retries_renewal {
+                self.sleep(MS).await;
+                vote = self.vote(verbs).await;
+            }
+            match vote {
                 Some(has_agreed) if has_agreed || self.has(Mistake::IgnoresRefusal) => {
                     self.valid_until.set(sent + self.job.ttl);
                     if self.job.logs_renewals {
@@ -312,6 +319,9 @@ impl Worker {
                 None if !self.job.stops_at_error => {}
                 Some(_) | None => {
                     self.world.print(self.id, "the lock is already taken".to_owned());
+                    if self.job.caller.releases_in_renewer {
+                        self.release().await;
+                    }
                     return self.is_refused.set(true);
                 }
             }

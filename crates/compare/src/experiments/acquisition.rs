@@ -67,7 +67,7 @@ fn time_to_give_up(evidence: Evidence<'_>) -> Option<Micros> {
     ended().all(|it| it.is_abandoned || it.ran > sign).then(|| hang_up.unwrap_or(sign).min(sign))
 }
 
-fn timeout(evidence: Evidence<'_>) -> Observation {
+pub(super) fn timeout(evidence: Evidence<'_>) -> Observation {
     const FIELD: &str = "timeouts.acquire";
     let hang_up = evidence.run(delay_all_tries()).and_then(disturbed).filter(|it| it.is_abandoned);
     let assumed = |value: &str, seen| {
@@ -107,7 +107,7 @@ fn retries(evidence: Evidence<'_>) -> Observation {
     const FIELD: &str = "calls.retries";
     let (tries, renewals) = (reuses_token(evidence), renewal::is_retried(evidence));
     let (value, evidence) = match (tries.unwrap_or(true), renewals.unwrap_or(true)) {
-        (false, false) => ("none", "no failed call was repeated with its token"),
+        (false, false) => ("none", "no failed try or refused renewal was repeated with its token"),
         (true, false) => ("acquire", "a failed try was repeated with the same token"),
         (false, true) => ("renewal", "a refused renewal was repeated before its next turn"),
         (true, true) => {

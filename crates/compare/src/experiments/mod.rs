@@ -1,10 +1,11 @@
 //! Reads the fields of a description from a running program. Each field has a function, beside the experiment that
-//! decides it: `acquisition`, `renewal`, `stop` and `work`.
+//! decides it: `acquisition`, `renewal`, `early_release`, `stop` and `work`.
 //!
 //! Where a hazard of `test` asks the same question, its verdict is the experiment. A hazard that was found also overrules
 //! what a single run suggests, so that no learned file hides it.
 
 mod acquisition;
+mod early_release;
 mod observation;
 mod renewal;
 mod stop;

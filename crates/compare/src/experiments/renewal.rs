@@ -3,8 +3,8 @@
 use leasehold_adversary::{Experiment, Fault, Hazard, Lock, Micros, Observed, Role};
 
 use super::{
-    Basis, Evidence, LOOK_UP_TIMEOUT, NOISE, Observation, RELEASES, at_servers, disturbed, first,
-    release, rounds, seconds, stop, work,
+    Basis, Evidence, LOOK_UP_TIMEOUT, NOISE, Observation, at_servers, disturbed, early_release,
+    first, release, rounds, seconds, stop, work,
 };
 
 /// A rival has the key from the first renewal on.
@@ -29,11 +29,10 @@ fn at_one_server(fault: Fault, lock: &Lock) -> Option<Experiment> {
 }
 
 pub(super) fn experiments(lock: &Lock) -> Vec<Experiment> {
-    let at_one =
-        [Fault::Overdue, Fault::Refusal].into_iter().filter_map(|fault| at_one_server(fault, lock));
     [delay_one_renewal(), refuse_renewals(), fail_one_renewal(), lose_reply()]
         .into_iter()
-        .chain(at_one)
+        .chain(at_one_server(Fault::Overdue, lock))
+        .chain(early_release::experiments(lock))
         .collect()
 }
 
@@ -45,7 +44,8 @@ pub(super) fn fields(evidence: Evidence<'_>) -> Vec<Observation> {
     let may_store = evidence.has(Hazard::RenewalRecreatesKey) || command.basis != Basis::Observed;
     let set_nx =
         Observation::new("options.set_nx_on_extend", may_store, command.basis, &command.comment);
-    let others = [on_failure, timeout, releases, reports_loss].map(|field| field(evidence));
+    let others =
+        [on_failure, timeout, early_release::field, reports_loss].map(|field| field(evidence));
     [command, set_nx].into_iter().chain(others).chain(waits_for(evidence)).collect()
 }
 
@@ -114,10 +114,20 @@ fn on_failure(evidence: Evidence<'_>) -> Observation {
             .interval
             .is_some_and(|turn| release(run).unwrap_or(run.until) > turn + 2 * NOISE)
     };
+    let has_retried = |run: &Observed| {
+        next_renewal(run, false)
+            .zip(evidence.lock.interval)
+            .is_some_and(|(sent, turn)| sent < turn - 2 * NOISE)
+    };
     let observation = match evidence.run(fail_one_renewal()) {
         _ if work::ends(evidence).is("on_failure") => {
             Observation::seen(FIELD, "stop", "a refused renewal ended the work")
         }
+        Some(run) if has_retried(run) => Observation::assumed(
+            FIELD,
+            "continue",
+            "it retried after an error; if the last retry fails, does it \"quit\" or \"stop\"?",
+        ),
         Some(run) if next_renewal(run, false).is_some() => {
             Observation::seen(FIELD, "continue", "it renewed again after an error")
         }
@@ -164,50 +174,6 @@ pub(super) fn timeout(evidence: Evidence<'_>) -> Observation {
             FIELD,
             "never",
             &format!("no timeout of a delayed renewal was seen; {LOOK_UP_TIMEOUT}"),
-        ),
-    }
-}
-
-fn releases(evidence: Evidence<'_>) -> Observation {
-    const FIELD: &str = "calls.renewal_releases";
-    // The release of the stop is the last thing that a job does, so any other is the renewal's own. But a library may
-    // repeat a release that was refused.
-    let of_stop =
-        evidence.run(stop::replace_key()).map_or(1, |run| rounds(run, RELEASES).count().max(1));
-    let has_released = |run: &Observed| {
-        let Some(at) = release(run) else { return false };
-        let goes_on = run.steps.last().is_some_and(|step| *step > at + NOISE);
-        goes_on || rounds(run, RELEASES).count() > of_stop
-    };
-    let at_one =
-        at_one_server(Fault::Refusal, evidence.lock).map(|it| evidence.run(it).map(has_released));
-    let failed =
-        [refuse_renewals(), fail_one_renewal()].map(|it| evidence.run(it).map(has_released));
-    match (at_one, failed) {
-        (Some(Some(true)), _) | (None, [Some(false), Some(true)]) => Observation::seen(
-            FIELD,
-            "on_error",
-            "an error at one server was followed by a release before the stop",
-        ),
-        (Some(Some(false)) | None, [Some(true), _] | [_, Some(true)]) => Observation::seen(
-            FIELD,
-            "on_failure",
-            "a failed renewal was followed by a release before the stop",
-        ),
-        (Some(Some(false)) | None, [Some(false), Some(false)]) => {
-            let may_be_its_own =
-                evidence.run(refuse_renewals()).is_some_and(|run| run.is_cut_short);
-            Observation::seen(
-                FIELD,
-                "never",
-                "after a failed renewal, no release came before the work had ended",
-            )
-            .or(may_be_its_own.then_some("on_failure"))
-        }
-        _ => Observation::unseen(
-            FIELD,
-            "on_error",
-            "write \"never\" if a renewal that fails sends no release",
         ),
     }
 }

@@ -3,7 +3,8 @@
 use leasehold_adversary::{Experiment, Fault, Hazard, Micros, Observed, Role, SECOND, Sent};
 
 use super::{
-    Basis, Evidence, NOISE, Observation, RELEASES, disturbed, first, renewal, rounds, seconds, work,
+    Basis, Evidence, NOISE, Observation, RELEASES, acquisition, disturbed, first, renewal, rounds,
+    seconds, work,
 };
 
 /// A renewal is held while the work ends, but only for as long as the lease allows.
@@ -45,7 +46,11 @@ fn token(evidence: Evidence<'_>) -> Observation {
     const FIELD: &str = "options.token";
     match has_constant_token(evidence) {
         Some(true) => Observation::seen(FIELD, "constant", "two processes stored the same value"),
-        Some(false) => Observation::seen(FIELD, "unique", "two processes stored different values"),
+        Some(false) => Observation::assumed(
+            FIELD,
+            "unique",
+            "two processes stored different values; make sure that it is random, and no PID or time",
+        ),
         None => Observation::unseen(
             FIELD,
             "constant",
@@ -90,6 +95,16 @@ fn release(evidence: Evidence<'_>) -> Observation {
         )
     } else if last_request.is_some_and(|it| it.role == Role::Check) {
         Observation::seen(FIELD, "get_then_del", "it read the key, and then deleted a rival's")
+    } else if evidence
+        .run(replace_key())
+        .and_then(disturbed)
+        .is_some_and(|it| it.value_after.is_some())
+    {
+        Observation::unseen(
+            FIELD,
+            "del",
+            "it deleted a rival's key only in some runs; see whether two tokens can be equal",
+        )
     } else {
         Observation::seen(FIELD, "del", "it deleted a rival's key")
     }
@@ -99,6 +114,12 @@ fn on_disconnect(evidence: Evidence<'_>) -> Observation {
     const FIELD: &str = "calls.on_disconnect";
     let observation = match evidence.run(lose_reply()).map(|run| rounds(run, RELEASES).count() > 1)
     {
+        // Without a timeout, a call of the model that resends would never fail. Real clients give up at some point.
+        Some(true) if acquisition::timeout(evidence).is("never") => Observation::unseen(
+            FIELD,
+            "either",
+            "a release was sent again; write \"resend\" if your client never gives up",
+        ),
         Some(true) => {
             Observation::seen(FIELD, "resend", "a release whose connection failed was sent again")
         }
@@ -130,8 +151,19 @@ fn race(run: &Observed) -> Option<(&Sent, &Sent)> {
                 && it.node == held.node
                 && (held.sent..awaited_until).contains(&it.sent)
         };
-        Some((held, run.requests.iter().find(is_early)?))
+        let release = run.requests.iter().find(is_early)?;
+        (!has_had_majority(run, held, release.sent)).then_some((held, release))
     })
+}
+
+/// Whether most servers had answered the round of a `held` renewal by this time. Its call may have returned then, since the
+/// holds of a round do not all end at once.
+fn has_had_majority(run: &Observed, held: &Sent, at: Micros) -> bool {
+    let round = run
+        .requests
+        .iter()
+        .filter(|it| it.role == held.role && (it.sent - held.sent).abs() < NOISE);
+    2 * round.clone().filter(|it| it.ran < at && !it.is_abandoned).count() > round.count()
 }
 
 /// Whether only the exit of the program has ended a hold, well after a cancel at the end of the work would have.
