@@ -369,12 +369,19 @@ pub fn faults(searches: &[Searched]) -> String {
     let stalls = searches.iter().any(|it| it.settings.faults.stalls > 0);
     let stalls = if stalls { ", and the renewer may stall" } else { "" };
     let text = format!("Any message may be late or lost{stalls}.");
-    let is_unchecked = |fault: &Fault| !searches.iter().any(|it| fault.is_covered_by(&it.settings));
-    let unchecked = Vec::from_iter(Fault::ALL.into_iter().filter(is_unchecked).map(Fault::name));
-    if unchecked.is_empty() {
-        return text;
+    match unchecked_faults(searches.iter().map(|it| &it.settings)) {
+        Some(unchecked) => format!("{text} {unchecked}"),
+        None => text,
     }
-    format!("{text} Faults not checked: {}.", unchecked.join(", "))
+}
+
+/// A sentence with the faults that none of these settings has, if there are any.
+pub fn unchecked_faults<'a>(
+    settings: impl Iterator<Item = &'a Settings> + Clone,
+) -> Option<String> {
+    let is_unchecked = |fault: &Fault| !settings.clone().any(|it| fault.is_covered_by(it));
+    let unchecked = Vec::from_iter(Fault::ALL.into_iter().filter(is_unchecked).map(Fault::name));
+    (!unchecked.is_empty()).then(|| format!("Faults not checked: {}.", unchecked.join(", ")))
 }
 
 /// What a pass of the checker leaves to the simulator.

@@ -26,6 +26,10 @@ use crate::input::read_text;
 /// Where counterexamples are saved without --save.
 pub(crate) const DEFAULT_FOLDER: &str = "counterexamples";
 
+/// What to try once a description has passed all that needs no program.
+pub(crate) const NEXT_TEST: &str =
+    "Next: `leasehold test --description` compares the file with your program.";
+
 /// A file that `check` can search.
 #[derive(Debug)]
 pub(crate) enum LockFile {

@@ -31,7 +31,7 @@ pub(crate) struct Outcome {
     pub(crate) truncated: bool,
     /// What the verdict covers.
     pub(crate) scope: Vec<String>,
-    /// What is left of that after an error, without --verbose.
+    /// The part of the scope that an error or a pass shows without --verbose.
     #[serde(skip)]
     pub(crate) short_scope: Vec<String>,
     /// The properties that were tested.
@@ -55,13 +55,15 @@ impl Outcome {
     /// The caller names the file and the lock, and adds to the scope. JSON settings have no `lines`.
     pub(crate) fn new(verdict: &Verdict, policy: &Policy, lines: Option<&Lines>) -> Outcome {
         let violations = verdict.violations().iter().cloned();
+        let passed = verdict.status() == Status::Passes;
         Outcome {
-            passed: verdict.status() == Status::Passes,
+            passed,
             findings: violations.map(|it| Finding::new(it, policy, lines)).collect(),
             unchecked: verdict.unchecked.clone(),
             truncated: verdict.truncated,
             is_cut_short: verdict.is_cut_short,
             scope: verdict.idle_denials(policy),
+            short_scope: if passed { verdict.idle_denials(policy) } else { Vec::new() },
             properties: verdict.properties,
             status: verdict.status(),
             ..Outcome::default()
@@ -76,12 +78,13 @@ impl Outcome {
             assumption: description.assumption(),
             cautions: description.cautions(),
             allowed_cautions: description.allowed_cautions(),
-            // The remedy for a wrong clock needs the margin that this names.
-            short_scope: Vec::from_iter(description.clocks()),
+
             ruled_out: PropertySet::ALL.filter(|it| description.rules_out(*it)).collect(),
             is_home_made: description.library == Library::Custom,
             ..Outcome::new(verdict, &description.policy, Some(&description.lines))
         };
+        // The remedy for a wrong clock needs the margin that this sentence names.
+        outcome.short_scope.extend(description.clocks());
         for finding in &mut outcome.findings {
             let nodes = description.scope.config.nodes();
             finding.fewer_servers =
@@ -142,27 +145,53 @@ impl Outcome {
         for caution in &self.allowed_cautions {
             report.finding(Level::Note, format!("allowed by the file: {}", labelled(caution)), "");
         }
-        let warnings = self.with(Severity::Warning).count();
         if self.status() == ExitStatus::Truncated {
             report.finding(
                 Level::Warning,
                 "TRUNCATED: stopped by Ctrl-C or a limit of time or memory, so violations may be missing",
                 "",
             );
-        } else if self.passed && warnings > 0 {
-            let owner = if self.is_home_made { "lock" } else { "library" };
-            let hint = if verbose { "" } else { "; --verbose shows traces and remedies" };
-            report.finding(
-                Level::Ok,
-                format!("no failure, {} of the {owner}{hint}", counted(warnings, "known limit")),
-                "",
-            );
-        } else if self.passed {
-            report.finding(Level::Ok, "no failure", "");
         }
-        let is_brief = self.status == Status::Fails && !verbose;
+        let is_brief = matches!(self.status, Status::Fails | Status::Passes) && !verbose;
         let scope = if is_brief { &self.short_scope } else { &self.scope };
         scope.iter().for_each(|text| report.text(text));
+    }
+
+    /// Ends the report on a file that passes. `option` shows the details, unless they have been shown.
+    pub(crate) fn add_pass<T: Serialize>(&self, report: &mut Report<T>, option: Option<&str>) {
+        if !self.passed {
+            return;
+        }
+        let mut text = "no failure".to_owned();
+        if self.has_assumptions {
+            text += " if the assumed values are true";
+        }
+        if let warnings @ 1.. = self.with(Severity::Warning).count() {
+            let owner = if self.is_home_made { "lock" } else { "library" };
+            text += &format!(", {} of the {owner}", counted(warnings, "known limit"));
+        }
+        text.extend(option.map(|option| format!("; {option} has the details")));
+        report.finding(Level::Ok, text, "");
+    }
+
+    /// What a pass has not found, in the user's terms. An allowed failure may lead to any other, so nothing is named then.
+    pub(crate) fn absent(&self) -> String {
+        if self.with(Severity::Allowed).next().is_some() {
+            return "an error that the file does not allow".to_owned();
+        }
+        let claims = [
+            (LockFailure::TwoHolders, "two holders"),
+            (LockFailure::RenewalAfterOwnRelease, "a false alarm after the release"),
+        ];
+        let looked_for = self.looked_for();
+        let is_absent = |failure: &LockFailure| {
+            let mut found = self.findings.iter().filter(|it| it.severity != Severity::Harmless);
+            looked_for.contains(failure)
+                && found.all(|it| it.property.for_real_clients().failure() != *failure)
+        };
+        let absent = claims.iter().filter(|(failure, _)| is_absent(failure));
+        let absent = Vec::from_iter(absent.map(|(_, words)| *words));
+        if absent.is_empty() { "an error".to_owned() } else { absent.join(" or ") }
     }
 
     /// Ends a report on some files with their errors and a fix for each, because a terminal and the
@@ -180,7 +209,7 @@ impl Outcome {
                 report.item(error.fix(&group));
             }
         }
-        let findings = outcomes.iter().flat_map(|outcome| &outcome.findings);
+        let findings = outcomes.iter().filter(|it| !it.passed).flat_map(|it| &it.findings);
         let shown = findings.filter(|finding| finding.severity != Severity::Harmless);
         if let Some(worst) = shown.min_by_key(|finding| finding.severity) {
             report.text(worst.named.root().hint());

@@ -44,7 +44,7 @@ const DETACHED: [&str; 3] = ["sim", "--lifecycle", "detached"];
 #[test]
 fn the_lifecycle_joined_violates_nothing_and_the_tables_fit() {
     let folder = tempfile::tempdir().unwrap();
-    let (code, text) = run(folder.path(), &["sim"]);
+    let (code, text) = run(folder.path(), &["sim", "--verbose"]);
     assert_eq!(code, 0, "{text}");
     for expected in [
         "Seeds 0..1000",
@@ -225,4 +225,30 @@ fn an_unwritable_folder_is_reported_before_the_campaign() {
     fs::write(folder.path().join("file"), "content").unwrap();
     let arguments = ["sim", "--for", "1h", "--save", "file/below"];
     refused(folder.path(), &arguments, 4, &["cannot write", "below"]);
+}
+
+#[test]
+fn each_pass_has_at_most_ten_lines_besides_its_warnings_and_ends_with_its_verdict() {
+    let folder = tempfile::tempdir().unwrap();
+    let lock = "library = 'redis-py'\nttl = '8s'\nrenew_every = '2s'\n[lifecycle]\nstop = ['cancel', 'join', 'release']\nwork_ends = 'at_expiry'";
+    std::fs::write(folder.path().join("own.toml"), lock).unwrap();
+    for line in [
+        "check own.toml",
+        "sim own.toml",
+        "sim",
+        "replay 1",
+        "replay 1 --description own.toml",
+        "replay 1 --description own.toml --property two_holders",
+    ] {
+        let (code, text) = run(folder.path(), &Vec::from_iter(line.split(' ')));
+        let mut is_warning = false;
+        let others = Vec::from_iter(text.lines().filter(|row| {
+            is_warning = row.starts_with("warning") || is_warning && row.starts_with(' ');
+            !is_warning
+        }));
+        assert!(
+            code == 0 && others.len() <= 10 && text.lines().last().unwrap().starts_with("ok: "),
+            "{line}:\n{text}"
+        );
+    }
 }

@@ -73,7 +73,11 @@ fn the_hand_over_has_the_same_names() {
     files.write("old.jsonl", include_str!("../first_release/hand-over.jsonl"));
     assert_ends(&files.run("conform old.jsonl"), 0, "followed 3 leases");
     assert_ends(&files.run("shrink adopt.trace"), 0, "c1 tries to adopt");
-    assert_ends(&files.run("sim --profile handover --seeds 0..1000"), 0, "a ticket is adopted");
+    assert_ends(
+        &files.run("sim --profile handover --seeds 0..1000 --verbose"),
+        0,
+        "a ticket is adopted",
+    );
     let mutated = "sim --profile handover --seeds 0..1000 --mutant hand-over-undrained";
     assert_ends(&files.run(mutated), 1, "write_after_hand_over");
     assert_ends(&files.run("sim --profile handover --lifecycle sleep"), 2, "lifecycle joined");

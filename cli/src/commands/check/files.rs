@@ -19,6 +19,8 @@ use crate::report::Report;
 use crate::search::{LimitedSearcher, Limits, scope_text};
 use crate::trace_file::trace_name;
 
+const NEXT_SIM: &str = "Next: `leasehold sim` tests whether the lock works again after faults.";
+
 /// The verdict on a file, with the searches behind it.
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Checked {
@@ -66,6 +68,7 @@ pub(super) fn run(
             let names: Vec<&str> = outcome.looked_for().into_iter().map(LockFailure::id).collect();
             report.text(format!("Looked for: {}.", names.join(", ")));
         }
+        outcome.add_pass(&mut report, (!args.verbose).then_some("--verbose"));
     }
     if results.len() > 1 {
         let passed = results.iter().filter(|it| it.outcome.passed).count();
@@ -101,7 +104,12 @@ pub(super) fn check(
     outcome.scope.extend(verdict::needless(&found.needless));
     outcome.scope.extend(outcome.passed.then(|| verdict::PROGRESS_IS_SIMULATED.to_owned()));
     outcome.scope.extend([verdict::ticks(&mapping), verdict::premises(description)]);
-    outcome.short_scope.insert(0, short_scope(&found.searches));
+    add_short_scope(&mut outcome, &found.searches);
+    if outcome.passed {
+        let next =
+            if verdict::ensure_simulable(description).is_ok() { NEXT_SIM } else { lock::NEXT_TEST };
+        outcome.short_scope.push(next.to_owned());
+    }
     Ok(Checked { outcome, searches: found.searches, ticks: Some(mapping) })
 }
 
@@ -120,13 +128,26 @@ fn check_settings(file: &SettingsFile, limits: &Limits, quiet: bool) -> Result<C
     let mut outcome = Outcome::new(&found, &Policy::default(), None);
     outcome.lock = format!("{}; {}", settings.lifecycle, constants_of(settings));
     outcome.scope.push(scope_text(&found.searches));
-    outcome.short_scope.insert(0, short_scope(&found.searches));
+    add_short_scope(&mut outcome, &found.searches);
     outcome.scope.extend(mapping.iter().map(verdict::ticks));
     outcome.scope.extend(super::mismatches::idle_roles(settings));
+    if outcome.passed {
+        outcome.short_scope.extend(super::mismatches::idle_roles(settings));
+    }
     Ok(Checked { outcome, searches: found.searches, ticks: mapping.clone() })
 }
 
-fn short_scope(searches: &[Searched]) -> String {
+fn add_short_scope(outcome: &mut Outcome, searches: &[Searched]) {
     let states: usize = searches.iter().map(|search| search.states).sum();
-    format!("Searched {}; --verbose says how.", counted(HumanCount(states as u64), "state"))
+    let states = counted(HumanCount(states as u64), "state");
+    if outcome.passed {
+        let established =
+            format!("Searched {states}: no order of events gives {}.", outcome.absent());
+        outcome.short_scope.insert(0, established);
+        outcome
+            .short_scope
+            .extend(verdict::unchecked_faults(searches.iter().map(|it| &it.settings)));
+    } else {
+        outcome.short_scope.insert(0, format!("Searched {states}; --verbose says how."));
+    }
 }

@@ -260,6 +260,10 @@ impl Reply {
             report.finding(level, text, "");
         }
         let sentence = self.sentence_about_file();
+        if self.result() == Status::Passes {
+            report.text(self.basis());
+            return report.finding(Level::Ok, format!("{sentence}."), "");
+        }
         // A run comes with its remedy.
         let found = self.search().and_then(|answer| answer.found.as_ref());
         let remedy = found.filter(|_| !self.has_run()).map_or("", |found| &found.remedy);

@@ -159,6 +159,11 @@ fn show(args: &ReplayArgs, mut run: Run, reply: Option<&Reply>) -> Result<ExitSt
         args.source.print_reminder();
     }
     findings.hint(&explained).into_iter().for_each(print_line);
+    if is_summary && reply.is_none() && reduced.is_none() && status == ExitStatus::Success {
+        let mut verdict = Report::new(());
+        verdict.finding(Level::Ok, "no failure in this run", "");
+        verdict.print(false)?;
+    }
     Ok(status)
 }
 

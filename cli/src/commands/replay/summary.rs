@@ -75,9 +75,6 @@ pub(super) fn report(
             let causes = Vec::from_iter(causes).join(", ");
             report.finding(Level::Note, format!("causes of lost leases and errors: {causes}"), "");
         }
-        if reduced.is_none() {
-            report.finding(Level::Ok, "no failure in this run", "");
-        }
     }
     let steps = counted(run.trace.steps.len(), "step");
     let others =

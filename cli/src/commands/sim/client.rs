@@ -10,7 +10,7 @@ use leasehold_client_sim::{
 };
 use leasehold_world::counted;
 
-use super::report::count;
+use super::report::{STATISTICS, count};
 use super::results::Stamped;
 use super::{Output, SimArgs};
 use crate::exit::{ExitStatus, Failure, print_line};
@@ -23,33 +23,38 @@ pub(super) fn run(args: &SimArgs, stop: &AtomicBool) -> Result<ExitStatus, Failu
     let results = super::simulate(args, stop, |seeds, threads, progress| {
         campaign(seeds, threads, &|results| progress(results.runs(), results.failed))
     })?;
-    print_and_save(&results, &args.output, stop)
+    print_and_save(&results, &args.output, args.verbose, stop)
 }
 
 /// Prints the results and saves failing seeds.
 pub(super) fn print_and_save(
     stamped: &Stamped<Stats>,
     output: &Output,
+    verbose: bool,
     stop: &AtomicBool,
 ) -> Result<ExitStatus, Failure> {
-    report(stamped).print(output.json)?;
+    report(stamped, verbose).print(output.json)?;
     if let Some(folder) = output.folder(&stamped.stamp, stamped.results.failed > 0) {
         save(stamped, folder, output.json, stop)?;
     }
     Ok(stamped.status())
 }
 
-fn report(stamped: &Stamped<Stats>) -> Report<&Stamped<Stats>> {
+fn report(stamped: &Stamped<Stats>, verbose: bool) -> Report<&Stamped<Stats>> {
     let results = &stamped.results;
     let Results { seeds, failed, stats, elapsed_ms, .. } = results;
     let mut report = Report::new(stamped);
     report.heading(1, format!("Seeds {}..{} of the complete client", seeds.start, seeds.end));
-    count(&mut report, "Faults injected", &stats.faults, FaultKind::name);
-    count(&mut report, "Situations covered", &stats.situations, Situation::name);
-    let id = |cause: Cause| cause.failure().id();
-    count(&mut report, "Predicted: two_holders", &stats.predicted_overlaps, id);
-    count(&mut report, "Predicted: fencing_token_too_small", &stats.predicted_tokens, id);
-    count(&mut report, "Failures", &stats.violations, |kind| kind.failure().id());
+    if verbose || stamped.status() != ExitStatus::Success {
+        count(&mut report, "Faults injected", &stats.faults, FaultKind::name);
+        count(&mut report, "Situations covered", &stats.situations, Situation::name);
+        let id = |cause: Cause| cause.failure().id();
+        count(&mut report, "Predicted: two_holders", &stats.predicted_overlaps, id);
+        count(&mut report, "Predicted: fencing_token_too_small", &stats.predicted_tokens, id);
+        count(&mut report, "Failures", &stats.violations, |kind| kind.failure().id());
+    } else {
+        report.text(STATISTICS);
+    }
     let elapsed = Duration::from_millis((*elapsed_ms).max(1)).as_secs_f64();
     let rate = |sum: u64| HumanCount((sum as f64 / elapsed) as u64);
     report.text(format!(

@@ -161,7 +161,17 @@ fn conclude(
     outcome.scope.splice(..0, [scope_text(&expected, results), model]);
     // `merge` has no --verbose.
     let option = if verbose.is_some() { "--verbose" } else { "--json" };
-    outcome.short_scope.insert(0, format!("Simulated seeds {seeds:?}; {option} says how."));
+    if outcome.passed {
+        let established =
+            format!("Simulated seeds {seeds:?}: none of these samples has {}.", outcome.absent());
+        outcome.short_scope.insert(0, established);
+        outcome
+            .short_scope
+            .extend(verdict::unchecked_faults(std::iter::once(expected.scope.settings())));
+        outcome.short_scope.push(lock::NEXT_TEST.to_owned());
+    } else {
+        outcome.short_scope.insert(0, format!("Simulated seeds {seeds:?}; {option} says how."));
+    }
     let verbose = verbose == Some(true);
     let prefix = format!("{} sim", lock::artifact_prefix(path));
     let is_saved = stamp.shard.is_none() || output.save.is_some();
@@ -190,6 +200,7 @@ fn conclude(
     if verbose {
         report::statistics(&mut report, stats);
     }
+    outcome.add_pass(&mut report, (!verbose).then_some(option));
     Outcome::add_ending(&[&outcome], &mut report);
     report.print(output.json)?;
     saved.map(|()| outcome.status())

@@ -57,8 +57,8 @@ pub(crate) struct SimArgs {
     /// The number of threads, which does not change the results [default: one per core]
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=1024), value_name = "N")]
     threads: Option<u16>,
-    /// Show everything for FILE: the steps and remedies of warnings, and statistics
-    #[arg(long, short, requires = "file", help_heading = OUTPUT)]
+    /// Show everything: the steps and remedies of warnings, and statistics
+    #[arg(long, short, help_heading = OUTPUT)]
     verbose: bool,
     #[command(flatten)]
     output: Output,
@@ -117,7 +117,7 @@ fn dispatch(args: &SimArgs, tests: &mut Vec<TestCase>) -> Result<ExitStatus, Fai
     let results = simulate(args, &stop, |seeds, threads, progress| {
         campaign(seeds, &options, threads, &|results| progress(results.runs(), results.failed))
     })?;
-    let status = print_and_save(&results, &args.output, &stop, tests);
+    let status = print_and_save(&results, &args.output, args.verbose, &stop, tests);
     if options == Options::default() && !args.output.json && Path::new("lock.toml").exists() {
         print_warning("lock.toml was not simulated; name it: leasehold sim lock.toml");
     }
@@ -135,17 +135,24 @@ pub(crate) fn merge(
     match kind {
         Kind::SimFile => file::merge(args, parts, &stop, tests),
         #[cfg(servers)]
-        Kind::SimClient => {
-            client::print_and_save(&results::sum(parts, wanted, results::read)?, output, &stop)
-        }
+        Kind::SimClient => client::print_and_save(
+            &results::sum(parts, wanted, results::read)?,
+            output,
+            false,
+            &stop,
+        ),
         #[cfg(not(servers))]
         Kind::SimClient => Err(Failure::Argument(
             "results of `sim --client` need a build on Unix, without --no-default-features"
                 .to_owned(),
         )),
-        Kind::Sim | Kind::Check => {
-            print_and_save(&results::sum(parts, wanted, results::read)?, output, &stop, tests)
-        }
+        Kind::Sim | Kind::Check => print_and_save(
+            &results::sum(parts, wanted, results::read)?,
+            output,
+            false,
+            &stop,
+            tests,
+        ),
     }
 }
 
@@ -195,12 +202,13 @@ fn simulate<S: Statistics>(
 fn print_and_save(
     stamped: &Stamped<Stats>,
     output: &Output,
+    verbose: bool,
     stop: &AtomicBool,
     tests: &mut Vec<TestCase>,
 ) -> Result<ExitStatus, Failure> {
     let results = &stamped.results;
     tests.extend(report::failures(results));
-    report::report(stamped).print(output.json)?;
+    report::report(stamped, verbose).print(output.json)?;
     if let Some(folder) =
         output.folder(&stamped.stamp, results.failed > 0 && must_hold(&results.options))
     {

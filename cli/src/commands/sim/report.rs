@@ -9,17 +9,26 @@ use serde::Serialize;
 
 use super::results::Stamped;
 use crate::ci::{TestCase, TestResult};
+use crate::exit::ExitStatus;
 use crate::report::{Level, Report};
 use crate::seeds::command_line;
 
-pub(super) fn report(stamped: &Stamped<Stats>) -> Report<&Stamped<Stats>> {
+/// Takes the place of the tables in a pass.
+pub(super) const STATISTICS: &str =
+    "`sim --verbose` and --json count the faults and the situations that occurred.";
+
+pub(super) fn report(stamped: &Stamped<Stats>, verbose: bool) -> Report<&Stamped<Stats>> {
     let results = &stamped.results;
     let Results { options, seeds, failed, stats, .. } = results;
     let arguments = command_line(options);
     let options = if arguments.is_empty() { String::new() } else { format!(" with{arguments}") };
     let mut report = Report::new(stamped);
     report.heading(1, format!("Seeds {}..{}{options}", seeds.start, seeds.end));
-    statistics(&mut report, stats);
+    if verbose || stamped.status() != ExitStatus::Success {
+        statistics(&mut report, stats);
+    } else {
+        report.text(STATISTICS);
+    }
     report.text(speed(results));
     report.text("These are runs of Leasehold's built-in lock. For yours: leasehold sim lock.toml");
     stamped.add_to(&mut report);
