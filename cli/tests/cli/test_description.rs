@@ -70,7 +70,7 @@ fn a_contradiction_fails_even_if_its_hazard_is_allowed() {
     assert!(in_one_line(&report("r.xml")).contains(&format!("{case} <failure")));
 
     let (code, text) = test(&with_reports, "steps=4");
-    assert!(code == 0 && in_one_line(&text).contains("a replay plays only its plans"), "{text}");
+    assert!(code == 0 && in_one_line(&text).contains("lock.toml: not fully observed"), "{text}");
     assert!(in_one_line(&report("r.xml")).contains(&format!("{case} <skipped")));
 }
 
@@ -131,4 +131,18 @@ fn a_whole_test_observes_true_fields_and_warns_of_an_untrue_one_without_a_hazard
     assert_eq!((code, &*fields_with(&json, "observed").join(" ")), (0, observed), "{json:#}");
     assert_eq!(fields_with(&json, "differs"), ["ttl", "renew_every", "calls.cleanup"]);
     assert_eq!(fields_with(&json, "not_observable"), ["library"]);
+}
+
+#[test]
+fn the_file_names_the_number_of_servers_unless_the_option_does() {
+    let folder = folder(&format!("nodes = 3\n{}", LOCK.replace("at_expiry", "never")));
+    for (options, servers) in [(&[][..], 3), (&["--nodes", "1"], 1)] {
+        let job = ["--", "sh", "-c", "echo $REDIS_URLS >urls; exit 1"];
+        leasehold(
+            folder.path(),
+            &[&["test", "--description", "lock.toml"], options, &job].concat(),
+        );
+        let urls = fs::read_to_string(folder.path().join("urls")).unwrap();
+        assert_eq!(urls.split(',').count(), servers);
+    }
 }

@@ -192,15 +192,20 @@ fn a_pass_counts_its_schedules_and_single_requests_are_still_judged() {
 }
 
 #[test]
-fn a_race_is_shown_when_it_is_confirmed_and_fail_fast_ends_the_test_there() {
+fn a_race_is_announced_at_once_but_shown_only_once_and_fail_fast_ends_the_test_there() {
     let project = Project::new();
     let job = "r get session; load; r get settings; lock; store; r del lock:job";
     project.write("job", &format!(". ./functions\n{job}"));
     let words = [&["test", "--patience", "2s"], &VERIFY[..], &["--", "bash", "job"]].concat();
     let whole = leasehold(project.0.path(), &words);
-    let places = ["GET count <- STALE", "scenarios:"].map(|part| whole.stderr.find(part));
+    let places = ["found verify_failed", "scenarios:"].map(|part| whole.stderr.find(part));
     assert!(
-        places[0].is_some() && places.is_sorted() && !whole.stderr.contains("session"),
+        places[0].is_some() && places.is_sorted() && !whole.stderr.contains("STALE"),
+        "{whole:?}"
+    );
+    assert!(
+        whole.stdout.matches("GET count <- STALE").count() == 1
+            && !whole.stdout.contains("session"),
         "{whole:?}"
     );
     assert!(whole.stdout.contains("[deleted_by_anothers_release]"), "{whole:?}");
@@ -591,4 +596,39 @@ fn without_options_check_then_set_has_two_holders() {
     project
         .test(&["--replay", "counterexamples/two_holders.toml"], &format!("lock; {work}; unlock"))
         .says(0, "Passed");
+}
+
+#[test]
+fn a_waiter_that_subscribes_too_late_misses_the_release() {
+    let job = |after_subscription: &str| {
+        format!(
+            r#"if ! try; then
+                exec 3<>/dev/tcp/127.0.0.1/${{REDIS_URL##*:}}
+                printf '*2\r\n$9\r\nSUBSCRIBE\r\n$4\r\nfree\r\n' >&3
+                until read -r line <&3 && [[ $line = :1* ]]; do :; done
+                {after_subscription} || {{ read -r line <&3; lock; }}
+            fi
+            load; store; unlock; r publish free 1"#
+        )
+    };
+    Project::new().verify(&["--fail-fast"], &job("false")).has(
+        "lock_order_deadlock",
+        "found",
+        "listening on a channel",
+    );
+    Project::new().verify(&[], &job("try")).says(0, "Passed");
+}
+
+#[test]
+fn a_pass_is_short_and_keeps_its_own_gaps_in_view() {
+    let text = Project::new().run(&VERIFY, &format!("TTL=9000; {CORRECT}")).stdout;
+    let lines = Vec::from_iter(
+        text.lines().filter(|it| !it.starts_with("warning") && !it.starts_with("  ")),
+    );
+    assert!(
+        lines.len() <= 10 && lines[0].starts_with("Passed: ") && !lines[0].contains("not "),
+        "{text}"
+    );
+    assert!(text.contains("still waited after") && !text.contains("equivalent"), "{text}");
+    assert!(text.ends_with("ok: your check passed while messages to Redis were held\n"), "{text}");
 }

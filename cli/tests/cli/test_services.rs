@@ -46,7 +46,7 @@ fn a_leader_is_watched_for_a_whole_ttl_and_findings_are_shown_at_once() {
     for text in ["FAILED: 4 hazards found", "[never_recovers]", "no release was seen", "--for 1s"] {
         assert!(ended.stdout.contains(text), "{text}: {ended:?}");
     }
-    for text in ["s left", "runs that outlast the TTL", "[works_after_expiry]"] {
+    for text in ["s left", "runs that outlast the TTL", "found works_after_expiry"] {
         assert!(ended.stderr.contains(text), "{text}: {ended:?}");
     }
 }
@@ -150,7 +150,7 @@ fn data_is_not_accused_and_the_refusal_says_what_was_seen() {
 #[test]
 fn a_job_whose_errors_are_allowed_passes_without_proof_of_its_lock() {
     let script = "ask set report 1 nx px 500 && ask del report; true";
-    let ended = test_script(&["--allow", "deleted_by_anothers_release"], None, script);
+    let ended = test_script(&["--allow", "deleted_by_anothers_release", "--verbose"], None, script);
     assert!(ended.code == 0 && ended.stdout.contains("report may be a lock"), "{ended:?}");
 }
 

@@ -73,7 +73,8 @@ fn assert_says(ended: &Ended, code: i32, texts: &[&str]) {
 fn a_worker_starts_once_and_its_output_is_checked() {
     let project = Project::new(FAULTY);
     let verify = ["--verify", "grep -q charged $LEASEHOLD_LOGS/worker.log"];
-    let ended = project.test(&[&WORKER, &ONCE, &verify, &["--instances", "1"]], "queue; await");
+    let ended = project
+        .test(&[&WORKER, &ONCE, &verify, &["--instances", "1", "--verbose"]], "queue; await");
     assert_says(&ended, 1, &["[ran_twice]", "a running worker", "--worker 'bash worker'"]);
     assert!(!ended.stdout.contains("check of the data failed"), "{ended:?}");
     // The second start may follow the scenario that kills a copy while it waits for its job.
@@ -124,7 +125,7 @@ fn a_second_instance_that_cannot_start_leaves_a_partial_result() {
     );
     assert!(!ended.stdout.contains("hunter22"), "{ended:?}");
     let ended = project.test(&[&serve, &ONCE, &["--instances", "1"]], "get 'bash job'");
-    assert_says(&ended, 0, &["Passed", "all ran on one instance"]);
+    assert_says(&ended, 0, &["Passed", "were held, on one instance"]);
 }
 
 #[test]

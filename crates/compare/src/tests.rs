@@ -36,6 +36,7 @@ fn outcome(verdict: Seen, reason: &str) -> Outcome {
         hint: String::new(),
         is_due_to_work_regex: false,
         is_out_of_reach: false,
+        is_for_other_test: false,
         is_in_doubt: false,
         finding: None,
     }

@@ -295,9 +295,12 @@ pub(crate) struct TestArgs {
     pub(super) project: Option<PathBuf>,
     #[command(flatten)]
     pub(super) settings: Settings,
-    /// Show every hazard, and the timeline of each finding
+    /// Show every hazard and note, and the whole timeline of each finding
     #[arg(long, short, help_heading = OUTPUT)]
     pub(super) verbose: bool,
+    /// Whether these options were given to `init`.
+    #[arg(skip)]
+    pub(super) is_init: bool,
     /// Where to save the plan of each finding [default: counterexamples]
     #[arg(long, value_name = "DIR", help_heading = OUTPUT)]
     pub(super) save: Option<PathBuf>,

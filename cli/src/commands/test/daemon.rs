@@ -68,6 +68,9 @@ pub(super) struct Daemon {
     pub(super) job: Job,
     load: Load,
     output: Rc<RefCell<Output>>,
+    terminal: Rc<Terminal>,
+    /// The function with which the present run reads the output.
+    reader: Option<Rc<dyn Fn()>>,
 }
 
 #[derive(Default)]
@@ -86,7 +89,7 @@ impl Daemon {
         environment: &Environment,
         endpoints: &Endpoints,
     ) -> Result<Daemon, Failure> {
-        let terminal = Terminal::open().map_err(system("opening a pseudo-terminal"))?;
+        let terminal = Rc::new(Terminal::open().map_err(system("opening a pseudo-terminal"))?);
         let launch = Launch {
             name: &format!("{}{}", kind.name(), instance + 1),
             command: &shell(line),
@@ -97,8 +100,8 @@ impl Daemon {
         };
         let job = environment.start(&launch).map_err(system("starting a shell"))?;
         let output = Rc::default();
-        spawn_local(read(terminal, Rc::clone(&output)));
-        Ok(Daemon { kind, instance, job, load: Load::default(), output })
+        spawn_local(read(Rc::clone(&terminal), Rc::clone(&output)));
+        Ok(Daemon { kind, instance, job, load: Load::default(), output, terminal, reader: None })
     }
 
     /// Waits until it `is_ready`, which may also return what stands in the way. Returns how long that has taken.
@@ -158,20 +161,33 @@ impl Daemon {
     /// From now on, its output and its load belong to this run, or to none.
     pub(super) fn report_to(&mut self, run: Option<(CopyHandle, File)>) {
         self.load = Load::default();
+        self.reader = run.as_ref().map(|(handle, _)| {
+            let (terminal, output) = (Rc::clone(&self.terminal), Rc::clone(&self.output));
+            let read: Rc<dyn Fn()> = Rc::new(move || {
+                terminal.unread().for_each(|bytes| output.borrow_mut().add(&bytes))
+            });
+            handle.before_each_request(&read);
+            read
+        });
         self.output.borrow_mut().run = run;
     }
 }
 
-async fn read(terminal: Terminal, output: Rc<RefCell<Output>>) {
-    while let Ok(bytes) = terminal.read().await {
-        let Output { tail, is_new, run } = &mut *output.borrow_mut();
-        *is_new = true;
-        tail.extend_from_slice(&bytes);
-        tail.drain(..tail.len().saturating_sub(TAIL));
-        if let Some((handle, file)) = run {
-            handle.output(&bytes);
+impl Output {
+    fn add(&mut self, bytes: &[u8]) {
+        self.is_new = true;
+        self.tail.extend_from_slice(bytes);
+        self.tail.drain(..self.tail.len().saturating_sub(TAIL));
+        if let Some((handle, file)) = &mut self.run {
+            handle.output(bytes);
             // On a full disk, the next run fails to begin.
-            let _ = file.write_all(&bytes);
+            let _ = file.write_all(bytes);
         }
+    }
+}
+
+async fn read(terminal: Rc<Terminal>, output: Rc<RefCell<Output>>) {
+    while let Ok(bytes) = terminal.read().await {
+        output.borrow_mut().add(&bytes);
     }
 }

@@ -7,11 +7,13 @@ use std::sync::atomic::AtomicBool;
 
 use leasehold_adversary::{Headline, Results};
 use leasehold_compare::{Comparison, DescriptionFile, Field, Relation, Standing, compare};
+use leasehold_history::words::list;
 use leasehold_model::verdict::{Status, Verdict, ensure_checkable};
 use serde::Serialize;
 
 use super::selection::Test;
 use super::summary::Entry;
+use super::text::NAMES;
 use crate::ci::{TestCase, TestResult};
 use crate::exit::Failure;
 use crate::input::read_text;
@@ -130,6 +132,16 @@ impl Described {
             }
             Status::Passes => self.has_gap().then(|| format!("{file} was only partly observed")),
         }
+    }
+
+    /// The fields that were not observed, or only in part, and have no warning. A short pass names them in one note.
+    pub(super) fn unobserved(&self) -> Option<String> {
+        let with = |standing| self.comparison.fields_with(standing);
+        let fields = with(Standing::NotObservable)
+            .chain(with(Standing::NotObserved).filter(|_| self.is_replay))
+            .chain(with(Standing::Observed).filter(|it| !it.reason.is_empty()));
+        let names = list(fields.map(|it| it.name.clone()), NAMES);
+        (!names.is_empty()).then(|| format!("{}: not fully observed: {names}", self.file))
     }
 
     /// All that there is to say, the worst first.

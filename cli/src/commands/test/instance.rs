@@ -1,5 +1,6 @@
 //! The processes of one copy of the command, which follow the controls of the runtime.
 
+use std::cell::RefCell;
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::Write;
@@ -35,7 +36,7 @@ pub(super) struct Instance {
     number: usize,
     command: Vec<OsString>,
     environment: Rc<Environment>,
-    terminal: Terminal,
+    terminal: Rc<Terminal>,
     /// Gets its output, for `--verify`.
     log: Option<File>,
     /// The number of the web server or worker that it uses.
@@ -59,7 +60,7 @@ impl Instance {
         order: &Order,
         crashes: UnboundedSender<Crash>,
     ) -> Result<Instance, Failure> {
-        let terminal = Terminal::open().map_err(system("opening a pseudo-terminal"))?;
+        let terminal = Rc::new(Terminal::open().map_err(system("opening a pseudo-terminal"))?);
         let server = if order.harness.is_spread { number } else { 0 };
         let log = order
             .is_checked()
@@ -110,14 +111,6 @@ impl Instance {
         self.job.iter().for_each(|job| job.send(signal));
     }
 
-    fn output(&self, handle: &mut CopyHandle, bytes: &[u8]) {
-        handle.output(bytes);
-        if let Some(mut log) = self.log.as_ref() {
-            // On a full disk, the next run fails to begin.
-            let _ = log.write_all(bytes);
-        }
-    }
-
     /// Returns when the run ends. Drops `starting` once the start-up no longer needs a core: at the first request,
     /// or with `may_idle` also when the processes rest.
     pub(super) async fn attend(
@@ -126,6 +119,14 @@ impl Instance {
         starting: Sender<()>,
         may_idle: bool,
     ) -> Instance {
+        let output = Rc::new(Output {
+            terminal: Rc::clone(&self.terminal),
+            handle: RefCell::new(handle.for_output()),
+            log: self.log.take(),
+        });
+        let shared = Rc::clone(&output);
+        let reader: Rc<dyn Fn()> = Rc::new(move || shared.read());
+        handle.before_each_request(&reader);
         let mut starting = Some(starting);
         let mut idle = interval_at(Instant::from_std(leasehold_rig::now() + IDLE), IDLE);
         idle.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -138,14 +139,14 @@ impl Instance {
         sampling.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
-                _ = sampling.tick(), if self.log.is_some() => {
+                _ = sampling.tick(), if output.log.is_some() => {
                     self.job.iter().for_each(|job| handle.was_busy(load.busy_time(job)));
                 }
-                Ok(bytes) = self.terminal.read() => self.output(&mut handle, &bytes),
+                Ok(bytes) = self.terminal.read() => output.add(&bytes),
                 Some(status) = async { Some(self.job.as_mut()?.command_ended().await) }, if self.status.is_none() => {
                     self.status = Some(status);
                     if termination.is_none() {
-                        self.drain(&mut handle);
+                        output.drain();
                         handle.exited(status.code(), self.job.as_mut().is_some_and(Job::is_running));
                     }
                 }
@@ -154,7 +155,7 @@ impl Instance {
                     let job = self.job.as_mut().filter(|_| self.status.is_some());
                     if termination.take_if(|it| job.is_some_and(|job| it.pass_on(job))).is_some() {
                         self.send(Signal::KILL);
-                        self.drain(&mut handle);
+                        output.drain();
                         handle.exited(self.status.and_then(|status| status.code()), false);
                     }
                 }
@@ -200,15 +201,34 @@ impl Instance {
                 },
             }
         }
-        self.drain(&mut handle);
+        output.drain();
         self
     }
+}
 
-    fn drain(&self, handle: &mut CopyHandle) {
-        // A process that is left may go on printing.
-        for bytes in std::iter::from_fn(|| self.terminal.read_now().ok()).take(100) {
-            self.output(handle, &bytes);
+/// Passes the output of a copy on to its run.
+struct Output {
+    terminal: Rc<Terminal>,
+    handle: RefCell<CopyHandle>,
+    log: Option<File>,
+}
+
+impl Output {
+    fn add(&self, bytes: &[u8]) {
+        self.handle.borrow_mut().output(bytes);
+        if let Some(mut log) = self.log.as_ref() {
+            // On a full disk, the next run fails to begin.
+            let _ = log.write_all(bytes);
         }
-        handle.output(b"\n");
+    }
+
+    fn read(&self) {
+        self.terminal.unread().for_each(|bytes| self.add(&bytes));
+    }
+
+    /// Reads the rest, and ends an unfinished line.
+    fn drain(&self) {
+        self.read();
+        self.handle.borrow_mut().output(b"\n");
     }
 }

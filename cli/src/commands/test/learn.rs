@@ -89,6 +89,7 @@ impl FromArgMatches for ProgramArgs {
             command: all(matches, "command"),
             quiet: matches.get_flag("quiet"),
             json: matches.get_flag("json"),
+            is_init: true,
             ..TestArgs::default()
         })))
     }

@@ -15,6 +15,7 @@ mod logs;
 mod notes;
 mod other_servers;
 mod page;
+mod pass;
 mod plans;
 mod player;
 mod port;
@@ -141,7 +142,9 @@ fn play(
 ) -> Result<Results, Failure> {
     let keeper =
         args.keep_logs.as_deref().map(|folder| Keeper::new(&test.folder_in(folder))).transpose()?;
-    let workers = Workers::new(test, servers, keeper.as_ref(), stop, others, args.quiet)?;
+    let command = if args.is_init { "init" } else { "test" };
+    let progress = progress::Display::new(test, (!args.quiet).then_some(command));
+    let workers = Workers::new(test, servers, keeper.as_ref(), stop, others, progress)?;
     let options =
         Options { fails_fast: args.fail_fast, plays_all_holds: args.all_holds, ..test.options() };
     let results =

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use leasehold_adversary::{Deployment, Verdict};
+use leasehold_adversary::{Coverage, Deployment, Verdict};
 use leasehold_history::words::list;
 use leasehold_world::counted;
 
@@ -10,15 +10,18 @@ use super::other_servers;
 use super::summary::{Entry, Summary};
 
 impl Summary<'_> {
-    /// What a check that has not failed rests on.
-    fn notes_on_schedules(&self) -> Vec<String> {
+    /// The schedules that were played, unless all of the user's checks have failed.
+    fn coverage(&self) -> Option<&Coverage> {
         let is_unseen = |entry: &Entry<'_>| {
             entry.hazard.is_users_check()
                 && matches!(entry.outcome.verdict, Verdict::Clean | Verdict::NotChecked)
         };
-        let Some(coverage) =
-            self.results.coverage.as_ref().filter(|_| self.entries.iter().any(is_unseen))
-        else {
+        self.results.coverage.as_ref().filter(|_| self.entries.iter().any(is_unseen))
+    }
+
+    /// What a check that has not failed rests on. Nearly every pass has these notes.
+    fn notes_on_schedules(&self) -> Vec<String> {
+        let Some(coverage) = self.coverage() else {
             return Vec::new();
         };
         let settings = &self.test.settings;
@@ -74,7 +77,7 @@ impl Summary<'_> {
             .chain(control)
             .chain(untried)
             .chain(unreset);
-        notes.chain(coverage.notes.iter().cloned()).collect()
+        notes.collect()
     }
 
     /// What else the user should know.
@@ -87,7 +90,12 @@ impl Summary<'_> {
         }
         let remarks =
             remarks.iter().map(|(remark, names)| format!("{remark} [{}]", names.join(", ")));
-        let mut notes: Vec<String> = self.notes_on_schedules().into_iter().chain(remarks).collect();
+        self.notes_on_schedules().into_iter().chain(remarks).chain(self.gaps()).collect()
+    }
+
+    /// The notes that weaken this particular result, and concern no single hazard. Even a short pass shows them.
+    pub(super) fn gaps(&self) -> Vec<String> {
+        let mut notes = Vec::from_iter(self.coverage().into_iter().flat_map(|it| it.notes.clone()));
         if self.test.settings.keys.is_empty() && !self.test.is_replay() {
             let limited = self.test.settings.allow.iter().filter(|it| it.lock.is_some());
             let unused =

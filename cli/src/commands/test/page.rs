@@ -176,7 +176,7 @@ fn picture(timeline: &Timeline, level: Level, is_open: bool) -> String {
             html += &row(&element("strong", label), &scale.track(bars));
         }
     }
-    let count = timeline.moments.len();
+
     let last_fault = timeline.moments.iter().rposition(|moment| moment.kind == MomentKind::Fault);
     let mut has_minor = false;
     for (index, moment) in timeline.moments.iter().enumerate() {
@@ -194,9 +194,13 @@ fn picture(timeline: &Timeline, level: Level, is_open: bool) -> String {
         html += &if is_minor { format!("<div class=\"minor\">{line}</div>") } else { line };
     }
     html += &row("", &scale.axis());
-    let switch = has_minor
-        .then(|| format!("<label><input type=\"checkbox\"/> Show all {count} events</label>"));
+    let switch = has_minor.then(|| show_all(timeline));
     switch.unwrap_or_default() + &legend(&COLOURS, &html) + &html
+}
+
+/// The switch that unfolds the minor moments of a timeline.
+pub(super) fn show_all(timeline: &Timeline) -> String {
+    format!("<label><input type=\"checkbox\"/> Show all {} events</label>", timeline.moments.len())
 }
 
 /// The hazards that were not seen, by verdict.

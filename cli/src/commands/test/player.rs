@@ -62,7 +62,7 @@ impl<'a> Workers<'a> {
         keeper: Option<&'a Keeper>,
         stop: &'a AtomicBool,
         others: (&'a mut Consent, &'a mut OtherServers),
-        is_quiet: bool,
+        progress: Display,
     ) -> Result<Self, Failure> {
         let live_output =
             LiveOutput::arrange(test).map_err(worker::system("writing a temporary file"))?;
@@ -74,7 +74,7 @@ impl<'a> Workers<'a> {
             stop,
             others: Mutex::new(others),
             has_checked: AtomicBool::new(false),
-            progress: Display::new(test, is_quiet),
+            progress,
             idle: Mutex::default(),
         })
     }

@@ -1,55 +1,58 @@
 //! Shows how far a test has come: as a bar on a terminal, and otherwise as lines.
 
+use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::io::{self, IsTerminal};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Once};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressState};
-use leasehold_adversary::{CommandWords, Finding, Progress, SECOND};
+use leasehold_adversary::{CommandWords, Progress, SECOND};
 
-use super::race;
 use super::selection::Test;
-use super::text::shown;
 use crate::exit::print_notice;
 use crate::layout::bar;
-use crate::secrets::program::masked_line;
 
 /// An undisturbed run that is this late may never end.
 const LONG: Duration = Duration::from_secs(10);
 
 pub(super) struct Display {
     bar: ProgressBar,
-    is_quiet: bool,
+    /// The name with which lines begin, or `None` with `--quiet`.
+    command: Option<&'static str>,
     service_time: Option<Duration>,
     /// When the test is expected to end, in seconds since its start.
     end: Arc<AtomicU64>,
-    suggestion: Once,
+    /// The subjects of the lines so far.
+    said: Mutex<BTreeSet<String>>,
 }
 
 impl Display {
-    pub(super) fn new(test: &Test, is_quiet: bool) -> Display {
+    pub(super) fn new(test: &Test, command: Option<&'static str>) -> Display {
         let settings = &test.settings;
-        let bar = bar(0, "{bar:10} {pos}/{len}  {elapsed}{left}  {msg}", is_quiet);
+        let bar = bar(0, "{bar:10} {pos}/{len}  {elapsed}{left}  {prefix}{msg}", command.is_none());
         let end = Arc::new(AtomicU64::new(0));
         let expected = Arc::clone(&end);
         bar.set_style(bar.style().with_key(
             "left",
             move |state: &ProgressState, text: &mut dyn Write| {
-                if let seconds @ 1.. =
-                    expected.load(Ordering::Relaxed).saturating_sub(state.elapsed().as_secs())
-                {
-                    let _ = write!(text, ", {}", left(seconds));
-                }
+                let words = match seconds_left(&expected, state.elapsed()) {
+                    // The schedules only show what else must be played, so the whole test has no estimate yet.
+                    0 if state.eta().as_secs() > 0 => {
+                        left(state.eta().as_secs()) + " in this stage"
+                    }
+                    seconds => left(seconds),
+                };
+                let _ = text.write_str(&words);
             },
         ));
         let display = Display {
             bar,
-            is_quiet,
+            command,
             service_time: settings.service_time,
             end,
-            suggestion: Once::new(),
+            said: Mutex::default(),
         };
         let manner = if settings.jobs() == 1 || settings.harness().takes_turns() {
             "one run at a time"
@@ -76,35 +79,26 @@ impl Display {
             Progress::Done => self.bar.inc(1),
             Progress::Left(micros) => self.expect((micros / SECOND) as u64 + 1),
             Progress::Tasks(count) => self.bar.set_length(count as u64),
-            Progress::Found(hazard, race) => {
-                self.say(&format!("found: {} [{hazard}]", hazard.description()));
-                race.inspect(|finding| self.show_race(finding));
+            Progress::Found(hazard) if io::stderr().is_terminal() => {
+                if self.bar.prefix().is_empty() {
+                    self.bar.set_prefix(format!("found {hazard}; "));
+                }
             }
-            Progress::Passed(hazard) => {
-                self.say(&format!("no race found; the lock itself is tested next [{hazard}]"))
-            }
+            Progress::Found(hazard) => self.say_once(&format!("found {hazard}"), ""),
             Progress::Phase(name, tasks) if io::stderr().is_terminal() => {
                 self.bar.set_length(tasks as u64);
                 self.bar.set_position(0);
+                self.bar.reset_eta();
                 self.bar.set_message(name.to_owned());
                 self.bar.enable_steady_tick(Duration::from_secs(1));
             }
-            Progress::Phase(name, tasks) => self.say(&format!("{name}: {tasks}")),
+            Progress::Phase(name, tasks) => {
+                self.say_once(
+                    name,
+                    &format!(": {tasks}{}", left(seconds_left(&self.end, self.bar.elapsed()))),
+                );
+            }
         }
-    }
-
-    /// The secrets in the program's keys are not known to the output yet.
-    fn show_race(&self, finding: &Finding) {
-        let mut timeline = finding.timeline.clone();
-        timeline.moments.iter_mut().for_each(|moment| moment.text = masked_line(&moment.text));
-        let table = race::columns(&timeline, race::text_width());
-        let lines = [finding.text.clone(), format!("→ {}", finding.remedy)];
-        let lines = lines.iter().map(|line| format!("  {}", shown(&masked_line(line))));
-        let lines = Vec::from_iter(lines.chain(table.lines().map(|line| format!("    {line}"))));
-        if !self.is_quiet {
-            self.bar.suspend(|| lines.iter().for_each(|line| print_notice(line)));
-        }
-        self.say("the test goes on; with --fail-fast it would end here");
     }
 
     /// An undisturbed run has lasted this long, with or without a request on a key.
@@ -118,7 +112,7 @@ impl Display {
             }
             Some(_) | None => return,
         };
-        self.suggestion.call_once(|| self.say(text));
+        self.say_once(text, "");
     }
 
     /// Takes the bar off the screen while `talk` runs.
@@ -128,14 +122,17 @@ impl Display {
 
     fn expect(&self, seconds: u64) {
         self.end.store(self.bar.elapsed().as_secs() + seconds, Ordering::Relaxed);
-        if !io::stderr().is_terminal() {
-            self.say(&left(seconds));
+    }
+
+    fn say_once(&self, subject: &str, rest: &str) {
+        if self.said.lock().unwrap_or_else(PoisonError::into_inner).insert(subject.to_owned()) {
+            self.say(&format!("{subject}{rest}"));
         }
     }
 
     fn say(&self, text: &str) {
-        if !self.is_quiet {
-            self.bar.suspend(|| print_notice(&format!("leasehold test: {text}")));
+        if let Some(command) = self.command {
+            self.bar.suspend(|| print_notice(&format!("leasehold {command}: {text}")));
         }
     }
 }
@@ -146,9 +143,16 @@ impl Drop for Display {
     }
 }
 
+fn seconds_left(end: &AtomicU64, elapsed: Duration) -> u64 {
+    end.load(Ordering::Relaxed).saturating_sub(elapsed.as_secs())
+}
+
+/// The time left, to follow a count. Empty if it is unknown.
 fn left(seconds: u64) -> String {
-    format!(
-        "about {} left",
-        humantime::format_duration(Duration::from_secs(seconds.next_multiple_of(5)))
-    )
+    let rounded = Duration::from_secs(seconds.next_multiple_of(5));
+    if seconds == 0 {
+        String::new()
+    } else {
+        format!(", about {} left", humantime::format_duration(rounded))
+    }
 }

@@ -1,6 +1,6 @@
 //! The story of a schedule, with the copies side by side.
 
-use leasehold_adversary::{Moment, MomentKind, Timeline};
+use leasehold_adversary::{MomentKind, Timeline};
 
 use super::text::shown;
 use crate::page::{element, escaped};
@@ -19,13 +19,23 @@ fn headings(timeline: &Timeline) -> Vec<String> {
     (0..=last).map(|copy| format!("copy {}", copy + 1)).collect()
 }
 
-/// The finding itself is said elsewhere.
-fn moments(timeline: &Timeline) -> impl Iterator<Item = &Moment> {
-    timeline.moments.iter().filter(|moment| moment.kind != MomentKind::Finding)
+/// Shortens a list of columns or tables until its request takes two rows, but keeps a mark such as `<- STALE`.
+fn in_two_rows(text: &str, width: usize) -> String {
+    let (mut request, mark) = text.split_at(text.rfind(" <- ").unwrap_or(text.len()));
+    let mut rows = wrapped(text, width);
+    while let Some((shorter, _)) = request.rsplit_once(", ").filter(|_| rows.lines().count() > 2) {
+        request = shorter;
+        rows = wrapped(&format!("{request}, ...{mark}"), width);
+    }
+    rows
 }
 
-/// A column for each copy. They are at most `width` wide together.
-pub(super) fn columns(timeline: &Timeline, width: usize) -> String {
+fn wrapped(text: &str, width: usize) -> String {
+    textwrap::fill(text, textwrap::Options::new(width).subsequent_indent("  "))
+}
+
+/// A column for each copy. They are at most `width` wide together. Minor moments need `is_whole`.
+pub(super) fn columns(timeline: &Timeline, width: usize, is_whole: bool) -> String {
     let headings = headings(timeline);
     let count = headings.len();
     let each = (width.saturating_sub(3 * (count - 1)) / count).max(1);
@@ -33,27 +43,35 @@ pub(super) fn columns(timeline: &Timeline, width: usize) -> String {
         text.to_owned() + &" ".repeat(each.saturating_sub(textwrap::core::display_width(text)))
     };
     let row = |cells: Vec<String>| cells.join(" | ").trim_end().to_owned() + "\n";
-    let wrapped = |text: &str, width| {
-        textwrap::fill(text, textwrap::Options::new(width).subsequent_indent("  "))
-    };
+
     let mut table = row(headings.iter().map(|heading| padded(heading)).collect());
     table += &(vec!["-".repeat(each); count].join("-+-") + "\n");
-    for moment in moments(timeline) {
+    // The finding itself is said elsewhere.
+    let moments = timeline.moments.iter().filter(|moment| moment.kind != MomentKind::Finding);
+    for moment in moments.filter(|moment| is_whole || !moment.is_minor) {
         // The library takes an ellipsis for two columns.
         let text = shown(&moment.text).replace('…', "...");
         let Some(copy) = moment.copy else {
             table += &(wrapped(&format!("{UNKNOWN} {text}"), width) + "\n");
             continue;
         };
-        for line in wrapped(&text, each).lines() {
+        let cell = if is_whole { wrapped(&text, each) } else { in_two_rows(&text, each) };
+        for line in cell.lines() {
             table +=
                 &row((0..count).map(|it| padded(if it == copy { line } else { "" })).collect());
         }
     }
+    if !is_whole && has_minor(timeline) {
+        table += "(shortened; --verbose and --html show more)\n";
+    }
     table
 }
 
-/// The same as HTML, with the times and the finding.
+fn has_minor(timeline: &Timeline) -> bool {
+    timeline.moments.iter().any(|moment| moment.is_minor)
+}
+
+/// The same as HTML, with the times and the finding. Minor moments take a click.
 pub(super) fn table(timeline: &Timeline) -> String {
     let headings = headings(timeline);
     let count = headings.len();
@@ -78,9 +96,11 @@ pub(super) fn table(timeline: &Timeline) -> String {
             }
             None => format!("<td class=\"note\" colspan=\"{count}\">{UNKNOWN} {text}</td>"),
         };
-        format!("<tr><th>{:.3}s</th>{cells}</tr>\n", moment.at as f64 / 1e6)
+        let class = if moment.is_minor { " class=\"minor\"" } else { "" };
+        format!("<tr{class}><th>{:.3}s</th>{cells}</tr>\n", moment.at as f64 / 1e6)
     });
     let rows: String = rows.collect();
     let headings: String = headings.iter().map(|heading| element("th", heading)).collect();
-    format!("<table class=\"race\"><tr><th></th>{headings}</tr>\n{rows}</table>")
+    let switch = if has_minor(timeline) { super::page::show_all(timeline) } else { String::new() };
+    format!("{switch}<table class=\"race\"><tr><th></th>{headings}</tr>\n{rows}</table>")
 }

@@ -192,7 +192,7 @@ impl Session {
 
     async fn run_copies(&mut self, runtime: &mut Runtime, order: &Order) -> Result<(), Failure> {
         let handles = runtime.begin(order).await?;
-        let for_daemons = Vec::from_iter(handles.iter().map(CopyHandle::for_server));
+        let for_daemons = Vec::from_iter(handles.iter().map(CopyHandle::for_output));
         self.daemons.report_to(&for_daemons)?;
         let (crash, crashes) = mpsc::unbounded_channel();
         // While it is learned, a program may be waiting for a download.

@@ -66,6 +66,13 @@ impl Entry<'_> {
         }
     }
 
+    /// Whether this kind of test looks for the hazard in this program, or the verdict depends on it.
+    pub(super) fn is_relevant(&self) -> bool {
+        let is_looked_for =
+            !self.outcome.is_for_other_test && self.outcome.verdict != Verdict::NotApplicable;
+        is_looked_for || self.is_error() || self.is_blind_spot
+    }
+
     /// The sentence of the hazard, with its name.
     pub(super) fn title(&self) -> String {
         let allowed = if self.is_allowed { ", allowed" } else { "" };
@@ -175,19 +182,24 @@ impl<'a> Summary<'a> {
         (level(self.headline), self.headline.words())
     }
 
-    /// The rest of the first line.
+    /// The rest of the first line, with all hazards.
     pub(super) fn counts(&self) -> String {
+        self.counts_of(|_| true)
+    }
+
+    /// The rest of the first line, with the hazards that `is_counted` accepts.
+    pub(super) fn counts_of(&self, is_counted: fn(&Entry<'a>) -> bool) -> String {
         if let Some((reason, _)) = self.refusal() {
             return reason;
         }
-        let counts = self.counts_of_hazards();
+        let counts = self.counts_of_hazards(is_counted);
         match self.described.and_then(Described::headline) {
             Some(description) => format!("{counts}; {description}"),
             None => counts,
         }
     }
 
-    fn counts_of_hazards(&self) -> String {
+    fn counts_of_hazards(&self, is_counted: fn(&Entry<'a>) -> bool) -> String {
         let verdicts = [
             Verdict::Found,
             Verdict::Inconclusive,
@@ -195,7 +207,8 @@ impl<'a> Summary<'a> {
             Verdict::NotChecked,
             Verdict::NotApplicable,
         ];
-        let counts = verdicts.into_iter().filter_map(|verdict| match self.with(verdict).count() {
+        let count = |verdict| self.with(verdict).filter(|entry| is_counted(entry)).count();
+        let counts = verdicts.into_iter().filter_map(|verdict| match count(verdict) {
             1.. if verdict == Verdict::Found && self.status() == ExitStatus::Success => {
                 Some(self.accepted_findings())
             }

@@ -48,8 +48,13 @@ impl Terminal {
         }
     }
 
+    /// The output that is waiting, up to a limit, since a process may go on printing.
+    pub(super) fn unread(&self) -> impl Iterator<Item = Vec<u8>> {
+        std::iter::from_fn(|| self.read_now().ok()).take(100)
+    }
+
     /// Fails if there is no output.
-    pub(super) fn read_now(&self) -> io::Result<Vec<u8>> {
+    fn read_now(&self) -> io::Result<Vec<u8>> {
         let mut bytes = vec![0; 1 << 14];
         let length = rustix::io::read(&self.ours, &mut bytes)?;
         bytes.truncate(length);

@@ -1,31 +1,39 @@
 //! The results on one screen.
 
-use leasehold_adversary::{Hazard, MomentKind, Timeline, Verdict};
+use std::collections::BTreeMap;
+
+use leasehold_adversary::{Hazard, MomentKind, Outcome, Timeline, Verdict};
+use leasehold_history::words::list;
 use serde::Serialize;
 
 use super::summary::{Entry, Summary, share_fix, verdict_of};
+use super::{pass, race};
 use crate::exit::ExitStatus;
 use crate::layout::printable_quote;
 use crate::report::{Level, Report, coloured, uncoloured};
 
 /// So many locks are described.
 const LOCKS: usize = 3;
+/// A note names so many hazards, and counts the others.
+pub(super) const NAMES: usize = 3;
 
 pub(super) fn report(summary: &Summary<'_>, is_one_of_several: bool) -> Report<()> {
     let mut report = Report::new(());
     if is_one_of_several {
         report.heading(1, format!("== {}", shown(&summary.test.title())));
     }
+    let has_passed = summary.status() == ExitStatus::Success;
+    let shows_replayed_finding =
+        summary.test.plans.len() == 1 && summary.with(Verdict::Found).next().is_some();
+    if has_passed && !summary.args.verbose && !shows_replayed_finding {
+        pass::add_to(&mut report, summary);
+        return report;
+    }
     let is_detailed = summary.args.verbose || summary.test.plans.len() == 1;
-    let (level, verdict) = summary.verdict();
-    report.text(format!("{}: {}", coloured(level, verdict), shown(&summary.counts())));
+    add_headline(&mut report, summary);
     if let Some((_, advice)) = summary.refusal() {
         add_advice(&mut report, advice, &summary.results.output);
     } else {
-        if let Some(gap) = summary.blind_spot().filter(|gap| !gap.hint.is_empty()) {
-            let reason = if gap.is_in_doubt { format!("{}; ", gap.reason) } else { String::new() };
-            report.text(shown(&format!("→ {reason}{}", gap.hint)));
-        }
         let limit = if is_detailed { usize::MAX } else { LOCKS };
         summary.learned(limit).iter().for_each(|line| report.text(shown(line)));
     }
@@ -37,7 +45,7 @@ pub(super) fn report(summary: &Summary<'_>, is_one_of_several: bool) -> Report<(
     for section in seen.chunk_by(|one, other| heading(one) == heading(other)) {
         report.heading(2, heading(section[0]));
         for group in section.chunk_by(|one, other| share_fix(one, other) && !is_detailed) {
-            findings(&mut report, group, is_detailed);
+            findings(&mut report, summary, group, is_detailed);
         }
     }
     if !seen.is_empty() {
@@ -45,11 +53,13 @@ pub(super) fn report(summary: &Summary<'_>, is_one_of_several: bool) -> Report<(
     }
     if summary.refusal().is_none() {
         for verdict in [Verdict::Inconclusive, Verdict::NotChecked] {
-            unseen(&mut report, summary, verdict);
+            for group in unseen(summary, verdict) {
+                add_unseen(&mut report, summary, &group);
+            }
         }
         summary.notes().iter().for_each(|note| report.finding(Level::Note, shown(note), ""));
     }
-    for entry in summary.with(Verdict::Clean).filter(|_| summary.test.is_replay()) {
+    for entry in summary.with(Verdict::Clean).filter(|_| summary.test.is_replay() && !has_passed) {
         report.finding(Level::Ok, format!("the plan no longer shows {}", entry.hazard), "");
     }
     if summary.args.verbose && summary.refusal().is_none() {
@@ -63,7 +73,7 @@ pub(super) fn report(summary: &Summary<'_>, is_one_of_several: bool) -> Report<(
         };
         report.table(["hazard", "verdict", "why"], others.map(row));
     }
-    if summary.status() == ExitStatus::Success {
+    if has_passed {
         report.text(summary.assumed());
     }
     if let Some(described) = summary.described.filter(|_| summary.refusal().is_none()) {
@@ -76,7 +86,22 @@ pub(super) fn report(summary: &Summary<'_>, is_one_of_several: bool) -> Report<(
     if let Some(worst) = seen.iter().min_by_key(|entry| (!contradicts(entry), entry.level())) {
         next_commands(&mut report, summary, worst);
     }
+    if has_passed {
+        pass::add_verdict(&mut report, summary);
+    }
     report
+}
+
+/// Adds the first line, and after "Partly checked" what would make the test complete.
+pub(super) fn add_headline(report: &mut Report<()>, summary: &Summary<'_>) {
+    let (level, verdict) = summary.verdict();
+    let counts =
+        if summary.args.verbose { summary.counts() } else { summary.counts_of(Entry::is_relevant) };
+    report.text(format!("{}: {}", coloured(level, verdict), shown(&counts)));
+    if let Some(gap) = summary.blind_spot().filter(|gap| !gap.hint.is_empty()) {
+        let reason = if gap.is_in_doubt { format!("{}; ", gap.reason) } else { String::new() };
+        report.text(shown(&format!("→ {reason}{}", gap.hint)));
+    }
 }
 
 /// A line for each of several tests.
@@ -126,12 +151,21 @@ pub(super) fn shown(text: &str) -> String {
 }
 
 /// Findings that one change fixes.
-fn findings(report: &mut Report<()>, group: &[&Entry<'_>], is_detailed: bool) {
+pub(super) fn findings(
+    report: &mut Report<()>,
+    summary: &Summary<'_>,
+    group: &[&Entry<'_>],
+    is_detailed: bool,
+) {
     for (number, entry) in (1..).zip(group) {
-        // Nearly every program gets these two.
+        // Nearly every program gets these two warnings, so they stay short.
         let is_common = matches!(entry.hazard, Hazard::BlockedByOwnKey | Hazard::ReleaseFailsJob);
         if is_common && !is_detailed {
-            report.finding(entry.level(), entry.title(), "");
+            report.finding(
+                entry.level(),
+                entry.title(),
+                format!("leasehold explain {}", entry.hazard),
+            );
             continue;
         }
         let lead = match entry.trigger() {
@@ -150,7 +184,21 @@ fn findings(report: &mut Report<()>, group: &[&Entry<'_>], is_detailed: bool) {
         report.finding(entry.level(), text, remedy);
         let Some(found) = &entry.outcome.finding else { continue };
         if found.plan.schedule.is_some() && (is_detailed || entry.hazard.is_users_check()) {
-            report.verbatim(super::race::columns(&found.timeline, super::race::text_width()));
+            let is_same_race =
+                |other: &&Entry<'_>| other.hazard.is_users_check() && other.plan() == entry.plan();
+            match summary
+                .entries
+                .iter()
+                .find(is_same_race)
+                .filter(|it| it.hazard < entry.hazard && !is_detailed)
+            {
+                Some(first) => report.code(format!("The timeline is that of {}.", first.hazard)),
+                None => report.verbatim(race::columns(
+                    &found.timeline,
+                    race::text_width(),
+                    summary.args.verbose,
+                )),
+            }
         } else if is_detailed {
             let plan = entry.circumstances().unwrap_or_default();
             let lines = timeline(&found.timeline).into_iter().map(|line| shown(&line) + "\n");
@@ -159,39 +207,32 @@ fn findings(report: &mut Report<()>, group: &[&Entry<'_>], is_detailed: bool) {
     }
 }
 
-/// One message for the hazards with the same reason.
-fn unseen(report: &mut Report<()>, summary: &Summary<'_>, verdict: Verdict) {
-    let mut entries: Vec<&Entry<'_>> =
-        summary.with(verdict).filter(|entry| entry.outcome.finding.is_none()).collect();
-    let grounds = |entry: &Entry<'_>| {
-        (entry.level(), entry.outcome.reason.clone(), entry.outcome.hint.clone())
-    };
-    entries.sort_by_key(|entry| grounds(entry));
-    for same in entries.chunk_by(|one, other| grounds(one) == grounds(other)) {
-        let (level, reason, hint) = grounds(same[0]);
-        let names: Vec<String> = same.iter().map(|entry| shown(&entry.name())).collect();
-        if summary.results.profile.ignores_work
-            && level == Level::Note
-            && same.len() > 2
-            && !summary.args.verbose
-        {
-            report.finding(
-                level,
-                format!("{} hazards {}: {}", same.len(), verdict.words(), shown(&reason)),
-                "",
-            );
-            continue;
+/// The hazards with this verdict that were not seen, grouped by their reason.
+pub(super) fn unseen<'a>(summary: &'a Summary<'a>, verdict: Verdict) -> Vec<Vec<&'a Entry<'a>>> {
+    let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for entry in summary.with(verdict).filter(|it| summary.args.verbose || it.is_relevant()) {
+        if let Outcome { finding: None, reason, hint, .. } = entry.outcome {
+            groups.entry((entry.level(), reason, hint)).or_default().push(entry);
         }
-        let required = if same[0].is_required && verdict == Verdict::NotChecked {
-            "required, but "
-        } else {
-            ""
-        };
-        let text =
-            format!("{required}{}: {} [{}]", verdict.words(), shown(&reason), names.join(", "));
-        let is_said = summary.blind_spot().is_some_and(|gap| gap.hint == hint);
-        report.finding(level, text, if is_said { String::new() } else { shown(&hint) });
     }
+    groups.into_values().collect()
+}
+
+/// Adds one message for a group of [`unseen`] hazards.
+pub(super) fn add_unseen(report: &mut Report<()>, summary: &Summary<'_>, group: &[&Entry<'_>]) {
+    let (level, Outcome { verdict, reason, hint, .. }) = (group[0].level(), group[0].outcome);
+    let most = if level == Level::Note && !summary.args.verbose { NAMES } else { usize::MAX };
+    let names = list(group.iter().map(|entry| entry.name()), most);
+    let lead = match verdict {
+        Verdict::Clean => String::new(),
+        _ if group[0].is_error() => format!("required, but {}: ", verdict.words()),
+        Verdict::Found | Verdict::Inconclusive | Verdict::NotChecked | Verdict::NotApplicable => {
+            format!("{}: ", verdict.words())
+        }
+    };
+    let is_said = summary.blind_spot().is_some_and(|gap| gap.hint == *hint);
+    let text = shown(&format!("{lead}{reason} [{names}]"));
+    report.finding(level.min(Level::Note), text, if is_said { String::new() } else { shown(hint) });
 }
 
 pub(super) fn timeline(timeline: &Timeline) -> Vec<String> {

@@ -5,11 +5,13 @@ use std::collections::BTreeMap;
 use super::footprint::{Footprint, SentRequest, sent_requests};
 use super::interleaving::Interleaving;
 use crate::Role;
-use crate::log::{Answer, Call};
+use crate::log::{Access, Answer, Call, KeyUse, Operation};
 
 /// A request of a schedule, with its part in a race.
 pub(crate) struct AnnotatedRequest {
     pub(crate) sent: SentRequest,
+    /// The call with the exact keys and fields that it names.
+    pub(crate) exact: Call,
     /// See [`Interleaving::copy_of`].
     pub(crate) copy: Option<usize>,
     /// Whether it conflicts with a request of another copy.
@@ -44,10 +46,29 @@ pub(crate) fn annotated_requests(interleaving: &Interleaving<'_>) -> Vec<Annotat
         let mut others = footprints.iter().filter(|(other, _)| copy.is_none() || **other != copy);
         let conflicts =
             is_on_data(&sent.call) && others.any(|(_, it)| it.conflicts_with(&sent.call));
-        AnnotatedRequest { sent, copy, conflicts, is_stale: false, makes_stale: false }
+        let exact = with_exact_keys(&sent.call);
+        AnnotatedRequest { sent, exact, copy, conflicts, is_stale: false, makes_stale: false }
     }));
     mark_stale_reads(interleaving, &mut all);
     all
+}
+
+/// A search compares different runs, so it takes `result:1` and `result:2` for the same data. Within one run, they are not.
+fn with_exact_keys(call: &Call) -> Call {
+    if call.uses.is_empty() {
+        return call.clone();
+    }
+    let mut access = Access { subjects: BTreeMap::new(), ..call.access.clone() };
+    for KeyUse { key, fields, operation } in &call.uses {
+        let is_write = *operation != Operation::Read;
+        access.add(&format!("key {key}"), is_write && fields.is_empty());
+        fields.iter().for_each(|field| access.add(&format!("field {field} of {key}"), is_write));
+        // A read of a whole hash conflicts with a write to any of its fields.
+        if is_write || fields.is_empty() {
+            access.add(&format!("any field of {key}"), is_write);
+        }
+    }
+    Call { access, ..call.clone() }
 }
 
 /// The requests of a run, without the guess that the start of a transaction reads all its tables from a snapshot. That
@@ -86,11 +107,11 @@ fn mark_stale_reads(interleaving: &Interleaving<'_>, all: &mut [AnnotatedRequest
         request.conflicts && is_by_follower_in_hold && is_writing_statement
     };
     let changes = Vec::from_iter(later.iter_mut().filter(is_change));
-    let changed: Footprint = changes.iter().map(|change| &change.sent.call).collect();
+    let changed: Footprint = changes.iter().map(|change| &change.exact).collect();
     let mut later_own_writes = Footprint::default();
     let mut stale = Footprint::default();
     for request in before.iter_mut().rev().filter(|it| it.conflicts && it.copy == Some(leader)) {
-        let call = &request.sent.call;
+        let call = &request.exact;
         if !call.access.is_known {
             continue;
         } else if call.access.may_write() {
@@ -100,5 +121,5 @@ fn mark_stale_reads(interleaving: &Interleaving<'_>, all: &mut [AnnotatedRequest
             request.is_stale = true;
         }
     }
-    changes.into_iter().for_each(|it| it.makes_stale = stale.conflicts_with(&it.sent.call));
+    changes.into_iter().for_each(|it| it.makes_stale = stale.conflicts_with(&it.exact));
 }

@@ -312,7 +312,10 @@ impl<'a> Interleaving<'a> {
         let leases = self.leases().filter(|it| it.from > denied || is_granted_elsewhere(it));
         let granted = leases.map(|lease| lease.from).min().unwrap_or(NEVER);
         let section = self.run.profile.baseline(follower).sections.get(&request.part?.0)?;
-        Some((Marks::of(own.take_while(|entry| entry.at < granted)), section))
+        // A worker that polls its queue does so under the lock too, and has not entered the section by that.
+        let is_of_job =
+            |entry: &&Entry| entry.event.call().is_none_or(|call| !self.run.profile.is_idle(call));
+        Some((Marks::of(own.take_while(|entry| entry.at < granted).filter(is_of_job)), section))
     }
 
     /// The result of [`Self::after_denial`] for each follower that was denied a lock.
@@ -339,14 +342,35 @@ impl<'a> Interleaving<'a> {
         entries.any(is_final_denial) && !self.has_ignored_denial() && !self.has_broken_lock()
     }
 
-    /// Whether a copy was still being denied when the first hold ended: its next try was not yet overdue.
-    pub(crate) fn is_waiter_still_trying(&self) -> bool {
-        let Some((from, until)) = self.hold() else { return false };
+    /// When a copy was denied during the first hold.
+    pub(crate) fn denials_in_hold(&self) -> Vec<Micros> {
+        let Some((from, until)) = self.hold() else { return Vec::new() };
         let during = self.run.log.between(from, until).iter();
         let denials = during.filter(|it| it.event.request().is_some_and(|it| it.is_denied()));
-        let times = Vec::from_iter(denials.map(|entry| entry.at));
+        denials.map(|entry| entry.at).collect()
+    }
+
+    /// Whether a copy was still being denied when the first hold ended: its next try was not yet overdue.
+    pub(crate) fn is_waiter_still_trying(&self) -> bool {
+        let Some((_, until)) = self.hold() else { return false };
+        let times = self.denials_in_hold();
         let longest_pause = times.windows(2).map(|pair| pair[1] - pair[0]).max();
         times.last().zip(longest_pause).is_some_and(|(last, pause)| until <= last + 2 * pause)
+    }
+
+    /// Whether the first hold has ended while a follower that was never denied was still sending requests.
+    pub(crate) fn was_follower_at_work(&self) -> bool {
+        let Some((_, until)) = self.hold() else { return false };
+        let profile = self.run.profile;
+        self.followers().any(|copy| {
+            let recent = until - profile.baseline(copy).longest_silence()..until;
+            let is_work = |entry: &Entry| {
+                recent.contains(&entry.at)
+                    && entry.event.call().is_some_and(|it| !profile.is_idle(it))
+            };
+            let has_ended = self.exit(copy).is_some_and(|(at, _)| at < until);
+            !has_ended && self.after_denial(copy).is_none() && self.entries_of(copy).any(is_work)
+        })
     }
 
     /// Whether a follower has deleted or overwritten the key of the leader's lease during the hold, as a waiter does

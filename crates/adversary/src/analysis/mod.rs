@@ -4,6 +4,7 @@ pub(crate) mod activity;
 pub(crate) mod conflicts;
 pub(crate) mod contention;
 pub(crate) mod denied;
+mod essentials;
 pub(crate) mod footprint;
 pub(crate) mod interleaving;
 pub(crate) mod ledger;

@@ -6,6 +6,7 @@ use leasehold_world::counted;
 
 use super::Run;
 use super::conflicts::{AnnotatedRequest, annotated_requests};
+use super::essentials::{self, Relevance};
 use super::footprint::SentRequest;
 use super::interleaving::Interleaving;
 use super::timeline::{Moment, MomentKind, Timeline, describe};
@@ -14,14 +15,17 @@ use crate::log::quoting::{masked, shortened};
 use crate::log::{Answer, Call, Effect, Entry, Event, Micros, REDIS, Scheduling};
 use crate::profile::work::Recogniser;
 
-/// Of a longer stretch without a hold, only the ends and the stale reads are shown.
-const LONGEST_STRETCH: usize = 40;
+/// Of a longer stretch of minor moments, even the whole timeline has only the ends.
+const LONGEST_STRETCH: usize = 200;
 /// A moment can repeat the previous one of its copy only if that is among this many latest moments.
 const RECENT: usize = 2;
 /// A statement that is longer than a column keeps only its verb and its tables.
 const LONGEST_STATEMENT: usize = 36;
 const STALE: &str = " <- STALE";
 const CHANGE: &str = " <- makes it STALE";
+
+/// The words for some entries of the log, by their indices.
+type Texts = BTreeMap<usize, (String, Relevance)>;
 
 /// The timeline of a schedule up to the finding `text`, with a column for each copy. An application may send hundreds
 /// of requests, so it shows only those that can explain a race, and counts the others at its end.
@@ -30,17 +34,13 @@ pub(super) fn side_by_side(interleaving: &Interleaving<'_>, until: Micros, text:
     requests.retain(|request| request.sent.at <= until);
     let (shown, hidden) = choose_requests(interleaving, &requests);
     let moments = moments(interleaving, until, shown);
-    let mut moments = folded(&count_repetitions(moments, interleaving.run.profile.servers));
+    let moments = count_repetitions(moments, interleaving.run.profile.servers);
+    let mut moments = folded(&essentials::choose(moments));
     moments.extend(hidden.into_iter().map(|(copy, count)| {
         let text = format!("(not shown: {})", counted(count, "other request"));
-        Moment { at: until, kind: kind_of_copy(copy), text, copy }
+        Moment { at: until, kind: kind_of_copy(copy), text, copy, is_minor: true }
     }));
-    moments.push(Moment {
-        at: until,
-        kind: MomentKind::Finding,
-        text: text.to_owned(),
-        copy: None,
-    });
+    moments.push(Moment::new(until, MomentKind::Finding, text));
     let zero = moments[0].at;
     moments.iter_mut().for_each(|moment| moment.at -= zero);
     Timeline { moments, ..Timeline::default() }
@@ -51,42 +51,64 @@ pub(super) fn side_by_side(interleaving: &Interleaving<'_>, until: Micros, text:
 fn moments(
     interleaving: &Interleaving<'_>,
     until: Micros,
-    mut shown: BTreeMap<usize, String>,
-) -> Vec<Moment> {
+    mut shown: Texts,
+) -> Vec<(Moment, Relevance)> {
     let Run { profile, log, .. } = interleaving.run;
     let once = profile.harness.once.as_deref().and_then(|text| regex::Regex::new(text).ok());
+    let matching =
+        |line| once.iter().flat_map(move |regex| regex.find_iter(line)).map(|it| it.as_str());
+    let mut printed: BTreeMap<&str, usize> = BTreeMap::new();
+    for line in log.entries.iter().filter_map(|entry| entry.event.line()) {
+        BTreeSet::from_iter(matching(line))
+            .into_iter()
+            .for_each(|text| *printed.entry(text).or_default() += 1);
+    }
     let recogniser = Recogniser::new(&profile.work);
     let entries = log.entries.iter().enumerate().take_while(|(_, entry)| entry.at <= until);
     let moments = entries.filter_map(|(index, Entry { at, event, .. })| {
-        let text = match event.line() {
-            Some(_) if recogniser.step(event).is_some() => "works".to_owned(),
-            Some(line) => format!("prints \"{}\"", shortened(once.as_ref()?.find(line)?.as_str())),
+        let (text, relevance) = match event.line() {
+            Some(line) => match matching(line).max_by_key(|text| printed.get(text).min(Some(&2))) {
+                Some(text) => {
+                    let relevance = if printed.get(text) > Some(&1) {
+                        Relevance::Symptom
+                    } else {
+                        Relevance::Unrelated
+                    };
+                    (format!("prints \"{}\"", shortened(text)), relevance)
+                }
+                None => {
+                    recogniser.step(event).map(|_| ("works".to_owned(), Relevance::Reordered))?
+                }
+            },
             None => shown.remove(&index).or_else(|| describe_event(event))?,
         };
         let copy = interleaving.copy_of(index);
         let is_ours = matches!(event, Event::Scheduled(_));
         let kind = if is_ours { MomentKind::Fault } else { kind_of_copy(copy) };
-        Some(Moment { at: *at, kind, text, copy })
+        Some((Moment { copy, ..Moment::new(*at, kind, text) }, relevance))
     });
     moments.collect()
 }
 
 /// Merges a moment into the previous one of its copy if the two are equal, as the tries of a waiter are. Nothing is
 /// merged across a step of the scheduler, such as the start or end of a hold, since the order matters there.
-fn count_repetitions(moments: Vec<Moment>, servers: usize) -> Vec<Moment> {
-    let mut counts: Vec<(Moment, usize)> = Vec::new();
-    for moment in moments {
-        let stretch = counts.iter_mut().rev().take_while(|(it, _)| it.kind != MomentKind::Fault);
-        let previous = stretch.take(RECENT).find(|(known, _)| known.copy == moment.copy);
-        match previous.filter(|(known, _)| known.text == moment.text) {
-            Some((_, count)) => *count += 1,
-            None => counts.push((moment, 1)),
+fn count_repetitions(
+    moments: Vec<(Moment, Relevance)>,
+    servers: usize,
+) -> Vec<(Moment, Relevance)> {
+    let mut counts: Vec<(Moment, Relevance, usize)> = Vec::new();
+    for (moment, relevance) in moments {
+        let stretch = counts.iter_mut().rev().take_while(|(it, ..)| it.kind != MomentKind::Fault);
+        let previous = stretch.take(RECENT).find(|(known, ..)| known.copy == moment.copy);
+        match previous.filter(|(known, ..)| known.text == moment.text) {
+            Some((.., count)) => *count += 1,
+            None => counts.push((moment, relevance, 1)),
         }
     }
     let unit = if servers > 1 { "times, over all servers" } else { "times" };
-    let moments = counts.into_iter().map(|(moment, count)| match count {
-        1 => moment,
-        _ => Moment { text: format!("{} ({count} {unit})", moment.text), ..moment },
+    let moments = counts.into_iter().map(|(moment, relevance, count)| match count {
+        1 => (moment, relevance),
+        _ => (Moment { text: format!("{} ({count} {unit})", moment.text), ..moment }, relevance),
     });
     moments.collect()
 }
@@ -109,13 +131,14 @@ fn kind_of_copy(copy: Option<usize>) -> MomentKind {
 fn choose_requests(
     interleaving: &Interleaving<'_>,
     requests: &[AnnotatedRequest],
-) -> (BTreeMap<usize, String>, BTreeMap<Option<usize>, usize>) {
+) -> (Texts, BTreeMap<Option<usize>, usize>) {
     let mut shown = BTreeMap::new();
     let mut hidden = BTreeMap::new();
     let hold_edges = [interleaving.held.map(|it| it.0), interleaving.hold_end.map(|it| it.0)];
     let mut reads = BTreeSet::new();
     let mut last = None;
-    for request in requests {
+    for (request, relevance) in requests.iter().zip(essentials::of_requests(interleaving, requests))
+    {
         let SentRequest { entry, call, committed_by, .. } = &request.sent;
         let previous = last.replace(*entry);
         // After a request on a lock, or the start or end of the hold, a read is worth showing again.
@@ -133,7 +156,12 @@ fn choose_requests(
         if explains_race && !call.is_preparation() {
             let mark = request.is_stale.then_some(STALE).or(request.makes_stale.then_some(CHANGE));
             let logged = interleaving.run.log.entries[*entry].event.call().unwrap_or(call);
-            shown.insert(*entry, describe_call(logged) + mark.unwrap_or_default());
+            // Of a statement, only the tables are known, so the two copies may have used different rows.
+            let doubt = if mark.is_some() && call.uses.is_empty() { "?" } else { "" };
+            shown.insert(
+                *entry,
+                (describe_call(logged) + mark.unwrap_or_default() + doubt, relevance),
+            );
         } else {
             *hidden.entry(request.copy).or_default() += 1;
         }
@@ -147,7 +175,7 @@ fn is_repeated_read<'a>(
     request: &'a AnnotatedRequest,
     reads: &mut BTreeSet<(usize, &'a str)>,
 ) -> bool {
-    let call = &request.sent.call;
+    let call = &request.exact;
     if call.access.may_write() {
         reads.retain(|(_, subject)| !call.access.subjects.contains_key(*subject));
         false
@@ -161,9 +189,9 @@ fn is_repeated_read<'a>(
 
 /// The text for a step of the scheduler, a request on a lock, or a failed exit. A lock's script may have further keys,
 /// such as signals or queues. Those are shown only if the request acquires or releases them, or is denied.
-fn describe_event(event: &Event) -> Option<String> {
+fn describe_event(event: &Event) -> Option<(String, Relevance)> {
     if let Event::Scheduled(what) = event {
-        describe_scheduling(what)
+        Some((describe_scheduling(what)?, Relevance::Scheduling))
     } else if let Event::Request(request) = event {
         let concerns_lease = matches!(request.role(), Some(Role::Acquire | Role::Release))
             && (request.is_denied() || request.effect() != Effect::None);
@@ -171,11 +199,15 @@ fn describe_event(event: &Event) -> Option<String> {
             return None;
         }
         let text = describe(request).replacen("the lock", &shortened(&request.key), 1);
-        Some(text.trim_start_matches("it ").to_owned())
+        // Requests that leave the holder as it is, such as its renewals, must not crowd out those that change it.
+        let changes_holder = !matches!(request.effect(), Effect::None | Effect::Renewed);
+        let relevance =
+            if concerns_lease || changes_holder { Relevance::Lock } else { Relevance::Reordered };
+        Some((text.trim_start_matches("it ").to_owned(), relevance))
     } else if let Event::Exited(code) = event {
-        (*code != Some(0)).then(|| {
-            code.map_or("is ended by a signal".to_owned(), |code| format!("exits with {code}"))
-        })
+        let text =
+            code.map_or("is ended by a signal".to_owned(), |code| format!("exits with {code}"));
+        (*code != Some(0)).then_some((text, Relevance::Symptom))
     } else {
         None
     }
@@ -246,11 +278,10 @@ fn statement(call: &Call) -> String {
     shortened(&format!("{verb} {word} {}", tables.join(", ")))
 }
 
-/// Replaces the middle of each long stretch of ordinary moments with their number. The steps of the scheduler and the
-/// moments about a stale value explain the race, so they always stay.
+/// Replaces the middle of each long stretch of minor moments with their number. Those about a stale value always stay.
 fn folded(moments: &[Moment]) -> Vec<Moment> {
     let mut shown = Vec::new();
-    let is_plain = |it: &Moment| it.kind != MomentKind::Fault && !it.is_about_stale_value();
+    let is_plain = |it: &Moment| it.is_minor && !it.is_about_stale_value();
     for stretch in moments.chunk_by(|one, next| is_plain(one) && is_plain(next)) {
         let kept = LONGEST_STRETCH / 2;
         match stretch.len().saturating_sub(2 * kept) {

@@ -53,9 +53,15 @@ pub struct Moment {
     pub text: String,
     /// In the timeline of a schedule: the copy in whose column the moment belongs, if that is known.
     pub copy: Option<usize>,
+    /// In the timeline of a schedule: whether a short view leaves the moment out.
+    pub is_minor: bool,
 }
 
 impl Moment {
+    pub(super) fn new(at: Micros, kind: MomentKind, text: impl Into<String>) -> Moment {
+        Moment { at, kind, text: text.into(), copy: None, is_minor: false }
+    }
+
     /// The text with the number of its copy, for a list without columns.
     pub fn sentence(&self) -> String {
         self.copy
@@ -111,12 +117,7 @@ pub(crate) fn timeline(run: &Run<'_>, until: Micros, key: &str, text: &str) -> T
     moments.sort_by_key(|(moment, _)| moment.at);
     let several_nodes = profile.locks.iter().any(|lock| lock.nodes.len() > 1);
     let mut moments = shortened(grouped(moments), several_nodes);
-    moments.push(Moment {
-        at: until,
-        kind: MomentKind::Finding,
-        text: text.to_owned(),
-        copy: None,
-    });
+    moments.push(Moment::new(until, MomentKind::Finding, text));
     from_zero(Timeline { moments, rows, rival: holds_of_rival(run.log, key, until) })
 }
 
@@ -195,8 +196,7 @@ fn moments_and_row(
     let recogniser = Recogniser::new(&profile.work);
     let mut moments = Vec::new();
     let mut last_line = None;
-    let mut add =
-        |at, kind, text: String, node| moments.push((Moment { at, kind, text, copy: None }, node));
+    let mut add = |at, kind, text: String, node| moments.push((Moment::new(at, kind, text), node));
     for (at, event) in log.events().filter(|(at, _)| is_shown(at)) {
         if let Event::Line(line) = event {
             let is_unusual = recogniser.step(event).is_none() && !profile.is_usual(line);
@@ -338,12 +338,7 @@ fn shortened(groups: Vec<Repetition>, several_nodes: bool) -> Vec<Moment> {
             && moments.iter().all(|known| known.kind != moment.kind);
         if index > 0 && index < first_recent && !is_first_of_kind {
             if moments.last().is_some_and(|last| last.text != "…") {
-                moments.push(Moment {
-                    at: moment.at,
-                    kind: MomentKind::Program,
-                    text: "…".to_owned(),
-                    copy: None,
-                });
+                moments.push(Moment::new(moment.at, MomentKind::Program, "…"));
             }
             continue;
         }

@@ -17,15 +17,12 @@ use crate::results::{Outcome, Results, Scope, Verdict};
 use crate::{Fault, Finding, Hazard, Profile};
 
 impl<P: Player> Campaign<'_, P> {
-    /// Tells the user at once of a finding that has recurred. With `--fail-fast`, an error also ends the test. A race
-    /// that the user's checks have found is shown in full, unless the results are about to follow anyway.
+    /// Tells the user at once of a finding that has recurred. With `--fail-fast`, an error also ends the test.
     pub(super) fn announce(&self, hazard: Hazard, finding: &Finding) {
         let outcome = Outcome::seen(finding.clone(), 2, 2);
         let ends_test =
             self.options.fails_fast && self.is_error((hazard, Scope::Program), &outcome);
-        let is_result_near = ends_test || matches!(self.options.task, Task::Replay(_));
-        let details = Some(finding).filter(|_| hazard.is_users_check() && !is_result_near);
-        self.runner.player.show(Progress::Found(hazard, details));
+        self.runner.player.show(Progress::Found(hazard));
         if ends_test {
             self.runner.stop();
         }

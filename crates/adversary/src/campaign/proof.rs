@@ -137,6 +137,8 @@ pub(super) fn carry_over(guesses: &[Lock], results: &mut Results) {
     for lock in locks.iter_mut() {
         lock.has_kept_copy_out =
             guesses.iter().any(|guess| guess.pattern == lock.pattern && guess.has_kept_copy_out);
+        lock.outwaits_patience =
+            guesses.iter().any(|guess| guess.pattern == lock.pattern && guess.outwaits_patience);
     }
     results.outcomes.retain(|(hazard, _), outcome| {
         let is_about_lock = hazard.shows_in_races() && !hazard.is_users_check();

@@ -9,7 +9,7 @@ use crate::log::{End, Log, Micros};
 use crate::oracles::stalls::has_upset_undisturbed_run;
 use crate::profile::play::Play;
 use crate::scheduler::Order;
-use crate::{Finding, Harness, Hazard, Options, Pose};
+use crate::{Harness, Hazard, Options, Pose};
 
 /// How far a test has come.
 #[derive(Clone, Copy, Debug)]
@@ -22,11 +22,8 @@ pub enum Progress<'a> {
     Done,
     /// The whole test will take about this much longer.
     Left(Micros),
-    /// A finding has recurred, and will be in the results. For a race, the finding is given so that it can be shown at
-    /// once, unless the results are about to follow.
-    Found(Hazard, Option<&'a Finding>),
-    /// This check of the user's has passed in all schedules, and has failed in the control if one was needed.
-    Passed(Hazard),
+    /// A finding has recurred, and will be in the results.
+    Found(Hazard),
 }
 
 /// Runs the program.

@@ -112,7 +112,7 @@ pub(crate) fn agenda(profile: &Profile, index: usize, longest_ttl: Micros) -> Ag
     planner.optional_scenarios();
     planner.demand_recovery();
     if profile.ignores_work {
-        restrict(&mut planner.agenda, &profile.harness);
+        restrict(&mut planner.agenda, program);
     }
     planner.agenda
 }

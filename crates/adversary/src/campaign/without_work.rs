@@ -5,6 +5,7 @@ use super::runner::Player;
 use super::scenarios::Agenda;
 use super::undisturbed::require_chosen_lock;
 use crate::log::Log;
+use crate::oracles::requirements::Program;
 use crate::profile::{Exclusion, Lock, Profile};
 use crate::results::{Outcome, Refusal, Verdict};
 use crate::{Fault, Harness, Hazard, Role, Step};
@@ -46,13 +47,15 @@ impl<P: Player> Campaign<'_, P> {
 /// Cuts down the agenda of a program whose work is left to the user's checks. The scenarios that cannot be played are
 /// dropped. Their hazards, and most others that are not checked, get one common reason, so that the user reads it only
 /// once.
-pub(super) fn restrict(agenda: &mut Agenda, harness: &Harness) {
+pub(super) fn restrict(agenda: &mut Agenda, program: Program<'_>) {
+    let harness = &program.profile.harness;
     let left_out = if harness.has_server {
         let server = harness.server_name();
         Outcome::not_checked(format!("they need faults that a running {server} does not get"), "")
     } else {
         Outcome::not_checked("they need steps of work, which --work names", "")
     };
+    let left_out = Outcome { is_for_other_test: true, ..left_out };
     let dropped = agenda.scenarios.extract_if(.., |scenario| {
         !scenario.plans[0].steps.iter().all(|step| can_play(step, harness))
     });
@@ -62,7 +65,8 @@ pub(super) fn restrict(agenda: &mut Agenda, harness: &Harness) {
     for (hazard, outcome) in &mut agenda.outcomes {
         // A doubt keeps its own reason. So does a hazard that steps of work would not bring within reach.
         let is_beyond_steps =
-            outcome.is_out_of_reach && !harness.has_server && *hazard != Hazard::TwoHolders;
+            outcome.is_out_of_reach && !harness.has_server && *hazard != Hazard::TwoHolders
+                || program.releases().is_err_and(|unreleased| unreleased.reason == outcome.reason);
         if outcome.verdict == Verdict::NotChecked && !outcome.is_in_doubt && !is_beyond_steps {
             *outcome = Outcome { is_out_of_reach: outcome.is_out_of_reach, ..left_out.clone() };
         }

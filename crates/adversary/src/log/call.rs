@@ -7,6 +7,8 @@ use crate::Role;
 
 /// The name of all private servers.
 pub(crate) const REDIS: &str = "Redis";
+/// The commands with which a client begins to listen on a channel.
+pub(crate) const SUBSCRIPTIONS: [&str; 3] = ["SUBSCRIBE", "PSUBSCRIBE", "SSUBSCRIBE"];
 /// The label of every request over TLS.
 pub(crate) const ENCRYPTED: &str = "(encrypted)";
 

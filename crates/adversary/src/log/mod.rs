@@ -14,7 +14,9 @@ use serde::{Deserialize, Serialize};
 use crate::{Hazard, Traffic};
 pub(crate) use access::Access;
 pub use call::Verified;
-pub(crate) use call::{Answer, Call, ENCRYPTED, KeyUse, Operation, REDIS, is_readable};
+pub(crate) use call::{
+    Answer, Call, ENCRYPTED, KeyUse, Operation, REDIS, SUBSCRIPTIONS, is_readable,
+};
 pub use event::Deployment;
 pub(crate) use event::{Event, Resource};
 pub(crate) use query::{CopyLog, Events, calls};

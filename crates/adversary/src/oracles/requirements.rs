@@ -40,7 +40,8 @@ impl Program<'_> {
     pub(super) fn exits(&self) -> Aim {
         match self.profile.service_time {
             Some(_) => {
-                Ok(Outcome::out_of_reach("it shows only in a command that ends with its job"))
+                let reason = "it shows only in a command that ends with its job";
+                Ok(Outcome { is_for_other_test: true, ..Outcome::out_of_reach(reason) })
             }
             None => checkable(),
         }
@@ -49,7 +50,7 @@ impl Program<'_> {
     /// Requires a lock that the program releases, at the latest at its shutdown. A service that still held the lock
     /// whenever we stopped it may release it later, so the hazard is then not checked. For any other program without a
     /// release, the hazard does not apply.
-    pub(super) fn releases(&self) -> Aim {
+    pub(crate) fn releases(&self) -> Aim {
         let is_released = self.lock.leases().any(|lease| lease.is_released);
         if is_released || self.lock.is_released_at_shutdown() {
             checkable()

@@ -117,16 +117,25 @@ impl Case {
         assert!(outcome.verdict == verdict && outcome.reason.contains(text), "{outcome:?}");
     }
 
-    fn outcome(&self, script: &str) -> Aim {
+    /// The timeline of the first finding.
+    pub(super) fn timeline(&self, script: &str) -> crate::Timeline {
+        self.judge(script).findings.swap_remove(0).1.timeline
+    }
+
+    fn judge(&self, script: &str) -> super::judgement::Judgement {
         let (profile, hazard) = (&self.profile, self.hazard);
-        let usual =
-            Program { profile, lock: &profile.locks[0], longest_ttl: 60 * SECOND }.aim(hazard)?;
         let Script { mut log, steps, .. } = Script::read(profile.servers, script);
         log.logged.clone_from(&self.logged);
         let plan =
             Plan { skip: 0, steps, others: log.copy_count() - 1, schedule: self.schedule.clone() };
-        let mut judgement =
-            judge(&Play { wanted: vec![hazard], ..Play::new(profile, 0, plan) }, &log);
+        judge(&Play { wanted: vec![hazard], ..Play::new(profile, 0, plan) }, &log)
+    }
+
+    fn outcome(&self, script: &str) -> Aim {
+        let (profile, hazard) = (&self.profile, self.hazard);
+        let usual =
+            Program { profile, lock: &profile.locks[0], longest_ttl: 60 * SECOND }.aim(hazard)?;
+        let mut judgement = self.judge(script);
         let finding = judgement.findings.iter().find(|(found, _)| *found == hazard);
         let caveat = judgement.caveats.pop().map(|(_, outcome)| outcome);
         Ok(match (finding, caveat) {
@@ -164,7 +173,10 @@ fn call(label: &str, key: &str, operation: Operation) -> Event {
         fields: field.parse().into_iter().collect(),
         operation,
     }];
-    let access = crate::log::Access::to(key, operation != Operation::Read);
+    let access = crate::log::Access::to(
+        crate::guesses::template::mask(key, '*'),
+        operation != Operation::Read,
+    );
     Event::Call(Box::new(Call { label: label.to_owned(), uses, access, ..Call::default() }))
 }
 

@@ -82,4 +82,52 @@ mod tests {
         case.held(&run("3 b read n, 4 b write audit"));
         case.held(&run("12 b acquire, 13 b read n, 14 b write n"));
     }
+
+    /// The moments on the screen, for a run in which the leader is held between `before` and `after`.
+    fn shown(before: &str, other: &str, after: &str) -> Vec<String> {
+        let run = format!(
+            "{before}, 1 hold, {other}, 3 unhold, 4 acquire, {after}, 8 release, 9 verify 1"
+        );
+        let timeline = Case::with_hold(Hazard::VerifyFailed).timeline(&run);
+        timeline.moments.iter().filter(|it| !it.is_minor).map(|it| it.sentence()).collect()
+    }
+
+    #[test]
+    fn only_a_read_of_the_very_data_is_stale() {
+        for (read, written, is_stale) in [
+            ("task:1", "task:1", true),
+            ("task:1", "task:2", false),
+            ("h.1", "h.1", true),
+            ("h.1", "h.2", false),
+            ("h", "h.2", true),
+            ("h.1", "h", true),
+        ] {
+            let lines =
+                shown(&format!("0 read {read}"), &format!("2 b write {written}"), "5 write x");
+            assert_eq!(
+                lines.iter().any(|it| it.contains("STALE")),
+                is_stale,
+                "{read}, {written}: {lines:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_long_story_keeps_its_lock_and_its_lost_update() {
+        let noise = |start: &str| {
+            String::from_iter(('a'..='z').map(|key| format!("{start} write {key}{key}, ")))
+        };
+        let lines = shown(
+            "0 write session, 0 read balance",
+            &format!("2 b write session, {}2 b write balance", noise("2 b")),
+            &format!("{}5 write balance", noise("5")),
+        );
+        let count = |word| lines.iter().filter(|line| line.contains(word)).count();
+        assert_eq!(
+            ["balance", "acquires", "releases", "session"].map(count),
+            [3, 1, 1, 0],
+            "{lines:#?}"
+        );
+        assert_eq!(lines.len(), 15);
+    }
 }

@@ -70,7 +70,9 @@ impl Void {
                 "check the lease before each step, or let the job take more steps"
             }
             Void::BlockedWork => "give the lock a connection of its own",
-            Void::Lease => "use a longer TTL in the test, such as 60s",
+            Void::Lease => {
+                "is so short a TTL meant? Check its unit; if it is right, use a longer one in the test, such as 60s"
+            }
             Void::Timeout => {
                 "give the program's requests a longer timeout in the test, such as 10s"
             }

@@ -104,6 +104,9 @@ pub struct Lock {
     /// Whether a schedule has shown that the key turns a second copy away.
     #[serde(skip)]
     pub(crate) has_kept_copy_out: bool,
+    /// Whether a schedule has shown that a denied copy does nothing but try again for all of `--patience`.
+    #[serde(default)]
+    pub(crate) outwaits_patience: bool,
     /// What has become of a second run that was denied by a key which the first had left.
     #[serde(skip)]
     pub(crate) locked_out: Option<LockedOut>,

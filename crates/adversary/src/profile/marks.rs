@@ -58,6 +58,12 @@ impl Marks {
         self.lines.is_empty() && self.calls.is_empty()
     }
 
+    /// Whether both have a line, a kind of request, or a key, table or path in common.
+    pub(crate) fn overlaps(&self, other: &Marks) -> bool {
+        let common = self.common(other);
+        !common.is_empty() || !common.subjects.is_empty()
+    }
+
     /// Whether these requests may change a key, table or path that `other` uses. A denied copy that writes to the data
     /// of the locked section has not been kept out by the lock.
     pub(crate) fn writes_to(&self, other: &Marks) -> bool {

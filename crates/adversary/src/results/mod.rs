@@ -72,6 +72,8 @@ pub struct Outcome {
     /// Whether the hazard cannot be checked in such a command: its copies cannot meet, it never exits, or its key may
     /// be data.
     pub is_out_of_reach: bool,
+    /// Whether this kind of test never looks for the hazard, whatever the program does: a search for races waits for no TTL.
+    pub is_for_other_test: bool,
     /// Whether a run has shown something that may be it, or nothing has shown that it would have been seen. The test has
     /// then not simply passed, even if it is clean.
     pub is_in_doubt: bool,
@@ -87,6 +89,7 @@ impl Outcome {
             hint: hint.to_owned(),
             is_due_to_work_regex: false,
             is_out_of_reach: false,
+            is_for_other_test: false,
             is_in_doubt: false,
             finding: None,
         }

@@ -41,8 +41,8 @@ impl CopyHandle {
         &self.endpoints
     }
 
-    /// A handle for the output of the web server, which is logged for this copy.
-    pub fn for_server(&self) -> CopyHandle {
+    /// A further handle without controls, for output that is logged for this copy, such as its web server's.
+    pub fn for_output(&self) -> CopyHandle {
         CopyHandle {
             proxy: Rc::clone(&self.proxy),
             endpoints: self.endpoints.clone(),
@@ -55,6 +55,12 @@ impl CopyHandle {
     /// Waits for the next thing to do. This is cancel safe.
     pub async fn control(&mut self) -> Control {
         self.controls.recv().await.unwrap_or(Control::End)
+    }
+
+    /// Lets a schedule call `read` before it logs a request, for as long as `read` lives. Output and requests come by
+    /// different ways, so a line could otherwise be logged after the request that has followed it.
+    pub fn before_each_request(&self, read: &Rc<dyn Fn()>) {
+        self.proxy.readers.borrow_mut().push(Rc::downgrade(read));
     }
 
     /// The copy has printed these bytes.

@@ -165,6 +165,7 @@ impl Link {
         let Access { blocks, .. } = access;
         let mut subjects = self.subjects(&received, access);
         if proxy.logs_calls.get() {
+            proxy.read_output();
             subjects.call = self.call(&received, &subjects).await?.map(Box::new);
         }
         let decision = self.ask(Point::Arrival, &received, &mut subjects, &[]).await?;

@@ -121,6 +121,7 @@ impl Runtime {
                 monitor: RefCell::new(None),
                 tap: tap.for_copy(id),
                 stand_in: stand_in::StandIn::default(),
+                readers: RefCell::default(),
             });
             if id > 0 && widest.shares_proxy() {
                 proxies.push((proxy, proxies[0].1.clone()));

@@ -50,6 +50,8 @@ pub(super) struct Proxy {
     pub(super) monitor: RefCell<Option<Monitor>>,
     pub(super) tap: Tap,
     pub(super) stand_in: StandIn,
+    /// See [`CopyHandle::before_each_request`](super::CopyHandle::before_each_request).
+    pub(super) readers: RefCell<Vec<Weak<dyn Fn()>>>,
 }
 
 /// What a proxy remembers in order to understand later requests.
@@ -96,6 +98,11 @@ impl Proxy {
             scheduler.logged(entry, run);
             entry
         })
+    }
+
+    /// Logs what the copy has printed and nobody has read yet.
+    pub(super) fn read_output(&self) {
+        self.readers.borrow_mut().retain(|reader| reader.upgrade().map(|read| read()).is_some());
     }
 
     /// See [`RunState::amend`].

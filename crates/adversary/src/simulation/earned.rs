@@ -84,6 +84,68 @@ fn a_waiter_that_falls_back_or_breaks_the_lock_is_found() {
 }
 
 #[test]
+fn a_waiter_is_outlasted_again_only_where_it_could_do_harm() {
+    let long_holds = |mut program: Program| {
+        program.verify = |_, _| true;
+        crate::test(&program, &program.options).unwrap();
+        let runs = program.runs.into_inner().unwrap();
+        let long = runs
+            .iter()
+            .filter_map(|(order, _)| order.schedule())
+            .filter(|it| it.outlasts_waiters() && it.rules.len() == 1);
+        Vec::from_iter(long.map(|it| it.call().unwrap().request.clone()))
+    };
+    let looks =
+        "try 8, if denied db load, if denied exit 0, db look, db load, db note, db store, unlock";
+    assert_eq!(
+        long_holds(Program::new(looks)),
+        ["SET NX lock:job", "update count", "script lock:job"]
+    );
+    let leaves = "try 8, if denied exit 0, db load, sleep 120, db store, unlock";
+    let with_heartbeat = Program::new(leaves).served().with(|it| it.heartbeat = Some("db note"));
+    assert_eq!(long_holds(with_heartbeat.with(|it| it.options.patience = 5 * SECOND)).len(), 1);
+}
+
+#[test]
+fn a_waiter_that_writes_only_while_the_holder_is_at_work_is_found() {
+    let falls_back = "try 8, if denied flag get, if denied if unset exit 0, if denied db load, if denied db store, \
+                      if denied exit 7, flag set, db look, db load, db store, unlock";
+    let program = Program::new(falls_back)
+        .with(|it| it.verify = |data, exits| !exits.contains(&7) || data.get("count") == Some(&2));
+    program.test("falls_back_sometimes").is(Verdict::Found, "");
+}
+
+#[test]
+fn faults_skip_the_wait_only_for_a_copy_that_has_tried_for_all_of_it() {
+    let outwaits = |script| {
+        let program = Program::new(script);
+        crate::test(&program, &program.options).unwrap().profile.locks[0].outwaits_patience
+    };
+    assert!(outwaits(CORRECT));
+    assert!(!outwaits(
+        "try 3, if denied sleep 1500, if denied try 1, if denied sleep 900, load, store, unlock"
+    ));
+}
+
+#[test]
+fn the_variants_of_a_hold_that_outlasts_a_timeout_are_tried_only_once() {
+    let program = Program::new(
+        "timeout 300, lock, load, store, unlock, repeat 99 db look, sleep 90, db look, sleep 90, db look, sleep 90, db note",
+    );
+    let results = crate::test(&program, &program.options).unwrap();
+    let runs = program.runs.into_inner().unwrap();
+    let holds = |request| {
+        runs.iter()
+            .filter(|(order, _)| {
+                order.schedule().is_some_and(|it| it.to_string().starts_with(request))
+            })
+            .count()
+    };
+    assert_eq!(["hold \"SET NX", "hold the reply to \"script"].map(holds), [4, 1]);
+    Tested { results, runs: String::new() }.is(Verdict::NotChecked, "outlasted a timeout");
+}
+
+#[test]
 fn a_race_between_the_threads_of_one_copy_is_no_timeout() {
     let program = |script| Program::new(script).with(|it| it.verify = |_, exits| exits == [0, 0]);
     // Both fail the check also without a second copy. The first has not waited for its held renewal.

@@ -117,7 +117,7 @@ fn the_timeline_has_the_stale_read_and_its_change_among_many_requests() {
     let marked = moments.iter().filter(|it| it.is_about_stale_value()).map(|it| it.sentence());
     assert_eq!(
         Vec::from_iter(marked),
-        ["copy 1: select n from count <- STALE", "copy 2: update count <- makes it STALE"]
+        ["copy 1: select n from count <- STALE?", "copy 2: update count <- makes it STALE?"]
     );
     assert!(moments.iter().all(|moment| !moment.text.contains("settings")));
 }

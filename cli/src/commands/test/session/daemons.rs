@@ -115,7 +115,7 @@ impl Daemons {
         for daemon in &mut self.all {
             let file = self.environment.log_of_daemon(daemon.kind.name());
             let file = file.map_err(system("creating a temporary file"))?;
-            daemon.report_to(Some((copies[daemon.instance].for_server(), file)));
+            daemon.report_to(Some((copies[daemon.instance].for_output(), file)));
         }
         Ok(())
     }

@@ -26,19 +26,24 @@ pub(super) struct Execution {
     pub(super) is_in_every_run: bool,
     pub(super) hold_end: Option<HoldEnd>,
     pub(super) hold_length: Micros,
+    /// The time from the first denial in the hold to the last.
+    pub(super) time_denied: Micros,
     /// Whether any of its holds has ended as [`HoldEnd::Stuck`].
     pub(super) was_stuck: bool,
-    /// [`Interleaving`] explains this field and the next seven.
+    /// [`Interleaving`] explains this field and the next eight.
     pub(super) disturbance: Option<Disturbance>,
     pub(super) has_follower_acted: bool,
+    pub(super) was_follower_at_work: bool,
     pub(super) have_copies_overlapped: bool,
     pub(super) has_leader_run_ahead: bool,
     pub(super) has_waiter_given_up: bool,
     pub(super) is_waiter_still_trying: bool,
     pub(super) is_held_under_lease: bool,
     pub(super) is_leader_as_usual: bool,
-    /// Whether a denied follower has done any part of its critical section, or has broken the lock.
+    /// Whether a denied follower has done any part of its critical section, has used its data, or has broken the lock.
     pub(super) may_have_ignored_denial: bool,
+    /// What was used during the hold. `None` if a denied follower may also have done work that sends no request.
+    pub(super) footprint_of_waiters: Option<Footprint>,
     /// What the main command has used, and what the command of `--other` has.
     pub(super) footprints: [Footprint; 2],
     /// If the leader's lease kept the followers out for the whole hold: what was used during the hold.
@@ -59,7 +64,7 @@ impl Execution {
         let mut tally = Tally::default();
         tally.add(&play.plan, judgement);
         let may_have_ignored_denial =
-            interleaving.after_denials().any(|(done, section)| !done.common(section).is_empty())
+            interleaving.after_denials().any(|(done, section)| done.overlaps(section))
                 || interleaving.has_ignored_denial()
                 || interleaving.has_broken_lock();
         let failures = [
@@ -68,12 +73,22 @@ impl Execution {
         ];
         let sent = sent_requests(&log.entries);
         let were_kept_out = interleaving.were_only_denied() && !may_have_ignored_denial;
-        let while_denied = interleaving.hold().filter(|_| were_kept_out).map(|(from, until)| {
+        let may_do_anything = interleaving.has_broken_lock()
+            || interleaving.after_denials().any(|(done, section)| {
+                done.shows(section) || !done.common(section).lines.is_empty()
+            });
+        let during_hold: Option<Footprint> = interleaving.hold().map(|(from, until)| {
             sent.iter().filter(|it| (from..until).contains(&it.at)).map(|it| &it.call).collect()
         });
+        let denials = interleaving.denials_in_hold();
         Execution {
+            time_denied: denials
+                .first()
+                .zip(denials.last())
+                .map_or(0, |(first, last)| last - first),
             footprints: footprints(&interleaving, &sent),
-            footprint_while_denied: while_denied,
+            footprint_of_waiters: during_hold.clone().filter(|_| !may_do_anything),
+            footprint_while_denied: during_hold.filter(|_| were_kept_out),
             rare_requests: rare_requests(&interleaving, &sent),
             void,
             tally,
@@ -90,6 +105,7 @@ impl Execution {
             }),
             disturbance: interleaving.disturbed.map(|(_, disturbance)| disturbance),
             has_follower_acted: interleaving.has_follower_acted(),
+            was_follower_at_work: interleaving.was_follower_at_work(),
             is_held_under_lease: interleaving.is_held_under_lease(),
             is_leader_as_usual: interleaving.is_leader_as_usual(),
             may_have_ignored_denial,

@@ -27,11 +27,17 @@ impl<P: Player> Search<'_, P> {
         if !first.is_empty() {
             self.profile.idle = &first & &self.kinds_while_idle(time);
         }
-        for (usual, runs) in self.profile.baselines.iter_mut().zip(&self.solo_runs) {
-            usual.ignore_in_gap(&self.profile.idle, runs);
-        }
         let is_unreadable =
             |kind: &String| !kind.split_once(' ').is_some_and(|(_, label)| is_readable(label));
+        for (usual, runs) in self.profile.baselines.iter_mut().zip(&self.solo_runs) {
+            usual.ignore_in_gap(&self.profile.idle, runs);
+            for section in usual.sections.values_mut() {
+                section
+                    .calls
+                    .retain(|kind, _| !self.profile.idle.contains(kind) || is_unreadable(kind));
+            }
+        }
+
         if self.profile.idle.iter().any(is_unreadable) {
             let server = self.profile.harness.server_name();
             let reason = format!(

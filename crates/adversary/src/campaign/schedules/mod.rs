@@ -36,11 +36,11 @@ mod serial;
 mod stages;
 mod waiters;
 
-use super::runner::{Player, Progress};
+use super::runner::Player;
 use super::{Campaign, Task};
 use crate::log::Log;
 use crate::profile::Lock;
-use crate::results::{Refusal, Results, Verdict};
+use crate::results::{Refusal, Results};
 use reduction::Holds;
 use search::Search;
 
@@ -81,6 +81,7 @@ impl<P: Player> Campaign<'_, P> {
         }
         for (lock, searched) in results.profile.locks.iter_mut().zip(&search.profile.locks) {
             lock.has_kept_copy_out = searched.has_kept_copy_out;
+            lock.outwaits_patience = searched.outwaits_patience;
         }
         results.coverage = results.refusal.is_none().then_some(search.coverage);
         search.contended.iter().map(|lock| search.profile.locks[*lock].pattern.clone()).collect()
@@ -100,11 +101,7 @@ impl<P: Player> Search<'_, P> {
         }
         self.account_for_rare_requests(holds);
         for hazard in options.harness.hazards() {
-            let outcome = self.outcome(hazard)?;
-            if outcome.verdict == Verdict::Clean && !outcome.is_in_doubt {
-                self.show(Progress::Passed(hazard));
-            }
-            results.add([(hazard, outcome)]);
+            results.add([(hazard, self.outcome(hazard)?)]);
         }
         results.add(self.seen.clone());
         Ok(())

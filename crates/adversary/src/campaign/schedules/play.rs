@@ -55,7 +55,7 @@ impl<P: Player> Search<'_, P> {
         let Some(void) = long.void else { return long };
         let never_rested = void == Void::Unfinished && long.hold_end == Some(HoldEnd::TimeUp);
         let was_too_long = never_rested || matches!(void, Void::Lease | Void::Timeout);
-        if !was_too_long || long.has_finding() {
+        if !was_too_long || long.has_finding() || self.is_job_too_long(&long) {
             return long;
         }
         let short = self.play_with_either_admission(&with_short_hold(schedule));
@@ -76,7 +76,11 @@ impl<P: Player> Search<'_, P> {
         let execution = self.play_once(first);
         let has_taken_long = execution.void == Some(Void::Unfinished)
             || schedule.outlasts_waiters() && execution.hold_end == Some(HoldEnd::TimeUp);
-        if execution.void.is_none() || has_taken_long || execution.has_finding() {
+        if execution.void.is_none()
+            || has_taken_long
+            || execution.has_finding()
+            || self.is_job_too_long(&execution)
+        {
             return execution;
         }
         let execution = self.play_once(second);
@@ -84,6 +88,17 @@ impl<P: Player> Search<'_, P> {
             self.prefers_late_start = execution.schedule.admission == Admission::Late;
         }
         execution
+    }
+
+    /// Whether no variant of this run can count, because the followers' job takes longer than the leader's timeout. A late
+    /// start would only make the hold longer, and a short hold ends no sooner while a follower is at work. The variants
+    /// are tried for the first such run, which a slow moment of the machine may explain.
+    fn is_job_too_long(&self, execution: &Execution) -> bool {
+        self.has_shortened
+            && execution.void == Some(Void::Timeout)
+            && execution.hold_end == Some(HoldEnd::TimeUp)
+            && execution.schedule.admission == Admission::Gated
+            && execution.was_follower_at_work
     }
 
     /// A schedule with each of the two ways to let the followers in, the more promising first. They can wait at their

@@ -13,7 +13,7 @@ use crate::Schedule;
 use crate::analysis::denied::RareRequest;
 use crate::campaign::runner::Player;
 use crate::log::quoting::shortened;
-use crate::log::{Admission, Call, Until};
+use crate::log::{Admission, Call, SUBSCRIPTIONS, Until};
 use crate::oracles::void::Void;
 use crate::schedule::{CallId, Target};
 
@@ -64,7 +64,15 @@ impl<P: Player> Search<'_, P> {
     /// could follow, and a run has room for only two.
     pub(super) fn hold_rare_requests(&mut self, holds: &Holds) {
         let mut points = Vec::new();
+        let mut subscribers = BTreeSet::new();
         for (first, RareRequest { copy, call, number }) in self.take_rare_requests(holds) {
+            // A subscription races only with the release, so it does not matter where the holder was held before that.
+            if first.rules.len() == 1
+                && SUBSCRIPTIONS.contains(&call.verb())
+                && !subscribers.insert((copy, call.access.subjects.clone()))
+            {
+                continue;
+            }
             let id = CallId { server: call.server, request: call.label, number };
             if first.rules.len() == 1 {
                 let rules =

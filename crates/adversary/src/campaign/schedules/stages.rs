@@ -82,7 +82,7 @@ impl<P: Player> Search<'_, P> {
         for disturbance in disturbances {
             self.disturb(*disturbance, &explored, keys);
         }
-        self.outlast_waiters(&explored);
+        self.outlast_waiters(holds, &explored);
         self.as_extension(|search| search.hold_rare_requests(holds));
         Pass {
             have_copies_overlapped: executions

@@ -6,9 +6,11 @@ use leasehold_history::words::duration;
 
 use super::execution::Execution;
 use super::holds::ExploredHold;
-use super::points::hold_points;
+use super::points::{HoldPoint, hold_points};
+use super::reduction::Holds;
 use super::search::Search;
 use crate::Schedule;
+use crate::analysis::footprint::Footprint;
 use crate::campaign::runner::{Player, Progress};
 use crate::campaign::tally::ROUNDS;
 use crate::log::{Entry, Event, HoldEnd, REDIS, Scheduling, Until, rounded};
@@ -67,65 +69,101 @@ impl<P: Player> Search<'_, P> {
 
     /// Looks for a waiter that goes on without the lock when its wait times out, by holding the lock's owner until
     /// then. Such a hold is slow, so one is played for each lock and each leader. Only if the waiter goes on is the
-    /// owner held at its other messages too, because the damage may show at just one.
-    pub(super) fn outlast_waiters(&mut self, explored: &[ExploredHold]) {
-        let mut groups: BTreeMap<(usize, usize), Vec<&Schedule>> = BTreeMap::new();
+    /// owner held at its other messages too, because the damage may show at just one: at all of them if the waiter
+    /// does its whole job, and otherwise at those on the lock and those that conflict with what it has done.
+    pub(super) fn outlast_waiters(&mut self, holds: &Holds, explored: &[ExploredHold]) {
+        let mut groups: BTreeMap<(usize, usize), Vec<&HoldPoint>> = BTreeMap::new();
         for hold in explored {
             let is_reachable = hold.was_played || hold.point.is_in_every_run;
             if let Some(HoldEnd::Denied(lock)) = hold.hold_end
                 && hold.is_held_under_lease
                 && is_reachable
             {
-                let schedule = &hold.point.schedule;
-                groups.entry((lock, schedule.leader)).or_default().push(schedule);
+                groups.entry((lock, hold.point.schedule.leader)).or_default().push(&hold.point);
             }
         }
         if groups.is_empty() && explored.iter().any(|hold| hold.hold_end == Some(HoldEnd::Waits)) {
             let note = "a copy waited, but not for a known lock; what it does when it gives up was not tested";
             self.coverage.notes.insert(note.to_owned());
         }
-        for ((lock, leader), mut schedules) in groups {
+        for ((lock, leader), mut points) in groups {
             if self.outlasted.contains(&(lock, leader)) {
                 continue;
             }
             if self.profile.harness.has_server {
                 // A web server cannot be paused, so its timeouts run during the hold. Those of its queries tend to be
                 // longer than those of its requests to Redis, so the queries come first.
-                schedules
-                    .sort_by_key(|schedule| schedule.call().is_some_and(|id| id.server == REDIS));
+                points.sort_by_key(|point| holds.call(point).server == REDIS);
             }
-            for (index, schedule) in schedules.into_iter().enumerate() {
-                if index >= self.most_holds() {
-                    self.leave_out(schedule);
-                } else if self.is_over() {
-                    break;
-                } else {
-                    let may_have_gone_on = self.outlast_waiter(lock, schedule, index == 0);
-                    if index == 0 && !may_have_gone_on {
-                        break;
-                    }
-                }
+            if self.is_over() {
+                return;
+            }
+            self.show(Progress::Phase("holds until the waiter gives up", 1));
+            let first = self.outlast_waiter(lock, &points.remove(0).schedule);
+            self.note_harmless_waiter(lock, &first);
+            if has_gone_on(&first) {
+                self.outlast_at_conflicts(holds, lock, points, first.footprint_of_waiters);
             }
         }
     }
 
-    /// Plays a hold until the copy that waits for `lock` gives up, and returns whether that copy may then have gone on
-    /// without the lock. Two limits are only noted: a waiter that never gives up, and a critical section that sends and
-    /// prints nothing, so that we could not see a waiter enter it.
-    fn outlast_waiter(&mut self, lock: usize, schedule: &Schedule, is_first: bool) -> bool {
-        self.show(Progress::Phase("holds until the waiter gives up", 1));
-        let long = schedule.with(|rule| rule.until = Until::WaitersGiveUp);
-        let mut execution = Execution { is_in_every_run: true, ..self.play(&long) };
-        self.confirm(&mut execution, ROUNDS);
+    /// Repeats the long hold at those `points` that are on the lock, or conflict with what the waiter was seen to use. A waiter
+    /// may take another branch during another hold, so each run adds to that `footprint`. With `None`, it may use anything.
+    fn outlast_at_conflicts(
+        &mut self,
+        holds: &Holds,
+        lock: usize,
+        mut points: Vec<&HoldPoint>,
+        footprint: Option<Footprint>,
+    ) {
+        let mut footprint = footprint.filter(|_| self.reduces());
+        for played in 1.. {
+            let matters = |point: &&HoldPoint| {
+                let call = holds.call(point);
+                call.role.is_some() || footprint.as_ref().is_none_or(|it| it.conflicts_with(call))
+            };
+            let Some(next) = points.iter().position(matters).filter(|_| !self.is_over()) else {
+                break;
+            };
+            self.show(Progress::Tasks(played + points.iter().copied().filter(matters).count()));
+            let schedule = &points.remove(next).schedule;
+            if played >= self.most_holds() {
+                self.leave_out(schedule);
+                continue;
+            }
+            match (&mut footprint, self.outlast_waiter(lock, schedule).footprint_of_waiters) {
+                (Some(all), Some(new)) => all.join(&new),
+                _ => footprint = None,
+            }
+        }
+    }
+
+    /// Spares later parts of the test the wait for a copy that has not gone on without the lock.
+    fn note_harmless_waiter(&mut self, lock: usize, execution: &Execution) {
         // A waiter that is still trying, or has simply left, would do the same on an instance of its own. One that has
         // fallen silent may have gone on without the lock, and wait for a mutex of the holder's instance.
         let is_harmless = match execution.hold_end {
             Some(HoldEnd::Ended) => !execution.may_have_ignored_denial,
             Some(_) | None => execution.is_waiter_still_trying,
         };
-        if is_first && is_harmless {
-            self.outlasted.insert((lock, schedule.leader));
+        let leader = execution.schedule.leader;
+        if is_harmless {
+            self.outlasted.insert((lock, leader));
         }
+        // Faults are only played against the main command.
+        let is_main_command = !self.profile.harness.has_other || leader == 1;
+        let has_only_tried = execution.is_waiter_still_trying && !execution.may_have_ignored_denial;
+        self.profile.locks[lock].outwaits_patience |=
+            is_main_command && has_only_tried && execution.time_denied >= self.profile.patience;
+    }
+
+    /// Plays a hold until the copy that waits for `lock` gives up. Two limits are only noted: a waiter that never gives up,
+    /// and a critical section that sends and prints nothing, so that we could not see a waiter enter it.
+    fn outlast_waiter(&mut self, lock: usize, schedule: &Schedule) -> Execution {
+        let long = schedule.with(|rule| rule.until = Until::WaitersGiveUp);
+        let mut execution = Execution { is_in_every_run: true, ..self.play(&long) };
+        self.confirm(&mut execution, ROUNDS);
+        self.show(Progress::Done);
         if execution.hold_end == Some(HoldEnd::TimeUp) {
             self.coverage.played += usize::from(execution.void != Some(Void::Timeout));
             let time = duration(rounded(execution.hold_length));
@@ -133,7 +171,7 @@ impl<P: Player> Search<'_, P> {
                 "a denied copy still waited after {time}; what it does later was not tested"
             );
             self.coverage.notes.insert(note);
-            return false;
+            return execution;
         }
         self.account_for_void(&execution);
         let waiter = self.profile.baseline(usize::from(schedule.leader == 0));
@@ -142,8 +180,13 @@ impl<P: Player> Search<'_, P> {
                         the lock";
             self.coverage.notes.insert(note.to_owned());
         }
-        execution.may_have_ignored_denial
+        execution
     }
+}
+
+/// Whether a waiter has given up within its time, and may then have gone on without the lock.
+fn has_gone_on(execution: &Execution) -> bool {
+    execution.may_have_ignored_denial && execution.hold_end != Some(HoldEnd::TimeUp)
 }
 
 /// For each of the two commands, the follower that got the lock first after the leader's hold. We take the one that

@@ -163,6 +163,7 @@ impl Connection {
         client: &ReadHalf<'_>,
         bytes: &mut Vec<u8>,
     ) -> io::Result<()> {
+        self.proxy.read_output();
         let (server, connection) = (self.backend.variable.clone(), self.id);
         let call =
             Call { server, label, access, connection, answer: Answer::Pending, ..Call::default() };

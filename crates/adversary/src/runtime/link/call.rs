@@ -10,8 +10,9 @@ use leasehold_history::words::key_name;
 
 use super::subjects::MAX_KEYS;
 use super::{Link, Subjects};
+use crate::Role;
 use crate::guesses::template::mask;
-use crate::log::{Access, Answer, Call, KeyUse, Operation, REDIS, Request};
+use crate::log::{Access, Answer, Call, Events, KeyUse, Operation, REDIS, Request, SUBSCRIPTIONS};
 use crate::runtime::node::Verb;
 use crate::runtime::request::{Received, has_option, script_keys, signature, upper};
 
@@ -33,7 +34,7 @@ impl Link {
         // A schedule must know of any request that blocks, even of a `WAIT`.
         let is_ignored = |name: String| is_without_data(&name) && !self.verb(&name).blocks;
         if received.commands.iter().map(|words| upper(&words[0])).all(is_ignored) {
-            return Ok(None);
+            return Ok(self.subscription_of_waiter(received));
         }
         let (mut uses, mut blocks) = (Vec::new(), false);
         for words in &received.commands {
@@ -77,6 +78,26 @@ impl Link {
             blocks,
             answer: Answer::Given,
         }))
+    }
+
+    /// A job that subscribes after a denial may miss the message of a release that comes in between. So the subscription
+    /// counts as a read of the lock's key. A server or a service may subscribe at any time, and for other reasons.
+    fn subscription_of_waiter(&self, received: &Received) -> Option<Call> {
+        SUBSCRIPTIONS.contains(&&*received.verb).then_some(())?;
+        let profile = self.proxy.profile.borrow();
+        profile.as_ref().filter(|it| !it.harness.has_server && !it.is_service())?;
+        let run = self.proxy.driver.run.borrow();
+        let own = run.log.of_copy(run.number_of(self.proxy.id));
+        let attempts =
+            own.requests().filter(|(_, it)| it.position == 0 && it.role() == Some(Role::Acquire));
+        let (_, denied) = attempts.last().filter(|(_, it)| it.is_denied())?;
+        Some(Call {
+            server: REDIS.to_owned(),
+            label: received.verb.to_string(),
+            access: Access::to(mask(&denied.key, '*'), false),
+            connection: self.id,
+            ..Call::default()
+        })
     }
 
     fn verb(&self, name: &str) -> Verb {

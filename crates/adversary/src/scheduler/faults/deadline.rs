@@ -178,6 +178,9 @@ fn time_to_show_effect(play: &Play, step: Step, has_raced: bool) -> Micros {
         (Fault::Down | Fault::Partition, _) if step.is_at_one_node() => {
             (3 * ttl + SECOND).clamp(RECOVERY, 60 * SECOND)
         }
+        (Fault::Steal, Role::Acquire) if is_known_to_keep_waiting(play, step) => {
+            time_to_give_up(play).min(notice + SECOND)
+        }
         (Fault::Down | Fault::Outage | Fault::Steal, Role::Acquire) => time_to_give_up(play),
         (Fault::Outage, Role::Start) => lock.lead + time_to_give_up(play),
         // A lost reply to the release is judged by the exit code, and a service has none for each job.
@@ -233,6 +236,15 @@ fn time_to_give_up(play: &Play) -> Micros {
     let can_show_nothing = play.profile.ignores_work && !lock.is_concurrent;
     let patience = if can_show_nothing { 0 } else { play.profile.patience };
     patience + lock.longest(|lease| lease.first_step) + GRACE
+}
+
+/// Whether a schedule has already waited all of `--patience` for a copy that is denied like this: at its only attempt,
+/// and by all servers.
+fn is_known_to_keep_waiting(play: &Play, step: Step) -> bool {
+    let lock = play.target();
+    lock.outwaits_patience
+        && lock.lease_count() == 1
+        && lock.nodes.iter().all(|node| step.is_at(*node))
 }
 
 /// How long several copies run at most once all have reached the lock: for the job of the first, for another to take
