@@ -150,9 +150,14 @@ impl Bench {
             &|| Job::CONTENDED_NAMES.measure(),
             &|| Job::TWO_PHASE_COMMIT.measure(),
         ]);
-        self.row("(a) states/s / 2pc", RATE, [&plain, &baseline], Target::AtLeast(0.7));
         self.row(
-            "(a) states/s, reduced names / 2pc",
+            "states per second / two-phase commit",
+            RATE,
+            [&plain, &baseline],
+            Target::AtLeast(0.7),
+        );
+        self.row(
+            "states per second, with symmetry / two-phase commit",
             RATE,
             [&names, &baseline],
             Target::AtLeast(0.4),
@@ -173,7 +178,7 @@ impl Bench {
         let [plain] = plain;
         assert!(plain.unique >= 10_000_000, "too few states to measure the memory per state");
         self.print(&Row {
-            name: "(c) bytes per state, depth first".to_owned(),
+            name: "bytes per state in a depth-first search".to_owned(),
             first: format!("{} B", plain.rss_growth),
             second: plain.unique.to_string(),
             ratios: vec![(BYTES.of)(&plain)],
@@ -183,9 +188,9 @@ impl Bench {
 
     /// Compares a search without and with the reduction of names.
     fn names(&mut self, scope: &str, runs: [&[Measurement]; 2], states: Target) {
-        self.row(&format!("(b) states, plain / names, {scope}"), STATES, runs, states);
+        self.row(&format!("states without / with symmetry, {scope}"), STATES, runs, states);
         let time = Target::AtLeast(4.0);
-        self.row(&format!("(b) CPU, plain / names, {scope}"), CPU, runs, time);
+        self.row(&format!("CPU time without / with symmetry, {scope}"), CPU, runs, time);
     }
 
     fn threads(&mut self) {
@@ -195,10 +200,20 @@ impl Bench {
             &|| Job::SYMMETRIC_EXACT.measure(),
             &|| Job::SYMMETRIC_EXACT_TWO.measure(),
         ]);
-        self.row("(d) states, two threads / one", STATES, [&two, &one], EQUAL);
-        self.row("(d) states, exact / depth first", STATES, [&exact_two, &one], EQUAL);
-        self.row("(d) time, depth first, 1 / 2", WALL, [&one, &two], Target::AtLeast(1.4));
-        self.row("(d) time, exact, 1 / 2", WALL, [&exact, &exact_two], Target::AtLeast(1.5));
+        self.row("states with two threads / one", STATES, [&two, &one], EQUAL);
+        self.row("states of the exact / the depth-first search", STATES, [&exact_two, &one], EQUAL);
+        self.row(
+            "time of the depth-first search, one thread / two",
+            WALL,
+            [&one, &two],
+            Target::AtLeast(1.4),
+        );
+        self.row(
+            "time of the exact search, one thread / two",
+            WALL,
+            [&exact, &exact_two],
+            Target::AtLeast(1.5),
+        );
     }
 
     fn simulator(&mut self) {
@@ -210,19 +225,39 @@ impl Bench {
             &|| Job::TURMOIL.measure(),
             &|| Job::TURMOIL_DENSE.measure(),
         ]);
-        self.row("(f) events/s / bare event loop", RATE, [&ours, &bare], Target::AtLeast(0.2));
+        self.row(
+            "simulated events per second / a bare event loop",
+            RATE,
+            [&ours, &bare],
+            Target::AtLeast(0.2),
+        );
         let (leases, dense) = ([&messages[..], &turmoil], [&messages[..], &dense]);
-        self.row("(f) messages/s / turmoil, same leases", RATE, leases, Target::AtLeast(5.0));
-        self.row("(f) messages/s / turmoil, no waiting", RATE, dense, Target::AtLeast(1.0));
+        self.row(
+            "simulated messages per second / turmoil, with the same leases",
+            RATE,
+            leases,
+            Target::AtLeast(5.0),
+        );
+        self.row(
+            "simulated messages per second / turmoil, without idle time",
+            RATE,
+            dense,
+            Target::AtLeast(1.0),
+        );
         let seeds = |run: &Measurement| run.unique as f64 / run.cpu_s;
         self.print(&Row {
-            name: "(f) seeds per second of CPU".to_owned(),
+            name: "seeds per second of CPU time".to_owned(),
             first: ours[0].unique.to_string(),
             second: String::new(),
             ratios: ours.iter().map(seeds).collect(),
             target: Target::AtLeast(5_000.0),
         });
-        self.row("(f) time, one thread / two", WALL, [&ours, &two], Target::AtLeast(1.8));
+        self.row(
+            "time of the simulator, one thread / two",
+            WALL,
+            [&ours, &two],
+            Target::AtLeast(1.8),
+        );
     }
 
     /// Compares with SPIN. Returns false if it is not installed.
@@ -233,19 +268,19 @@ impl Bench {
 
         let (ours, theirs) = ([Job::TWO_NODES_PLAIN.measure()], [whole.measure()]);
         let exact = [Job::TWO_NODES_EXACT.measure()];
-        self.row("(e) states, 2 nodes / SPIN", STATES, [&ours, &theirs], EQUAL);
-        self.row("(e) transitions, 2 nodes / SPIN", TRANSITIONS, [&ours, &theirs], EQUAL);
-        self.row("(e) states, 2 nodes, exact / SPIN", STATES, [&exact, &theirs], EQUAL);
+        self.row("states on 2 nodes / SPIN", STATES, [&ours, &theirs], EQUAL);
+        self.row("transitions on 2 nodes / SPIN", TRANSITIONS, [&ours, &theirs], EQUAL);
+        self.row("states of the exact search on 2 nodes / SPIN", STATES, [&exact, &theirs], EQUAL);
 
         let [ours, verdict, theirs] = self.alternate([
             &|| Job::HELD_PLAIN.measure(),
             &|| Job::HELD_VERDICT.measure(),
             &|| held.measure(),
         ]);
-        self.row("(e) states, 3 nodes / SPIN", STATES, [&ours, &theirs], EQUAL);
-        self.row("(e) transitions, 3 nodes / SPIN", TRANSITIONS, [&ours, &theirs], EQUAL);
-        self.row("(e) CPU, unreduced / SPIN", CPU, [&ours, &theirs], Target::AtMost(1.0));
-        self.row("(e) CPU, verdict / SPIN", CPU, [&verdict, &theirs], Target::AtMost(0.25));
+        self.row("states on 3 nodes / SPIN", STATES, [&ours, &theirs], EQUAL);
+        self.row("transitions on 3 nodes / SPIN", TRANSITIONS, [&ours, &theirs], EQUAL);
+        self.row("CPU time without reductions / SPIN", CPU, [&ours, &theirs], Target::AtMost(1.0));
+        self.row("CPU time for the verdict / SPIN", CPU, [&verdict, &theirs], Target::AtMost(0.25));
         true
     }
 }

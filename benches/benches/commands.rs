@@ -79,9 +79,14 @@ fn main() -> ExitCode {
     let (bare, fixed) = (measure(&["check"]), measure(&["check", "fixed.toml"]));
     let half = Target::AtMost(0.5);
     let rows = [
-        row(format!("check: CPU / {version}"), &bare, |it| it.cpu, half),
-        row(format!("check: first line / {version}"), &bare, |it| it.first_line, Target::Any),
-        row(format!("check fixed.toml: CPU / {version}"), &fixed, |it| it.cpu, half),
+        row(format!("check: CPU time / {version}"), &bare, |it| it.cpu, half),
+        row(
+            format!("check: time to the first line / {version}"),
+            &bare,
+            |it| it.first_line,
+            Target::Any,
+        ),
+        row(format!("check fixed.toml: CPU time / {version}"), &fixed, |it| it.cpu, half),
     ];
     report::finish("commands", &rows)
 }

@@ -137,10 +137,10 @@ fn main() -> ExitCode {
                 (0..runs).map(|_| commands.map(|it| measure(it, log.path()))).collect();
             assert!(pairs.iter().all(|[own, _]| findings(own) == late_renewals));
             let times = pairs.iter().map(|[own, awk]| (own.cpu_s, awk.cpu_s));
-            rows.push(compare(format!("{kind}, {mb} MB: CPU / awk"), times, "s", 3.0));
+            rows.push(compare(format!("log of {mb} MB ({kind}): CPU time / awk"), times, "s", 3.0));
             let sizes = pairs.iter().map(|[own, _]| (own.memory_mib, MEMORY_LIMIT_MIB));
             rows.push(compare(
-                format!("{kind}, {mb} MB: memory / {MEMORY_LIMIT_MIB} MiB"),
+                format!("log of {mb} MB ({kind}): memory / {MEMORY_LIMIT_MIB} MiB"),
                 sizes,
                 "MiB",
                 1.0,
@@ -148,7 +148,12 @@ fn main() -> ExitCode {
             pairs
         });
         let times = large.iter().zip(&small).map(|(large, small)| (large[0].cpu_s, small[0].cpu_s));
-        rows.push(compare(format!("{kind}: CPU for 1000 / 100 MB"), times, "s", 12.0));
+        rows.push(compare(
+            format!("CPU time for a log of 1000 MB / 100 MB ({kind})"),
+            times,
+            "s",
+            12.0,
+        ));
     }
     report::finish("diagnose", &rows)
 }

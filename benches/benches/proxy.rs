@@ -122,7 +122,13 @@ fn main() -> ExitCode {
             runs.iter().map(|[saved, plain]| (figure(saved), figure(plain))).unzip();
         let ratios = saved.iter().zip(&plain).map(|(saved, plain)| saved / plain).collect();
         let [first, second] = [saved, plain].map(|values| format!("{:.1} us", median(&values)));
-        let row = Row { name: format!("{name}: --save / without"), first, second, ratios, target };
+        let row = Row {
+            name: format!("{name} of a round trip, with / without --save"),
+            first,
+            second,
+            ratios,
+            target,
+        };
         println!("{row}");
         rows.push(row);
     }

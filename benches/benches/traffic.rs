@@ -39,10 +39,10 @@ faults = ["steal acquire#1"]
 const TWICE: Target = Target::AtMost(2.0);
 const LINEAR: Target = Target::AtMost(15.0);
 const LOADS: [(&str, Load); 4] = [
-    ("singly", Load::Singly),
+    ("single requests", Load::Singly),
     ("pipelines", Load::Pipelines),
     ("scripts", Load::Scripts),
-    ("value", Load::Value),
+    ("one large value", Load::Value),
 ];
 
 #[derive(Clone, Copy, PartialEq)]
@@ -176,12 +176,27 @@ fn run(
     let [once, tenfold] = [1, 10].map(|scale| through_test(program, name, scale));
     let target = if matches!(load, Load::Singly | Load::Pipelines) { TWICE } else { Target::Any };
     [
-        ("learning / proxy", "s", target, [once.learning_s, proxy_s]),
-        ("playing / proxy", "s", target, [once.playing_s, proxy_s]),
-        ("tenfold, learning", "s", LINEAR, [tenfold.learning_s, once.learning_s]),
-        ("tenfold, playing", "s", LINEAR, [tenfold.playing_s, once.playing_s]),
-        ("tenfold, all of test", "s", LINEAR, [tenfold.whole_s, once.whole_s]),
-        ("tenfold, memory", "MB", LINEAR, [tenfold.megabytes, once.megabytes]),
+        ("time while `test` learns / through `proxy`", "s", target, [once.learning_s, proxy_s]),
+        ("time in a run with faults / through `proxy`", "s", target, [once.playing_s, proxy_s]),
+        (
+            "time to learn, at ten times the load",
+            "s",
+            LINEAR,
+            [tenfold.learning_s, once.learning_s],
+        ),
+        (
+            "time of a run with faults, at ten times the load",
+            "s",
+            LINEAR,
+            [tenfold.playing_s, once.playing_s],
+        ),
+        (
+            "time of the whole test, at ten times the load",
+            "s",
+            LINEAR,
+            [tenfold.whole_s, once.whole_s],
+        ),
+        ("memory, at ten times the load", "MB", LINEAR, [tenfold.megabytes, once.megabytes]),
     ]
 }
 

@@ -96,7 +96,7 @@ impl fmt::Display for Row {
 }
 
 fn line([name, first, second, ratio, spread, target, verdict]: &[String; 7]) -> String {
-    format!("{name:36} {first:>13} {second:>13} {ratio:>7} {spread:>12} {target:>7} {verdict}")
+    format!("{name:68} {first:>13} {second:>13} {ratio:>7} {spread:>12} {target:>7} {verdict}")
 }
 
 /// Returns the median. For an even number of values it is the lower one of the two in the middle.
