@@ -85,7 +85,7 @@ fn assert_fields(job: Job, servers: usize, expected: &str) {
 
 #[test]
 fn a_correct_job_gets_the_safe_values_but_its_join_and_timeouts_are_only_assumed() {
-    let fields = "nodes=1 ttl=2s renew_every=500ms work_ends=at_expiry on_failure=continue
+    let fields = "nodes=1 ttl=2s renew_every=500ms work_ends=at_expiry? on_failure=continue
         token=unique? acquire=set_nx_px renewal=compare release=compare cancel=waits
         retries=none cleanup=each_try late_reply=rejected renewal_releases=never on_disconnect=fail
         stop=cancel,join,release? command=never? acquire=never?";
@@ -125,6 +125,12 @@ fn work_without_a_lease_never_counts_as_ending_at_the_expiry() {
     ] {
         assert_fields(with(mistake), 1, fields);
     }
+}
+
+#[test]
+fn a_short_timeout_is_not_taken_for_a_deadline() {
+    let job = Job { timeout: 200 * MS, stops_at_error: true, ..with(Mistake::NoDeadline) };
+    assert_fields(job, 1, "work_ends=at_expiry?");
 }
 
 #[test]

@@ -83,12 +83,17 @@ pub(super) fn ends(evidence: Evidence<'_>) -> Observation {
             &format!("it worked after its lease had ended: {hazard}"),
         )
         .or(["on_failure"]),
+        // With a short timeout, work that only stops at a failed renewal is in time too, unless its renewer stalls.
+        (None, _) if has_stopped && needs_grant && evidence.renews() => Observation::assumed(
+            FIELD,
+            "at_expiry",
+            "the work stopped in time; write \"on_failure\" if only a failed renewal stops it, and no clock",
+        ),
         (None, _) if has_stopped && needs_grant => Observation::seen(
             FIELD,
             "at_expiry",
             "the work stopped in time whenever the lease was lost",
-        )
-        .or(waits_for_renewal(evidence).then_some("on_failure")),
+        ),
         (None, _) => Observation::unseen(
             FIELD,
             "never",
