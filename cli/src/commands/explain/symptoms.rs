@@ -142,7 +142,7 @@ pub(super) const NOTHING_RUNS: Symptom = Symptom {
     next_steps: &[
         ("Make sure that the lock is free. If not, see \"the lock is stuck\":", STATUS),
         ("Before you restart the program, watch what it still sends:", DIAGNOSE),
-        ("See whether it works again after a fault:", TEST),
+        ("See whether it works again after a fault:", "leasehold test --for 10s -- COMMAND"),
         TEST_NODES,
     ],
 };

@@ -125,6 +125,14 @@ fn next_step(summary: &Summary<'_>) -> &'static str {
 
 /// Adds the last line of a pass.
 pub(super) fn add_verdict(report: &mut Report<()>, summary: &Summary<'_>) {
+    let found = list(summary.with(Verdict::Found).map(|entry| entry.hazard.to_string()), NAMES);
+    if summary.test.is_replay() && !found.is_empty() {
+        return report.finding(
+            Level::Warning,
+            format!("the replay shows {found}, but that does not fail a test"),
+            "",
+        );
+    }
     let (level, _) = summary.verdict();
     let clean = list(summary.with(Verdict::Clean).map(|entry| entry.hazard.to_string()), NAMES);
     let established = match &summary.results.coverage {
