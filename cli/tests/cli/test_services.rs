@@ -198,5 +198,6 @@ fn jobs_that_re_enter_a_leaked_lock_do_not_hide_it() {
         );
         let ended = test_script(&["--for", "3s"], Some(plan), &script);
         assert!(ended.stdout.contains(text), "{ended:?}");
+        assert_eq!(ended.stdout.contains("ok: "), after_timeout == "leave", "{ended:?}");
     }
 }

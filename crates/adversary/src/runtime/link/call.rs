@@ -88,9 +88,9 @@ impl Link {
         profile.as_ref().filter(|it| !it.harness.has_server && !it.is_service())?;
         let run = self.proxy.driver.run.borrow();
         let own = run.log.of_copy(run.number_of(self.proxy.id));
-        let attempts =
+        let mut attempts =
             own.requests().filter(|(_, it)| it.position == 0 && it.role() == Some(Role::Acquire));
-        let (_, denied) = attempts.last().filter(|(_, it)| it.is_denied())?;
+        let (_, denied) = attempts.next_back().filter(|(_, it)| it.is_denied())?;
         Some(Call {
             server: REDIS.to_owned(),
             label: received.verb.to_string(),
