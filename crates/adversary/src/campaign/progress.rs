@@ -66,6 +66,8 @@ impl<P: Player> Campaign<'_, P> {
         let cores = std::thread::available_parallelism().map_or(1, usize::from) as Micros;
         match self.options.task {
             Task::Replay(_) => longest_run,
+            // Without steps of work, no fault waits for the program to give up.
+            _ if self.runner.is_serial() && profile.ignores_work => all_runs,
             _ if self.runner.is_serial() => all_runs + 3 * profile.patience,
             Task::Scenarios | Task::Explore(_) => {
                 let per_job = all_runs / self.options.jobs as Micros;
