@@ -71,7 +71,7 @@ fn has_minor(timeline: &Timeline) -> bool {
     timeline.moments.iter().any(|moment| moment.is_minor)
 }
 
-/// The same as HTML, with the times and the finding. Minor moments take a click.
+/// The timeline as an HTML table, with the times and the finding. Minor moments are folded.
 pub(super) fn table(timeline: &Timeline) -> String {
     let headings = headings(timeline);
     let count = headings.len();

@@ -13,7 +13,7 @@ fn at_all_servers() -> [Step; 4] {
         .map(|fault| Step::first(fault, Role::Renew))
 }
 
-/// The same errors at one server of a Redlock, which leave a majority.
+/// An error, a lost connection and a timeout at one server of a Redlock. Each leaves the renewal its majority.
 fn at_one_server(lock: &Lock) -> Vec<Step> {
     let [_, errors @ ..] = at_all_servers();
     let node = lock.nodes.first().filter(|_| lock.nodes.len() > 2);
