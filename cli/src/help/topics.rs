@@ -338,7 +338,7 @@ pub(super) const TOPICS: &[Topic] = &[
             ),
             ("1", "the run has a failure, or the search could not look for it"),
             INVALID_FILE,
-            ("3", "the search was stopped by Ctrl-C or a lack of memory"),
+            ("3", "the search was stopped by Ctrl-C, `--timeout` or a lack of memory"),
             FILE_ERROR,
         ],
     },
