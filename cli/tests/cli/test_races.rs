@@ -174,6 +174,26 @@ fn a_write_after_the_release_is_shown_side_by_side_and_replayed_until_it_is_fixe
 }
 
 #[test]
+fn the_page_folds_the_requests_that_the_screen_leaves_out() {
+    let project = Project::new();
+    let job = "lock; load; unlock; store; for key in {a..j}; do r incr $key; done";
+    let (code, text) =
+        project.run(&[&VERIFY[..], &["--fail-fast", "--html", "r.html"]].concat(), job).quiet();
+    assert!(
+        code == 1 && text.contains("(shortened;") && text.matches("INCR").count() < 10,
+        "{text}"
+    );
+    let page = project.read("r.html");
+    let folded = |part: &str| {
+        page.lines()
+            .filter(|row| row.starts_with("<tr class=\"minor\"") && row.contains(part))
+            .count()
+    };
+    assert_eq!(folded("INCR") + text.matches("INCR").count(), 20, "{page}");
+    assert!(folded("STALE") == 0 && page.contains("Show all"), "{page}");
+}
+
+#[test]
 fn a_pass_counts_its_schedules_and_single_requests_are_still_judged() {
     let report = Project::new().stored("plain_del", &VERIFY, "lock; load; store; r del lock:job");
     report.has("verify_failed", "clean", "").has("deleted_by_anothers_release", "found", "").has(

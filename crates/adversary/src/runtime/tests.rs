@@ -1,5 +1,7 @@
 //! The runtime under a scheduler that knows neither plans nor locks.
 
+use std::cell::Cell;
+use std::rc::Rc;
 use std::time::Duration;
 
 use leasehold_rig::Program;
@@ -48,6 +50,11 @@ async fn count(mut copy: CopyHandle) {
     copy.output(&reply);
 }
 
+fn one_server() -> Servers {
+    let executable = Program::Redis.path().unwrap().unwrap().to_owned();
+    Servers { executable, count: 1, port: 0, backends: Vec::new() }
+}
+
 pub(super) fn order() -> Order {
     let play = Some(Play::new(&Profile::default(), 0, Plan::together(&[])));
     Order {
@@ -63,11 +70,9 @@ pub(super) fn order() -> Order {
 
 /// What two copies print, in the order of the log.
 async fn lines_with_hold_at(point: Point) -> Vec<String> {
-    let executable = Program::Redis.path().unwrap().unwrap().to_owned();
-    let servers = Servers { executable, count: 1, port: 0, backends: Vec::new() };
     let order = order();
     let scheduler = Box::new(HoldFirst { point, is_holding: false });
-    let mut runtime = Runtime::start(&servers, &order).await.unwrap();
+    let mut runtime = Runtime::start(&one_server(), &order).await.unwrap();
     let mut copies = runtime.begin(&order).await.unwrap();
     runtime.driver.scheduler.replace(scheduler);
     let both = async { tokio::join!(count(copies.remove(0)), count(copies.remove(0))) };
@@ -87,11 +92,9 @@ async fn a_request_or_a_reply_of_one_copy_waits_while_the_other_runs() {
 
 #[tokio::test]
 async fn a_run_that_is_too_long_hands_over_only_its_first_and_last_lines() {
-    let executable = Program::Redis.path().unwrap().unwrap().to_owned();
-    let servers = Servers { executable, count: 1, port: 0, backends: Vec::new() };
     let order = Order { play: None, ..order() };
     let run = async {
-        let mut runtime = Runtime::start(&servers, &order).await.unwrap();
+        let mut runtime = Runtime::start(&one_server(), &order).await.unwrap();
         let mut copy = runtime.begin(&order).await.unwrap().remove(0);
         (0..=MAX_EVENTS).for_each(|number| _ = copy.proxy.record(Event::Line(number.to_string())));
         while !matches!(copy.control().await, crate::Control::End) {}
@@ -101,4 +104,31 @@ async fn a_run_that_is_too_long_hands_over_only_its_first_and_last_lines() {
     let lines = Vec::from_iter(log.lines().map(|(_, line)| line));
     assert_eq!((log.end, lines.len()), (End::TooLong, 2 * KEPT_LINES));
     assert_eq!([lines[0], lines[lines.len() - 1]], ["0", &MAX_EVENTS.to_string()]);
+}
+
+#[tokio::test]
+async fn a_line_that_nobody_has_read_yet_is_logged_before_the_next_request() {
+    let run = async {
+        let mut runtime = Runtime::start(&one_server(), &order()).await.unwrap();
+        let copy = runtime.begin(&order()).await.unwrap().remove(0);
+        runtime
+            .driver
+            .scheduler
+            .replace(Box::new(HoldFirst { point: Point::Reply, is_holding: false }));
+        copy.proxy.logs_calls.set(true);
+        let unread = Cell::new(Some(copy.for_output()));
+        let read: Rc<dyn Fn()> =
+            Rc::new(move || unread.take().iter_mut().for_each(|it| it.output(b"before\n")));
+        copy.before_each_request(&read);
+        tokio::time::timeout(Duration::from_secs(60), count(copy))
+            .await
+            .expect("the line was never read");
+        runtime.finish().await
+    };
+    let log = LocalSet::new().run_until(run).await;
+    let events = log
+        .entries
+        .iter()
+        .filter_map(|it| it.event.line().or(it.event.call().map(|call| call.verb())));
+    assert_eq!(Vec::from_iter(events), ["before", "INCR", ":1"]);
 }

@@ -8,6 +8,7 @@ use super::job::{Job, Mistake};
 use super::machine::Load;
 use crate::campaign::parallel::IS_SINGLE_THREADED;
 use crate::log::{MS, NEVER, SECOND};
+use crate::profile::play::Play;
 use crate::results::{Outcome, Scope, Verdict};
 use crate::{Harness, Hazard, PlanFile};
 
@@ -244,4 +245,22 @@ fn a_key_that_locks_out_the_next_run_is_reported_unless_it_stays_on_purpose() {
     {
         assert_eq!(severity(twin), None, "{twin}");
     }
+}
+
+#[test]
+fn a_waiter_that_has_outwaited_the_patience_is_not_watched_for_all_of_it_again() {
+    let waiter = Job { tries_once: false, ..job(Caller::default()) };
+    let program = program(waiter).with(|it| it.options.patience = 10 * SECOND);
+    let mut profile = crate::test(&program, &program.options).unwrap().profile;
+    let runs = program.runs.lock().unwrap().clone();
+    let is_denied = |play: &Play| play.plan.steps == ["steal acquire#1".parse().unwrap()];
+    let (order, _) =
+        runs.iter().find(|(order, _)| order.play.as_ref().is_some_and(is_denied)).unwrap();
+    let [first, again] = [false, true].map(|outwaits| {
+        profile.locks[0].outwaits_patience = outwaits;
+        let mut order = order.clone();
+        order.play.as_mut().unwrap().profile = profile.clone();
+        crate::Player::play(&program, &order, &mut || {}).unwrap().until
+    });
+    assert!(first > 10 * SECOND && again < 4 * SECOND, "{first} {again}");
 }
