@@ -94,9 +94,9 @@ fn add_ending(
     let mut notes = summary.gaps();
     let unreached =
         summary.results.coverage.iter().map(|it| it.unreached).filter(|count| *count > 0);
-    notes.extend(
-        unreached.map(|count| format!("{} could not be reached", counted(count, "further hold"))),
-    );
+    notes.extend(unreached.map(|count| {
+        format!("{} could not be reached; see --verbose", counted(count, "further hold"))
+    }));
     notes.extend(summary.described.and_then(|described| described.unobserved()));
     let others = list(others.iter().flatten().map(|entry| entry.name()), NAMES);
     notes.extend((!others.is_empty()).then(|| format!("--verbose has caveats on {others}")));

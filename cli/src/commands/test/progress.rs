@@ -85,6 +85,10 @@ impl Display {
                 }
             }
             Progress::Found(hazard) => self.say_once(&format!("found {hazard}"), ""),
+            Progress::LeftOut(reason, hint) => self.say_once(
+                &format!("a schedule is left out, because {reason}"),
+                &format!("; {hint}"),
+            ),
             Progress::Phase(name, tasks) if io::stderr().is_terminal() => {
                 self.bar.set_length(tasks as u64);
                 self.bar.set_position(0);

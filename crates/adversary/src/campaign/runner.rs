@@ -24,6 +24,8 @@ pub enum Progress<'a> {
     Left(Micros),
     /// A finding has recurred, and will be in the results.
     Found(Hazard),
+    /// A schedule was left out for this reason, which is likely to spoil others too. The second text is the remedy.
+    LeftOut(&'a str, &'a str),
 }
 
 /// Runs the program.

@@ -214,6 +214,9 @@ pub struct Coverage {
     pub idle: usize,
     /// Further ones, whose message only some runs have.
     pub unreached: usize,
+    /// The first of them.
+    #[serde(skip)]
+    pub first_unreached: Option<String>,
     /// The servers whose messages were held.
     pub servers: BTreeSet<String>,
     /// The schedule in which the checks have failed once the lock let every copy in.
@@ -224,6 +227,14 @@ pub struct Coverage {
     /// What they have left open.
     #[serde(skip)]
     pub notes: BTreeSet<String>,
+}
+
+impl Coverage {
+    /// Counts a schedule whose message has not come, and need not come in every run.
+    pub(crate) fn add_unreached(&mut self, schedule: &crate::Schedule) {
+        self.unreached += 1;
+        self.first_unreached.get_or_insert_with(|| schedule.to_string());
+    }
 }
 
 /// How far an exploration has come.

@@ -333,3 +333,14 @@ fn waiters_that_go_on_together_need_three_copies() {
     program(faulty, Some(3)).replaying(plan).test("three_replayed").is(Verdict::Found, "");
     program(CORRECT, Some(4)).test("four_copies").has_passed();
 }
+
+#[test]
+fn the_user_hears_of_too_short_a_ttl_while_the_search_goes_on() {
+    let runs_after_notice = |ttl| {
+        let program = Program::new(CORRECT).with(|it| it.ttl = ttl * crate::log::MS);
+        crate::test(&program, &program.options).unwrap();
+        program.told_after.get().map(|runs| program.runs.lock().unwrap().len() - runs)
+    };
+    assert!(runs_after_notice(30) > Some(4));
+    assert_eq!(runs_after_notice(60_000), None);
+}

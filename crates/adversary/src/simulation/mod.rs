@@ -21,7 +21,7 @@ mod seeds;
 mod tests;
 mod world;
 
-use std::sync::Mutex;
+use std::sync::{Mutex, OnceLock};
 
 use crate::log::{MS, Micros, SECOND};
 use crate::{Harness, Hazard, Log, Options, Order, Player, Progress, Task};
@@ -50,6 +50,8 @@ pub(crate) struct Program {
     pub(crate) options: Options,
     /// Those that were simulated so far.
     pub(crate) runs: Mutex<Vec<(Order, Log)>>,
+    /// How many runs were over when the user first heard of a schedule that is left out.
+    told_after: OnceLock<usize>,
 }
 
 impl Program {
@@ -82,6 +84,7 @@ impl Program {
             releases_on_error: false,
             options,
             runs: Mutex::default(),
+            told_after: OnceLock::new(),
         }
     }
 
@@ -119,5 +122,9 @@ impl Player for Program {
         Ok(log)
     }
 
-    fn show(&self, _: Progress<'_>) {}
+    fn show(&self, progress: Progress<'_>) {
+        if let Progress::LeftOut(..) = progress {
+            self.told_after.get_or_init(|| self.runs.lock().unwrap().len());
+        }
+    }
 }

@@ -65,7 +65,6 @@ impl Execution {
         tally.add(&play.plan, judgement);
         let may_have_ignored_denial =
             interleaving.after_denials().any(|(done, section)| done.overlaps(section))
-                || interleaving.has_ignored_denial()
                 || interleaving.has_broken_lock();
         let failures = [
             verify::failure(&log).map(|text| (Hazard::VerifyFailed, text)),

@@ -176,14 +176,20 @@ impl<'a, P: Player> Search<'a, P> {
         let has_played_hold = !self.coverage.servers.is_empty();
         match execution.void {
             Some(Void::NotReached | Void::FollowerFailed) if !execution.is_in_every_run => {
-                self.coverage.unreached += 1
+                self.coverage.add_unreached(&execution.schedule)
             }
-            Some(Void::FollowerFailed) if has_played_hold => self.coverage.unreached += 1,
+            Some(Void::FollowerFailed) if has_played_hold => {
+                self.coverage.add_unreached(&execution.schedule)
+            }
             Some(void) => {
                 let failures = execution.failures.iter();
                 let said: String = failures.map(|(_, it)| format!("; in that run, {it}")).collect();
                 let reason = format!("{} ({}){said}", void.reason(), execution.schedule);
                 self.left_out.push((reason, void.hint()));
+                // The search goes on, since it may still find a race. But the user need not wait for its end to learn the remedy.
+                if matches!(void, Void::Timeout | Void::Lease) {
+                    self.show(Progress::LeftOut(void.reason(), void.hint()));
+                }
             }
             None => {}
         }
