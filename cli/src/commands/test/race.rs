@@ -19,9 +19,11 @@ fn headings(timeline: &Timeline) -> Vec<String> {
     (0..=last).map(|copy| format!("copy {}", copy + 1)).collect()
 }
 
-/// Shortens a list of columns or tables until its request takes two rows, but keeps a mark such as `<- STALE`.
+/// Shortens a list of columns or tables until its request takes two rows, but keeps a mark such as `<- STALE`, and an
+/// outcome such as "but is refused".
 fn in_two_rows(text: &str, width: usize) -> String {
-    let (mut request, mark) = text.split_at(text.rfind(" <- ").unwrap_or(text.len()));
+    let (mut request, mark) =
+        text.split_at(text.rfind(" <- ").or(text.rfind(", but ")).unwrap_or(text.len()));
     let mut rows = wrapped(text, width);
     while let Some((shorter, _)) = request.rsplit_once(", ").filter(|_| rows.lines().count() > 2) {
         request = shorter;
@@ -103,4 +105,17 @@ pub(super) fn table(timeline: &Timeline) -> String {
     let headings: String = headings.iter().map(|heading| element("th", heading)).collect();
     let switch = if has_minor(timeline) { super::page::show_all(timeline) } else { String::new() };
     format!("{switch}<table class=\"race\"><tr><th></th>{headings}</tr>\n{rows}</table>")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::in_two_rows;
+
+    #[test]
+    fn a_list_is_shortened_but_not_what_has_become_of_its_request() {
+        let read = in_two_rows("select from orders, customers, invoices, payments <- STALE?", 24);
+        assert_eq!(read, "select from orders, ...\n  <- STALE?");
+        let denial = in_two_rows("tries to acquire shop:locks:orders:4711, but is refused", 26);
+        assert!(denial.ends_with("but is refused"), "{denial}");
+    }
 }

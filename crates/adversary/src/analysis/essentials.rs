@@ -20,6 +20,8 @@ pub(super) enum Relevance {
     /// A line that was printed twice, or a failed exit.
     Symptom,
     Lock,
+    /// A denied attempt. Only one of each copy is shown, since a waiter makes many.
+    Denial,
     /// A stale read, or the write that has made it stale.
     Stale,
     /// A write whose order the hold has changed, to data that was read too early.
@@ -78,6 +80,10 @@ pub(super) fn choose(moments: Vec<(Moment, Relevance)>) -> Vec<Moment> {
         Vec::from_iter((0..moments.len()).filter(|it| relevance(it) != Relevance::Unrelated));
     candidates.sort_by_cached_key(|index| {
         (relevance(index), holds.iter().map(|hold| hold.abs_diff(*index)).min())
+    });
+    let mut waiters = BTreeSet::new();
+    candidates.retain(|index| {
+        relevance(index) != Relevance::Denial || waiters.insert(moments[*index].0.copy)
     });
     let mut texts = BTreeSet::new();
     let mut ranked = Vec::new();

@@ -201,8 +201,13 @@ fn describe_event(event: &Event) -> Option<(String, Relevance)> {
         let text = describe(request).replacen("the lock", &shortened(&request.key), 1);
         // Requests that leave the holder as it is, such as its renewals, must not crowd out those that change it.
         let changes_holder = !matches!(request.effect(), Effect::None | Effect::Renewed);
-        let relevance =
-            if concerns_lease || changes_holder { Relevance::Lock } else { Relevance::Reordered };
+        let relevance = match request.role() {
+            _ if changes_holder => Relevance::Lock,
+            _ if request.is_denied() && request.effect() == Effect::None => Relevance::Denial,
+            _ if concerns_lease => Relevance::Lock,
+            Some(Role::Cleanup) => Relevance::Unrelated,
+            Some(_) | None => Relevance::Reordered,
+        };
         Some((text.trim_start_matches("it ").to_owned(), relevance))
     } else if let Event::Exited(code) = event {
         let text =

@@ -113,6 +113,22 @@ mod tests {
     }
 
     #[test]
+    fn the_tries_of_a_waiter_leave_room_for_the_data() {
+        let tries = "2 b acquire, 2 b cleanup, ".repeat(20);
+        let run = format!(
+            "0 acquire, 1 hold, 2 b read n, {tries}3 unhold, 4 write n, 5 release, 6 b acquire, 7 b write n, 8 b release, 9 verify 1"
+        );
+        let moments = Case::with_hold(Hazard::VerifyFailed).timeline(&run).moments;
+        let count =
+            |word| moments.iter().filter(|it| !it.is_minor && it.text.contains(word)).count();
+        assert_eq!(
+            ["tries to", "acquires", "releases", " n"].map(count),
+            [1, 2, 2, 3],
+            "{moments:#?}"
+        );
+    }
+
+    #[test]
     fn a_long_story_keeps_its_lock_and_its_lost_update() {
         let noise = |start: &str| {
             String::from_iter(('a'..='z').map(|key| format!("{start} write {key}{key}, ")))
