@@ -58,6 +58,8 @@ pub(crate) struct ScriptText {
     answers_in_words: bool,
     /// Whether the script answers a string after one write, and the server's own reply after a later one with `NX`.
     has_two_answers: bool,
+    /// Whether the script can answer 1 or a status without having written, as a release may if its key is gone.
+    agrees_without_write: bool,
     success: Success,
 }
 
@@ -66,7 +68,7 @@ impl ScriptText {
     /// the text has no calls, like the placeholder for a text that a log has hidden.
     pub(crate) fn read(text: &[u8]) -> Option<ScriptText> {
         let mut calls = SmallVec::new();
-        let mut last_write = None;
+        let mut writes = Vec::new();
         for start in find_iter(text, b"call") {
             let Some(arguments) = text[start + 4..].trim_ascii_start().strip_prefix(b"(") else {
                 continue;
@@ -78,7 +80,7 @@ impl ScriptText {
                 _ => Other,
             };
             if [DELETES, REMOVES, EXPIRES, STORES, ADDS].iter().any(|verbs| verbs.contains(&verb)) {
-                last_write = Some(start);
+                writes.push(start);
             }
             if !calls.contains(&verb) {
                 calls.push(verb);
@@ -97,6 +99,7 @@ impl ScriptText {
             option(&["px", "pexpire", "psetex", "pxat", "pexpireat", "hpexpire", "hpexpireat"]);
         let in_seconds =
             option(&["ex", "expire", "setex", "exat", "expireat", "hexpire", "hexpireat"]);
+        let last_write = writes.last().copied();
         let first_word = find(&lower, b"return '");
         let has_word_before_write =
             first_word.zip(last_write).is_some_and(|(word, write)| word < write);
@@ -112,6 +115,7 @@ impl ScriptText {
             has_two_answers: option(&["nx"]).is_some()
                 && success == Success::Positive
                 && has_word_before_write,
+            agrees_without_write: agrees_without_write(text, &writes),
             success,
         })
     }
@@ -179,9 +183,17 @@ impl ScriptText {
         self.unit.is_some() || self.is_conditional
     }
 
+    /// Whether this is a release whose 1 or `OK` may mean that it has deleted its key, or that it has found none.
+    fn hides_missing_key(&self) -> bool {
+        self.agrees_without_write
+            && matches!(self.success, Success::Positive | Success::One)
+            && self.only_role() == Some(Role::Release)
+    }
+
     /// Whether this reply says that the script has written; `None` if the script answers the same either way.
     pub(crate) fn has_written(&self, reply: &Reply) -> Option<bool> {
         Some(match self.success {
+            _ if *reply == Reply::One && self.hides_missing_key() => return None,
             Success::Positive if self.answers_in_words && matches!(reply, Reply::Value(_)) => {
                 reply.is_ok()
             }
@@ -236,6 +248,21 @@ fn success(text: &[u8], write: usize) -> Success {
     }
 }
 
+/// Whether a Lua text returns 1, `true` or a status on a path without any of its `writes`, which are offsets: before the
+/// first of them, or in an `else` that follows another `return`.
+fn agrees_without_write(text: &[u8], writes: &[usize]) -> bool {
+    let mut previous = 0;
+    find_iter(text, b"return").any(|start| {
+        let from = std::mem::replace(&mut previous, start);
+        let other_branch = find(&text[from..start], b"else").filter(|_| from > 0);
+        let path = other_branch.map_or(0, |offset| from + offset)..start;
+        let is_in_name = |byte: &u8| byte.is_ascii_alphanumeric() || b"_.".contains(byte);
+        let value = text[start + 6..].trim_ascii_start().split(|byte| !is_in_name(byte)).next();
+        matches!(value, Some(b"1" | b"true" | b"redis.status_reply"))
+            && !writes.iter().any(|write| path.contains(write))
+    })
+}
+
 /// The text that a saved log has in place of a script, whose own text may contain secrets. [`digest`] and
 /// [`ScriptText::read`] give the same results for the outline as for the script.
 pub(crate) fn outline(text: &[u8]) -> String {
@@ -243,6 +270,9 @@ pub(crate) fn outline(text: &[u8]) -> String {
     if let Some(text) = ScriptText::read(text) {
         if text.has_two_answers {
             outline += " return '';";
+        }
+        if text.hides_missing_key() {
+            outline += " return 1;";
         }
         // The spaces keep a name from counting as an option.
         text.calls.iter().for_each(|verb| outline += &format!(" call('{} ')", verb.name()));

@@ -108,6 +108,33 @@ fn the_text_of_a_script_tells_what_its_reply_means() {
 }
 
 #[test]
+fn a_release_that_also_agrees_without_its_key_proves_nothing() {
+    let (get, del) = ("local v = redis.call('get', KEYS[1])", "redis.call('del', KEYS[1])");
+    let judged = |text: &str, at, reply| {
+        let (_, report) = record([
+            exchange((0, 100), "a", &["SET", "k", "secret-token", "NX", "PX", "1000"], Reply::One),
+            exchange((at, at + 100), "a", &["EVAL", text, "1", "k", "secret-token"], reply),
+        ]);
+        (causes(&report), report.unexplained.len())
+    };
+    for text in [
+        format!(
+            "{get} if not v then return redis.status_reply('OK') end if v == ARGV[1] then return {del} end return 0"
+        ),
+        format!(
+            "{get} if not v then return true elseif v ~= ARGV[1] then return 0 end {del} return 1"
+        ),
+        format!("{get} if v == ARGV[1] then return {del} elseif v then return 0 else return 1 end"),
+    ] {
+        assert_eq!(judged(&text, 1_200_000, Reply::One), (vec![ExpiredNobodyHolds], 0), "{text}");
+        assert_eq!(judged(&text, 500_000, Reply::One), (vec![], 1), "{text}");
+        assert_eq!(judged(&text, 500_000, Reply::Zero), (vec![GoneEarly], 0), "{text}");
+    }
+    let strict = format!("{get} if v ~= ARGV[1] then return 0 else {del} return 1 end");
+    assert_eq!(judged(&strict, 500_000, Reply::One), (vec![], 0));
+}
+
+#[test]
 fn without_the_text_a_first_reply_of_0_may_mean_either() {
     let lease = |at: u64, client: &str, reply: &str| {
         format!(
