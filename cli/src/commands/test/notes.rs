@@ -37,8 +37,9 @@ impl Summary<'_> {
         let disturbed = coverage.disturbed.iter().filter(|(_, count)| **count > 0);
         held.extend(disturbed.map(|(by, count)| format!("; {count} had {}", by.words().event)));
         held.extend(coverage.first_unreached.as_ref().map(|first| {
- let count = counted(coverage.unreached, "further hold");
- format!("; {count} could not be reached, since some messages do not come in every run ({first})") }));
+            let count = counted(coverage.unreached, "further hold");
+            format!("; {count} could not be reached, since some messages do not come in every run ({first})")
+        }));
         let skipped = (coverage.skipped > 0).then(|| {
             format!(
                 "{} skipped as equivalent; that assumes that no view, trigger or cache ties different tables or keys \
