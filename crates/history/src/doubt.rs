@@ -46,7 +46,7 @@ impl Reason {
             }
             Reason::Failed => "it did not find the holder's token",
             Reason::UnclearReply => {
-                "its reply may mean either, unless the script's text tells: record after SCRIPT FLUSH"
+                "its reply may mean either: record after SCRIPT FLUSH, or if that does not help, with MONITOR"
             }
             Reason::WithoutToken => "it changed the TTL of a held lock without its token",
             Reason::PlainWrite => "it stored the key whether that was free or not",

@@ -16,6 +16,7 @@
 pub(crate) mod access;
 pub(crate) mod answered;
 mod read_only;
+mod returns;
 pub(crate) mod roles;
 pub(crate) mod script;
 mod store;

@@ -1,8 +1,9 @@
 //! What the Lua text of a script tells about its role and its replies. We search the text, and never run it.
 
-use memchr::memmem::{find, find_iter, rfind};
+use memchr::memmem::{find, find_iter};
 use smallvec::SmallVec;
 
+use super::returns::{Success, agrees_without_write, success};
 use super::roles::Role;
 use crate::reply::Reply;
 use crate::verb::Verb::{self, *};
@@ -32,18 +33,6 @@ const READS: &[Verb] = &[
     ZRemRangeByScore,
 ];
 
-/// What a script answers after it has written.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Success {
-    /// The reply of a call, or some other value that is not known.
-    Positive,
-    One,
-    Zero,
-    Nil,
-    /// The script answers the same whether or not it has written.
-    Always,
-}
-
 #[derive(Clone, Debug)]
 pub(crate) struct ScriptText {
     /// The commands that the script calls, each once. [`Verb::Other`] also stands for a name that is computed.
@@ -58,7 +47,7 @@ pub(crate) struct ScriptText {
     answers_in_words: bool,
     /// Whether the script answers a string after one write, and the server's own reply after a later one with `NX`.
     has_two_answers: bool,
-    /// Whether the script can answer 1 or a status without having written, as a release may if its key is gone.
+    /// Whether the script can answer its success without having written, as a release may if its key is gone.
     agrees_without_write: bool,
     success: Success,
 }
@@ -67,6 +56,8 @@ impl ScriptText {
     /// Searches the Lua text of a script for its calls, its TTL and what it answers after a write. Returns `None` if
     /// the text has no calls, like the placeholder for a text that a log has hidden.
     pub(crate) fn read(text: &[u8]) -> Option<ScriptText> {
+        // An outline is all one comment.
+        let text = text.strip_prefix(OUTLINE.as_bytes()).unwrap_or(text);
         let mut calls = SmallVec::new();
         let mut writes = Vec::new();
         for start in find_iter(text, b"call") {
@@ -115,7 +106,7 @@ impl ScriptText {
             has_two_answers: option(&["nx"]).is_some()
                 && success == Success::Positive
                 && has_word_before_write,
-            agrees_without_write: agrees_without_write(text, &writes),
+            agrees_without_write: agrees_without_write(text, &writes, success),
             success,
         })
     }
@@ -183,17 +174,14 @@ impl ScriptText {
         self.unit.is_some() || self.is_conditional
     }
 
-    /// Whether this is a release whose 1 or `OK` may mean that it has deleted its key, or that it has found none.
+    /// Whether this is a release or renewal whose success may mean that it has written to its key, or that it has found none.
     fn hides_missing_key(&self) -> bool {
-        self.agrees_without_write
-            && matches!(self.success, Success::Positive | Success::One)
-            && self.only_role() == Some(Role::Release)
+        self.agrees_without_write && matches!(self.likely_role(), Some(Role::Release | Role::Renew))
     }
 
     /// Whether this reply says that the script has written; `None` if the script answers the same either way.
     pub(crate) fn has_written(&self, reply: &Reply) -> Option<bool> {
-        Some(match self.success {
-            _ if *reply == Reply::One && self.hides_missing_key() => return None,
+        let agrees = match self.success {
             Success::Positive if self.answers_in_words && matches!(reply, Reply::Value(_)) => {
                 reply.is_ok()
             }
@@ -202,7 +190,8 @@ impl ScriptText {
             Success::Zero => *reply == Reply::Zero,
             Success::Nil => *reply == Reply::Nil,
             Success::Always => return None,
-        })
+        };
+        (!agrees || !self.hides_missing_key()).then_some(agrees)
     }
 }
 
@@ -217,62 +206,20 @@ fn last_argument(call: &[u8]) -> Option<i64> {
         .find_map(|argument| crate::request::number(argument.trim_ascii()))
 }
 
-/// What a script answers after its last write, which begins at the offset `write` of its Lua text. We look at the first
-/// `return` after the write. A constant there tells nothing if that is the script's only `return`. Neither does a 0,
-/// `nil` or `false` after the end of the write's branch, because the path without a write may end there too.
-fn success(text: &[u8], write: usize) -> Success {
-    let (before, after) = text.split_at(write);
-    let starts = ["\n", ";", " then", " else", " end", " do"];
-    let statement = starts.iter().filter_map(|start| rfind(before, start.as_bytes())).max();
-    if find(&before[statement.unwrap_or(0)..], b"return").is_some() {
-        // The script passes on the reply of the write, as in `return redis.call('del', KEYS[1])`.
-        return Success::Positive;
-    }
-    let Some(end) = find(after, b"return") else { return Success::Always };
-    let is_word = |byte: &u8| byte.is_ascii_alphanumeric() || *byte == b'_';
-    let mut between = after[..end].split(|byte| !is_word(byte));
-    let is_outside_branch = between.any(|word| word == b"end" || word == b"else");
-    let is_only_return = find_iter(text, b"return").count() == 1;
-    let value = after[end + 6..].trim_ascii_start();
-    match value.split(|byte| !is_word(byte)).next() {
-        // We cannot tell what a string other than `OK` means.
-        _ if matches!(value, [b'"' | b'\'', rest @ ..] if !rest.starts_with(b"OK")) => {
-            Success::Always
-        }
-        Some(b"0" | b"nil" | b"false") if is_outside_branch || is_only_return => Success::Always,
-        Some(b"1" | b"true") if is_only_return => Success::Always,
-        Some(b"0") => Success::Zero,
-        Some(b"nil" | b"false") => Success::Nil,
-        Some(b"1" | b"true") => Success::One,
-        Some(_) | None => Success::Positive,
-    }
-}
-
-/// Whether a Lua text returns 1, `true` or a status on a path without any of its `writes`, which are offsets: before the
-/// first of them, or in an `else` that follows another `return`.
-fn agrees_without_write(text: &[u8], writes: &[usize]) -> bool {
-    let mut previous = 0;
-    find_iter(text, b"return").any(|start| {
-        let from = std::mem::replace(&mut previous, start);
-        let other_branch = find(&text[from..start], b"else").filter(|_| from > 0);
-        let path = other_branch.map_or(0, |offset| from + offset)..start;
-        let is_in_name = |byte: &u8| byte.is_ascii_alphanumeric() || b"_.".contains(byte);
-        let value = text[start + 6..].trim_ascii_start().split(|byte| !is_in_name(byte)).next();
-        matches!(value, Some(b"1" | b"true" | b"redis.status_reply"))
-            && !writes.iter().any(|write| path.contains(write))
-    })
-}
-
 /// The text that a saved log has in place of a script, whose own text may contain secrets. [`digest`] and
 /// [`ScriptText::read`] give the same results for the outline as for the script.
 pub(crate) fn outline(text: &[u8]) -> String {
     let mut outline = format!("{OUTLINE}{}", digest(text));
     if let Some(text) = ScriptText::read(text) {
+        if text.hides_missing_key() {
+            outline += match text.success {
+                Success::Zero => " return 0;",
+                Success::Nil => " return nil;",
+                Success::Positive | Success::One | Success::Always => " return 1;",
+            };
+        }
         if text.has_two_answers {
             outline += " return '';";
-        }
-        if text.hides_missing_key() {
-            outline += " return 1;";
         }
         // The spaces keep a name from counting as an option.
         text.calls.iter().for_each(|verb| outline += &format!(" call('{} ')", verb.name()));

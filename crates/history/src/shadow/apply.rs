@@ -69,13 +69,17 @@ impl KeyView<'_> {
         None
     }
 
-    /// Whether the operation renews or releases a lease that should be stored, and its outcome is not known. A lost key
-    /// may hide behind such a command.
+    /// Whether the operation renews or releases a lease that should be stored, and its outcome is not known, or whether it
+    /// seems to succeed long after the TTL. A lost key may hide behind such a command.
     pub(super) fn has_unclear_outcome(&self, operation: Operation<'_>) -> bool {
         let (Operation::Renew(claim) | Operation::Release(claim)) = operation else { return false };
         let copy =
             self.lease_of_token(claim.token).and_then(|id| self.leases.all[id].at(self.mark.node));
-        claim.outcome == Outcome::Unknown && copy.is_some_and(|copy| copy.is_stored())
+        copy.is_some_and(|copy| match claim.outcome {
+            Outcome::Unknown => copy.is_stored(),
+            Outcome::Done => self.has_surely_expired(copy),
+            Outcome::Refused | Outcome::Rejected => false,
+        })
     }
 
     /// Hands the lock over: ends the lease in the key, and begins one with the new token. The old lease counts as

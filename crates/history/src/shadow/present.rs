@@ -10,7 +10,7 @@ use crate::cause::Cause;
 use crate::classify::roles::{PLAIN, Role};
 use crate::classify::{Claim, Form, Outcome};
 
-/// A renewal that stores the key this long after its expiry cannot have found it.
+/// A command this long after the expiry of a key cannot have found it.
 const SURELY_EXPIRED: i64 = 50_000;
 
 impl KeyView<'_> {
@@ -87,6 +87,12 @@ impl KeyView<'_> {
         let has_expired = !copy.is_shared && self.mark.at > copy.expires + SURELY_EXPIRED;
         let has_ended = is_removed || is_released || has_expired;
         copy.gone_at.is_some() && has_ended && !self.node.has_gap_after(copy.last_write)
+    }
+
+    /// Whether a copy's TTL ended a while ago without a release, and no gap in the log may hide a renewal.
+    pub(super) fn has_surely_expired(&self, copy: &NodeLease) -> bool {
+        let is_overdue = copy.has_expired() && self.mark.at > copy.expires + SURELY_EXPIRED;
+        is_overdue && copy.release.is_none() && !self.node.has_gap_after(copy.last_write)
     }
 
     /// Applies a release that names a token, and returns its lease. A release that fails may be the clean-up of a

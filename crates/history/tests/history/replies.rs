@@ -107,31 +107,70 @@ fn the_text_of_a_script_tells_what_its_reply_means() {
     }
 }
 
+/// The causes and the number of unexplained commands if the holder of a lease of 1 s runs a script after `at` µs. In
+/// its text, `v` is the key's value, and `DEL` and `RENEW` stand for calls.
+fn judged(text: &str, at: i64, reply: Reply) -> (Vec<Cause>, usize) {
+    let text = format!("local v = redis.call('get', KEYS[1])\n{text}")
+        .replace("DEL", "redis.call('del', KEYS[1])")
+        .replace("RENEW", "redis.call('pexpire', KEYS[1], 9000)");
+    let (_, report) = record([
+        exchange((0, 100), "a", &["SET", "k", "secret-token", "NX", "PX", "1000"], Reply::One),
+        exchange((at, at + 100), "a", &["EVAL", &text, "1", "k", "secret-token"], reply),
+    ]);
+    (causes(&report), report.unexplained.len())
+}
+
 #[test]
-fn a_release_that_also_agrees_without_its_key_proves_nothing() {
-    let (get, del) = ("local v = redis.call('get', KEYS[1])", "redis.call('del', KEYS[1])");
-    let judged = |text: &str, at, reply| {
-        let (_, report) = record([
-            exchange((0, 100), "a", &["SET", "k", "secret-token", "NX", "PX", "1000"], Reply::One),
-            exchange((at, at + 100), "a", &["EVAL", text, "1", "k", "secret-token"], reply),
-        ]);
-        (causes(&report), report.unexplained.len())
-    };
-    for text in [
-        format!(
-            "{get} if not v then return redis.status_reply('OK') end if v == ARGV[1] then return {del} end return 0"
+fn a_script_that_also_agrees_without_its_key_proves_nothing() {
+    let rest = "if v == ARGV[1] then return DEL end return -1";
+    let count_down = "if redis.call('hincrby', KEYS[1], ARGV[1], -1) > 0 then return 0 end";
+    for (text, reply) in [
+        (&*format!("if not v then return redis.status_reply('OK') end {rest}"), Reply::One),
+        (&format!("if not v then return {{ ok = 'OK' }} end {rest}"), Reply::One),
+        (&format!("if not v then return 'OK' end {rest}"), Reply::Value(b"OK".to_vec())),
+        (&format!("if not v then return 1 end {count_down} DEL return 1"), Reply::One),
+        (
+            "if not v then return true elseif v ~= ARGV[1] then return -1 end DEL return 1",
+            Reply::One,
         ),
-        format!(
-            "{get} if not v then return true elseif v ~= ARGV[1] then return 0 end {del} return 1"
-        ),
-        format!("{get} if v == ARGV[1] then return {del} elseif v then return 0 else return 1 end"),
+        ("if not v then return 0 elseif v ~= ARGV[1] then return -1 end DEL return 0", Reply::Zero),
+        ("if v == ARGV[1] then return DEL elseif v then return -1 else return 1 end", Reply::One),
+        ("if v and v ~= ARGV[1] then return -1 end if v then DEL end return 1", Reply::One),
+        ("if v == ARGV[1] then return DEL end if v then return -1 end return 1", Reply::One),
+        ("if v and v ~= ARGV[1] then return -1 end if v then RENEW end return 1", Reply::One),
     ] {
-        assert_eq!(judged(&text, 1_200_000, Reply::One), (vec![ExpiredNobodyHolds], 0), "{text}");
-        assert_eq!(judged(&text, 500_000, Reply::One), (vec![], 1), "{text}");
-        assert_eq!(judged(&text, 500_000, Reply::Zero), (vec![GoneEarly], 0), "{text}");
+        let (late, unexplained) = judged(text, 1_200_000, reply.clone());
+        assert_eq!((late.len(), unexplained), (1, 0), "{text}");
+        assert!(text.contains("RENEW") || late == [ExpiredNobodyHolds], "{text}: {late:?}");
+        assert_eq!(judged(text, 500_000, reply), (vec![], 1), "{text}");
+        assert_eq!(judged(text, 500_000, Reply::Negative), (vec![GoneEarly], 0), "{text}");
     }
-    let strict = format!("{get} if v ~= ARGV[1] then return 0 else {del} return 1 end");
-    assert_eq!(judged(&strict, 500_000, Reply::One), (vec![], 0));
+}
+
+#[test]
+fn a_script_that_agrees_only_after_a_write_is_believed() {
+    for text in [
+        "if v ~= ARGV[1] then return 0 else DEL return 1 end",
+        "-- return 1 if it was ours\nif v ~= ARGV[1] then return 0 end DEL return 1",
+        "--[[ else\nreturn 1 ]] if v ~= ARGV[1] then return {err='return 1'} end DEL return 1",
+        "if v ~= ARGV[1] then return 0 end if ARGV[2] then RENEW else DEL end return 1",
+        "if v ~= ARGV[1] then return 0 end for i = 1, #KEYS do DEL end return 1",
+        "local function own() if v == ARGV[1] then return true end end if own() then DEL return 1 end",
+    ] {
+        assert_eq!(judged(text, 500_000, Reply::One), (vec![], 0), "{text}");
+    }
+}
+
+#[test]
+fn a_success_after_the_ttl_is_never_a_clean_pass() {
+    for text in [
+        "if v and v ~= ARGV[1] then return 0 end DEL return 1",
+        "if v and v ~= ARGV[1] then return 0 end RENEW return 1",
+        "local n = 1 if v == ARGV[1] then n = DEL end return n",
+    ] {
+        assert_eq!(judged(text, 1_200_000, Reply::One), (vec![], 1), "{text}");
+        assert_eq!(judged(text, 1_010_000, Reply::One), (vec![], 0), "{text}");
+    }
 }
 
 #[test]
