@@ -37,7 +37,7 @@ impl Summary<'_> {
         let disturbed = coverage.disturbed.iter().filter(|(_, count)| **count > 0);
         held.extend(disturbed.map(|(by, count)| format!("; {count} had {}", by.words().event)));
         held.extend(coverage.first_unreached.as_ref().map(|first| {
-            let count = counted(coverage.unreached, "further hold");
+            let count = counted(coverage.unreached, "further schedule");
             format!("; {count} could not be reached, since some messages do not come in every run ({first})")
         }));
         let skipped = (coverage.skipped > 0).then(|| {

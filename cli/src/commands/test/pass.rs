@@ -95,7 +95,7 @@ fn add_ending(
     let unreached =
         summary.results.coverage.iter().map(|it| it.unreached).filter(|count| *count > 0);
     notes.extend(unreached.map(|count| {
-        format!("{} could not be reached; see --verbose", counted(count, "further hold"))
+        format!("{} could not be reached; see --verbose", counted(count, "further schedule"))
     }));
     notes.extend(summary.described.and_then(|described| described.unobserved()));
     let others = list(others.iter().flatten().map(|entry| entry.name()), NAMES);
