@@ -174,9 +174,10 @@ impl ScriptText {
         self.unit.is_some() || self.is_conditional
     }
 
-    /// Whether this is a release or renewal whose success may mean that it has written to its key, or that it has found none.
+    /// Whether this is a release whose success may mean that it has deleted its key, or that it has found none. A
+    /// renewal also skips its write for other reasons, such as a lock without a TTL.
     fn hides_missing_key(&self) -> bool {
-        self.agrees_without_write && matches!(self.likely_role(), Some(Role::Release | Role::Renew))
+        self.agrees_without_write && self.likely_role() == Some(Role::Release)
     }
 
     /// Whether this reply says that the script has written; `None` if the script answers the same either way.

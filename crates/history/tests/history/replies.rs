@@ -121,7 +121,7 @@ fn judged(text: &str, at: i64, reply: Reply) -> (Vec<Cause>, usize) {
 }
 
 #[test]
-fn a_script_that_also_agrees_without_its_key_proves_nothing() {
+fn a_release_that_also_agrees_without_its_key_proves_nothing() {
     let rest = "if v == ARGV[1] then return DEL end return -1";
     let count_down = "if redis.call('hincrby', KEYS[1], ARGV[1], -1) > 0 then return 0 end";
     for (text, reply) in [
@@ -137,20 +137,18 @@ fn a_script_that_also_agrees_without_its_key_proves_nothing() {
         ("if v == ARGV[1] then return DEL elseif v then return -1 else return 1 end", Reply::One),
         ("if v and v ~= ARGV[1] then return -1 end if v then DEL end return 1", Reply::One),
         ("if v == ARGV[1] then return DEL end if v then return -1 end return 1", Reply::One),
-        ("if v and v ~= ARGV[1] then return -1 end if v then RENEW end return 1", Reply::One),
     ] {
-        let (late, unexplained) = judged(text, 1_200_000, reply.clone());
-        assert_eq!((late.len(), unexplained), (1, 0), "{text}");
-        assert!(text.contains("RENEW") || late == [ExpiredNobodyHolds], "{text}: {late:?}");
+        assert_eq!(judged(text, 1_200_000, reply.clone()), (vec![ExpiredNobodyHolds], 0), "{text}");
         assert_eq!(judged(text, 500_000, reply), (vec![], 1), "{text}");
         assert_eq!(judged(text, 500_000, Reply::Negative), (vec![GoneEarly], 0), "{text}");
     }
 }
 
 #[test]
-fn a_script_that_agrees_only_after_a_write_is_believed() {
+fn a_script_that_agrees_only_with_its_token_is_believed() {
     for text in [
         "if v ~= ARGV[1] then return 0 else DEL return 1 end",
+        "if v ~= ARGV[1] then return 0 end if ARGV[2] then RENEW end return 1",
         "-- return 1 if it was ours\nif v ~= ARGV[1] then return 0 end DEL return 1",
         "--[[ else\nreturn 1 ]] if v ~= ARGV[1] then return {err='return 1'} end DEL return 1",
         "if v ~= ARGV[1] then return 0 end if ARGV[2] then RENEW else DEL end return 1",
