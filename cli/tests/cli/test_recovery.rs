@@ -18,6 +18,19 @@ fn a_job_that_hangs_after_an_error_is_shown_with_what_it_still_sends() {
 }
 
 #[test]
+fn a_renewer_that_outlives_an_error_of_the_work_is_found() {
+    let job = r#"redis() { redis-cli -h "$REDIS_HOST" -p "$REDIS_PORT" "$@" 2>/dev/null; }
+        renew="return redis.call('get',KEYS[1]) == ARGV[1] and redis.call('pexpire',KEYS[1],5000) or 0"
+        ask SET lock:a $token NX PX 5000 || exit 0
+        while sleep 0.5 && [ "$(redis EVAL "$renew" 1 lock:a $token)" != 0 ]; do :; done &
+        for row in {1..12}; do
+            [ "$(redis INCR rows)" ] || { wait; exit 1; }
+            echo "importing row $row"; sleep 0.1
+        done; kill $!; release lock:a"#;
+    assert_found(&Tested::script(&[], job), "never_recovers", "warning", "still sends the renewal");
+}
+
+#[test]
 fn copies_that_block_each_other_at_redis_are_deadlocked() {
     let job = "pop() { ask SETNX $1:exists 1 || { ask BLPOP $1 0; for _ in 1 2 3 4; do read -r _ <&3; done; }; }
         pop gate; pop doc; ask LPUSH gate 1; sleep 0.1; pop gate; ask LPUSH doc 1; ask LPUSH gate 1";

@@ -31,10 +31,13 @@ impl Planner<'_> {
                 [Fault::Busy, Fault::Refusal, Fault::ShortOutage]
                     .map(|fault| (Some(first(lock)), fault, Role::Acquire)),
             );
+            // An error of the work's own request may skip the stop of the renewer. That shows only if the lease
+            // survives, which it does not in a blackout.
+            let needs_outage = at_work.is_none() || !self.profile.data_nodes.is_empty();
             faults.extend([
                 (at_work, Fault::Pause, Role::Work),
                 (at_work, Fault::Blackout, Role::Work),
-                (at_renewal.filter(|_| at_work.is_none()), Fault::ShortOutage, Role::Renew),
+                (at_renewal.filter(|_| needs_outage), Fault::ShortOutage, Role::Renew),
                 (at_release, Fault::Refusal, Role::Release),
             ]);
         } else {
