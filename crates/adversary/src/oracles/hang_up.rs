@@ -2,7 +2,7 @@
 //! and also when it cancels its renewer at the end of the work. A timeout before the release leaves nothing for the
 //! release to overtake, so a missing join would not have shown.
 
-use super::held_renewal::held_renewals;
+use super::held_renewal::{held_renewals, later_requests};
 use crate::Role;
 use crate::analysis::Run;
 use crate::analysis::activity::Activity;
@@ -13,7 +13,7 @@ use crate::results::Outcome;
 /// When a client has given up on its held renewals, from the most telling to the least.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum HangUp {
-    /// The work was over, or went on only for the renewer's sake. So the release has waited for the renewal.
+    /// The work was over, or went on only for the renewer's sake. So the release had its chance to overtake.
     Late,
     /// The work was just ending, and the renewal had been awaited for this long. That is a cancellation, unless the
     /// client's timeout is just as long.
@@ -45,6 +45,17 @@ pub(super) fn hang_up(run: &Run<'_>, copy: &Activity<'_>) -> Option<HangUp> {
         kind @ (HangUp::Late | HangUp::AtEnd(_) | HangUp::Early) => kind,
     });
     kinds.min()
+}
+
+/// Whether the client began its release while it still awaited a held renewal, and gave up on that only later. A
+/// Redlock that asks its servers in turn can time out at each before its release gets there, and so never hear a refusal.
+pub(super) fn has_released_before_hang_up(log: &Log) -> bool {
+    held_renewals(log).filter(|(_, held)| held.is_abandoned).any(|(ran_at, held)| {
+        let mut releases = later_requests(log, held).filter(|it| it.role() == Some(Role::Release));
+        releases.any(|release| {
+            hang_ups(log).any(|at| release.arrived + OUTPUT_LAG < at && at <= ran_at)
+        })
+    })
 }
 
 /// For a run that delays the requests on a lock from its last fault on: for how long the client has certainly waited

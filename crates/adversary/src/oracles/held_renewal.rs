@@ -24,6 +24,17 @@ pub(super) fn held_renewals(log: &Log) -> impl Iterator<Item = (Micros, &Request
     log.requests().filter(|(_, request)| request.fault == Some(Fault::Hold))
 }
 
+/// The requests of the same holder on the same key that have arrived after a held renewal, at any server.
+pub(super) fn later_requests<'a>(
+    log: &'a Log,
+    held: &'a Request,
+) -> impl Iterator<Item = &'a Request> + Clone {
+    log.requests().map(|(_, request)| request).filter(|other| {
+        let is_own = held.token.zip(other.token).is_none_or(|(one, other)| one == other);
+        other.key == held.key && is_own && other.arrived > held.arrived
+    })
+}
+
 /// Whether a held renewal has never run, although the release was answered and the program has not failed. The proxy
 /// lets the renewal run before that answer, so the client must have had the server close the renewal's connection, as
 /// our own library does.
@@ -53,10 +64,7 @@ fn has_blocked_work(work: &Work, copy: &Activity<'_>, ran_at: Micros, held: &Req
 /// Whether the program wanted to release while a renewal was held: its release has overtaken the renewal, or has waited
 /// for it.
 fn has_raced_with_release(lock: &Lock, log: &Log, ran_at: Micros, held: &Request) -> bool {
-    let later = log.requests().map(|(_, request)| request).filter(|other| {
-        let is_own = held.token.zip(other.token).is_none_or(|(one, other)| one == other);
-        (other.node, &other.key) == (held.node, &held.key) && is_own && other.arrived > held.arrived
-    });
+    let later = later_requests(log, held).filter(|other| other.node == held.node);
     let arrivals = |role| {
         later.clone().filter(move |other| other.role() == Some(role)).map(|other| other.arrived)
     };

@@ -2,9 +2,10 @@
 //!
 //! - **Violated** if a stray stores the key again, or if the program complains about its reply.
 //! - **Held** if a renewal was on its way when the work ended, and the release waited for it, or it had no effect.
-//! - **Unknown** if the program then ends without a release, if a test runner may have hidden a complaint, or if
-//!   it later prints something new that may be one.
+//! - **Unknown** if the program then ends without a release, if the stray timed out after the release, if a test runner
+//!   may have hidden a complaint, or if the program later prints something new that may be one.
 
+use super::hang_up::has_released_before_hang_up;
 use super::requirements::{Aim, Program};
 use super::two_holders::RELEASE_LAST;
 use super::{Oracle, Violation};
@@ -41,14 +42,19 @@ impl Oracle for StrayRenewal {
 
     /// Says why a run in which a renewal was delayed does not rule the hazard out. Either the program has exited
     /// without a release, so the two never raced. Or the renewal has run after the release, and a complaint about it
-    /// may have been missed: a new line follows whose words we do not know, or a test runner may hide output.
+    /// may have been missed: it had timed out, a new line follows whose words we do not know, or a test runner may hide
+    /// output.
     fn unknown(&self, _: Hazard, run: &Run<'_>) -> Option<Outcome> {
         let copy = run.alone()?;
         if has_left_without_release(run.log) {
             let reason = "the program ends without a release when a renewal is delayed";
             return Some(Outcome::not_checked(reason, "release the lock on that path too"));
         }
-        let stray = copy.strays().find(is_refused)?;
+        let Some(stray) = copy.strays().find(is_refused) else {
+            let reason = "the release did not wait for a delayed renewal, which then timed out";
+            let hint = "wait for the renewer before the release";
+            return has_released_before_hang_up(run.log).then(|| Outcome::doubt(reason, hint));
+        };
         let is_unusual = |(at, line): &(Micros, &str)| {
             *at > stray.at
                 && !run.profile.is_usual(line)
@@ -259,6 +265,15 @@ mod tests {
         let case = Case::new(Hazard::RenewalAfterOwnRelease);
         let early = "0 acquire, 100..900 work, 310 release, 550 set";
         case.violated(early, "released before the work had ended");
+    }
+
+    #[test]
+    fn a_renewal_that_times_out_shows_a_join_only_if_no_release_came_first() {
+        let case = Case::new(Hazard::RenewalAfterOwnRelease);
+        let timeout = "0 acquire, 100..900 work, 900 hold renew#1, 1300 hang_up, 1320 renew sent=900 abandoned";
+        case.held(&format!("{timeout}, 1310 release"));
+        case.unknown(&format!("{timeout}, 1000 release"), "did not wait");
+        case.unknown(&format!("{timeout}, 1000 release, 1310 release"), "did not wait");
     }
 
     #[test]

@@ -16,7 +16,7 @@
 //! | `exit CODE` | the end of the run; otherwise it is cut off after its last item |
 //!
 //! A request may have `key=NAME`, `ttl=MS` or `ttl=none`, `sent=MS` and `replied=MS`. It is `futile` if it changes
-//! nothing, and `noscript` if it gets that error.
+//! nothing, `noscript` if it gets that error, and `abandoned` if its client has hung up.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -310,7 +310,7 @@ impl Script {
             dump: vec![1],
             arrived: option("sent=").map_or(at, micros),
             replied: Some(option("replied=").map_or(at, micros)),
-            is_abandoned: fault == Some(Fault::ReplyLoss),
+            is_abandoned: fault == Some(Fault::ReplyLoss) || option("abandoned").is_some(),
             error: option("noscript").map(|_| "NOSCRIPT".to_owned()),
             ..Request::default()
         }

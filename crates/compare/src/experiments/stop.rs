@@ -232,7 +232,9 @@ fn stop(evidence: Evidence<'_>) -> Vec<Observation> {
         };
     }
     let has_waited = evidence.run(HOLD_BRIEFLY).is_some() || work::waits_for_renewal(evidence);
-    vec![if has_waited {
+    let is_in_doubt =
+        evidence.outcome(Hazard::RenewalAfterOwnRelease).is_some_and(|it| it.is_in_doubt);
+    vec![if has_waited && !is_in_doubt {
         let comment = "no release came during a renewal; make sure that it waits until the renewer has ended, without a timeout";
         steps(&["cancel", "join", "release"], Basis::Assumed, comment)
     } else {
