@@ -131,6 +131,10 @@ fn a_whole_test_observes_true_fields_and_warns_of_an_untrue_one_without_a_hazard
     assert_eq!((code, &*fields_with(&json, "observed").join(" ")), (0, observed), "{json:#}");
     assert_eq!(fields_with(&json, "differs"), ["ttl", "renew_every", "calls.cleanup"]);
     assert_eq!(fields_with(&json, "not_observable"), ["library"]);
+    assert!(
+        json["description"].to_string().contains("if only a failed renewal stops it"),
+        "{json:#}"
+    );
 }
 
 #[test]

@@ -79,7 +79,8 @@ pub(crate) fn all(sides: Sides<'_>, findings: &[Finding]) -> Vec<Field> {
         let (standing, reason) =
             contradicted(name, findings).or_else(|| measured(sides, name)).unwrap_or_else(|| {
                 let judged = by_hazards(sides, name, &rules, findings);
-                by_experiment(sides, name, &observations, judged.0).unwrap_or(judged)
+                by_experiment(sides, name, &observations, judged.0)
+                    .unwrap_or_else(|| with_assumption(name, &observations, judged))
             });
         let written = file.get(name);
         Field {
@@ -178,6 +179,13 @@ fn by_experiment(
     }
     (standing == Standing::NotObservable && seen.is(written))
         .then(|| (Standing::Observed, String::new()))
+}
+
+/// Adds a limit to a field whose hazards were clean, if the same runs would let `init` only assume its value.
+fn with_assumption(name: &str, observations: &[Observation], judged: Judged) -> Judged {
+    let has_no_limit = judged.0 == Standing::Observed && judged.1.is_empty();
+    let assumed = observations.iter().find(|it| it.field == name && it.basis == Basis::Assumed);
+    assumed.filter(|_| has_no_limit).map_or(judged, |it| (Standing::Observed, it.comment.clone()))
 }
 
 /// For the fields that only faults can refute.

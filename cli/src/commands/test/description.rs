@@ -137,11 +137,13 @@ impl Described {
     /// The fields that were not observed, or only in part, and have no warning. A short pass names them in one note.
     pub(super) fn unobserved(&self) -> Option<String> {
         let with = |standing| self.comparison.fields_with(standing);
-        let fields = with(Standing::NotObservable)
-            .chain(with(Standing::NotObserved).filter(|_| self.is_replay))
-            .chain(with(Standing::Observed).filter(|it| !it.reason.is_empty()));
+        let fields = with(Standing::Observed)
+            .filter(|it| !it.reason.is_empty())
+            .chain(with(Standing::NotObservable))
+            .chain(with(Standing::NotObserved).filter(|_| self.is_replay));
         let names = list(fields.map(|it| it.name.clone()), NAMES);
-        (!names.is_empty()).then(|| format!("{}: not fully observed: {names}", self.file))
+        (!names.is_empty())
+            .then(|| format!("{}: not fully observed: {names}; see --verbose", self.file))
     }
 
     /// All that there is to say, the worst first.
