@@ -12,7 +12,7 @@ use crate::log::Events;
 use crate::profile::Exclusion;
 use crate::profile::play::Play;
 use crate::results::{Outcome, Results, Scope, Verdict};
-use crate::{Fault, Hazard, Log, PlanFile, Profile, Role};
+use crate::{Hazard, Log, PlanFile, Profile, Role};
 
 impl<P: Player> Campaign<'_, P> {
     /// Plays saved plans, and gives each an outcome of its own. If short jobs hide the lock's renewals, stalls must
@@ -110,19 +110,8 @@ impl<P: Player> Campaign<'_, P> {
                 .replayed(hazard)
                 .unwrap_or_else(|| Outcome::not_checked(reason, "fix that first"));
         }
-        let tally = self.without_fenced_findings(play, tally);
+        self.overrule_if_fenced(&play.profile, play.lock, &play.plan, &mut tally);
         self.outcome_of_replay(play, hazard, &tally)
-    }
-
-    /// Drops the findings of late work that a real successor prevents, as with fencing tokens. Only a pause shows that
-    /// reliably: after other faults, a holder may just happen to stop when its successor begins. So for a plan without
-    /// a pause, one is played too.
-    fn without_fenced_findings(&self, play: &Play, tally: Tally) -> Tally {
-        let mut overruled = tally.clone();
-        self.overrule_rivals(&play.profile, &mut overruled);
-        let is_fenced = overruled.seen.len() < tally.seen.len()
-            && (play.plan.has(Fault::Pause) || self.is_fenced_after_pause(play));
-        if is_fenced { overruled } else { tally }
     }
 
     /// What the runs of a saved plan say about its hazard. They say nothing if they rest on an imitated rival that,

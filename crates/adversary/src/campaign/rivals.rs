@@ -42,7 +42,7 @@ enum Succession {
 
 impl<P: Player> Campaign<'_, P> {
     /// Notes in the results which locks seem to be fenced, and lets real successors overrule the findings of late work
-    /// at those. That takes further runs, so it is not done for other locks.
+    /// at those. That takes further runs, so it is not done for other locks, unless stalls have spoilt their pauses.
     pub(super) fn acquit_fenced_holders(
         &self,
         profile: &Profile,
@@ -53,9 +53,16 @@ impl<P: Player> Campaign<'_, P> {
         for lock in (0..profile.locks.len()).filter(|lock| profile.locks[*lock].is_chosen) {
             results.profile.locks[lock].may_be_fenced = may_be_fenced(lock, scenarios, tallies);
         }
+        let spoilt_pauses = scenarios.iter().zip(&*tallies).filter(|(scenario, tally)| {
+            let plan = &scenario.plans[0];
+            plan.has(Fault::Pause) && plan.others == 0 && tally.is_spoilt()
+        });
+        let unknown_locks = Vec::from_iter(spoilt_pauses.map(|(scenario, _)| scenario.lock));
         in_parallel(scenarios.iter().zip(tallies), scenarios.len(), |(scenario, tally)| {
             if results.profile.locks[scenario.lock].may_be_fenced {
                 self.overrule_rivals(profile, tally);
+            } else if unknown_locks.contains(&scenario.lock) {
+                self.overrule_if_fenced(profile, scenario.lock, &scenario.plans[0], tally);
             }
         });
     }
@@ -93,11 +100,35 @@ impl<P: Player> Campaign<'_, P> {
         }
     }
 
-    /// Whether the program works late after a pause, but stops once a real copy has taken over, as with fencing tokens.
-    /// A whole test reads that from its scenarios. A replay has none, so this plays the pauses.
-    pub(super) fn is_fenced_after_pause(&self, play: &Play) -> bool {
-        self.succession_after_pause(&play.profile, play.lock, play.plan.skip)
-            == Succession::HolderStops
+    /// Like [`Self::overrule_rivals`], if no scenario has shown whether the lock is fenced. Only a pause shows that
+    /// reliably: after other faults, a holder may just happen to stop when its successor begins. So for a plan without
+    /// a pause, one is played too.
+    pub(super) fn overrule_if_fenced(
+        &self,
+        profile: &Profile,
+        lock: usize,
+        plan: &Plan,
+        tally: &mut Tally,
+    ) {
+        let mut overruled = tally.clone();
+        self.overrule_rivals(profile, &mut overruled);
+        let dropped = Vec::from_iter(
+            tally.seen.keys().copied().filter(|it| !overruled.seen.contains_key(it)),
+        );
+        if dropped.is_empty() {
+            return;
+        }
+        let after_pause = (!plan.has(Fault::Pause))
+            .then(|| self.succession_after_pause(profile, lock, plan.skip));
+        match after_pause {
+            Some(Succession::HolderStops) | None => *tally = overruled,
+            Some(Succession::Spoilt) => {
+                dropped
+                    .into_iter()
+                    .for_each(|hazard| tally.leave_open(hazard, spoilt_succession()));
+            }
+            Some(Succession::HolderWorksOn | Succession::Unknown) => {}
+        }
     }
 
     /// Finds out whether a successor stops a holder that is paused in the lease after `skip` others. A pause tells that

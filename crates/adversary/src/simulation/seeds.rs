@@ -32,7 +32,7 @@ const LATE_LINES: u64 = 5;
 
 /// Seeds with timings that are too rare for a small sample. Each needs one of the rules for a busy machine. After a change
 /// to [`Case::draw`], find new ones by breaking a rule and running many seeds.
-const RARE_CASES: [u64; 10] = [
+const RARE_CASES: [u64; 11] = [
     116,  // Stalls set a renewer's lines apart from its renewals.
     186,  // Two copies run on a machine that keeps stalling.
     621,  // A held renewal times out just as the work ends.
@@ -43,6 +43,7 @@ const RARE_CASES: [u64; 10] = [
     1421, // The successor of a fenced job starts late.
     1896, // A stall fires a timeout while one server is down.
     2598, // Stalls make the job fail in its undisturbed runs.
+    2897, // Stalls spoil every pause of a fenced job.
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
