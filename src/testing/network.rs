@@ -148,6 +148,8 @@ struct Link {
     reader: Option<Waker>,
     /// Whether the client sees the end of the stream.
     is_closed: bool,
+    /// Whether the client has closed its socket, so that the connection ends with its last message.
+    is_ending: bool,
     /// Whether the network silently drops all requests, or all replies.
     drops_requests: bool,
     drops_replies: bool,
@@ -371,6 +373,7 @@ impl State {
             untapped: Vec::new(),
             reader: None,
             is_closed: false,
+            is_ending: false,
             drops_requests: false,
             drops_replies: false,
             extra_delay: Duration::ZERO,
@@ -426,7 +429,7 @@ impl State {
 
     fn deliver_on(&mut self, id: LinkId, at: Duration, number: u64, event: Event) {
         let Some(link) = self.links.get_mut(&id) else { return };
-        let (node, server, connection) = (link.node, link.server, link.connection);
+        let (node, server) = (link.node, link.server);
         let is_separated = self.partitions.contains(&(link.host, node));
         // After a failover the old server stays reachable for its connections.
         let reach =
@@ -448,13 +451,11 @@ impl State {
                 link.last_delivered = number;
                 self.tap.iter_mut().for_each(|tap| tap(link.host, id, Traffic::Arrived { number }));
                 self.run_requests(id, &bytes, at);
+                // A request that blocks has no reply, so it may be the last message.
+                self.disconnect_if_ended(id).iter_mut().for_each(Link::wake);
             }
             Event::Replication { .. } => {}
-            Event::Hangup { link } => {
-                self.servers[server].disconnect(connection);
-                self.by_connection.remove(&(server, connection));
-                self.links.remove(&link);
-            }
+            Event::Hangup { .. } => drop(self.disconnect(id)),
             Event::Reply { bytes, after, .. } => {
                 link.inbox.extend(&bytes);
                 if self.tap.is_some() {
@@ -467,6 +468,21 @@ impl State {
                 link.wake();
             }
         }
+    }
+
+    fn disconnect(&mut self, id: LinkId) -> Option<Link> {
+        let link = self.links.remove(&id)?;
+        self.servers[link.server].disconnect(link.connection);
+        self.by_connection.remove(&(link.server, link.connection));
+        Some(link)
+    }
+
+    /// Removes and returns a connection that is ending, unless one of its messages is under way.
+    fn disconnect_if_ended(&mut self, id: LinkId) -> Option<Link> {
+        let link = self.links.get(&id).filter(|link| link.is_ending)?;
+        let held = self.nodes[link.node].held.iter().map(|(_, event)| event);
+        let is_in_use = self.events.values().chain(held).any(|event| event.link() == Some(id));
+        if is_in_use { None } else { self.disconnect(id) }
     }
 
     /// Lets a server run what has arrived on a connection, and sends what follows from it.
@@ -744,6 +760,16 @@ impl SimulatedStream {
         let link = self.link;
         let is_sent = self.network.with(|state, now| state.send_request(link, now, Some(bytes)));
         Poll::Ready(if is_sent { Ok(bytes.len()) } else { Err(io::ErrorKind::BrokenPipe.into()) })
+    }
+
+    /// Ends the connection once none of its messages is under way, and returns whether it has ended.
+    /// Unlike a drop, this sends no message and draws no delay, so it changes no other event of a run.
+    #[cfg(all(unix, feature = "testing-data"))]
+    pub(crate) fn end_silently(&mut self) -> bool {
+        let mut state = self.network.lock();
+        let Some(link) = state.links.get_mut(&self.link) else { return true };
+        link.is_ending = true;
+        state.disconnect_if_ended(self.link).is_some()
     }
 }
 

@@ -6,9 +6,13 @@
 //! 1. Our ends of the sockets stay outside tokio, and are polled before the runtime goes idle.
 //! 2. After each round of reads and writes, the relay yields. Tokio then polls the ends of the clients
 //!    without moving the clock.
+//!
+//! A run must not depend on when a client's close is seen. If another thread starts a program, that has
+//! copies of all sockets between its `fork` and its `exec`, and keeps them open for so long.
 
 use std::future::poll_fn;
 use std::io::{self, ErrorKind, Read, Write};
+use std::net::Shutdown;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::PathBuf;
@@ -196,11 +200,13 @@ impl State {
             // A paused process neither sends nor receives, and a killed one stays paused.
             let is_open = if connection.instance.host.poll_running(cx).is_ready() {
                 connection.send_requests(run);
-                connection.receive_replies(cx) && !connection.has_ended
+                connection.receive_replies(cx)
+                    && !(connection.has_ended && connection.stream.end_silently())
             } else {
                 true
             };
-            has_used_socket |= connection.write_replies() || !is_open;
+            let is_closed_by_server = !is_open && !connection.has_ended;
+            has_used_socket |= connection.write_replies() || is_closed_by_server;
             is_open
         });
         Ok(has_used_socket)
@@ -233,6 +239,13 @@ impl Listener {
 impl Drop for Listener {
     fn drop(&mut self) {
         let _ = std::fs::remove_file(&self.path);
+    }
+}
+
+impl Drop for Connection {
+    /// Unlike a close, a shutdown reaches the client even if a new process has a copy of the socket.
+    fn drop(&mut self) {
+        let _ = self.socket.shutdown(Shutdown::Both);
     }
 }
 

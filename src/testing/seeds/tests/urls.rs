@@ -1,5 +1,8 @@
 //! The data server, through its URL.
 
+use std::io::Write;
+use std::os::unix::net::UnixStream;
+
 use redis::AsyncCommands;
 use redis::aio::MultiplexedConnection;
 
@@ -110,6 +113,60 @@ fn a_task_that_outlives_a_kill_reaches_no_server() {
     });
     result.unwrap();
     assert!(kills.load(Relaxed) > 0);
+}
+
+/// Opens a plain socket, and sends a command without waiting for its reply.
+fn send(process: &Process, command: &redis::Cmd) -> std::io::Result<UnixStream> {
+    let mut socket = UnixStream::connect(process.redis_url().replace("redis+unix://", ""))?;
+    socket.write_all(&command.get_packed_command())?;
+    Ok(socket)
+}
+
+/// A program that another thread starts has copies of all sockets between its `fork` and its `exec`.
+#[test]
+fn a_copy_of_a_closed_socket_does_not_change_a_run() {
+    async fn main<const KEEPS_COPIES: bool>(process: Process) -> TestResult {
+        let mut data = connect(&process.redis_url()).await?;
+        let mut copies = Vec::new();
+        // The close comes before the request has arrived, before the reply has, or after both.
+        for open_ms in [0, 1, 2, 10] {
+            let socket = send(&process, redis::cmd("INCR").arg("closed"))?;
+            if KEEPS_COPIES {
+                copies.push(socket.try_clone()?);
+            }
+            sleep(ms(open_ms)).await;
+            drop(socket);
+            for _ in 0..3 {
+                let () = data.incr("count", 1).await?;
+            }
+        }
+        Err("the end".into())
+    }
+    let report = report_of(main::<false>);
+    assert!(report.contains("INCRBY count 1 -> 12\n"), "{report}");
+    assert_eq!(report_of(main::<true>), report);
+}
+
+#[test]
+fn a_client_that_has_closed_its_socket_pops_nothing() {
+    let result = check(seeds(20).without(FaultKind::SlowData), None, |sim| async move {
+        for open_ms in [0, 10] {
+            sim.process(move |process| async move {
+                let socket = send(&process, redis::cmd("BLPOP").arg("jobs").arg(0))?;
+                sleep(ms(open_ms)).await;
+                drop(socket);
+                let _ = process.client().acquire("key").await;
+                Ok(())
+            });
+        }
+        sim.finished().await;
+        sleep(ms(5_000)).await;
+        let mut data = sim.redis().await;
+        let () = data.rpush("jobs", "job").await?;
+        assert_eq!(data.llen::<_, i64>("jobs").await?, 1);
+        Ok(())
+    });
+    result.unwrap();
 }
 
 #[test]
