@@ -97,9 +97,8 @@ fn add_findings<P: Player>(
     let mut tally = Tally::default();
     tally.add(&play.plan, judgement);
     campaign.confirm(profile, &mut tally, ROUNDS, |_| true);
-    if results.profile.locks[play.lock].may_be_fenced {
-        campaign.overrule_rivals(profile, &mut tally);
-    }
+    let fencing = results.profile.locks[play.lock].fencing;
+    campaign.acquit_if_fenced(fencing, profile, play.lock, &play.plan, &mut tally);
     results.add(tally.findings());
 }
 

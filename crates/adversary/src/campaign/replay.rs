@@ -9,8 +9,8 @@ use super::runner::{Player, Progress};
 use super::scenarios::agenda;
 use super::tally::{ROUNDS, Tally};
 use crate::log::Events;
-use crate::profile::Exclusion;
 use crate::profile::play::Play;
+use crate::profile::{Exclusion, Fencing};
 use crate::results::{Outcome, Results, Scope, Verdict};
 use crate::{Hazard, Log, PlanFile, Profile, Role};
 
@@ -110,7 +110,7 @@ impl<P: Player> Campaign<'_, P> {
                 .replayed(hazard)
                 .unwrap_or_else(|| Outcome::not_checked(reason, "fix that first"));
         }
-        self.overrule_if_fenced(&play.profile, play.lock, &play.plan, &mut tally);
+        self.acquit_if_fenced(Fencing::Unknown, &play.profile, play.lock, &play.plan, &mut tally);
         self.outcome_of_replay(play, hazard, &tally)
     }
 

@@ -16,7 +16,7 @@ use crate::oracles::stalls::has_heavy_stalls;
 use crate::oracles::void::Void;
 use crate::profile::play::Play;
 use crate::profile::work::beats;
-use crate::profile::{Exclusion, Profile};
+use crate::profile::{Exclusion, Fencing, Profile};
 use crate::results::{Finding, Outcome, Results, Verdict};
 use crate::{Fault, Hazard, Plan, Role, Step};
 
@@ -42,7 +42,7 @@ enum Succession {
 
 impl<P: Player> Campaign<'_, P> {
     /// Notes in the results which locks seem to be fenced, and lets real successors overrule the findings of late work
-    /// at those. That takes further runs, so it is not done for other locks, unless stalls have spoilt their pauses.
+    /// at those.
     pub(super) fn acquit_fenced_holders(
         &self,
         profile: &Profile,
@@ -51,27 +51,36 @@ impl<P: Player> Campaign<'_, P> {
         results: &mut Results,
     ) {
         for lock in (0..profile.locks.len()).filter(|lock| profile.locks[*lock].is_chosen) {
-            results.profile.locks[lock].may_be_fenced = may_be_fenced(lock, scenarios, tallies);
+            results.profile.locks[lock].fencing = fencing(lock, scenarios, tallies);
         }
-        let spoilt_pauses = scenarios.iter().zip(&*tallies).filter(|(scenario, tally)| {
-            let plan = &scenario.plans[0];
-            plan.has(Fault::Pause) && plan.others == 0 && tally.is_spoilt()
-        });
-        let unknown_locks = Vec::from_iter(spoilt_pauses.map(|(scenario, _)| scenario.lock));
         in_parallel(scenarios.iter().zip(tallies), scenarios.len(), |(scenario, tally)| {
-            if results.profile.locks[scenario.lock].may_be_fenced {
-                self.overrule_rivals(profile, tally);
-            } else if unknown_locks.contains(&scenario.lock) {
-                self.overrule_if_fenced(profile, scenario.lock, &scenario.plans[0], tally);
-            }
+            let fencing = results.profile.locks[scenario.lock].fencing;
+            self.acquit_if_fenced(fencing, profile, scenario.lock, &scenario.plans[0], tally);
         });
+    }
+
+    /// Lets real successors overrule the findings of late work that a plan has shown. That takes further runs, so it is
+    /// not done for a lock that shows no sign of fencing tokens.
+    pub(super) fn acquit_if_fenced(
+        &self,
+        fencing: Fencing,
+        profile: &Profile,
+        lock: usize,
+        plan: &Plan,
+        tally: &mut Tally,
+    ) {
+        match fencing {
+            Fencing::NoSign => {}
+            Fencing::Likely => self.overrule_rivals(profile, tally),
+            Fencing::Unknown => self.overrule_after_pause(profile, lock, plan, tally),
+        }
     }
 
     /// Takes back the findings of work after a lost lease that a real successor prevents. A program with fencing tokens
     /// rightly works on until its storage rejects a write, which no imitated rival brings about. So each finding's plan
     /// is played again beside a second copy. If those runs cannot decide, a finding may be left open. Nothing is taken
     /// back if two copies have worked at once in any run of this tally.
-    pub(super) fn overrule_rivals(&self, profile: &Profile, tally: &mut Tally) {
+    fn overrule_rivals(&self, profile: &Profile, tally: &mut Tally) {
         if tally.has_overlap {
             return;
         }
@@ -103,13 +112,7 @@ impl<P: Player> Campaign<'_, P> {
     /// Like [`Self::overrule_rivals`], if no scenario has shown whether the lock is fenced. Only a pause shows that
     /// reliably: after other faults, a holder may just happen to stop when its successor begins. So for a plan without
     /// a pause, one is played too.
-    pub(super) fn overrule_if_fenced(
-        &self,
-        profile: &Profile,
-        lock: usize,
-        plan: &Plan,
-        tally: &mut Tally,
-    ) {
+    fn overrule_after_pause(&self, profile: &Profile, lock: usize, plan: &Plan, tally: &mut Tally) {
         let mut overruled = tally.clone();
         self.overrule_rivals(profile, &mut overruled);
         let dropped = Vec::from_iter(
@@ -238,17 +241,25 @@ fn was_stopped_by_successor(run: &Run<'_>) -> bool {
     was_watched && had_work_left && was_at_work && !has_worked_on(run)
 }
 
-/// Whether the scenarios of a lock look like those of a program with fencing tokens: a pause has shown late work, but
-/// one beside a second copy has not. That is only a reason to look closer, since the second pause may have missed.
-fn may_be_fenced(lock: usize, scenarios: &[Scenario], tallies: &[Tally]) -> bool {
-    let mut pauses = scenarios
+/// What the pauses among the scenarios of a lock say about fencing tokens.
+fn fencing(lock: usize, scenarios: &[Scenario], tallies: &[Tally]) -> Fencing {
+    let pauses = scenarios
         .iter()
         .zip(tallies)
         .filter(|(scenario, _)| scenario.lock == lock && scenario.plans[0].has(Fault::Pause));
-    let has_worked_late = |tally: &Tally| tally.seen.contains_key(&Hazard::WorksAfterPause);
-    let mut beside_successor = pauses.clone().filter(|(scenario, _)| scenario.plans[0].others > 0);
-    beside_successor.any(|(_, tally)| !has_worked_late(tally))
-        && pauses.any(|(_, tally)| has_worked_late(tally))
+    let (alone, beside_successor): (Vec<_>, Vec<_>) =
+        pauses.partition(|(scenario, _)| scenario.plans[0].others == 0);
+    let has_worked_late =
+        |(_, tally): &(_, &Tally)| tally.seen.contains_key(&Hazard::WorksAfterPause);
+    if alone.iter().chain(&beside_successor).any(has_worked_late)
+        && !beside_successor.iter().all(has_worked_late)
+    {
+        Fencing::Likely
+    } else if alone.iter().any(|(_, tally)| tally.is_spoilt()) {
+        Fencing::Unknown
+    } else {
+        Fencing::NoSign
+    }
 }
 
 /// Drops the findings against imitated rivals at each lock where a live copy keeps the program out, but a rival does

@@ -23,6 +23,19 @@ pub(crate) enum Source {
     Named,
 }
 
+/// What the scenarios with a pause say about fencing tokens.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Fencing {
+    /// No pause has shown late work, or a real successor has not stopped it.
+    #[default]
+    NoSign,
+    /// A pause has shown late work, but one beside a real successor has not. That is only a reason to look closer,
+    /// since the second pause may have missed.
+    Likely,
+    /// Stalls of the machine have spoilt the pauses of a single copy.
+    Unknown,
+}
+
 /// The files of `--keep-logs` only say whether a lock is confirmed, and a run needs no more than that.
 fn write_confirmed<S: Serializer>(source: &Source, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_bool(*source != Source::Guessed)
@@ -98,9 +111,9 @@ pub struct Lock {
     /// after `SADD`.
     #[serde(skip)]
     pub(crate) is_given_back: bool,
-    /// Whether a pause has shown late work, but one beside a real successor has not. That suggests fencing tokens.
+    /// Whether the program seems to use fencing tokens.
     #[serde(skip)]
-    pub(crate) may_be_fenced: bool,
+    pub(crate) fencing: Fencing,
     /// Whether a schedule has shown that the key turns a second copy away.
     #[serde(skip)]
     pub(crate) has_kept_copy_out: bool,

@@ -20,7 +20,7 @@ use crate::guesses::thresholds::SLOW_START;
 use crate::log::Micros;
 use baseline::Baseline;
 pub use lock::Lock;
-pub(crate) use lock::{Apart, Exclusion, LockedOut, Sample, Source, Usage};
+pub(crate) use lock::{Apart, Exclusion, Fencing, LockedOut, Sample, Source, Usage};
 use work::Work;
 
 /// What is known about a program.

@@ -22,8 +22,11 @@ use crate::campaign::stored_runs::plan_text;
 use crate::guesses::thresholds::OUTPUT_LAG;
 use crate::log::{Event, Log, MS, Micros, SECOND};
 use crate::oracles::judgement::judge;
+use crate::profile::Fencing;
 use crate::results::{Results, Scope, Verdict};
-use crate::{Conclusion, Fault, Hazard, Headline, Order, Play, Player, Policy, Progress};
+use crate::{
+    Conclusion, Fault, Hazard, Headline, Options, Order, Play, Player, Policy, Progress, Task,
+};
 
 /// No stall within the bounds is longer. Each stops `test` itself, and perhaps the program too.
 const LONGEST_STALL: Micros = 500 * MS;
@@ -371,6 +374,18 @@ fn a_finding_of_a_plan_that_hit_by_luck_is_confirmed_with_another_plan() {
     let outcome = &results.outcomes[&(Hazard::RenewsAnothersLock, Scope::Program)];
     assert!(player.lucky.into_inner().unwrap().is_none());
     assert_eq!(outcome.verdict, Verdict::Found, "{outcome:?}");
+}
+
+#[test]
+fn exploring_does_not_accuse_a_fenced_job_whose_pauses_were_spoilt() {
+    IS_SINGLE_THREADED.set(true);
+    let case = Case::draw(2897);
+    let program = Program::of_job(case.job, case.servers, Load { seed: 6, ..case.load });
+    let options = Options { task: Task::Explore(1), ..program.options.clone() };
+    let results = crate::test(&program, &options).unwrap();
+    assert_eq!(results.profile.locks[0].fencing, Fencing::Unknown);
+    assert!(results.explored.as_ref().is_some_and(|it| it.plans > 0));
+    assert_eq!(case.violation(&results), None);
 }
 
 #[test]
