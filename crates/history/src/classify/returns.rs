@@ -1,6 +1,8 @@
 //! What the `return`s of a script's Lua text answer after a write, and without one.
 
-use memchr::memmem::{find, find_iter, rfind};
+use std::collections::BTreeMap;
+
+use memchr::memmem::{find, rfind};
 
 /// What a script answers after it has written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,18 +37,18 @@ impl Success {
 /// `return` after the write. A constant there tells nothing if that is the script's only `return`. Neither does a 0,
 /// `nil` or `false` after the end of the write's branch, because the path without a write may end there too.
 pub(super) fn success(text: &[u8], write: usize) -> Success {
-    let (before, after) = text.split_at(write);
     let starts = ["\n", ";", " then", " else", " end", " do"];
-    let statement = starts.iter().filter_map(|start| rfind(before, start.as_bytes())).max();
-    if find(&before[statement.unwrap_or(0)..], b"return").is_some() {
+    let statement = starts.iter().filter_map(|start| rfind(&text[..write], start.as_bytes())).max();
+    let returns = Vec::from_iter(words(text).filter(|(word, _)| *word == b"return").map(|it| it.1));
+    if returns.iter().any(|end| (statement.unwrap_or(0) + 1..=write).contains(end)) {
         // The script passes on the reply of the write, as in `return redis.call('del', KEYS[1])`.
         return Success::Positive;
     }
-    let Some(end) = find(after, b"return") else { return Success::Always };
-    let mut between = after[..end].split(|byte| !is_word(byte));
-    let is_outside_branch = between.any(|word| word == b"end" || word == b"else");
-    let is_only_return = find_iter(text, b"return").count() == 1;
-    let value = after[end + 6..].trim_ascii_start();
+    let Some(&end) = returns.iter().find(|end| **end > write) else { return Success::Always };
+    let mut between = words(text).filter(|(_, at)| (write..end).contains(at));
+    let is_outside_branch = between.any(|(word, _)| word == b"end" || word == b"else");
+    let is_only_return = returns.len() == 1;
+    let value = text[end..].trim_ascii_start();
     match value.split(|byte| !is_word(byte)).next() {
         // We cannot tell what a string other than `OK` means.
         _ if matches!(value, [b'"' | b'\'', rest @ ..] if !rest.starts_with(b"OK")) => {
@@ -71,17 +73,33 @@ enum Block {
     },
     /// A loop, which is taken to run.
     Do,
-    /// A function, which is taken to run where it is defined. Its `return`s are not the script's.
-    Function,
+    /// The definition of a function, whose paths begin idle.
+    Function {
+        /// Whether an idle path gets to the definition, and so past it.
+        is_reached_idle: bool,
+    },
+}
+
+/// What a call of a function may do without a write.
+#[derive(Default)]
+struct Function {
+    returns_idle: bool,
+    /// Whether it returns the script's success then.
+    agrees_idle: bool,
 }
 
 /// Whether a Lua text returns its `success` on a path without any of its `writes`, which are ascending offsets of the
 /// word `call`. Conditions are not evaluated: each may hold or not.
 pub(super) fn agrees_without_write(text: &[u8], writes: &[usize], success: Success) -> bool {
+    let is_write = |end: usize| writes.binary_search(&end.wrapping_sub(b"call".len())).is_ok();
     let mut blocks = Vec::new();
-    let mut functions = 0;
+    let mut defined: BTreeMap<&[u8], Function> = BTreeMap::new();
+    // The functions whose definitions have not ended, with their names. The innermost is last.
+    let mut open: Vec<(&[u8], Function)> = Vec::new();
     let mut is_idle = true;
-    for (word, end) in words(text) {
+    let words = Vec::from_iter(words(text));
+    for (index, &(word, end)) in words.iter().enumerate() {
+        let next = words.get(index + 1).map_or(&[][..], |next| next.0);
         match (word, blocks.last_mut()) {
             (b"if", _) => blocks.push(Block::If { is_skipped_idle: false, is_left_idle: false }),
             (b"then", Some(Block::If { is_skipped_idle, .. })) => *is_skipped_idle = is_idle,
@@ -91,24 +109,43 @@ pub(super) fn agrees_without_write(text: &[u8], writes: &[usize], success: Succe
             }
             (b"do", _) => blocks.push(Block::Do),
             (b"function", _) => {
-                functions += 1;
-                blocks.push(Block::Function);
+                // In `f = function()`, the name comes first.
+                let is_assigned = text[end..].trim_ascii_start().starts_with(b"(");
+                let name = if is_assigned { words[index.saturating_sub(1)].0 } else { next };
+                open.push((name, Function::default()));
+                blocks.push(Block::Function { is_reached_idle: is_idle });
+                is_idle = true;
             }
             (b"end", _) => match blocks.pop() {
                 Some(Block::If { is_skipped_idle, is_left_idle }) => {
                     is_idle |= is_skipped_idle || is_left_idle;
                 }
-                Some(Block::Function) => functions -= 1,
+                Some(Block::Function { is_reached_idle }) => {
+                    let (name, mut ended) = open.pop().unwrap_or_default();
+                    ended.returns_idle |= is_idle;
+                    defined.insert(name, ended);
+                    is_idle = is_reached_idle;
+                }
                 Some(Block::Do) | None => {}
             },
-            (b"return", _) if functions == 0 => {
-                if is_idle && success.is_returned_by(&text[end..]) {
-                    return true;
+            (b"return", _) if is_idle => {
+                let called = defined.get(next);
+                let agrees = called
+                    .map_or_else(|| success.is_returned_by(&text[end..]), |it| it.agrees_idle);
+                match open.last_mut() {
+                    None if agrees => return true,
+                    None => {}
+                    Some((_, inner)) => {
+                        let writes = next == b"redis"
+                            && words.get(index + 2).is_some_and(|it| is_write(it.1));
+                        inner.returns_idle |= called.map_or(!writes, |it| it.returns_idle);
+                        inner.agrees_idle |= agrees;
+                    }
                 }
                 is_idle = false;
             }
-            _ if word.ends_with(b"call") => is_idle &= writes.binary_search(&(end - 4)).is_err(),
-            _ => {}
+            _ if is_write(end) => is_idle = false,
+            _ => is_idle &= defined.get(word).is_none_or(|it| it.returns_idle),
         }
     }
     false
@@ -126,7 +163,7 @@ fn words(text: &[u8]) -> impl Iterator<Item = (&[u8], usize)> {
                 [] => return None,
                 [b'-', b'-', b'[', b'[', ..] | [b'[', b'[', ..] => until(b"]]"),
                 [b'-', b'-', ..] => until(b"\n"),
-                [quote @ (b'"' | b'\''), ..] => until(&[*quote]),
+                [quote @ (b'"' | b'\''), ..] => string_length(rest, *quote),
                 _ => rest.iter().take_while(|byte| is_word(byte)).count().max(1),
             };
             offset += length;
@@ -135,6 +172,15 @@ fn words(text: &[u8]) -> impl Iterator<Item = (&[u8], usize)> {
             }
         }
     })
+}
+
+/// The length of the string with which a Lua text begins, including its quotes.
+fn string_length(text: &[u8], quote: u8) -> usize {
+    let mut offset = 1;
+    while text.get(offset).is_some_and(|byte| *byte != quote) {
+        offset += if text[offset] == b'\\' { 2 } else { 1 };
+    }
+    text.len().min(offset + 1)
 }
 
 fn is_word(byte: &u8) -> bool {

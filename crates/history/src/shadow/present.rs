@@ -84,15 +84,18 @@ impl KeyView<'_> {
         let is_removed =
             copy.problems().loss.as_ref().is_some_and(|loss| loss.cause != Cause::GoneEarly);
         let is_released = copy.release.is_some_and(|release| release.has_succeeded);
-        let has_expired = !copy.is_shared && self.mark.at > copy.expires + SURELY_EXPIRED;
-        let has_ended = is_removed || is_released || has_expired;
+        let has_ended = is_removed || is_released || (!copy.is_shared && self.is_overdue(copy));
         copy.gone_at.is_some() && has_ended && !self.node.has_gap_after(copy.last_write)
     }
 
     /// Whether a copy's TTL ended a while ago without a release, and no gap in the log may hide a renewal.
     pub(super) fn has_surely_expired(&self, copy: &NodeLease) -> bool {
-        let is_overdue = copy.has_expired() && self.mark.at > copy.expires + SURELY_EXPIRED;
-        is_overdue && copy.release.is_none() && !self.node.has_gap_after(copy.last_write)
+        let is_abandoned = copy.has_expired() && copy.release.is_none();
+        is_abandoned && self.is_overdue(copy) && !self.node.has_gap_after(copy.last_write)
+    }
+
+    fn is_overdue(&self, copy: &NodeLease) -> bool {
+        self.mark.at > copy.expires + SURELY_EXPIRED
     }
 
     /// Applies a release that names a token, and returns its lease. A release that fails may be the clean-up of a

@@ -137,11 +137,23 @@ fn a_release_that_also_agrees_without_its_key_proves_nothing() {
         ("if v == ARGV[1] then return DEL elseif v then return -1 else return 1 end", Reply::One),
         ("if v and v ~= ARGV[1] then return -1 end if v then DEL end return 1", Reply::One),
         ("if v == ARGV[1] then return DEL end if v then return -1 end return 1", Reply::One),
+        (
+            &format!("local function f() if not v then return 1 end {rest} end return f()"),
+            Reply::One,
+        ),
+        (
+            &format!("local f = function() if not v then return 1 end {rest} end return f()"),
+            Reply::One,
+        ),
+        ("local function f() return DEL end if v then return f() end return 1", Reply::One),
+        (&format!(r"local s = 'it\'s' if not v then return 1 end {rest}"), Reply::One),
     ] {
         assert_eq!(judged(text, 1_200_000, reply.clone()), (vec![ExpiredNobodyHolds], 0), "{text}");
         assert_eq!(judged(text, 500_000, reply), (vec![], 1), "{text}");
         assert_eq!(judged(text, 500_000, Reply::Negative), (vec![GoneEarly], 0), "{text}");
     }
+    let refuses_with_0 = "if not v then return 1 elseif v == ARGV[1] then return DEL end return 0";
+    assert_eq!(judged(refuses_with_0, 500_000, Reply::Zero), (vec![GoneEarly], 0));
 }
 
 #[test]
@@ -154,6 +166,9 @@ fn a_script_that_agrees_only_with_its_token_is_believed() {
         "if v ~= ARGV[1] then return 0 end if ARGV[2] then RENEW else DEL end return 1",
         "if v ~= ARGV[1] then return 0 end for i = 1, #KEYS do DEL end return 1",
         "local function own() if v == ARGV[1] then return true end end if own() then DEL return 1 end",
+        "if v ~= ARGV[1] then return 0 end local function f() DEL end f() return 1",
+        "local function f() if v ~= ARGV[1] then return 0 end DEL return 1 end return f()",
+        "if v ~= ARGV[1] then return 0 end DEL -- never return 0 here\nreturn 1",
     ] {
         assert_eq!(judged(text, 500_000, Reply::One), (vec![], 0), "{text}");
     }
