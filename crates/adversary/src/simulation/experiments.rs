@@ -41,7 +41,7 @@ fn with(mistake: Mistake) -> Job {
     Job { mistake: Some(mistake), ..correct() }
 }
 
-fn learned(job: Job, servers: usize, library: Library) -> Result<Learned, String> {
+fn tested(job: Job, servers: usize) -> linked::Results {
     let options = linked::Options {
         task: linked::Task::Scenarios,
         keys: Vec::new(),
@@ -59,9 +59,11 @@ fn learned(job: Job, servers: usize, library: Library) -> Result<Learned, String
         plays_all_holds: false,
     };
     let program = Program::of_job(job, servers, Load::default());
-    let results =
-        linked::test_with_experiments(&program, &options, &|it| Some(experiments_for(it)));
-    learn(&results.unwrap(), library).map_err(|(reason, _)| reason)
+    linked::test_with_experiments(&program, &options, &|it| Some(experiments_for(it))).unwrap()
+}
+
+fn learned(job: Job, servers: usize, library: Library) -> Result<Learned, String> {
+    learn(&tested(job, servers), library).map_err(|(reason, _)| reason)
 }
 
 /// Asserts fields such as `stop=cancel,release`. An assumed value ends with `?`, and one that was not observed with `!`.
@@ -155,6 +157,20 @@ fn a_join_with_a_timeout_is_a_sleep_unless_the_renewal_times_out_first() {
     let caller = Caller { join_timeout: Some(2 * SECOND), ..Caller::default() };
     assert_fields(Job { caller, ..correct() }, 1, "stop=cancel,sleep,release sleep=2s");
     assert_fields(Job { caller, timeout: 1_200 * MS, ..correct() }, 1, "stop=cancel,join,release?");
+}
+
+#[test]
+fn no_join_is_assumed_if_its_hazard_is_in_doubt() {
+    let mut results = tested(correct(), 1);
+    let stop = |results: &linked::Results| {
+        let fields = learn(results, Library::Custom).unwrap().fields;
+        let stop = fields.into_iter().find(|it| it.field == "lifecycle.stop").unwrap();
+        (stop.value.contains("join"), stop.basis)
+    };
+    assert_eq!(stop(&results), (true, Basis::Assumed));
+    let hazard = (linked::Hazard::RenewalAfterOwnRelease, linked::Scope::Program);
+    results.outcomes.get_mut(&hazard).unwrap().is_in_doubt = true;
+    assert_eq!(stop(&results), (false, Basis::NotObserved));
 }
 
 #[test]
