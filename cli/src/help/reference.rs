@@ -61,16 +61,30 @@ A file is replaced in one step, and keeps its permissions. A symbolic link is fo
 device such as `/dev/stdout` is written to; a named pipe needs a reader within 5 seconds.
 ";
 
-/// Help text as Markdown: options, and words that Markdown would change, become code.
+/// The words of a help text. An argument in single quotes, such as `'delay 50ms SET'`, is one word.
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    let mut is_quoted = false;
+    let mut previous = ' ';
+    text.split(move |character| {
+        if character == '\'' {
+            // An apostrophe, as in "the server's", opens no quotation.
+            is_quoted = !is_quoted && previous == ' ';
+        }
+        previous = character;
+        character == ' ' && !is_quoted
+    })
+}
+
+/// Help text as Markdown: options, quoted arguments, and words that Markdown would change, become code.
 fn markdown(text: &str) -> String {
     let word = |word: &str| {
         let core = word.trim_start_matches('(').trim_end_matches([',', '.', ';', ':', ')', ']']);
-        let is_code =
-            core.starts_with("--") || core.contains(['*', '<', '_', '|']) || core.contains("://");
+        let is_argument = core.starts_with("--") || core.starts_with('\'');
+        let is_code = is_argument || core.contains(['*', '<', '_', '|']) || core.contains("://");
         if is_code { word.replacen(core, &format!("`{core}`"), 1) } else { word.to_owned() }
     };
     let parts = text.split('`').enumerate().map(|(index, part)| match index % 2 {
-        0 => part.split(' ').map(word).collect::<Vec<_>>().join(" "),
+        0 => words(part).map(word).collect::<Vec<_>>().join(" "),
         _ => part.to_owned(),
     });
     parts.collect::<Vec<_>>().join("`")
@@ -175,6 +189,14 @@ fn page() -> String {
         }
     }
     text
+}
+
+#[test]
+fn a_quoted_argument_becomes_one_piece_of_code() {
+    assert_eq!(
+        markdown("A server's fault, such as 'reply_loss SET #3'; see --help"),
+        "A server's fault, such as `'reply_loss SET #3'`; see `--help`"
+    );
 }
 
 #[test]
