@@ -77,6 +77,25 @@ fn the_logs_of_a_stolen_lock_agree_with_each_other_and_with_the_truth() {
 }
 
 #[test]
+fn a_request_after_the_release_is_no_trace_of_a_loss_that_a_renewal_has_hidden() {
+    let folder = tempfile::tempdir().unwrap();
+    let plan =
+        PLAN.replace("steal", "amnesia").replace("renews_anothers_lock", "release_fails_job");
+    fs::write(folder.path().join("plan.toml"), plan).unwrap();
+    let options = ["--replay", "plan.toml", "--keep-logs", "logs"];
+    test_in(&folder, &options, "recreates reads_afterwards steps=8").quiet();
+    let runs = (0..).map(|run| folder.path().join(format!("logs/{run:03}")));
+    let lost = runs.take_while(|run| run.exists()).last().unwrap();
+
+    let shown = outline(&read(&lost, "monitor/node0.log")).join(", ");
+    assert!(shown.ends_with("lua del, 10.0.0.1 GET, 10.0.0.3 PING"), "{shown}");
+    let truth: Value = serde_json::from_str(&read(&lost, "truth.json")).unwrap();
+    let loss =
+        json!({"is_rivals": false, "has_sequel": true, "in_monitor": false, "in_recording": false});
+    assert_eq!(truth["facts"][0]["loss"], loss, "{truth:#}");
+}
+
+#[test]
 fn the_logs_of_two_copies_go_on_until_the_paused_one_has_released() {
     let folder = tempfile::tempdir().unwrap();
     let plan = "version = 2\nhazard = 'works_after_pause'\nnodes = 1\nlock = 'orders:*'\n\

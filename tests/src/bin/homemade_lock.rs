@@ -9,7 +9,7 @@
 //! With `denied_by_error`, a denial is an error reply. With `serves`, it stays when its jobs are done. With `framework`, it
 //! has a payload, a mutex and counters beside its lock, as a queue has. With `json`, it logs names as JSON. With
 //! `queued`, each job has another number. With `late_timer`, the renewer begins after the first step. With `reports`,
-//! a job under another lock follows.
+//! a job under another lock follows. With `reads_afterwards`, the holder reads its key after the release.
 #![allow(clippy::print_stdout, clippy::disallowed_methods, reason = "it is a user's program")]
 
 use std::hash::{BuildHasher, RandomState};
@@ -235,6 +235,10 @@ impl Lease {
             vote(|node| {
                 ask(node, &["EVAL", &format!("{RENEW} "), "1", &self.key, &self.token, "300"])
             })
+        } else if has("reads_afterwards") {
+            let released = self.script(RELEASE, &self.token, &[]);
+            vote(|node| ask(node, &["GET", &self.key]));
+            released
         } else {
             let token = if has("wrong_release") { "another" } else { &self.token };
             self.script(if has("deadline") { GIVE_BACK } else { RELEASE }, token, &[])

@@ -83,8 +83,10 @@ impl Scene<'_> {
     pub(super) fn loss(&self, holder: Owner, last: &Stay) -> Loss {
         let returns = self.returns(holder, last.until);
         let is_late = returns.clone().next().is_some_and(|first| first.at > last.expires);
-        let mut run =
-            returns.clone().filter(|ran| ran.request.error.as_deref() != Some("NOSCRIPT"));
+        let mut run = returns
+            .clone()
+            .filter(|ran| ran.request.error.as_deref() != Some("NOSCRIPT"))
+            .filter(|ran| !self.is_already_released(ran));
         let is_plain = is_late || run.clone().any(|ran| self.fails_check(holder, ran));
         let has_other_calls =
             run.clone().any(|ran| !self.looks.healthy_calls.contains(&calls(ran, self.commands)));
@@ -104,6 +106,17 @@ impl Scene<'_> {
             in_monitor: is_plain || has_other_calls || successor.is_some_and(is_shown),
             in_recording: is_plain || has_other_reply || successor.is_some(),
         }
+    }
+
+    /// Whether the sender's release has already removed its key from this server. A later request, such as a second
+    /// release, then misses the key whether or not the lease was ever lost.
+    fn is_already_released(&self, ran: &Ran<'_>) -> bool {
+        let mut stays = self.stays_of(ran.sender).filter(|stay| stay.node == ran.request.node);
+        stays.any(|stay| {
+            let Ending::Removed(by) = stay.ending else { return false };
+            let by = &self.storage.requests[by];
+            (by.sender, by.role) == (ran.sender, Role::Release) && by.at < ran.at
+        })
     }
 
     /// Whether a request has compared the holder's token with the key's, and found another or none.
