@@ -1,4 +1,4 @@
-//! Every command, flag and named value of the releases db5fa1c, b36f5d9 and 0.1.1 to 0.1.4 must
+//! Every command, flag and named value of the releases db5fa1c, b36f5d9 and 0.1.1 to 0.1.5 must
 //! still be accepted. Left out are the hidden commands that only the program itself calls.
 
 use clap::Parser;
@@ -285,6 +285,33 @@ fn the_options_of_test_in_0_1_4_are_accepted() {
         accepts(&format!("test jobs {both} {options} --replay a.toml --json"));
     }
     accepts("test --allow lock_order_deadlock,fails_after_waiting,freed_by_inner_release -- true");
+}
+
+#[test]
+fn the_options_of_0_1_5_are_accepted() {
+    accepts_each("sim", "-v --verbose");
+    accepts("replay folder --description a.toml --timeout 10m --json");
+    accepts("replay 7 --description a.toml --property released_by_failed_renewal --timeout 1s");
+    accepts_each("replay 7 --property", "never_recovers recovers_late waits_for_all_nodes");
+    accepts_each(
+        "diagnose a.log --allow",
+        "never_recovers no_winner key_left released_by_failed_renewal",
+    );
+}
+
+#[cfg(servers)]
+#[test]
+fn the_options_for_programs_in_0_1_5_are_accepted() {
+    accepts("init -- true");
+    accepts(
+        "init a.toml --library redis-py --for 8s --nodes 3 --work ^a --key orders:* --setup ./reset \
+         --allow-server A --allow-server localhost:5432 --master-name main --jobs 1 --port 6380 \
+         --patience 3s --timeout 1m --server valkey --quiet --json -- ls -l",
+    );
+    accepts(
+        "test --serve ./server --worker ./worker --verify ./check --instances 1 --crash -- true",
+    );
+    accepts("test --allow never_recovers --require never_recovers -- true");
 }
 
 #[test]

@@ -46,6 +46,7 @@ mod protocol;
 mod v0_1_1;
 mod v0_1_3;
 mod v0_1_4;
+mod v0_1_5;
 
 fn connecting(tls: rustls::ClientConfig) {
     let builder = Client::builder()

@@ -54,6 +54,9 @@ static V0_1_3: Release =
 static V0_1_4: Release =
     Release::new("26d07f72ca73b440f3334699e007dad6c193dba5", &["hand_over", "label"]);
 
+static V0_1_5: Release =
+    Release::new("726dfce203cc79e52a0bae4ea27c827b57303d7b", &["hand_over", "label"]);
+
 /// Builds [`SOURCE`] as a program of the released package, with that release's dependencies.
 fn build(commit: &str, abilities: &[&str]) -> Option<PathBuf> {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(commit);
@@ -252,83 +255,37 @@ fn assert_compatible(release: &Release, urls: &[String], servers: &[Server], dat
     }
 }
 
-/// Makes a test of each function for each release.
-macro_rules! for_each_release {
-    ($($test:ident),*) => {
-        mod v0_1_4 {
+/// Defines a module with the tests that every release gets, and any further ones.
+macro_rules! test_release {
+    ($module:ident, $release:ident $(, $further:ident)*) => {
+        test_release!(
+            $module, $release:
+            one_and_three_servers_of_every_program,
+            a_database_number_in_every_kind_of_url,
+            a_cluster,
+            a_lease_that_is_repaired_at_every_server,
+            a_moved_lock_or_counter_is_noticed
+            $(, $further)*
+        );
+    };
+    ($module:ident, $release:ident: $($test:ident),*) => {
+        mod $module {
             $(#[test]
+            #[ignore = "builds a release from the git history"]
             fn $test() {
-                super::$test(&super::V0_1_4);
-            })*
-        }
-        mod db5fa1c {
-            $(#[test]
-            #[ignore = "nightly: builds an older release"]
-            fn $test() {
-                super::$test(&super::DB5FA1C);
-            })*
-        }
-        mod b36f5d9 {
-            $(#[test]
-            #[ignore = "nightly: builds an older release"]
-            fn $test() {
-                super::$test(&super::B36F5D9);
-            })*
-        }
-        mod v0_1_1 {
-            $(#[test]
-            #[ignore = "nightly: builds an older release"]
-            fn $test() {
-                super::$test(&super::V0_1_1);
-            })*
-        }
-        mod v0_1_2 {
-            $(#[test]
-            #[ignore = "nightly: builds an older release"]
-            fn $test() {
-                super::$test(&super::V0_1_2);
-            })*
-        }
-        mod v0_1_3 {
-            $(#[test]
-            #[ignore = "nightly: builds an older release"]
-            fn $test() {
-                super::$test(&super::V0_1_3);
+                super::$test(&super::$release);
             })*
         }
     };
 }
 
-for_each_release!(
-    one_and_three_servers_of_every_program,
-    a_database_number_in_every_kind_of_url,
-    a_cluster,
-    a_lease_that_is_repaired_at_every_server,
-    a_moved_lock_or_counter_is_noticed
-);
-
-#[test]
-#[ignore = "nightly: builds an older release"]
-fn v0_1_1_and_this_version_read_each_others_labels() {
-    read_each_others_labels(&V0_1_1);
-}
-
-#[test]
-#[ignore = "nightly: builds an older release"]
-fn v0_1_2_and_this_version_read_each_others_labels() {
-    read_each_others_labels(&V0_1_2);
-}
-
-#[test]
-#[ignore = "nightly: builds an older release"]
-fn v0_1_3_and_this_version_read_each_others_labels() {
-    read_each_others_labels(&V0_1_3);
-}
-
-#[test]
-fn v0_1_4_and_this_version_read_each_others_labels() {
-    read_each_others_labels(&V0_1_4);
-}
+test_release!(db5fa1c_nightly, DB5FA1C);
+test_release!(b36f5d9_nightly, B36F5D9);
+test_release!(v0_1_1_nightly, V0_1_1, read_each_others_labels);
+test_release!(v0_1_2_nightly, V0_1_2, read_each_others_labels);
+test_release!(v0_1_3_nightly, V0_1_3, read_each_others_labels);
+test_release!(v0_1_4_nightly, V0_1_4, read_each_others_labels);
+test_release!(v0_1_5, V0_1_5, read_each_others_labels);
 
 fn read_each_others_labels(release: &Release) {
     let servers = servers(1);

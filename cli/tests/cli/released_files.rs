@@ -14,6 +14,7 @@ mod v0_1_1;
 mod v0_1_2;
 mod v0_1_3;
 mod v0_1_4;
+mod v0_1_5;
 
 /// Searches the case in `expected.json`.
 pub(crate) const CHECK_EXPECTED: &str = "check --scope hazards --lifecycle detached --extend touch \
@@ -48,7 +49,7 @@ impl Files {
     /// that are named after their commits.
     pub(crate) fn of_all_releases() -> Files {
         let files = Files::copy_of(&["files", "b36f5d9"]);
-        for commit in ["1d794d2", "d72e991", "dfb613dc", "26d07f72"] {
+        for commit in ["1d794d2", "d72e991", "dfb613dc", "26d07f72", "726dfce2"] {
             copy(&released(commit), &files.path().join(commit));
         }
         files

@@ -11,13 +11,14 @@ use serde_json::{Value, json};
 
 use crate::released_files::Files;
 
-const FIELDS: [&str; 6] = [
+const FIELDS: [&str; 7] = [
     include_str!("../released/json-fields.txt"),
     include_str!("../released/b36f5d9/json-fields.txt"),
     include_str!("../released/1d794d2/json-fields.txt"),
     include_str!("../released/d72e991/json-fields.txt"),
     include_str!("../released/dfb613dc/json-fields.txt"),
     include_str!("../released/26d07f72/json-fields.txt"),
+    include_str!("../released/726dfce2/json-fields.txt"),
 ];
 
 /// Each command line with its fields. A line is repeated if a later release added fields.
@@ -95,9 +96,13 @@ fn commands_keep_their_fields() {
         fs::create_dir_all(files.path().join(folder)).unwrap();
         files.write(&format!("{folder}/a.trace"), files.read("ticks.trace"));
     }
-    // A bare `fake` needs a client. `soak` and `test` are slow, so other tests check their fields.
+    // A bare `fake` needs a client. `soak` and the runs of a program are slow, so other tests check
+    // their fields.
     let lines: BTreeSet<&str> = sections().map(|(line, _)| line).collect();
-    let is_elsewhere = |line: &str| ["fake", "soak"].contains(&line) || line.starts_with("test ");
+    let runs_program = |line: &str| {
+        line.starts_with("test ") || line.starts_with("init ") && line.contains(" -- ")
+    };
+    let is_elsewhere = |line: &str| ["fake", "soak"].contains(&line) || runs_program(line);
     for line in lines.into_iter().filter(|line| !is_elsewhere(line)) {
         let (_, output) = files.json(&line.replace("URL", url));
         assert_released_fields(line, &output);

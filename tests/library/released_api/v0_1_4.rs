@@ -63,7 +63,7 @@ fn transfers(seeds: Seeds, kind: Transfer) -> Coverage {
 }
 
 /// The virtual time of all runs also changes if only the delay of a message does.
-fn assert_same_runs(coverage: &Coverage, expected: [u64; 4], virtual_time: &str) {
+pub(super) fn assert_same_runs(coverage: &Coverage, expected: [u64; 4], virtual_time: &str) {
     let counts = [coverage.seeds(), coverage.leases(), coverage.lost_leases(), coverage.faults()];
     assert_eq!(counts, expected, "{coverage}");
     assert!(coverage.to_string().contains(virtual_time), "{coverage}");

@@ -142,6 +142,19 @@ pub(super) fn commands_keep_their_exit_codes(files: &Files) {
     }
 }
 
+/// Each command in the `digests.txt` of a release gives its digest.
+pub(super) fn seeds_are_the_same_runs(commit: &str) {
+    let files = Files::of_all_releases();
+    for row in files.read(&format!("{commit}/digests.txt")).lines().skip(1) {
+        let (digest, line) = row.split_once(' ').unwrap();
+        if line.contains("--client") && !cfg!(feature = "servers") {
+            continue;
+        }
+        let (_, simulated) = files.json(line);
+        assert_eq!(simulated.get("digest_hex").unwrap_or(&simulated["digest"]), digest, "{line}");
+    }
+}
+
 /// Each name in a row of `failure-names.txt` leads to the first.
 pub(super) fn failures_keep_their_names(files: &Files) {
     use leasehold_failures::LockFailure;

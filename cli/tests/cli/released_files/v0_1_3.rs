@@ -51,15 +51,7 @@ fn descriptions_with_clocks_keep_their_verdicts() {
 
 #[test]
 fn seeds_are_the_same_runs() {
-    let files = Files::of_all_releases();
-    for row in files.read("dfb613dc/digests.txt").lines().skip(1) {
-        let (digest, line) = row.split_once(' ').unwrap();
-        if line.contains("--client") && !cfg!(feature = "servers") {
-            continue;
-        }
-        let (_, simulated) = files.json(line);
-        assert_eq!(simulated.get("digest_hex").unwrap_or(&simulated["digest"]), digest, "{line}");
-    }
+    checks::seeds_are_the_same_runs("dfb613dc");
 }
 
 #[test]
