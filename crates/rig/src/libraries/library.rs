@@ -5,6 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use rustix::fs::{FlockOperation, flock};
 use serde::Serialize;
 
 use super::{Faults, Workload};
@@ -115,7 +116,9 @@ impl Paths {
     /// # Errors
     /// The reason why the program cannot be built.
     pub fn go_program(&self, name: &str) -> Result<Vec<OsString>, String> {
-        let program = self.target("")?.join(name.replace('/', "-"));
+        let target = self.target("")?;
+        let _lock = lock_directory(&target)?;
+        let program = target.join(name.replace('/', "-"));
         let mut go = Command::new("go");
         go.args(["build", "-mod=readonly", "-o"]).arg(&program).arg(".");
         run(go, &self.source(name)?, "apt-get install golang")?;
@@ -146,6 +149,7 @@ impl Paths {
         const ADVICE: &str = "apt-get install python3-venv";
         let source = self.source("redis-py")?;
         let target = self.target("redis-py")?;
+        let _lock = lock_directory(&target)?;
         if !target.join("bin/pip").exists() {
             let mut venv = Command::new("python3");
             venv.args(["-m", "venv"]).arg(&target);
@@ -165,8 +169,12 @@ impl Paths {
     /// The reason why the program cannot run.
     pub fn node_redlock_program(&self, script: &str) -> Result<Vec<OsString>, String> {
         let (source, target) = (self.source("node-redlock")?, self.target("node-redlock")?);
+        let _lock = lock_directory(&target)?;
         for file in ["package.json", "package-lock.json", script] {
-            let copied = fs::copy(source.join(file), target.join(file));
+            // Node may be reading the file for another process, so it is replaced in one step.
+            let copy = target.join("copy");
+            let copied = fs::copy(source.join(file), &copy)
+                .and_then(|_| fs::rename(copy, target.join(file)));
             copied.map_err(|error| format!("cannot copy {file}: {error}"))?;
         }
         if !target.join("node_modules/.package-lock.json").exists() {
@@ -190,6 +198,19 @@ impl Paths {
         let created = path.and_then(|path| fs::create_dir_all(&path).map(|()| path));
         created.map_err(|error| format!("cannot create {}: {error}", self.built.display()))
     }
+}
+
+/// Waits until no other process or thread builds in `directory`, and keeps them out until the result
+/// is dropped.
+///
+/// # Errors
+/// If the directory is missing, or its file system has no locks.
+pub fn lock_directory(directory: &Path) -> Result<fs::File, String> {
+    let locked = fs::File::create(directory.join("build.lock")).and_then(|file| {
+        flock(&file, FlockOperation::LockExclusive)?;
+        Ok(file)
+    });
+    locked.map_err(|error| format!("cannot lock {}: {error}", directory.display()))
 }
 
 /// Runs a build tool. `advice` says how to install it.

@@ -13,7 +13,7 @@ mod monitor;
 mod trial;
 
 pub use leasehold::run_leasehold;
-pub use library::{Library, Paths};
+pub use library::{Library, Paths, lock_directory};
 pub use trial::{Counts, Trial};
 
 use serde::Serialize;
