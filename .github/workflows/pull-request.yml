@@ -1,6 +1,10 @@
 name: Pull request
 
-on: pull_request
+on:
+  pull_request:
+  # A pull request can read the caches of main, but not those of other pull requests.
+  push:
+    branches: [main]
 
 permissions:
   contents: read
@@ -12,7 +16,7 @@ concurrency:
 jobs:
   ci:
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: 60
     # .ci/run installs Debian's packages as root. Tests of `run` need an init process that reaps orphans.
     container:
       image: rust:1.95-bookworm
@@ -42,6 +46,18 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
+
+      # Only Cargo's own builds are kept. The servers and linters in target/ are installed again.
+      - uses: actions/cache@v4
+        with:
+          path: |
+            /usr/local/cargo/registry
+            target/debug/.fingerprint
+            target/debug/build
+            target/debug/deps
+            target/debug/interop/rslock
+            target/tmp/*/target
+          key: rust-1.95-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.cargo/config.toml') }}
 
       - run: .ci/run
 

@@ -3,6 +3,8 @@ name: Release
 on:
   push:
     tags: ["v*"]
+  # A rehearsal before a tag: it builds and tries all packages, and drafts no release.
+  workflow_dispatch:
 
 permissions:
   contents: read
@@ -11,14 +13,29 @@ jobs:
   build:
     strategy:
       matrix:
-        # The oldest Ubuntu, because the program needs the glibc that it was built with.
-        runner: [ubuntu-22.04, ubuntu-22.04-arm, macos-latest, windows-latest]
+        # A program needs the glibc that it was built with, so Linux builds in a container with an old one.
+        include:
+          - runner: ubuntu-24.04
+            container: quay.io/pypa/manylinux_2_28_x86_64
+          - runner: ubuntu-24.04-arm
+            container: quay.io/pypa/manylinux_2_28_aarch64
+          - runner: macos-latest
+          - runner: windows-latest
     runs-on: ${{ matrix.runner }}
+    container: ${{ matrix.container }}
     defaults:
       run:
         shell: bash
     steps:
       - uses: actions/checkout@v5
+
+      - name: Prepare the container
+        if: matrix.container
+        run: |
+          echo /opt/python/cp312-cp312/bin >>"$GITHUB_PATH"
+          git config --global --add safe.directory "$GITHUB_WORKSPACE"
+
+      - uses: dtolnay/rust-toolchain@1.95.0
 
       - name: Build the packages
         env:
@@ -28,8 +45,10 @@ jobs:
       # The name of the archive has the program's version, which must be that of the tag.
       - name: Try the archive
         run: |
-          tar -xzf target/dist/leasehold-"$GITHUB_REF_NAME"-*.tar.gz
+          [ "$GITHUB_REF_TYPE" != tag ] || ls target/dist/leasehold-"$GITHUB_REF_NAME"-*.tar.gz
+          tar -xzf target/dist/*.tar.gz
           leasehold/bin/leasehold check
+          leasehold/bin/leasehold sim --seeds 0..20000
 
       - name: Try the wheel
         if: runner.os != 'Windows'
@@ -43,8 +62,32 @@ jobs:
           name: ${{ matrix.runner }}
           path: target/dist
 
-  publish:
+  # The quick tests of the commands, and those of the earlier releases, run against the program in the archive.
+  test:
     needs: build
+    runs-on: ubuntu-latest
+    container:
+      image: rust:1.95-bookworm
+      options: --init --shm-size 1g
+    steps:
+      - uses: actions/checkout@v5
+
+      - uses: actions/download-artifact@v4
+        with:
+          name: ubuntu-24.04
+          path: target/dist
+
+      - run: |
+          apt-get update -qq
+          apt-get install -y -qq redis-server
+          tar -C target -xzf target/dist/*.tar.gz
+          export LEASEHOLD_BIN="$PWD/target/leasehold/bin/leasehold"
+          cargo test --locked --test cli
+          cargo test --locked --test cli -- --ignored released_
+
+  publish:
+    if: github.ref_type == 'tag'
+    needs: test
     runs-on: ubuntu-latest
     permissions:
       contents: write
